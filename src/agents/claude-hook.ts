@@ -32,7 +32,7 @@ export function answerClaude(
   }
   if (input.run_in_background === true) return '';
   const places = claudePaths(env, cwd);
-  const line = rewriteLine(input.command, () =>
+  const line = rewriteLine(input.command, cwd, () =>
     readSessionShell(join(places.config, 'shell-snapshots'), env['SHELL'] ?? ''),
   );
   if (line === null) return '';

@@ -1,7 +1,8 @@
 #!/bin/sh
 # shellcheck disable=SC2086,SC2141
 # Codex runs this before each command of its shell, and waits for it. Starting Node.js takes as long as a hundred light
-# commands, so it is started only if the command names a program that may be heavy. The build fills in the lists.
+# commands, so it is started only if the command names a program that may be heavy, or if the project has settings.
+# The build fills in the lists.
 programs=' @programs@ '
 # These tools are heavy only if one of the goals appears anywhere in the command.
 tools=' @tools@ '
@@ -22,6 +23,16 @@ case $call in
   *'"tool_input":{"command":"'*) ;;
   *) ask_node ;;
 esac
+
+# A project's settings may give a lock to any command, and only Node.js can parse them.
+folder=${call#*'"cwd":"'}
+folder=${folder%%\"*}
+while :; do
+  case $folder in "$HOME") break ;; *\\*) ask_node ;; /?*) ;; *) break ;; esac
+  if [ -s "$folder/.meshwork.toml" ]; then ask_node; fi
+  if [ -e "$folder/.git" ]; then break; fi
+  folder=${folder%/*}
+done
 
 # Decodes the command's JSON string. Shell quotes become ', backslashes are dropped, and a newline becomes a semicolon.
 set -f

@@ -25,7 +25,7 @@ export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (
   }
   const home = codexHome(env);
   const off = command.startsWith(OFF) && hasFailedThere(command.slice(OFF.length), env) ? OFF : '';
-  const line = rewriteLine(command.slice(off.length), () =>
+  const line = rewriteLine(command.slice(off.length), cwd, () =>
     readSessionShell(join(home, 'shell_snapshots'), env['SHELL'] ?? ''),
   );
   const folders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];

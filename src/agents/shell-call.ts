@@ -1,7 +1,9 @@
 // Parses the shell lines of coding agents, and rewrites heavy ones to `meshwork run --auto` if the effect is the same.
+import { resolve } from 'node:path';
 import { nodesOf, parseShellLine, readWord, type LineNode } from '../commands/rules/shell-line.ts';
 import { quoted } from '../util/index.ts';
 import { classOf, defaultClassLists } from '../commands/rules/classify.ts';
+import { takesLock } from './project-locks.ts';
 
 export interface PlainCommand {
   readonly name: string;
@@ -132,16 +134,19 @@ export interface SessionShell {
 }
 
 /**
- * Rewrites an agent's heavy shell line to use `meshwork run --auto`; null if it is not heavy or would not do the
- * same. A leading `cd DIR &&` stays outside, since the agent's shell keeps that directory.
+ * Rewrites an agent's shell line to use `meshwork run --auto`; null if it is not heavy and takes no lock, or would not
+ * do the same. A leading `cd DIR &&` stays outside, since the agent's shell keeps that directory.
  */
-export function rewriteLine(text: string, sessionShell: () => SessionShell) {
-  if (!isHeavy(text)) return null;
+export function rewriteLine(text: string, cwd: string, sessionShell: () => SessionShell) {
+  if (!isHeavy(text) && !takesLock(text, folderOf(text, cwd))) return null;
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);
   if (call === null || call.names.some(defines)) return null;
   return { command: `${call.lead}meshwork run --auto -- ${quoted(call.line)}`, call };
 }
+
+/** Where a line runs, after its leading `cd DIR &&`. */
+const folderOf = (text: string, cwd: string): string => resolve(cwd, readShellCall(text, false)?.directory ?? '.');
 
 /** Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto` reads them later. */
 const isHeavy = (line: string): boolean =>

@@ -17,6 +17,8 @@ const SETTINGS_PATH =
 
 /** Each file that has such a path, with what it does there. None may look into the text, except through the parser. */
 const USES: Readonly<Record<string, string>> = {
+  'agents/codex-hook.sh': 'asks whether it exists and is not empty',
+  'agents/project-locks.ts': 'has it parsed',
   'agents/setup/codex.ts': 'means the config.toml of Codex',
   'agents/shims/lock-notes.ts': 'compares it with a copy',
   'agents/shims/note-locks.ts': 'copies it, and has it parsed',

@@ -25,7 +25,8 @@ export function lockedPrograms(home: Home, cliPath: string, folder: string): str
   return line.split(/\s/).filter((word) => word !== '');
 }
 
-function rootWithSettings(start: string): string | null {
+/** The root of a folder's project, if that has settings. */
+export function rootWithSettings(start: string): string | null {
   for (const folder of withParents(start)) {
     if (folder === '/' || folder === homedir()) return null;
     if (existsSync(settingsFileOf(folder))) return folder;

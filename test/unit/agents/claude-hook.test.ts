@@ -132,3 +132,13 @@ it('a field of another shape is noted once, and nothing where there is no node',
   expect(readFileSync(file, 'utf8')).toMatch(/^\S+Z Claude Code gives its hook `cwd` in a shape .*\n$/);
   expect(() => noteUnknown('Codex', join(home, 'none/agents.log'))('cwd')).not.toThrow();
 });
+
+it('a command to which the project gives a lock goes through meshwork, although it is not heavy', () => {
+  const { ask } = machine({ 'app/.meshwork.toml': '[locks]\ndb = ["migrate up"]\n' });
+  const more = { permission_mode: 'bypassPermissions' };
+  expect(ask({ command: 'migrate up' }, more)).toMatchObject({
+    updatedInput: { command: "meshwork run --auto -- 'migrate up'" },
+  });
+  expect(ask({ command: 'migrate status' }, more)).toBeNull();
+  expect(ask({ command: 'migrate up' })).toBeNull();
+});

@@ -9,20 +9,20 @@ import { codexFilter } from '../../../src/agents/codex-filter.ts';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 import { lacks } from '../../fixtures/needs.ts';
 import { thorough } from '../../fixtures/soak.ts';
-import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
+import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../commands/rules/command-table.ts';
 
 const folder = temporaryFolders();
 const isRewritten = (line: string): boolean =>
-  rewriteLine(line, () => ({ isZsh: false, defines: () => false })) !== null;
+  rewriteLine(line, '/', () => ({ isZsh: false, defines: () => false })) !== null;
 
 /** Gives each line to the filter, as Codex does. @returns those for which it starts Node.js */
-function asked(lines: readonly string[], [shell = 'sh', ...flags]: readonly string[] = []): string[] {
+function asked(lines: readonly string[], [shell = 'sh', ...flags]: readonly string[] = [], cwd = '/make'): string[] {
   const filter = codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8'));
   const telling = filter.replace(/^ask_node\(\) \{.*?^\}/ms, `ask_node() { printf '%s\\n' "$call"; exit; }`);
   const file = join(folder(), 'filter-each.sh');
   writeFileSync(file, `while IFS= read -r event; do (\n${telling}) <<END\n$event\nEND\ndone\n`);
-  const calls = lines.map((command) => JSON.stringify({ cwd: '/make', tool_input: { command }, tool_use_id: 'make' }));
+  const calls = lines.map((command) => JSON.stringify({ cwd, tool_input: { command }, tool_use_id: 'make' }));
   const said = execFileSync(shell, [...flags, file], { input: `${calls.join('\n')}\n`, encoding: 'utf8' });
   return said
     .split('\n')
@@ -114,4 +114,12 @@ it('`meshwork` answers where `node` can not', () => {
 
 it('what has another shape is left to Node.js, which notes it', () => {
   expect(asked([['make'], { text: 'make' }] as never)).toHaveLength(2);
+});
+
+it('asks about every line in a project with settings, which may give it a lock', () => {
+  const root = join(folder(), 'an app');
+  writeTree(root, { '.meshwork.toml': 'locks.db = ["migrate"]\n', 'sub/file': '', 'clone/.git/HEAD': '' });
+  const lines = ['./migrate', 'git push'];
+  expect(asked(lines, ['sh'], join(root, 'sub'))).toEqual(lines);
+  expect(asked(lines, ['sh'], join(root, 'clone'))).toEqual([]);
 });

@@ -82,3 +82,22 @@ it.each<[string, unknown, Call]>([
 ])('%s in another shape is told, and changes nothing', (field, command, call) => {
   expect(ask(command, call)).toEqual({ output: null, unknown: [field] });
 });
+
+it.each([
+  ['./migrate up', true],
+  ['cd sub && ./migrate up', true],
+  ['git push origin', true],
+  ['git status', false],
+  ['cd .. && ./migrate up', false],
+])('in a project with locks, %s goes through meshwork: %s', (command, isRewritten) => {
+  const files = { 'app/.meshwork.toml': 'locks = { db = ["migrate", "git push"] }\n', 'app/sub/file': '' };
+  expect(ask(command, { files }).output !== null).toBe(isRewritten);
+});
+
+it.each(['[locks\n', 'locks = 3\n', '[locks]\ndb = [3, ""]\n'])(
+  'the faulty settings %j leave alone the command that corrects them',
+  (settings) => {
+    const files = { 'app/.meshwork.toml': settings };
+    expect(ask('cp good.toml .meshwork.toml', { files }).output).toBeNull();
+  },
+);

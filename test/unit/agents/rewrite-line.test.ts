@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 
 const rewritten = (line: string, isZsh = false, defined = ''): string | undefined =>
-  rewriteLine(line, () => ({ isZsh, defines: (name) => name === defined }))?.command;
+  rewriteLine(line, '/', () => ({ isZsh, defines: (name) => name === defined }))?.command;
 
 describe('a heavy line', () => {
   it.each([
