@@ -300,6 +300,7 @@ function peerFindings(mesh: Mesh, id: NodeId, name: string): PeerFindings {
     name,
     state: member?.state ?? null,
     ...(diagnostics.hasStopped(id) ? { stopped: true as const } : {}),
+    ...(mesh.isRestarting(id) ? { restarting: true as const } : {}),
     reachable: link !== null,
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
     dials,

@@ -26,6 +26,8 @@ export interface PeerFindings {
   readonly state: MemberState | null;
   /** Present only if its daemon was told to stop, and said so. */
   readonly stopped?: true;
+  /** Present only if its daemon has said that another one follows, which is not overdue yet. */
+  readonly restarting?: true;
   readonly reachable: boolean;
   /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;

@@ -62,7 +62,7 @@ it('the times of running and waiting jobs go on over restarts of origin and exec
   expect((await recordOf(waiting)).queue_ms).toBeGreaterThanOrEqual(waitedMs);
 });
 
-it('a node that restarts is called so by run, jobs, status and explain', async () => {
+it('a node that restarts is called so by run, jobs, status, explain and doctor', async () => {
   const run = desk().start(['run', '--on', 'tower', '--', gated('second')], { cwd });
   let said = '';
   run.child.stderr?.on('data', (bytes: Buffer) => (said += bytes.toString()));
@@ -72,11 +72,13 @@ it('a node that restarts is called so by run, jobs, status and explain', async (
     await until('run says something', () => said !== '');
     const asked = [['jobs'], ['status'], ['status', '--short', 'tower'], ['explain', '--', 'make']];
     shown.push(...(await Promise.all(asked.map((words) => desk().must(words, { cwd })))));
+    const { stdout } = await desk().run(['doctor'], { cwd });
+    shown.push(stdout.toString());
   });
   await until('run says that it is over', () => said.includes('is back'));
   writeFileSync(join(cwd, 'second'), '');
   expect((await run.done).code).toBe(0);
   expect(said).toBe('meshwork: tower is restarting its daemon; its jobs go on\nmeshwork: tower is back\n');
   for (const text of shown) expect(text).toContain('restarting');
-  expect(shown.join('\n')).not.toContain('unreachable');
+  expect(shown.join('\n')).not.toMatch(/unreachable|meshwork up\b/);
 });

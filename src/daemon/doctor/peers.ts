@@ -35,6 +35,8 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   if (reachable) return pass('link', 'is linked');
   const silent = state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
+  if (peer.restarting === true)
+    return fault('link', 'no link, it is restarting its daemon; its jobs go on, and it links again by itself');
   const reported = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
   const untried = `no address of it ${peer.dialling === true ? 'has answered yet' : 'is known'}`;
   const found = `no link, ${silent}: ${reported.join('; ') || untried}`;
