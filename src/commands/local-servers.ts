@@ -99,7 +99,7 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));
   const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);
-  const remedy = isUnsent ? `, and it is not sent along: \`--env ${left?.by}\` sends it` : '';
+  const remedy = isUnsent ? `, and it is not sent along (\`--env ${left?.by}\` sends it)` : '';
   const served = left === undefined ? null : ({ code: 'files', text: `${listenerText(left)}${remedy}` } as const);
   const ofOlder = `runs an older meshwork, which leads no port back here, and ${listenerText(first)}`;
   return {

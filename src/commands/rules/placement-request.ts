@@ -66,6 +66,7 @@ export const optionalTools = (
 export interface StaysHere {
   /** `files`: the command needs files outside the project, or a server of this machine. */
   readonly code: 'too_large' | 'secrets' | 'needs_prepare' | 'sync' | 'files' | 'products';
+  /** Completes "stays here because". A short remedy stands in parentheses, and a long one in further sentences. */
   readonly text: string;
   /** Even a node that the user names is refused: the command would seem to succeed there, so a notice is not enough. */
   readonly bindsNamed?: true;

@@ -132,7 +132,7 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
   );
   if (tree !== undefined) {
     const text = `the command names ${fromOwnFolder(project, tree)}, and other work trees of the repository are not sent`;
-    return { code: 'sync', text: `${text}: start it in that work tree` };
+    return { code: 'sync', text: `${text} (start it in that work tree instead)` };
   }
   const hasNoMode = (place: string): boolean =>
     rootsOf(project).some((root) => place === root || isAtOrBelow(join(root, '.git'), place));

@@ -542,8 +542,8 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];
   const remedy = links.every((link) => dependencies.some(({ folder }) => link.startsWith(`${folder}/`)))
     ? '`--sync FOLDER` sends the folder of such a package along'
-    : `leave ${pronoun} out (.meshworkignore, --exclude) where commands do without`;
-  return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there: ${remedy}`;
+    : `if commands do without, .meshworkignore or --exclude leaves ${pronoun} out`;
+  return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
 }
 
 /** This is short enough for the one line that a shim prints, so that both decisions are seen. */
@@ -551,7 +551,7 @@ function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
   const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];
   const choice = `\`${sendCommand(shown)}\` sends ${pronoun} along, \`${skipCommand(shown)}\` leaves ${pronoun} out`;
-  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret: ${choice}`;
+  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choice})`;
 }
 
 type ScanResult = Result<Scanned, ScanRefusal>;

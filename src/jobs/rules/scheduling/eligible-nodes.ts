@@ -94,16 +94,15 @@ function chooseCapable(
 ): Pick<Choice, 'nodes' | 'ground'> {
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
   const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
-  const stays = staysHere === null ? null : staysText(request.classReason, staysHere);
-  if (capable.length > 0)
-    return { nodes: capable, ground: stays === null ? { kind: 'capable', note } : byRule(stays + note) };
+  const staying = (although: string): Ground | null =>
+    staysHere === null ? null : byRule(staysText(request.classReason, staysHere, although));
+  if (capable.length > 0) return { nodes: capable, ground: staying(note) ?? { kind: 'capable', note } };
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node with its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
     return { nodes: [], ground: { kind: 'capable', note } };
   const lack = objectionText('this node', here.tools);
-  const ground: Ground = stays === null ? { kind: 'last resort', lack, note } : byRule(`${stays}, although ${lack}`);
-  return { nodes: [self], ground };
+  return { nodes: [self], ground: staying(`, although ${lack}`) ?? { kind: 'last resort', lack, note } };
 }
 
 /** Chooses the other node with the newest products. If it can't run the job, `note` says where they are. */

@@ -9,11 +9,16 @@ const TOOL_IS_RUN = ', which the command runs';
 /** Most reasons are phrases that follow a node's name. Those about files are clauses with a subject of their own. */
 const FOLLOWS_NAME = /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|does|did|could) /;
 
-export const staysText = (classReason: string, staysHere: { readonly text: string }): string =>
-  classReason + STAYS_HERE + staysHere.text;
+const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
+
+/** @param although is empty, or says what speaks against staying. It follows the cause, before any remedy */
+export function staysText(classReason: string, { text }: { readonly text: string }, although: string): string {
+  const cause = firstSentenceOf(text);
+  return classReason + STAYS_HERE + cause + although + text.slice(cause.length);
+}
 
 export const staysBecause = (route: string, staysHere: { readonly text: string }): boolean =>
-  route.includes(STAYS_HERE + staysHere.text);
+  route.includes(STAYS_HERE + firstSentenceOf(staysHere.text));
 
 /** The sentence of a route, without the place before it. */
 export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
@@ -56,7 +61,7 @@ export function leftOutText(nodes: readonly Rejection[], relaxHint: string): str
   const objections = named.map((node, at) => {
     const whole = objectionText(node.name, node.reasons);
     // A remedy is a sentence of its own, which has room only at the end.
-    const text = at === nodes.length - 1 ? whole : (whole.split('. ')[0] ?? whole);
+    const text = at === nodes.length - 1 ? whole : firstSentenceOf(whole);
     return node === lastRelaxable ? `${text} (${relaxHint})` : text;
   });
   const more = nodes.length - named.length;

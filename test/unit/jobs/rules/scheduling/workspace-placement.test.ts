@@ -91,6 +91,13 @@ describe('what keeps a command here', () => {
     expect(reasons(placement, 'gamma')).toEqual(['secrets']);
   });
 
+  test('what speaks against staying follows the cause, and the remedy comes last', () => {
+    const large = { code: 'too_large', text: 'the project is too large. Leave out data' } as const;
+    expect(route(decide({ staysHere: large }, nodes, { tools: ['cargo'] }))).toBe(
+      'here: `make` is heavy, but stays here because the project is too large, although this node has no cargo. Leave out data',
+    );
+  });
+
   test('also where this node is overloaded or full', () => {
     for (const state of [BUSY, FULL])
       expect(names(decide({ staysHere }, [self(state), candidate('beta')]))).toEqual(['here']);
