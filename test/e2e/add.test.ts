@@ -187,6 +187,21 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
   });
 
+  it.runIf(thorough)('leaves the build of a node in place if the new one cannot run a job with files', async () => {
+    const { box, desk, mesh } = made;
+    const broken = join(mesh.root, 'broken');
+    copyPackage('.', broken);
+    writeTree(broken, { 'dist/workspace-worker.js': "throw new Error('broken');\n" });
+    appendFileSync(join(broken, 'dist/cli.js'), '\n// another build\n');
+    const worker = join(box.home, '.local/lib/meshwork/dist/workspace-worker.js');
+    const before = readFileSync(worker, 'utf8');
+    desk.install(join(broken, 'dist/cli.js'));
+    const ran = await desk.run(['add', 'box']).finally(() => desk.install(null));
+    expect(ran.stderr.toString()).toMatch(/running a small job with the new build at box failed.*box is as it was/s);
+    expect(readFileSync(worker, 'utf8')).toBe(before);
+    expect(readdirSync(join(box.home, '.local/lib'))).toEqual(['meshwork']);
+  });
+
   it.runIf(thorough)('has told that node which folders it made, so that `uninstall` there removes them', async () => {
     const { home } = made.box;
     const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], { env: { HOME: home } })

@@ -58,6 +58,8 @@ export async function install(survey: MachineSurvey, { ssh, cliPath, host, say, 
   const remote = remoteNode(ssh, host, survey);
   undo.push({ what: 'its copy of meshwork', act: () => remote.removeUnpacked() });
   await remote.unpack(cliPath);
+  // As with `upgrade`, no build is replaced by one that can't run a job. A first installation has nothing to lose.
+  if (survey.installed !== null) await remote.proveUnpacked();
   undo.push({ what: 'its copy of meshwork', act: () => remote.restoreOld() });
   await remote.install();
   say('copied meshwork to ~/.local/lib/meshwork');

@@ -152,6 +152,11 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       const { failed, shortMessage } = await tar;
       if (failed) throw new MeshError('io', `packing meshwork here failed: ${shortMessage}`);
     },
+    /** Has the copied package run a small job with files, on scratch nodes of its own. */
+    async proveUnpacked(): Promise<void> {
+      const words = [survey.node ?? 'node', `${lib}.new/dist/cli.js`, 'upgrade', '--prove'];
+      await ssh.mustRun('running a small job with the new build', `exec ${words.map(quote).join(' ')}`);
+    },
     removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${next}`),
     /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
     install: () => step('installing', `put_in_place ${quote(launcherOf(lib, survey))}`),
