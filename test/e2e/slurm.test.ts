@@ -80,6 +80,11 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     expect(await record('exit 139')).toMatchObject({ reason: 'exited', return_code: 139, stderr: '' });
   });
 
+  it('begins a line of its own for what Slurm says of the end', async () => {
+    const line = `trap 'printf unfinished >&2; exit 3' TERM; scancel $SLURM_JOB_ID; sleep 600 & wait`;
+    expect((await record(line))['stderr']).toMatch(/unfinished\nmeshwork: Slurm says: /);
+  });
+
   it('gives a terminal, which can be attached to', async () => {
     const line = 'test -t 0 && test -t 2 && until read -t 0.2 a; do printf "ready?"; done && echo "got $a"; exit 4';
     const { job_id: job } = await record(line, ['--background', '--tty']);

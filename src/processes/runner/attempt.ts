@@ -258,7 +258,10 @@ export class Attempt {
 
   /** Writes a line to the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
   #writeNotice(text: string): void {
-    this.#pumps.at(-1)?.write(TEXT.encode(`meshwork: ${text}${this.#order.terminal === null ? '' : '\r'}\n`));
+    const lineEnd = this.#order.terminal === null ? '\n' : '\r\n';
+    // An unfinished line of stdout counts, too, since a reader may join both streams.
+    const start = this.#pumps.some((pump) => pump.isMidLine) ? lineEnd : '';
+    this.#pumps.at(-1)?.write(TEXT.encode(`${start}meshwork: ${text}${lineEnd}`));
   }
 
   /** Finds the command's program, and says on its stderr if a folder hangs. Null if the attempt is ended first. */
@@ -354,8 +357,7 @@ export class Attempt {
     if (this.#launch === null || cause !== 'exited')
       return this.#finish(outcomeOf(cause, exit), leftRunning, durationMs);
     const { outcome, note } = await this.#launch.end(exit);
-    if (note !== undefined) this.#writeNotice(note);
-    return this.#finish(outcome, 0, durationMs);
+    return this.#finish(outcome, 0, durationMs, note);
   }
 
   /**
@@ -393,12 +395,14 @@ export class Attempt {
     return this.#pumps.reduce((sum, pump) => sum + pump.bytes, 0);
   }
 
-  async #finish(outcome: Outcome, leftRunning: number, durationMs: number): Promise<RunResult> {
+  /** @param note a line that follows all of the command's output */
+  async #finish(outcome: Outcome, leftRunning: number, durationMs: number, note?: string): Promise<RunResult> {
     for (const pump of this.#pumps) {
       if (this.#command === null) pump.end();
       else pump.drain();
     }
     await Promise.all(this.#pumps.map((pump) => pump.done));
+    if (note !== undefined) this.#writeNotice(note);
     if (this.#launch !== null) await this.#launch.remove();
     const bytesOf = (stream: LogStream): number => this.#pumps.find((pump) => pump.stream === stream)?.bytes ?? 0;
     return {

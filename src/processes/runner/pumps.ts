@@ -1,5 +1,5 @@
 import type { Readable, Writable } from 'node:stream';
-import { type Logger, messageOf, systemCodeOf } from '../../util/index.ts';
+import { type Logger, messageOf, NEWLINE, systemCodeOf } from '../../util/index.ts';
 import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
 import type { IncomingStream, StreamMux } from '../../protocol/stream-mux.ts';
@@ -22,6 +22,8 @@ export class OutputPump {
   /** Bytes that the command wrote, including dropped ones. */
   bytes = 0;
   truncated = false;
+  /** Whether the last line that reached the log is unfinished. */
+  isMidLine = false;
   #source: Readable | null = null;
   #sourceEnded = false;
   #staysOpen = false;
@@ -52,10 +54,10 @@ export class OutputPump {
     if (this.#sourceEnded) source.destroy();
   }
 
-  /** Adds a message of the runner to the output if no process could be started, as a shell would. */
+  /** Adds a message of the runner to the output, as a shell does if no process could be started. */
   write(bytes: Uint8Array): void {
     this.bytes += bytes.byteLength;
-    this.#output.log.append(this.stream, bytes);
+    this.#append(bytes);
   }
 
   /** Called when the process tree is gone. Reads what is left in the pipe, even if another process holds it open. */
@@ -99,7 +101,7 @@ export class OutputPump {
     const bytesLeft = Math.max(0, this.#bytesMax - this.bytes);
     this.bytes += chunk.byteLength;
     if (chunk.byteLength > bytesLeft) this.truncated = true;
-    if (bytesLeft > 0) this.#output.log.append(this.stream, chunk.subarray(0, bytesLeft));
+    if (bytesLeft > 0) this.#append(chunk.subarray(0, bytesLeft));
     if (this.#drainedBytes === null) {
       if (this.#output.isAhead(this.stream)) this.#source?.pause();
       return;
@@ -107,6 +109,11 @@ export class OutputPump {
     this.#drainedBytes += chunk.byteLength;
     if (this.#drainedBytes > DRAIN_BYTES_MAX) this.end();
     else if (!this.#staysOpen) this.#endOnceSilent();
+  }
+
+  #append(bytes: Uint8Array): void {
+    this.isMidLine = bytes.at(-1) !== NEWLINE;
+    this.#output.log.append(this.stream, bytes);
   }
 
   #endOnceSilent(): void {
