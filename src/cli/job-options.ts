@@ -44,6 +44,8 @@ export interface JobOptions extends SyncOptions {
   readonly junit?: string;
   /** Internal: the batch id for the parts of a split test suite, when the split run is itself a job. */
   readonly splitId?: string;
+  /** Internal: the submitter of the split run prints its last lines. */
+  readonly splitQuiet?: boolean;
   /** Set by `meshwork shell`. */
   readonly isShell?: boolean;
   readonly record?: boolean;
@@ -93,6 +95,7 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
     .option('--split', 'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed')
     .option('--junit <file>', 'with --split: write one JUnit report of all parts')
     .addOption(new Option('--split-id <id>', 'internal: the split run is a job').hideHelp())
+    .addOption(new Option('--split-quiet', 'internal: its submitter prints the summary').hideHelp())
     .option('--live', 'bring its changes back while it runs, as is done for shells, dev servers and watchers')
     .option('--merge', 'write stdout and stderr to stdout, in the order written')
     .option(

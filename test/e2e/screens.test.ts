@@ -156,3 +156,23 @@ it('without a terminal the output stays exact, and only a line of meshwork ends 
   ]);
   expect((await shell(`${leaves} 2>&1`)).stdout.toString()).toMatch(/^out\nmeshwork: 1 process/);
 });
+
+describe('the summary of a split run without a terminal', () => {
+  const suite = (after: string): string => `'printf before; sh unit.sh; ${after}'`;
+
+  it.each(['printf after', 'printf after >&2'])('begins a line of its own after `%s`', async (after) => {
+    const { stdout } = await shell(`mw run --split -- ${suite(after)} 2>&1`);
+    expect(stdout.toString()).toMatch(/after\nmeshwork: .*\n$/);
+    expect(stdout.toString()).not.toMatch(/.meshwork: /);
+  });
+
+  it('begins a line of its own after the last unit', async () => {
+    const { stdout } = await shell('mw run --split -- sh unit.sh 2>&1');
+    expect(stdout.toString()).toMatch(/unit [ab]\nmeshwork: .*\n$/);
+  });
+
+  it('begins a line of its own in the log of a job in the background', async () => {
+    const { stdout } = await shell(`mw logs -f $(mw run --split --background -- ${suite('printf after >&2')}) 2>&1`);
+    expect(stdout.toString()).toMatch(/after\nmeshwork: /);
+  });
+});

@@ -20,7 +20,16 @@ import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
 import { hasOneOutput } from '../screen.ts';
 import { showNotice, writeJobOutput } from './live-notices.ts';
-import { ownNameOf, reportEnd, reportDetached, reportRefusal, reportToPeople, isTerse, traceOf } from './run-report.ts';
+import {
+  ownNameOf,
+  printSplitSummary,
+  reportEnd,
+  reportDetached,
+  reportRefusal,
+  reportToPeople,
+  isTerse,
+  traceOf,
+} from './run-report.ts';
 import { controlJob, getsTerminal, isUserTyped, JobTerminal, withTerminal } from './terminal.ts';
 import { WaitLine } from '../progress-bar.ts';
 import { allLocks } from '../../client/job-spec.ts';
@@ -98,11 +107,14 @@ interface PlannedJob {
 }
 
 /** Splits a command if `--split` says so, or its project's `[split] auto`. */
-async function planJob(api: ApiClient, spec: JobSpec, call: JobCall): Promise<PlannedJob> {
+async function planJob(api: ApiClient, spec: JobSpec, call: JobCall, hasTerminal: boolean): Promise<PlannedJob> {
   const { options, json } = call;
   const mayBeAutomatic = options.auto === true && ![options.tty, options.trace, options.live].includes(true);
   const isSplit = options.split === true || (mayBeAutomatic && (await askSplitOffer(api, spec, null)).auto);
-  return isSplit ? asSplitRun(api, spec, call, json ? ['--json'] : []) : { spec, splitId: null, notices: [] };
+  if (!isSplit) return { spec, splitId: null, notices: [] };
+  if (json) return asSplitRun(api, spec, call, ['--json']);
+  // With pipes, only this process knows when all output has come, and whether its last line is finished.
+  return asSplitRun(api, spec, call, hasTerminal ? [] : ['--split-quiet']);
 }
 
 async function asSplitRun(api: ApiClient, spec: JobSpec, call: JobCall, more: readonly string[]): Promise<PlannedJob> {
@@ -127,7 +139,7 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToForward(options);
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
-  const planned = await planJob(api, spec, call).catch(closing(api));
+  const planned = await planJob(api, spec, call, terminal !== null).catch(closing(api));
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   const waitLine = new WaitLine(process.stderr, printError);
   // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes still come back.
@@ -171,9 +183,10 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
     }
     const isOwnEnd = interrupted() !== null || output.isReaderGone() || terminal?.hasEndedJob === true;
     if (json) printJson(await documentOf(api, call, planned, withOutput(result, stdout, stderr)));
-    // The job of a split run has printed its own last lines.
-    else if (planned.splitId !== null) reportEnd(result, isOwnEnd);
-    else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
+    else if (planned.splitId !== null) {
+      printSplitSummary(await readSplitFacts(call.home, planned.splitId), spec);
+      reportEnd(result, isOwnEnd);
+    } else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
     // A job may end before it learns that its reader has gone. Run locally, the program would have died of SIGPIPE.
     const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
     if (output.isReaderGone() && isCutShort) return signalExitCode('SIGPIPE');

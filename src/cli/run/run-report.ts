@@ -11,6 +11,7 @@ import {
 } from '../../util/index.ts';
 import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { changeCounts, nullIfRefused, refusalReport } from '../../client/run-reports.ts';
+import type { SplitFacts } from '../../client/split/own-run.ts';
 import type { ApiClient, JobSpec, JobTrace, RunObject } from '../../client/types.ts';
 import { addChanges, folderInProject, leftLines, EMPTY_TOTALS, printRemarks, printChanges } from './changes-view.ts';
 import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
@@ -26,6 +27,13 @@ export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
   printWaitingNotices();
   const cancellation = isOwnEnd ? [] : cancellationOf(result);
   for (const line of [...otherNotices(result), ...failureOf(result), ...cancellation]) printError(line);
+}
+
+/** Prints the changes and last lines of a split run; nothing if its job has left no lines to print. */
+export function printSplitSummary(facts: SplitFacts | null, { cwd, sync }: JobSpec): void {
+  if (facts?.lastLines === undefined) return;
+  if (facts.changes !== undefined) printChanges(addChanges(EMPTY_TOTALS, facts.changes, null), cwd, sync?.root ?? null);
+  for (const line of facts.lastLines) printError(line);
 }
 
 /** If contact with a job was lost, finds the notice that names a command to recover. It is appended to the error. */

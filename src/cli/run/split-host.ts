@@ -19,10 +19,10 @@ import { commandHistory } from '../../client/split/suite-history.ts';
 import { failureLinesOf, type Summary, summaryOf } from '../../client/split/summary.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { type JobCall, jobSpecOf } from '../job-options.ts';
-import { printError } from '../output.ts';
+import { printErrorLines } from '../output.ts';
 import { runInPlace } from './auto-command.ts';
-import { addChanges, EMPTY_TOTALS, printChanges } from './changes-view.ts';
 import { EXIT_MESHWORK, onSignal } from './exit-code.ts';
+import { printSplitSummary } from './run-report.ts';
 
 /** After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it is killed. */
 const CALLS_END_MS_MAX = 4 * MS_PER_SECOND;
@@ -45,11 +45,13 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const isCancelled = stoppedBy() !== null;
     const unsplit = isCancelled ? { notices: [] } : nothingCaught(call, settings);
     const facts = summary === null ? unsplit : withJunitWritten(summary, options.junit);
-    writeJsonFile(reportFileOf(home, batch), facts, { makesFolder: true });
+    const withLines = { ...facts, lastLines: lastLinesOf(facts, settings) };
+    const isQuiet = options.splitQuiet === true;
+    writeJsonFile(reportFileOf(home, batch), isQuiet ? withLines : facts, { makesFolder: true });
     const history = { alone_ms: summary?.aloneMs ?? 0, costs_ms: [], was_hinted: true };
     if (!isCancelled) await commandHistory(home, spec.cwd, lineOf(spec.command)).write(history);
     // With --json, the submitter puts these facts into the run object.
-    if (!json) printFacts(facts, spec, settings);
+    if (!json && !isQuiet) printIntoLog(withLines, spec);
     return facts.error === undefined ? exitCode : EXIT_MESHWORK;
   } finally {
     session.remove();
@@ -120,15 +122,16 @@ function withJunitWritten({ facts, cases }: Summary, file: string | undefined): 
   }
 }
 
-function printFacts(
-  { changes, notices, tests, route, error }: SplitFacts,
-  spec: JobSpec,
-  settings: SplitSettings,
-): void {
-  if (changes !== undefined) printChanges(addChanges(EMPTY_TOTALS, changes, null), spec.cwd, spec.sync?.root ?? null);
+function lastLinesOf({ notices, tests, route, error }: SplitFacts, settings: SplitSettings): string[] {
   const failures = tests === undefined ? [] : failureLinesOf(tests);
   const fault = error === undefined ? [] : `${error.message} [${error.code}]`;
   // The call has said this one before its listing.
   const unsaid = notices.filter((notice) => notice !== listingNoticeOf(settings));
-  for (const line of [unsaid, failures, route ?? [], fault].flat()) printError(line);
+  return [unsaid, failures, route ?? [], fault].flat();
+}
+
+/** Prints the summary as output of this job. Only a terminal can tell whether the command has ended its last line. */
+function printIntoLog(facts: Required<Pick<SplitFacts, 'lastLines'>> & SplitFacts, spec: JobSpec): void {
+  if (!process.stderr.isTTY && facts.lastLines.length > 0) printErrorLines('\n');
+  printSplitSummary(facts, spec);
 }

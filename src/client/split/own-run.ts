@@ -34,6 +34,8 @@ type FactsOfParts = 'executed_on' | 'executed_on_id' | 'os' | 'arch' | 'changes'
 export interface SplitFacts extends Pick<RunReport, 'notices'>, Partial<Pick<RunReport, FactsOfParts>> {
   readonly tests?: Tests;
   readonly parts?: readonly PartReport[];
+  /** The summary for people, if the job has left it for its submitter to print. It is no part of the run object. */
+  readonly lastLines?: readonly string[];
 }
 
 export type SplitReport = RunReport & Pick<SplitFacts, 'tests' | 'parts'>;
@@ -136,7 +138,7 @@ export async function readSplitFacts(home: Home, batch: string): Promise<SplitFa
 /** Joins the run object of a split run's job with its facts. An error of the job itself comes first. */
 export function withSplitFacts<R extends RunReport>(run: R, facts: SplitFacts | null): R & SplitReport {
   if (facts === null) return run;
-  const { notices, error, ...rest } = facts;
+  const { notices, error, lastLines: _lastLines, ...rest } = facts;
   const isLost = error !== undefined && run.error === undefined && run.reason === 'exited';
   return { ...run, ...rest, notices: [...run.notices, ...notices], ...(isLost ? { error, success: false } : {}) };
 }
