@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import { CHECKOUT } from '../loopback-mesh.mjs';
 import { halveSpeed } from './half-speed.mjs';
 import { LINKS } from './network.mjs';
-import { check } from './programs.mjs';
+import { check, until } from './programs.mjs';
 import { seconds, verdict } from './report.mjs';
 import { meshwork, runThere, withTestbed } from './testbed.mjs';
 
 /** The targets hold for suites of this length. On a fast machine, the files are copied until it is reached. */
 const SUITE_MS_MIN = 60_000;
 const COPIES_MAX = 4;
+const CALM_PERCENT = 15;
 const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
 /** The package ships neither what these tests import nor the files of its repository. */
 const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
@@ -48,7 +49,7 @@ async function installSuite(programs, cwd, scale) {
 
 const passedOf = ({ stdout }) => Number(/Tests .*?(\d+) passed/.exec(stdout)?.[1]);
 
-async function measure({ here, there, path, programs }, scale) {
+async function measure({ here, there, path, programs, mesh }, scale) {
   const cwd = path('suite');
   const addFiles = await installSuite(programs, cwd, scale);
   const timed = async (host, ...words) => {
@@ -67,7 +68,11 @@ async function measure({ here, there, path, programs }, scale) {
     const share = ms / whole.ms;
     return [title, seconds(ms), `${share.toFixed(2)} ×`, target && verdict(`≤ ${target} ×`, share <= target), parts];
   };
+  // A split run plans differently for a node that still reports the load of the run before.
+  const isCalm = async () =>
+    (await mesh.status('here')).nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
   const bySplit = async (title, target) => {
+    await until('calm nodes', isCalm);
     const { stdout, code, ms } = await timed(here, ...meshwork('run', '--split', '--json', '--', 'npm', 'test'));
     const { tests, parts, notices } = JSON.parse(stdout);
     const fault = `exit ${whole.code} with ${passedOf(whole)} passed, but split exit ${code}: ${JSON.stringify({ notices, tests })}`;

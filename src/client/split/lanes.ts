@@ -10,6 +10,13 @@ import type { CallHistory } from './suite-history.ts';
 const FIRST_SHARE = 2 / 3;
 /** The rest of a node's work becomes a separate part only if it takes as long as this many test runner starts. */
 const REST_STARTS_MIN = 2;
+/**
+ * The same once costs and speed are measured, when the rest only guards against surprises. A further part costs more
+ * than a start, since the test runner loads the project's code again, so only a long suite can afford that guard.
+ */
+const MEASURED_REST_STARTS_MIN = 30;
+/** From this use of its processor on, a node is not expected to be as fast as in earlier runs. */
+const BUSY_PERCENT = 50;
 /** The names of a part's units must fit into one line, and into one pattern of ctest. */
 const PART_CHARS_MAX = 28_000;
 const UNIT_EXTRA_CHARS = 6;
@@ -74,20 +81,21 @@ function assign(pieces: readonly Piece[], lanes: readonly Lane[], startMs: numbe
 
 /**
  * The next part for a node that is free; empty if others will do the rest sooner.
- * @param isSure whether the costs and the node's speed were measured, so that nothing need be kept for later
+ * @param isMeasured whether the costs and the node's speed were measured
  */
 export function nextPart(
   pending: readonly Piece[],
   own: Lane,
   others: readonly Lane[],
-  { startMs, isSure }: { readonly startMs: number; readonly isSure: boolean },
+  { startMs, isMeasured }: { readonly startMs: number; readonly isMeasured: boolean },
 ): Piece[] {
   const [share = []] = assign(pending, [own, ...others], startMs).shares;
   const first = takeWhile(share, FIRST_SHARE * costOf(share), ({ costMs }) => costMs);
   const rest = share.slice(first.length);
-  const isRestSmall = costOf(rest) / own.speed < REST_STARTS_MIN * startMs || unitsOf(rest).length < own.width;
+  const restMsMin = (isMeasured ? MEASURED_REST_STARTS_MIN : REST_STARTS_MIN) * startMs;
+  const isRestSmall = costOf(rest) / own.speed < restMsMin || unitsOf(rest).length < own.width;
   const charsOf = ({ units }: Piece): number => units.reduce((sum, { id }) => sum + id.length + UNIT_EXTRA_CHARS, 0);
-  return takeWhile(isSure || isRestSmall || others.length === 0 ? share : first, PART_CHARS_MAX, charsOf);
+  return takeWhile(isRestSmall || others.length === 0 ? share : first, PART_CHARS_MAX, charsOf);
 }
 
 /** The first pieces, up to the one that reaches the bound. */
@@ -113,7 +121,6 @@ const OVERDUE_SHARE = 0.5;
 const WORK_SHARE_MIN = 0.2;
 /** While costs are only guessed, a node must have run this many units before its measured speed is trusted. */
 const SAMPLE_UNITS_MIN = 8;
-const SLOW_SHARE = 0.7;
 
 export interface Part extends StartedPart {
   readonly pieces: readonly Piece[];
@@ -128,12 +135,20 @@ export interface Node {
   readonly width: number;
   /** The node's expected speed, from earlier runs or else from its cores. */
   readonly expected: number;
+  /** An earlier run has measured that speed, and nothing else keeps the node busy now. */
+  readonly isSpeedMeasured: boolean;
   /** When the node is expected to have the project's files and a free slot. */
   readonly readyMs: number;
   /** The build folders here that the tests may use, and that don't travel to the node. */
   readonly lackedBuilds: readonly string[];
   part: Part | null;
   readonly done: { readonly costMs: number; readonly workMs: number; readonly times: Map<string, number> }[];
+}
+
+/** On this node, one job and some use of the processor are the split run's own. */
+function hasOtherWork({ jobs_running: jobs, cpu_percent: cpuPercent }: StatusReport['nodes'][number], isHere: boolean) {
+  if (isHere) return (jobs ?? 0) > 1;
+  return (jobs ?? 0) > 0 || (cpuPercent ?? 0) >= BUSY_PERCENT;
 }
 
 /** The nodes that automatic routing would take, this one first. `slowness`: the time there divided by that here. */
@@ -151,7 +166,9 @@ export function nodesOf(explained: ExplainReport, status: StatusReport, suite: S
       const waitMs = isHere ? 0 : ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
       const width = suite.isParallel ? (member?.cores ?? 1) : 1;
       const lackedBuilds = usesBuildsHere ? (lacked_builds ?? []) : [];
-      const known = { id, name, isHere, width, lackedBuilds, expected: history.speeds[id] ?? byRouting };
+      const isBusy = member !== undefined && hasOtherWork(member, isHere);
+      const speed = { expected: history.speeds[id] ?? byRouting, isSpeedMeasured: id in history.speeds && !isBusy };
+      const known = { id, name, isHere, width, lackedBuilds, ...speed };
       return [{ ...known, readyMs: performance.now() + waitMs, part: null, done: [] }];
     },
   );
@@ -208,10 +225,8 @@ export class Lanes {
 
   nextPart(node: Node, pending: readonly Piece[]): Piece[] {
     const others = this.active.filter((other) => other !== node).map((other) => this.laneOf(other));
-    // A start costs most on a slow node, so one that is known to be slow gets all of its share at once.
-    const isSlow = this.active.some(({ expected }) => node.expected < SLOW_SHARE * expected);
-    const isSure = this.areCostsKnown && (node.done.length > 0 || isSlow);
-    return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isSure });
+    const isMeasured = this.areCostsKnown && (node.done.length > 0 || node.isSpeedMeasured);
+    return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isMeasured });
   }
 
   /** Notes a part that ran to its end. @param ran the time of each unit, as the runner reports it */

@@ -13,7 +13,7 @@ const STREAMS = { write: () => undefined, announce: () => undefined, showProgres
 const WAIT_MS = 60_000;
 
 const nodeOf = (name: string): Node => {
-  const ready = { width: 1, expected: 1, readyMs: 0, lackedBuilds: [], part: null, done: [] };
+  const ready = { width: 1, expected: 1, isSpeedMeasured: false, readyMs: 0, lackedBuilds: [], part: null, done: [] };
   return { id: name, name, isHere: name === 'here', ...ready };
 };
 

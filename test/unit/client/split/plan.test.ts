@@ -28,6 +28,7 @@ function play(
   speeds: readonly number[],
   expected: readonly number[],
   areKnown: boolean,
+  isSpeedMeasured: boolean,
 ): { share: number; parts: number } {
   const nodes = expected.map((speed, at): Node => {
     return {
@@ -36,6 +37,7 @@ function play(
       isHere: at === 0,
       width: 1,
       expected: speed,
+      isSpeedMeasured,
       readyMs: 0,
       lackedBuilds: [],
       part: null,
@@ -74,12 +76,13 @@ describe('a run on two nodes', () => {
   afterEach(() => void vi.useRealTimers());
 
   it.each([
-    ['without durations', [1, 1], [1, 1], false, 0.6, 7],
-    ['with durations', [1, 1], [1, 1], true, 0.55, 4],
-    ['with a node that is known to be slow', [1, 0.5], [1, 0.5], true, 0.73, 4],
-    ['with a node that has become slow', [1, 0.5], [1, 1], true, 0.75, 5],
-  ])('%s', (_, speeds, expected, areKnown, shareMax, partsMax) => {
-    const { share, parts } = play(speeds, expected, areKnown);
+    ['a first run takes little more than half the time', [1, 1], [1, 1], false, false, 0.6, 7],
+    ['a later run gives each node its share at once', [1, 1], [1, 1], true, true, 0.53, 2],
+    ['a node that is known to be slow gets a smaller share', [1, 0.5], [1, 0.5], true, true, 0.73, 2],
+    ['a busy node gives part of its share back', [1, 0.5], [1, 1], true, false, 0.75, 5],
+    ['a node that has become slow unseen costs about as much as no split', [1, 0.5], [1, 1], true, true, 1.05, 2],
+  ])('%s', (_, speeds, expected, areKnown, isSpeedMeasured, shareMax, partsMax) => {
+    const { share, parts } = play(speeds, expected, areKnown, isSpeedMeasured);
     expect(share).toBeLessThanOrEqual(shareMax);
     expect(parts).toBeLessThanOrEqual(partsMax);
   });
@@ -91,10 +94,15 @@ describe('a part', () => {
     ...Array.from({ length: 11 }, (_, at) => pieceOf(`f${at}`, 5000)),
     pieceOf('failed', 10, true),
   ]);
-  const first = { startMs: START_MS, isSure: false };
+  const first = { startMs: START_MS, isMeasured: false };
 
   it('begins with what failed last time', () => {
     expect(nextPart(pieces, idle, [idle], first)[0]?.units).toEqual([{ id: 'failed' }]);
+  });
+
+  it('leaves a rest of a long suite, although costs and speeds are measured', () => {
+    const long = Array.from({ length: 12 }, (_, at) => pieceOf(`f${at}`, 60_000));
+    expect(nextPart(long, idle, [idle], { startMs: START_MS, isMeasured: true })).toHaveLength(4);
   });
 
   it('leaves no rest that would keep most cores idle', () => {
