@@ -11,16 +11,45 @@ import type { SplitCommand } from './command-words.ts';
 const isInPath = (name: string): boolean =>
   (process.env['PATH'] ?? '').split(delimiter).some((folder) => existsSync(join(folder, name)));
 
-/** A hint for a command whose first word is the name of a node, and of no program here; else null. */
+/** How ssh and scp name a machine: `tower`, `ada@tower` or `tower:`. */
+const MACHINE = /^(?:[^@\s]+@)?([^@:\s]+):?$/;
+/** The beginning of a shell line that may name a node, and the rest of it. */
+const LINE = /^\s*((?:on\s+)?\S+)\s*(?:--(?:\s+|$))?(.*)$/s;
+
+interface Meant {
+  /** The word that was taken for the program. */
+  readonly program: string;
+  readonly node: string;
+  readonly command: readonly string[];
+}
+
+/** Reads the words as a node's name and a command; null if they don't begin with anything like such a name. */
+function meantBy(words: readonly string[]): Meant | null {
+  const typed = words.length === 1 ? wordsOfLine(words[0] ?? '') : words;
+  const [program = ''] = typed;
+  const [machine = '', ...command] = program === 'on' && typed.length > 1 ? typed.slice(1) : typed;
+  const node = MACHINE.exec(machine)?.[1] ?? '';
+  return isNodeName(node) ? { program, node, command } : null;
+}
+
+/** Takes the first words off a shell line. The rest stays one word, so that it is still a line. */
+function wordsOfLine(line: string): string[] {
+  const [, start = '', rest = ''] = LINE.exec(line) ?? [];
+  return [...start.split(/\s+/), ...(rest === '' ? [] : [rest])];
+}
+
+/** A hint for a command that begins with the name of a node, and with that of no program here; else null. */
 export async function misplacedNode({ command, own, words }: SplitCommand, connect: Connect): Promise<string | null> {
-  const [first = '', ...after] = words;
   if (own.some((word) => /^--(?:on(?:=|$)|local$|auto$)/.test(word))) return null;
-  if (!isNodeName(first) || isInPath(first)) return null;
+  const meant = meantBy(words);
+  if (meant === null || isInPath(meant.program)) return null;
   const status = await askDaemon(connect, 'status', {}).catch(nullIfRefused);
   const names = status === null ? [] : [...status.nodes.map(({ name }) => name), 'all'];
-  if (!names.some((name) => name.toLowerCase() === first.toLowerCase())) return null;
+  if (!names.some((name) => name.toLowerCase() === meant.node.toLowerCase())) return null;
   const options = own.at(-1) === command?.name() ? '' : ' …';
-  const rest = after.length === 0 ? 'COMMAND' : after.map(quote).join(' ');
-  const line = cliCommand(`${command?.name()} --on ${first}${options} ${rest.startsWith('-') ? '' : '-- '}${rest}`);
-  return `\`${first}\` was taken for the program to run. --on names a node: \`${line}\``;
+  const rest = meant.command.length === 0 ? 'COMMAND' : meant.command.map(quote).join(' ');
+  const line = cliCommand(
+    `${command?.name()} --on ${meant.node}${options} ${rest.startsWith('-') ? '' : '-- '}${rest}`,
+  );
+  return `\`${meant.program}\` was taken for the program to run. --on names a node: \`${line}\``;
 }

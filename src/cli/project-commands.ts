@@ -215,6 +215,7 @@ export function addShelfCommands(program: CliCommand): void {
 
 /** `apply`: applies a job's held or undone changes. For named `paths`, also its versions that lost a conflict. */
 export async function applyCommand(context: CliContext, job: string, paths: readonly string[]): Promise<number> {
+  requireJobName(job, `The job comes first: \`${cliCommand(`apply JOB ${pathWord(job)}`)}\``);
   const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
   return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
 }
@@ -225,6 +226,13 @@ export async function undoCommand({ connect, json }: CliContext, words: readonly
   const named = JOB_NAME.test(first) ? { job: first, ...pathsOf(rest) } : pathsOf(words);
   const report = await withApi(connect, (api) => api.call('undo', { ...named, cwd: currentFolder() }));
   return printApplied(report, undoView, json);
+}
+
+/** People type a path where a job belongs, as they would for git. @throws MeshError `job_unknown` */
+function requireJobName(word: string, remedy: string): void {
+  if (JOB_NAME.test(word)) return;
+  const text = `${word} is no id of a job; nothing was changed. ${remedy}. \`${cliCommand('jobs')}\` lists the ids`;
+  throw new MeshError('job_unknown', text);
 }
 
 function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
@@ -246,6 +254,8 @@ export async function diffCommand(
   name: string | undefined,
   { stat = false }: { readonly stat?: boolean } = {},
 ): Promise<void> {
+  const whole = cliCommand(stat ? 'diff --stat' : 'diff');
+  if (name !== undefined) requireJobName(name, `diff takes no paths: \`${whole}\` shows all that the last job changed`);
   return withApi(connect, async (api) => {
     const first = await api.call('diff', { ...(name === undefined ? {} : { job: name }), cwd: currentFolder() });
     const { job, notices, git } = first;

@@ -18,6 +18,11 @@ describe('the name of a node in the place of the command', () => {
     ["run TOWER 'cd src && make'", "run --on TOWER -- 'cd src && make'"],
     ['run tower --timeout 1m -- make', 'run --on tower --timeout 1m -- make'],
     ['run --no-ports all -- uptime', 'run --on all … -- uptime'],
+    ['run tower: make', 'run --on tower -- make'],
+    ['run ada@tower -- make', 'run --on tower -- make'],
+    ['run on tower -- make', 'run --on tower -- make'],
+    ["run 'tower make'", 'run --on tower -- make'],
+    ["run 'on tower -- make -j8'", "run --on tower -- 'make -j8'"],
     ['map tower -- gzip ::: a', 'map --on tower -- gzip ::: a'],
     ['explain tower -- make', 'explain --on tower -- make'],
     ['run --background tower -- make', 'run --on tower … -- make'],
@@ -33,7 +38,11 @@ describe('the name of a node in the place of the command', () => {
     writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
     const ran = await type(root, 'PATH=$PWD/bin:$PATH meshwork run tower -- make');
     expect(ran).toMatchObject({ code: 3, stdout: '-- make\n', stderr: expect.not.stringContaining('--on names') });
-    expect((await type(root, 'meshwork run no-such-program -- make')).stderr).not.toContain('--on names');
+    writeScript(join(root, 'bin/on'), 'exit 3');
+    for (const words of ['no-such-program -- make', 'ada@nowhere make', 'on tower make', "'tower make'"]) {
+      const { stderr } = await type(root, `PATH=$PWD/bin:$PATH meshwork run ${words}`);
+      expect(stderr, words).not.toContain('--on names');
+    }
   });
 });
 
@@ -48,6 +57,13 @@ describe('what a command has changed', () => {
     expect(files[0]).toEqual({ path: 'a.txt', state: 'applied', insertions: 2, deletions: 1, binary: false });
     const { stdout: job } = await type(root, `meshwork undo --json | grep -oE '[0-9A-Z]{26}' | head -1`);
     expect((await type(root, `meshwork diff --stat ${job}`)).stdout).toContain(' a.txt   | 3 ++- (undone)\n');
+  });
+
+  it.each([
+    ['diff --stat sub', /sub is no id of a job.* diff takes no paths: `meshwork diff --stat.*` shows all/],
+    ['apply src/a.c', /The job comes first: `meshwork apply JOB src\/a\.c.*\[job_unknown\]/],
+  ])('is not found by a path alone, so `%s` says what to type', async (typed, said) => {
+    expect((await type(emptyProject(), `meshwork ${typed}`)).stderr).toMatch(said);
   });
 
   it('keeps the bars of diff --stat within a line, and counts no lines of a binary file', async () => {
@@ -93,6 +109,19 @@ describe('cp', () => {
     expect((await type(root, 'meshwork cp tower:build/ap .')).stderr).toContain('nor in the project');
     for (const source of ['~/build/app', '../outside'])
       expect((await type(root, `meshwork cp tower:${source} .`)).stderr).toContain('no such file or folder [io]');
+  });
+
+  it('finds a file of the project by its absolute path, also through a link, and says that patterns are none', async () => {
+    const root = peer.project({ '.meshworkignore': 'build/\n' });
+    await peer.run(root, 'mkdir build; echo built > build/app');
+    const direct = await type(root, 'meshwork cp tower:$PWD/build/app one; cat one');
+    expect(direct).toMatchObject({ stdout: 'built\n', stderr: expect.stringContaining('is taken from the project') });
+    const linked = `ln -s ${root} ${root}-link; cd ${root}-link; meshwork cp tower:$PWD/build/app two; cat two`;
+    expect((await type(root, linked)).stdout).toBe('built\n');
+
+    for (const words of ["'tower:build/*' .", "'tower:~/a?' .", "'[ab]' tower:"])
+      expect((await type(root, `meshwork cp ${words}`)).stderr, words).toContain('Patterns are not expanded');
+    expect((await type(root, "touch 'a*'; meshwork cp 'a*' tower:")).code).toBe(0);
   });
 
   it('makes a missing folder the copy of a folder, in both directions, but not of a file or of several', async () => {

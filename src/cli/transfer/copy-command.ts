@@ -2,12 +2,12 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { join, relative, resolve as resolvePath } from 'node:path';
+import { isAbsolute, join, relative, resolve as resolvePath } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { HeadAndTail, isAtOrBelow, MeshError, MIB, type NodeId } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import { shownFolder } from '../../platform/current-folder.ts';
+import { directoryAsShown, shownFolder } from '../../platform/current-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
@@ -23,8 +23,8 @@ interface Place {
   readonly node: NodeReport | null;
   readonly path: string;
   readonly typed: string;
-  /** The path begins with neither `/` nor `~`, so on a node it may also mean a file of the current project. */
-  readonly isRelative: boolean;
+  /** The path is on a node and does not name its home, so it may also mean a file of the current project. */
+  readonly mayBeInProject: boolean;
 }
 
 /** The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it succeeded. */
@@ -80,17 +80,19 @@ function placeOf(word: string, status: StatusReport): Place {
   const [, name, there = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
   const path = name === undefined ? word : there.replace(/^~(?:\/+|$)/, '') || '.';
   const node = name === undefined ? null : requireNode(name, status);
-  const isRelative = name !== undefined && !/^(?:~?\/|~?$)/.test(there);
-  return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word), isRelative };
+  const mayBeInProject = name !== undefined && !/^(?:~\/|~?$)/.test(there);
+  return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word), mayBeInProject };
 }
 
-/** Where a relative path lies in the node's tree of the current project; null if there is no such place. */
-async function pathInTree(api: ApiClient, { node, path, isRelative }: Place): Promise<string | null> {
-  if (node === null || !isRelative) return null;
+/** Where a path lies in the node's tree of the current project; null if there is no such place. */
+async function pathInTree(api: ApiClient, { node, path, mayBeInProject }: Place): Promise<string | null> {
+  if (node === null || !mayBeInProject) return null;
   const cwd = shownFolder();
   // A daemon of an earlier release has no such request, and then the home alone counts.
   const roots = (await api.call('tree_root', { cwd, node: node.id as NodeId }).catch(nullIfRefused))?.roots ?? null;
-  const here = resolvePath(cwd, path);
+  // The project is known by its real path, but `$PWD/build` may lead there through a link.
+  const shown = directoryAsShown(process.env['PWD'], cwd);
+  const here = resolvePath(cwd, isAbsolute(path) && isAtOrBelow(shown, path) ? relative(shown, path) : path);
   return roots !== null && isAtOrBelow(roots.here, here) ? join(roots.there, relative(roots.here, here)) : null;
 }
 

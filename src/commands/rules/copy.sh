@@ -12,6 +12,14 @@ refuse() {
   exit 127
 }
 
+# refuse_missing PATH [WHERE]
+refuse_missing() {
+  case $1 in
+  *'*'* | *'?'* | *'['*) refuse "$1: no such file or folder$2. Patterns are not expanded: name each file, or their folder" ;;
+  *) refuse "$1: no such file or folder$2" ;;
+  esac
+}
+
 pack() {
   case $(tar --version 2>&1) in
   # The own format of a Mac's tar has headers for extended attributes, flags and character sets, of which others warn.
@@ -26,8 +34,12 @@ pack() {
 # tree of the user's project, which is taken if nothing is at PATH.
 send() {
   if [ $# = 2 ] && [ ! -e "$1" ]; then
-    [ -e "$2" ] || refuse "$1: no such file or folder, neither in the home folder nor in the project"
-    printf '%s\n' "$1 is taken from the project, since the home folder has none" >&2
+    case $1 in
+    /*) outside='the machine itself' ;;
+    *) outside='the home folder' ;;
+    esac
+    [ -e "$2" ] || refuse_missing "$1" ", neither in $outside nor in the project"
+    printf '%s\n' "$1 is taken from the project, since $outside has none" >&2
     shift
   fi
   if [ -d "$1" ]; then
@@ -37,7 +49,7 @@ send() {
   elif [ -e "$1" ]; then
     refuse "$1 is neither a file nor a folder"
   else
-    refuse "$1: no such file or folder"
+    refuse_missing "$1"
   fi
 }
 
