@@ -58,9 +58,15 @@ function filesAt(root: string, path: string): PackedFile[] {
 
 export const sha256Of = (bytes: string | Buffer): string => createHash('sha256').update(bytes).digest('hex');
 
-/** A hash that is the same for all copies of one build. File modes are left out, since npm changes them. */
-export const buildHashOf = (root: string): string =>
-  sha256Of(JSON.stringify(filesAt(root, 'dist').map(([path, , content]) => [path, content])));
+const packageFiles = (root: string): PackedFile[] =>
+  ['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path));
+
+/** File modes are left out, since npm changes them. survey.sh computes the same on another machine. */
+const hashOfFiles = (files: readonly PackedFile[]): string =>
+  sha256Of(JSON.stringify(files.map(([path, , content]) => [path, content])));
+
+/** A hash that is the same for all copies of one build. */
+export const buildHashOf = (root: string): string => hashOfFiles(filesAt(root, 'dist'));
 
 /** Call this before the package goes to another machine. @throws MeshError `refused` if it lacks a file of its build */
 export function requireWholePackage(root: string): void {
@@ -77,8 +83,7 @@ export function requireWholePackage(root: string): void {
 /** The package as one buffer, which fits every platform and needs no program such as tar at either end. */
 export function packProgram(root: string): Buffer {
   requireWholePackage(root);
-  const paths = ['package.json', ...(manifestOf(root).files ?? [])];
-  return gzipSync(JSON.stringify(paths.flatMap((path) => filesAt(root, path))));
+  return gzipSync(JSON.stringify(packageFiles(root)));
 }
 
 /** Unpacks a package and flushes each file, so that the files survive a power cut after the folder is renamed. */
@@ -98,16 +103,16 @@ export function namesBesidePackage(root: string): string[] {
   return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
 }
 
-/** If the package lies in the store of a package manager: says so, and how to upgrade it. Else null. */
-export function whyManaged(root: string): string | null {
+/** If the package lies in the store of a package manager: says so, and how to upgrade it to `version`. Else null. */
+export function whyManaged(root: string, version: string): string | null {
   const manager = managerOf(root);
   if (manager === null) return null;
-  return `was installed by ${manager.name}, which alone may replace it. Copy the package there and run: ${manager.install} && meshwork restart`;
+  return `was installed by ${manager.name}, which alone may replace it. Copy the package there and run: ${manager.install(version)} && meshwork restart`;
 }
 
 /** Why an upgrade must not replace the folder, and what to do; null if it is ours and holds only the package. */
-export function whyIrreplaceable(root: string): string | null {
-  const managed = whyManaged(root);
+export function whyIrreplaceable(root: string, newVersion: string): string | null {
+  const managed = whyManaged(root, newVersion);
   if (managed !== null) return managed;
   const others = namesBesidePackage(root);
   if (others.includes('.git'))
@@ -120,17 +125,17 @@ export function whyIrreplaceable(root: string): string | null {
   return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
 }
 
-/** Tells builds of one version apart. `hash` is that of dist/cli.js, which contains the hashes of all other files. */
+/** Tells builds of one version apart. `hash` is that of all files of the package. */
 export interface Build {
   readonly version: string;
   readonly hash: string;
 }
 
-/** The version of a package, and the hash of its program. @param program its dist/cli.js */
-export const buildOf = (program: string): Build => ({
-  version: manifestOf(dirname(dirname(program))).version,
-  hash: sha256Of(readFileSync(program)),
-});
+/** The version of a package, and the hash of its files. @param program its dist/cli.js */
+export function buildOf(program: string): Build {
+  const root = dirname(dirname(program));
+  return { version: manifestOf(root).version, hash: hashOfFiles(packageFiles(root)) };
+}
 
 /** Copies the package at `root`, which is self-contained on every platform. @param to a folder, made if missing */
 export function copyPackage(root: string, to: string): void {

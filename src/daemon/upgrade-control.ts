@@ -83,7 +83,7 @@ export class UpgradeControl {
   async ended(end: UpgradeEnd): Promise<Record<string, never>> {
     if (end.outcome === 'upgraded') {
       // The installer of 1.0.0 writes into the store of a package manager, and going back restores that.
-      const managed = program.whyManaged(this.#root);
+      const managed = program.whyManaged(this.#root, VERSION);
       if (managed !== null) throw new MeshError('daemon_start_failed', `it ${managed}`);
       await this.#requireProof();
     }
@@ -136,7 +136,7 @@ export class UpgradeControl {
     if (newer !== undefined) return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
     if (program.buildHashOf(this.#root) === build && programHash(this.#cliPath) === STARTED_PROGRAM)
       return { outcome: 'same', message: 'has this build already' };
-    const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#root);
+    const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#root, version);
     if (obstacle !== null) return refused(obstacle);
     this.#dropTransfer();
     this.#transfer = { id, by, parts: [], expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref() };

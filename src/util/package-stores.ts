@@ -1,26 +1,23 @@
 // pnpm and Volta keep installed packages in stores of their own, which only their own commands may change.
-import { VERSION } from './version.ts';
 
 export interface PackageManager {
   readonly name: string;
-  /** The line that installs this version in place of an earlier one, from the package file in the current folder. */
-  readonly install: string;
+  /** The line that installs a version in place of an earlier one, from the package file in the current folder. */
+  readonly install: (version: string) => string;
   readonly remove: string;
 }
-
-const PACKAGE_FILE = `meshwork-${VERSION}.tgz`;
 
 export const PNPM: PackageManager = {
   name: 'pnpm',
   // pnpm 10 would look for a relative path in its global folder.
-  install: `pnpm add -g "$PWD/${PACKAGE_FILE}"`,
+  install: (version) => `pnpm add -g "$PWD/meshwork-${version}.tgz"`,
   remove: 'pnpm remove -g meshwork',
 };
 
 const VOLTA: PackageManager = {
   name: 'Volta',
   // `volta install` takes no file. Volta's own npm installs one for it, unless a prefix is given.
-  install: `npm install -g ./${PACKAGE_FILE}`,
+  install: (version) => `npm install -g ./meshwork-${version}.tgz`,
   remove: 'volta uninstall meshwork',
 };
 

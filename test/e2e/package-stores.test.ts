@@ -1,5 +1,14 @@
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
@@ -140,9 +149,16 @@ it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's comma
   copyBuild(CLI, join(user.home, image, 'lib/node_modules/meshwork'), 'earlier');
   mkdirSync(join(user.home, image, 'bin'));
   symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(user.home, image, 'bin/meshwork'));
+  // The line has to name the file of the version that is offered, so this node has an earlier one.
+  const dist = join(user.home, image, 'lib/node_modules/meshwork/dist');
+  for (const file of [...readdirSync(dist).filter((name) => name.endsWith('.cjs')), '../package.json']) {
+    const path = join(dist, file);
+    writeFileSync(path, readFileSync(path, 'utf8').replaceAll(`"${VERSION}"`, '"0.9.0"'));
+  }
+  expect(await user.must('meshwork --version')).toMatch(/^0\.9\.0/);
   await user.must(UP);
-  expect(await user.upgradeFromDesk()).toMatch(
-    /^1: tower was installed by Volta, .* run: npm install -g \.\/meshwork-/,
+  expect(await user.upgradeFromDesk()).toBe(
+    `1: tower was installed by Volta, which alone may replace it. Copy the package there and run: npm install -g ./${FILE} && meshwork restart\n`,
   );
   expect(await user.must('meshwork uninstall --yes')).toMatch(/\nvolta uninstall meshwork$/);
   expect(existsSync(join(user.home, image, 'bin/meshwork'))).toBe(true);

@@ -142,7 +142,9 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       const root = dirname(dirname(cliPath));
       requireWholePackage(root);
       copyPackage(root, folder);
-      const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
+      // A Mac's tar would add a file `._NAME` for extended attributes, which would make the copy another package.
+      const env = { COPYFILE_DISABLE: '1' };
+      const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { env, buffer: false, reject: false });
       try {
         await ssh.mustRun('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
       } catch (error) {

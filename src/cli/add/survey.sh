@@ -6,11 +6,16 @@ read_trust='const { mesh_id, statements } = JSON.parse(fs.readFileSync(process.a
 const named = (kind) => statements.filter((one) => one.kind === kind && !(one.expires < Date.now())).map(({ node }) => node);
 const revoked = named("revoke");
 console.log(mesh_id, new Set(named("grant").filter((node) => !revoked.includes(node))).size);'
-# Prints the version and the hash of the package in the folder that is named.
-read_build='const [, folder] = process.argv;
-const { version } = JSON.parse(fs.readFileSync(folder + "/package.json", "utf8"));
-const program = fs.readFileSync(folder + "/dist/cli.js");
-console.log(version, require("node:crypto").createHash("sha256").update(program).digest("hex"));'
+# Prints the version and the hash of the package in the folder that is named, as `buildOf` computes them.
+read_build='process.chdir(process.argv[1]);
+const { version, files = [] } = JSON.parse(fs.readFileSync("package.json", "utf8"));
+function filesAt(place) {
+  if (!fs.existsSync(place)) return [];
+  if (!fs.statSync(place).isDirectory()) return [[place, fs.readFileSync(place, "base64")]];
+  return fs.readdirSync(place).sort().flatMap((name) => filesAt(path.join(place, name)));
+}
+const all = JSON.stringify(["package.json", ...files].flatMap(filesAt));
+console.log(version, require("node:crypto").createHash("sha256").update(all).digest("hex"));'
 # Succeeds if the folder that is named holds nothing but a package of meshwork.
 is_package='const [, folder] = process.argv;
 const { name, files } = JSON.parse(fs.readFileSync(folder + "/package.json", "utf8"));

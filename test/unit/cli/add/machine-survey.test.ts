@@ -38,6 +38,18 @@ describe('the look at a machine', () => {
     expect(() => readSurvey(look(home), 'box')).toThrow(`/.local/lib/${name}, which \`add\` would replace`);
   });
 
+  it('tells packages apart that differ in any file, also in one that is missing', () => {
+    const whole = { ...PACKAGE, 'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist","docs"]}' };
+    const hashes = [{}, { 'dist/web/page.js': '1' }, { 'dist/web/page.js': '2' }, { 'docs/a.md': '' }].map((more) => {
+      const home = folder();
+      writeTree(join(home, '.local/lib/meshwork'), { ...whole, ...more });
+      const { installed } = readSurvey(look(home), 'box');
+      expect(installed).toEqual(buildOf(join(home, '.local/lib/meshwork/dist/cli.js')));
+      return installed?.hash;
+    });
+    expect(new Set(hashes).size).toBe(hashes.length);
+  });
+
   it('hears a profile that prints, and finds the mesh of a node and where it lives', () => {
     const home = folder();
     mkdirSync(join(home, "a node's"));
