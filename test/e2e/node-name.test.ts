@@ -1,3 +1,5 @@
+import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
@@ -32,4 +34,19 @@ it('`up --name` holds also for a node that `rename` has named before', async () 
 it.runIf(thorough)('`restart --name` holds for such a node, too', async () => {
   await node.must(['restart', '--name', 'fourth']);
   expect(await nameAtNextStart()).toBe('fourth');
+});
+
+it('`up --name` succeeds with a notice if config.toml cannot take the name, and leaves a link to it alone', async () => {
+  const config = join(node.home, 'config.toml');
+  await node.down();
+  writeFileSync(config, 'name = """\nlong"""\n');
+  expect(await node.must([...UP, '--name', 'fifth'])).toContain('! the name fifth may not hold at the next start');
+
+  await node.down();
+  const dotfile = join(mesh.folder('dotfiles'), 'meshwork.toml');
+  writeFileSync(dotfile, 'name = "mine"\n');
+  rmSync(config);
+  symlinkSync(dotfile, config);
+  expect(await node.must([...UP, '--name', 'sixth'])).toContain('is a link to settings that name it mine');
+  expect(readFileSync(config, 'utf8')).toBe('name = "mine"\n');
 });

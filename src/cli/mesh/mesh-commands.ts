@@ -104,8 +104,8 @@ async function upCommand(context: CliContext, options: UpOptions): Promise<void>
   const flags = flagWords(options);
   const { api, started } = await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags });
   const asked = started ? api.call('status', {}) : requireFlags(api, options).then(() => api.call('status', {}));
-  const { daemon_pid, local_node, mesh_id, nodes, notices } = await asked.finally(() => api.close());
-  await keepName(context.home, options.name);
+  const { daemon_pid, local_node, mesh_id, nodes, notices: ofDaemon } = await asked.finally(() => api.close());
+  const notices = [...ofDaemon, ...(await keepName(context.home, options.name))];
   const { name = '?', addresses = [] } = nodes.find(({ id }) => id === local_node) ?? {};
   const what = started ? 'started' : 'already running';
   printAnswer(context, { started, daemon_pid, local_node, mesh_id, addresses, notices }, [
@@ -352,7 +352,7 @@ async function restartCommand(context: CliContext, options: UpOptions): Promise<
   const { api, jobs } = await restartDaemon(context, options);
   const { daemon } = api;
   api.close();
-  await keepName(context.home, options.name);
+  for (const notice of await keepName(context.home, options.name)) printError(notice);
   const ran = jobs === 0 ? 'no job was running' : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
   printAnswer(context, { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs }, [
     `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
