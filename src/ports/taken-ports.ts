@@ -8,7 +8,7 @@ const NOTICES_MAX = 3;
 const COMMAND_CHARS_MAX = 60;
 /** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
 const OVERLAP_BYTES = 256;
-const COMPLAINT = /(?:address|port)\b.{0,60}\bin use|addrinuse/i;
+const COMPLAINT = /\b(?:address|port)\b.{0,60}\bin use\b|addrinuse/i;
 const PORT_IN_COMPLAINT = /(?<=:|port )\d{4,5}\b/gi;
 
 /** A port of localhost on which a daemon listens for a job. */
