@@ -84,6 +84,11 @@ export function lendScreen(): void {
   cursor.forget();
 }
 
+/** Call this if other programs may have written to this process's stderr. A file or pipe does not tell how they ended. */
+export function noteUnseenOutput(): void {
+  isErrorFileMidLine = !process.stderr.isTTY;
+}
+
 /** Whether a command's output has left a line unfinished on the terminal. */
 export const isMidLine = (): boolean => cursor.hasText;
 

@@ -158,10 +158,9 @@ it('without a terminal the output stays exact, and only a line of meshwork ends 
 });
 
 describe('the summary of a split run without a terminal', () => {
-  const suite = (after: string): string => `'printf before; sh unit.sh; ${after}'`;
-
+  // The command writes to one stream alone, since two pipes may be read in either order.
   it.each(['printf after', 'printf after >&2'])('begins a line of its own after `%s`', async (after) => {
-    const { stdout } = await shell(`mw run --split -- ${suite(after)} 2>&1`);
+    const { stdout } = await shell(`mw run --split -- '${after}' 2>&1`);
     expect(stdout.toString()).toMatch(/after\nmeshwork: .*\n$/);
     expect(stdout.toString()).not.toMatch(/.meshwork: /);
   });
@@ -172,7 +171,18 @@ describe('the summary of a split run without a terminal', () => {
   });
 
   it('begins a line of its own in the log of a job in the background', async () => {
-    const { stdout } = await shell(`mw logs -f $(mw run --split --background -- ${suite('printf after >&2')}) 2>&1`);
+    const { stdout } = await shell(`mw logs -f $(mw run --split --background -- 'printf after >&2') 2>&1`);
     expect(stdout.toString()).toMatch(/after\nmeshwork: /);
   });
 });
+
+it.each(['printf before', 'printf before >&2'])(
+  'without a terminal, the first line about a split call is not joined to `%s`',
+  async (before) => {
+    const root = mesh.folder('own-runner');
+    writeTree(root, { '.meshwork.toml': '[split]\nlist = "echo a; echo b"\nrun = "own-tests {}"\n' });
+    writeScript(join(mesh.folder('bin'), 'own-tests'), 'echo "unit $1"');
+    const { stdout } = await shell(`cd ${root}; mw run --split -- '${before}; own-tests' 2>&1`);
+    expect(stdout.toString()).toMatch(/^before\nmeshwork: the units are listed by /);
+  },
+);

@@ -32,6 +32,7 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], FAIL).done;
     const said = stderr.toString().replaceAll(/^meshwork: \d units? on t?here:\n/gm, '');
     expect(said.split('\n')).toEqual([
+      '',
       `meshwork: ${LISTING}`,
       expect.stringMatching(/^meshwork: failed on t?here: b: t$/),
       '    boom',

@@ -20,7 +20,7 @@ import type { StopSignal } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import { printDimError, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
-import { isMidLine, lendScreen } from '../screen.ts';
+import { isMidLine, lendScreen, noteUnseenOutput } from '../screen.ts';
 
 /** A catcher that a signal ends can't pass it on, so this process looks this often whether its parent is still there. */
 const PARENT_CHECK_MS = 500;
@@ -124,8 +124,9 @@ function onStop(stop: (signal: StopSignal) => void): void {
 
 function ownStreams(): CallStreams {
   const bar = process.stderr.isTTY ? new ProgressBar(process.stderr) : null;
-  // The user's command has had the terminal so far.
+  // The user's command has had these streams so far.
   lendScreen();
+  noteUnseenOutput();
   return {
     // If the output's reader has gone, the suite still runs to its verdict.
     write: async (stream, bytes) => void (await Promise.allSettled([writeTo(process[stream], bytes)])),
