@@ -21,6 +21,7 @@ export interface Peer {
   readonly ownPaths: boolean;
   /** Identifies a run of the peer's daemon: grows with every start. */
   readonly instance: number;
+  speed(): LinkSpeed;
   /** The peer is on this machine, as another MESHWORK_HOME or another user's node, or a tunnel ends here. */
   readonly isHere: boolean;
   readonly remoteAddress: string;
@@ -198,7 +199,8 @@ export class LinkTable {
     const heardAtMs = (): number => link.heardAtMs;
     const remote = parseHostPort(remoteAddress);
     const isHere = remote.ok && isOwnHost(remote.value.host);
-    const peer: Peer = { id, number, mux, protocol, ownPaths, instance, isHere, remoteAddress, heardAtMs, send };
+    const speed = (): LinkSpeed => link.speed;
+    const peer: Peer = { id, number, mux, protocol, ownPaths, instance, isHere, remoteAddress, heardAtMs, speed, send };
     const entry: Entry = { peer, link, heardAtMs: nowMs() };
     this.#links.set(id, entry);
     this.#knownAddresses.linked(id, remoteAddress, link.dialledByUs);

@@ -10,6 +10,8 @@ const INVISIBLE = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/g;
 const GIT_ALIAS = /^(?:\.git|git~1)[. ]*(?::.*)?$/;
 /** Only such names can be taken for `.git`: they begin with g or .g, or have the first byte of an INVISIBLE. */
 const MAY_BE_GIT = /^\.?[gG]|[\xe2\xef]/;
+/** Only a path that matches this can have a faulty part: one that is empty, `.`, `..`, MAY_BE_GIT or NUL_OR_NO_BYTE. */
+const MAY_HAVE_FAULTY_PART = /(?:^|\/)(?:\.{0,2}(?:\/|$)|\.?[gG])|[\0\xe2\xef\u0100-\uffff]/;
 
 /** Files directly in `.git` that are sent: HEAD, MERGE_HEAD, ORIG_HEAD, FETCH_HEAD, AUTO_MERGE, MERGE_MSG … */
 const GIT_FILE = /^(?:[A-Z]+(?:_[A-Z]+)*|packed-refs|shallow|index|config)$/;
@@ -110,6 +112,7 @@ function partsProblem(bytes: string): string | null {
   if (bytes === '') return 'is empty';
   if (bytes.length > TREE_PATH_BYTES_MAX) return `has more than ${TREE_PATH_BYTES_MAX} bytes`;
   if (bytes.startsWith('/')) return 'is absolute';
+  if (!MAY_HAVE_FAULTY_PART.test(bytes)) return null;
   for (const part of bytes.split('/')) {
     if (part === '') return 'has an empty part';
     if (part === '.' || part === '..') return `has '${part}' as a part`;

@@ -8,7 +8,7 @@ import { zeroBytesIn } from '../files/sparse-files.ts';
 const HEAD_BYTES = 5;
 /** What follows the head is compressed (RFC 1951). */
 const IS_COMPRESSED = 1;
-/** The link leads to another machine, so the answer is worth compressing. */
+/** The link is slow, so the answer is worth compressing. */
 const IS_FAR = 2;
 const COMPRESSED_BYTES_MIN = 4 * KIB;
 /** A frame is compressed only if a fifth of it is zeros, or a sample of this size from its middle shrinks by a fifth. */

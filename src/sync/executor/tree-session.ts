@@ -13,7 +13,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import type { PlaceRequest, ProjectPlace } from './project-path.ts';
 import { cwdExpected, ensureFolder, placeOf, viewBlockerOf } from './project-path.ts';
 import { type DependencyInstaller, stepPathProblem } from './dependency-installer.ts';
-import type { ServedChannel, TreeLink } from '../thread/tree-channel.ts';
+import { isWorthCompressing, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 const PROGRESS_MS_MIN = 200;
@@ -147,7 +147,7 @@ export class TreeSession {
     const leased = this.#leased;
     if (leased !== null && look !== undefined) {
       const { files } = this.#options;
-      const isFar = !this.#link.isHere;
+      const isFar = isWorthCompressing(this.#link);
       leased.sendLastLook = () => channel?.answerAhead(look.call, files.scanAhead(leased.openedTree.id, look, isFar));
     }
     await channel?.whenRead(lastCall);

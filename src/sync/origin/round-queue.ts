@@ -21,7 +21,7 @@ import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
+import { isWorthCompressing, TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { decisionsOf, downgradedText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
@@ -125,7 +125,7 @@ export class RoundQueue {
     const request: AuditRequest = {
       ...terms,
       protocol: link.protocol,
-      isFar: !link.isHere,
+      isFar: isWorthCompressing(link),
       jobs: this.jobsIn(terms).map(roundJobOf),
       shelfBytesMax: config.workspaces.shelf_bytes_max,
       conflicts: home.conflicts,
@@ -275,7 +275,7 @@ export class RoundQueue {
     return {
       ...terms,
       scan: { ...joinedScan(scan, all), secrets: decisionsOf(scan.project, secrets) },
-      isFar: !link.isHere,
+      isFar: isWorthCompressing(link),
       protocol: link.protocol,
       kind: isOverwritten ? 'overwrite' : isOutward ? 'outward' : 'full',
       isPeriodic,

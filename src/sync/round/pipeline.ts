@@ -93,13 +93,14 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
  * Sends a whole open file into a new staged file. It is read once: each piece is hashed, chunked and sent while the
  * receiver writes the previous one.
  * @param had the chunks of the receiver's file at `path`
+ * @param lists gets the file's chunks, for the next version; null if the file is unlikely to be edited
  * @returns the hash of what was read; null if the sender's or the receiver's file has become shorter
  */
 export async function sendLarge(
   { to, name, path, size, onBytes }: Omit<LargeCopy, 'like'>,
   fd: number,
   had: readonly Chunk[],
-  lists: ChunkLists,
+  lists: ChunkLists | null,
 ): Promise<{ readonly hash: string } | null> {
   const [sum, offsets, buffer] = [createHash('sha256'), offsetsOf(had), Buffer.allocUnsafeSlow(PIECE_BYTES)];
   const [writes, slice] = [new Pipeline(PIECES_AHEAD_MAX), new TimeSlice()];
@@ -110,7 +111,8 @@ export async function sendLarge(
     if (offset === undefined) sent.push(had.length === 0 ? bytes : Buffer.from(bytes));
     added += bytes.length;
   };
-  const isChunked = had.length > 0 || size >= LISTED_BYTES_MIN;
+  const isListed = lists !== null && size >= LISTED_BYTES_MIN;
+  const isChunked = had.length > 0 || isListed;
   const addChunk = ({ hash }: Chunk, bytes: Uint8Array): void => add(bytes, offsets.get(hash));
   const cutter = new Chunker(had, had.length === 0 ? undefined : addChunk);
   let [read, added, staged, carried, isWhole] = [0, 0, 0, 0, true];
@@ -140,7 +142,7 @@ export async function sendLarge(
   await writes.end();
   if (!isWhole) return null;
   const hash = sum.digest('hex');
-  if (size >= LISTED_BYTES_MIN) lists.keep(hash, cutter.finish());
+  if (isListed) lists.keep(hash, cutter.finish());
   return { hash };
 }
 

@@ -4,6 +4,7 @@
 import { closeSync } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
+import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import type { MaybeEntry } from '../rules/round/path-states.ts';
 import { fileOf, hasSameContent, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
@@ -145,7 +146,8 @@ export class Sender {
               like === null ? [] : (store.chunkLists.get(fileOf(seen)?.hash) ?? tree.chunks(path)),
             ])
           : [null, []];
-        const send = (chunks: typeof had) => sendLarge({ ...piece, name }, file.fd, chunks, store.chunkLists);
+        const lists = hasDependencyName(entry.top ?? '') ? null : store.chunkLists;
+        const send = (chunks: typeof had) => sendLarge({ ...piece, name }, file.fd, chunks, lists);
         let copied = await (begun === 0 ? send(had) : copyLarge({ ...piece, name, like }));
         let isUnchecked = copied?.hash === null || had.length > 0;
         // If the file changed here during the copy, the mixed pieces match no known hash. So it is sent again, whole.

@@ -170,8 +170,12 @@ export class PathClassifier {
     const isMade = (ignored !== null || isLeftOut) && isInstalledFile(path);
     const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
     const isDependency = isMadeThere && scope.ignored === null && scope.excluded === null;
-    const facts = { ignored, isDependency };
-    const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({ ...facts, excluded, top });
+    const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({
+      excluded,
+      top,
+      ignored,
+      isDependency,
+    });
     if (byExclude !== null) return verdict(byExclude);
     if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
     if (isJunk) return verdict('cache');

@@ -141,7 +141,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly isMirror?: true;
   /** The version that the link to the tree's node speaks. It is absent for a mirror, which this program serves. */
   readonly protocol?: number;
-  /** The node is another machine, so compression is worth its cost. */
+  /** The link is slower than compression, so that is worth its cost. */
   readonly isFar: boolean;
   /** `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a copy of here. */
   readonly kind: 'full' | 'outward' | 'overwrite';

@@ -1,4 +1,5 @@
 import type { Logger, Result } from '../../util/index.ts';
+import type { LinkSpeed } from '../../mesh/rules/link-meter.ts';
 import { err, formatDuration, MeshError, messageOf, MIB, ok, RecentMap } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
@@ -20,6 +21,19 @@ export interface TreeLink {
   readonly ownPaths: boolean;
   /** Returns false, without writing anything, if the link is gone or too slow. */
   send(message: TreeMessage): boolean;
+  speed?(): LinkSpeed;
+}
+
+/** About how fast one core compresses files. */
+const COMPRESSED_BYTES_PER_S = 60e6;
+/** Until its rate is measured, a link with a shorter round trip is taken for a wired one of a gigabit or more. */
+const WIRED_RTT_MS_MAX = 2;
+
+/** Whether the link is slower than compression, so that compressing saves time. */
+export function isWorthCompressing(link: TreeLink): boolean {
+  if (link.isHere) return false;
+  const { bytesPerS, rttMs = Number.POSITIVE_INFINITY } = link.speed?.() ?? {};
+  return bytesPerS === undefined ? rttMs > WIRED_RTT_MS_MAX : bytesPerS < COMPRESSED_BYTES_PER_S;
 }
 
 const HEAD_BYTES = 8;

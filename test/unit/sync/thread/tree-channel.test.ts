@@ -2,7 +2,12 @@ import { describe, expect, it, vi } from 'vitest';
 import { hashOf } from '../../../../src/sync/files/file-content.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MIB } from '../../../../src/util/units.ts';
-import { serveChannel, TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
+import {
+  isWorthCompressing,
+  type TreeLink,
+  serveChannel,
+  TreeChannel,
+} from '../../../../src/sync/thread/tree-channel.ts';
 import type { TreeMessageOf } from '../../../../src/protocol/sync/tree-session.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -52,4 +57,15 @@ describe('the channel for calls about a tree', () => {
     await expect(answer).rejects.toThrow('the link is down');
     expect(channel.isClosed).toBe(true);
   });
+});
+
+it.each([
+  ['is on this machine', false, { isHere: true, speed: () => ({ bytesPerS: 1e6 }) }],
+  ['has not been measured', true, { isHere: false, speed: () => ({}) }],
+  ['has the round trip of Wi-Fi', true, { isHere: false, speed: () => ({ rttMs: 8 }) }],
+  ['has the round trip of a cable', false, { isHere: false, speed: () => ({ rttMs: 0.5 }) }],
+  ['is a cable that has proved slow', true, { isHere: false, speed: () => ({ rttMs: 0.5, bytesPerS: 12e6 }) }],
+  ['is far, but has proved fast', false, { isHere: false, speed: () => ({ rttMs: 8, bytesPerS: 110e6 }) }],
+])('whether files are compressed for a link that %s: %s', (_, isCompressed, link) => {
+  expect(isWorthCompressing(link as TreeLink)).toBe(isCompressed);
 });
