@@ -176,6 +176,8 @@ export class LocalProjects implements ProjectSync {
       case 'ws.close':
       case 'ws.channel':
         return this.sessions.receive(from, message);
+      case 'ws.expect':
+        return void this.sessions.scanEarly(from, message.project);
       case 'ws.gone':
         return void this.#removeGone(from, message);
       case 'ws.taken':

@@ -6,14 +6,11 @@ import { syncThreadPosition } from '../platform/thread-position.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
 import { setLeftoversFolder, removeLeftovers } from '../sync/repository/git-files.ts';
-import { largestWalk } from '../sync/scan/walker.ts';
+import { unloadUnused } from '../sync/thread/projects-in-use.ts';
 import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
 /** Entry point of the worker thread that reads and writes projects' files. It is built as a bundle of its own. */
-
-/** A new thread needs seconds to load and classify a project this large, so `large` keeps an idle thread longer. */
-const LARGE_PROJECT_PATHS = 20_000;
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
@@ -27,13 +24,17 @@ const origin = new OriginOperations(settings);
 /** A mirror is a stand-in tree on this machine, for an executor whose release has no rounds. */
 const mirrors = new MirrorOperations(settings, (project, work) => origin.enqueue(project, work));
 let executor: AllExecutorOperations | undefined;
-let isLarge = false;
+
+/** What `SyncThread` asks of the thread itself. */
+const housekeeping = {
+  started: () => null,
+  unloadUnused: () => unloadUnused([...origin.loaded(), ...(executor?.loaded() ?? [])], performance.now()),
+};
 
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
     const target =
-      [origin, mirrors, { started: () => null }].find((one) => op in one) ??
-      (executor ??= new AllExecutorOperations(settings));
+      [origin, mirrors, housekeeping].find((one) => op in one) ?? (executor ??= new AllExecutorOperations(settings));
     const operation: unknown = Reflect.get(target, op);
     assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
     return await Reflect.apply(operation, target, args);
@@ -41,11 +42,6 @@ async function run(op: string, args: readonly unknown[]): Promise<unknown> {
     // An unexpected error is printed with its stack: the daemon logs the thread's stderr.
     if (codeOf(error) === 'internal') process.stderr.write(`${op}: ${inspect(error)}\n`);
     throw fullDiskFault(error, settings.folder) ?? error;
-  } finally {
-    if (!isLarge && largestWalk >= LARGE_PROJECT_PATHS) {
-      isLarge = true;
-      port.postMessage({ t: 'large' });
-    }
   }
 }
 

@@ -7,6 +7,9 @@ export type JobClass = 'bound' | 'heavy' | 'other' | 'light';
 
 export type MustLeave = 'requirement' | 'containers';
 
+/** A command known to take fewer seconds than this here is not sent away: sending it costs about as much time. */
+export const SHORT_COMMAND_S = 1;
+
 export interface PlacementRequest {
   readonly jobClass: JobClass;
   /** One line for people that names the class, such as `make is heavy`. */
@@ -18,6 +21,8 @@ export interface PlacementRequest {
    * `requirement`: this machine fails one, which counts as naming a node. `containers`: it lacks the container tool.
    */
   readonly mustLeave?: MustLeave | undefined;
+  /** The command is known to be short, and stays here. Its project was not scanned, so no other node could run it. */
+  readonly isTooShortToSend?: true;
   /** Set for a job that takes no slot (see `isSlotless`), on nodes whose release supports that. */
   readonly slotless?: true;
   /** The sorted names of the locks that the job needs on its node. Absent if it needs none. */
@@ -51,6 +56,9 @@ export interface PlacementRequest {
 /** Whether the user has chosen where the job runs. If so, a file or tool that may be missing is only a warning. */
 export const isUserPlaced = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
+
+export const hasRequirements = ({ os, arch, capabilities, cpus, memory_bytes: memory }: Requirements): boolean =>
+  os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
 
 export const whatKeepsHere = (request: Pick<PlacementRequest, 'workspace' | 'staysHere'>): StaysHere | null =>
   request.workspace?.staysHere ?? request.staysHere ?? null;

@@ -88,15 +88,20 @@ const uvRecordSchema = z.object({
 /** A file in which uv or pnpm notes an install, to be fitted to the tree (`sync/endpoint/install-records.ts`). */
 export type UvRecord = z.infer<typeof uvRecordSchema>;
 
+/** The part of a `look` that decides which paths a scan lists. */
+export const scanRequestSchema = z.object({
+  rules: treeRulesSchema,
+  outputs: outputGlobsSchema,
+  prepared: shortList(anyPath),
+  /** Folders of dependencies with these names travel, except the `prepared` paths, which the executor installs. */
+  installed: shortList(anyPath).optional(),
+});
+
 /** The calls by their names on the wire: `look` scans the tree, and `writing` asks which files are open for writing. */
 export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('look'),
-    rules: treeRulesSchema,
-    outputs: outputGlobsSchema,
-    prepared: shortList(anyPath),
-    /** Folders of dependencies with these names travel, except the `prepared` paths, which the executor installs. */
-    installed: shortList(anyPath).optional(),
+    ...scanRequestSchema.shape,
     /** Folders for which the origin wants fingerprints of git's state, besides those that the scan finds. */
     repositories,
     /** Trust in the file watcher: none (`thorough`), if it reports at once (`watched`), even if late (`hinted`). */

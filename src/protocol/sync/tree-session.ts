@@ -277,6 +277,8 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** Also deletes changes of jobs that the origin has not fetched yet. */
     for_good: z.boolean().optional(),
   }),
+  /** Origin → executor, since version 5: a command in this project may follow, so its tree is worth scanning now. */
+  z.object({ t: z.literal('ws.expect'), project: projectKeySchema }),
 ]);
 export type TreeMessage = z.infer<typeof treeMessageSchema>;
 export type TreeMessageOf<T extends TreeMessage['t']> = Extract<TreeMessage, { t: T }>;

@@ -41,6 +41,8 @@ export class TreeSessions {
   readonly #inUse = new Map<string, LeasedTree | null>();
   /** For each origin, the streams that carry its calls. */
   readonly #channels = new Map<NodeId, ServedChannel>();
+  /** The origins for which a tree is being scanned ahead of a command. */
+  readonly #scanningEarly = new Set<NodeId>();
 
   constructor(options: TreeSessionsOptions) {
     this.#options = options;
@@ -68,6 +70,19 @@ export class TreeSessions {
       }
       default:
         unreachable(message);
+    }
+  }
+
+  /** Scans a tree that a command may soon need. An origin gets one such scan at a time, so it can't pile them up. */
+  async scanEarly(from: NodeId, project: string): Promise<void> {
+    if (this.#scanningEarly.has(from)) return;
+    this.#scanningEarly.add(from);
+    try {
+      await this.#options.files.scanEarly(from, project);
+    } catch (error) {
+      this.#options.log.warn('a tree could not be scanned ahead of its command', { error: messageOf(error) });
+    } finally {
+      this.#scanningEarly.delete(from);
     }
   }
 

@@ -27,7 +27,7 @@ import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { TypedParts } from '../../commands/rules/command-walk.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import type { PlacementRequest, StaysHere, WorkspaceTerms } from '../../commands/rules/placement-request.ts';
-import { isUserPlaced, SENT_ANYWHERE } from '../../commands/rules/placement-request.ts';
+import { hasRequirements, isUserPlaced, SENT_ANYWHERE } from '../../commands/rules/placement-request.ts';
 import { PLACEHOLDER, pathsOf } from '../../commands/rules/word-paths.ts';
 import { mentionsPath } from '../rules/own-path.ts';
 import { isInProduct } from '../rules/newest-products.ts';
@@ -41,6 +41,7 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import { requestEarlyScans } from './early-scans.ts';
 import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';
 import {
   installFingerprint,
@@ -147,6 +148,8 @@ export class ProjectService {
     if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other'))
       this.#producingJobs.set(job, elsewhere);
     if (sync === null || !this.mayLeave(spec, classified)) return null;
+    // The items of a batch come by the thousand, and the first ones bring the trees up to date.
+    if (spec.batch === undefined || this.#jobs.size === 0) requestEarlyScans(spec, this.#options);
     await whenResponsive(spec.cwd);
     const found = await this.#options.files.findProject(spec.cwd, sync.root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
@@ -284,6 +287,11 @@ export class ProjectService {
     if (project !== undefined && ranHere) await this.#noteIfHere(project);
   }
 
+  /** Whether jobs have left the newest products of the project around this directory on another node. */
+  hasProductsElsewhere(cwd: string): boolean {
+    return this.#options.registry.withProductsElsewhere(cwd) !== undefined;
+  }
+
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
   staleNotice(spec: JobSpec, classified: ClassifiedCommand & Pick<Classification, 'tools'>): string | null {
     const { class: jobClass, tools } = classified;
@@ -415,11 +423,8 @@ export class ProjectService {
         return !lookupNode(target.node, [{ id, name, state: 'alive' }]).ok;
       case 'any':
         return jobClass !== 'bound';
-      case 'bash': {
-        const { os, arch, capabilities, cpus, memory_bytes: memory } = requires;
-        const isBinding = os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
-        return jobClass !== 'bound' && (jobClass !== 'light' || isBinding);
-      }
+      case 'bash':
+        return jobClass !== 'bound' && (jobClass !== 'light' || hasRequirements(requires));
     }
   }
 }

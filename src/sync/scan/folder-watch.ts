@@ -22,6 +22,7 @@ export class FolderWatch {
   readonly #watchers = new Map<string, FSWatcher>();
   #reported = new Set<string>(['']);
   #reportsBefore = reportsOfThread;
+  #ownReports = 0;
   #isStopped = false;
 
   constructor(root: string) {
@@ -69,18 +70,27 @@ export class FolderWatch {
     if (this.#isStopped || reportsOfThread - this.#reportsBefore > REPORTS_MAX) reported.add('');
     this.#reported = new Set();
     this.#reportsBefore = reportsOfThread;
+    this.#ownReports = 0;
     return reported;
   }
 
   stop(): void {
     this.#isStopped = true;
+    this.#removeAll();
+  }
+
+  /** The next scan checks every file, and watches the folders again unless the watch is stopped. */
+  #removeAll(): void {
+    this.#reported = new Set(['']);
     for (const folder of this.#watchers.keys()) this.remove(folder);
   }
 
   #report(folder: string, name: string | null): void {
     if (name !== null && IN_GIT.test(name)) return;
     reportsOfThread += 1;
-    if (this.#reported.size > REPORTS_MAX) return;
+    this.#ownReports += 1;
+    // Further reports would tell nothing, and a program that writes for hours must not keep an idle daemon busy.
+    if (this.#ownReports > REPORTS_MAX) return this.#removeAll();
     // An event for the watched folder itself has its own name, or none. Only the root has no parent watch to report it.
     const isFolderItself = name === null || name === '' || (folder === '' && name === nameOf(this.#root));
     if (isFolderItself) this.#reported.add(folder);

@@ -10,6 +10,12 @@ import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
  */
 export type ScanDepth = 'thorough' | 'watched' | 'hinted';
 
+/** When a folder was scanned, by the monotonic clock, and how many paths the scan listed. */
+export interface ScanMark {
+  readonly atMs: number;
+  readonly paths: number;
+}
+
 /**
  * A snapshot of a project's folder or a tree. No content is read for it. It is immutable; if nothing changed on the
  * disk and nothing was noted, the next scan has the very same `entries` and `excluded`.

@@ -17,7 +17,7 @@ import type { HashedFile } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
 import { SecretFilter } from './secret-filter.ts';
 import { type TreeScanOptions, PathClassifier, type Verdict } from './path-classifier.ts';
-import type { Scan, ScanDepth, ScanHere } from './scan-types.ts';
+import type { Scan, ScanDepth, ScanHere, ScanMark } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
 import { clonesAmong, syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
@@ -76,6 +76,7 @@ export class Scanner<Rules, Seen extends Scan> {
   #identity = '';
   #trustedUntilMs = 0;
   #installedTrustedUntilMs = 0;
+  #lastScan: ScanMark | null = null;
 
   constructor({ root, memory }: ScannerOptions, scanRulesOf: (rules: Rules) => ScanRules, complete: FinishScan<Seen>) {
     this.#root = bytesOfText(root);
@@ -88,6 +89,16 @@ export class Scanner<Rules, Seen extends Scan> {
   /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
   scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
     return this.#queue.run('', () => this.#scanNow(rules, depth));
+  }
+
+  get lastScan(): ScanMark | null {
+    return this.#lastScan;
+  }
+
+  /** Whether the next `watched` scan has to check files that one soon after it would leave to the file watcher. */
+  get isOutdated(): boolean {
+    const nowMs = performance.now();
+    return nowMs >= this.#installedTrustedUntilMs || (!system.watchesRecursively && nowMs >= this.#trustedUntilMs);
   }
 
   /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
@@ -154,6 +165,7 @@ export class Scanner<Rules, Seen extends Scan> {
     // A root that was moved away during the walk would look as if its files were deleted.
     if (lstatOrNull(this.#root)?.ino !== root.ino) return err(missingFolder(this.#root));
     const { entries, excluded, scopes } = walked;
+    this.#lastScan = { atMs: endMs, paths: entries.size };
     const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
     if (refusal !== null) return err(refusal);
     const { classifier } = scanRules;

@@ -44,9 +44,6 @@ const KNOWN_BY_LOCK_FILE = new Set(
 );
 const NO_NAMES: readonly string[] = [];
 
-/** The largest number of paths that any walk of this thread has listed. */
-export let largestWalk = 0;
-
 /** What differs between the user's folder and a tree on an executor. */
 export interface ScanRules {
   readonly classifier: PathClassifier;
@@ -179,7 +176,6 @@ export class Walker {
     if (walk.refusal !== null) return walk.refusal;
     await this.files.finish(walk.slice);
     this.#wasAborted = mustStop(walk);
-    largestWalk = Math.max(largestWalk, this.#items.size);
     return {
       entries: this.files.entries.snapshot(),
       excluded: this.#excluded.snapshot(),

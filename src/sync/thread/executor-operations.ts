@@ -17,6 +17,7 @@ import { type FinalScan, SHARED_TREE } from '../../protocol/sync/tree-session.ts
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
+import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
 import { TreeQuota } from '../trees/tree-quota.ts';
@@ -35,7 +36,7 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
  * are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. A tree's `leases` are the attempts that
  * use it. It is spare if it has none, and is proved to hold nothing that its origin lacks.
  */
-export interface ExecutorFiles extends Pick<ExecutorOperations, keyof ExecutorOperations> {
+export interface ExecutorFiles extends Omit<ExecutorOperations, 'loaded'> {
   /** Packs a job's changes for an origin of protocol 1 or 2. @param isCut the job did not end by itself */
   collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
 }
@@ -128,6 +129,15 @@ export class ExecutorOperations {
   async scanAhead(id: string, look: FinalScan, isFar: boolean): Promise<Uint8Array> {
     const scanned = this.#enqueue(id.slice(0, id.lastIndexOf('/')), (server) => server.scanAhead(look));
     return frameOf(await scanned.catch(faultOf), isFar);
+  }
+
+  /** Scans the shared tree of a project, if there is one, so that the call of a command that follows has little to do. */
+  async scanEarly(origin: NodeId, project: string): Promise<void> {
+    const id = `${origin}/${project}/${SHARED_TREE}`;
+    await this.queue.run(id, async () => {
+      const tree = this.trees.find(id);
+      if (tree !== null) await this.#serverOf(tree).scanEarly();
+    });
   }
 
   #enqueue(id: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
@@ -300,6 +310,14 @@ export class ExecutorOperations {
     const tree = this.trees.find(id);
     if (tree === null) throw new MeshError('io', 'the workspace is not there any more; run the command again');
     return tree;
+  }
+
+  /** The trees whose file lists are in memory. Ask this only while no call is being served. */
+  loaded(): LoadedProject[] {
+    return [...this.#served].map(([tree, { scanner }]) => ({
+      lastScan: scanner.lastScan,
+      unload: () => this.#closeServer(tree),
+    }));
   }
 
   #serverOf(tree: Tree): TreeServer {

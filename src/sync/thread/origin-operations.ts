@@ -36,6 +36,7 @@ import { removeConflictCopies } from '../round/shelf-writer.ts';
 import { survey } from '../round/survey.ts';
 import { undoOrApply } from '../round/undo-and-apply.ts';
 import { isUndoOnly, Shelf, type ShelfSet } from '../shelf/shelf.ts';
+import { latestFirst, type LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
@@ -47,13 +48,13 @@ const IDLE_STORES_MAX = 8;
 export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
 /** The origin's file operations on its own projects, in the sync thread. Methods reject as in `ExecutorFiles`. */
-export type ProjectFiles = Omit<OriginOperations, 'enqueue'>;
+export type ProjectFiles = Omit<OriginOperations, 'enqueue' | 'loaded'>;
 
 /** Implements `ProjectFiles` in the sync thread: it opens each project's store, and serialises the work on it. */
 export class OriginOperations {
   readonly #settings: ThreadSettings;
   readonly #folder: string;
-  /** By the project's key. The least recently used comes first. */
+  /** By the project's key. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
   readonly #queue = new KeyedQueue();
 
@@ -249,16 +250,20 @@ export class OriginOperations {
       store: new ProjectStore(join(this.#folder, key), project, this.#settings.env),
       users: 0,
     };
-    this.#stores.delete(key);
     this.#stores.set(key, used);
     used.users += 1;
     try {
       return await work(used.store);
     } finally {
       used.users -= 1;
-      const idle = [...this.#stores].filter(([, { users }]) => users === 0);
-      for (const [other] of idle.slice(0, -IDLE_STORES_MAX)) this.#drop(other);
+      for (const { unload } of latestFirst(this.loaded()).slice(IDLE_STORES_MAX)) unload();
     }
+  }
+
+  /** The projects in memory on which no operation works. */
+  loaded(): LoadedProject[] {
+    const idle = [...this.#stores].filter(([, { users }]) => users === 0);
+    return idle.map(([key, { store }]) => ({ lastScan: store.scanner.lastScan, unload: () => this.#drop(key) }));
   }
 
   #drop(key: string): void {

@@ -14,14 +14,12 @@ import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-m
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */
 export const CALLS_OPEN_MAX = 4096;
 const IDLE_MS = 60 * MS_PER_SECOND;
-/** After scanning a large project, the thread may idle this many times longer: people pause between commands. */
-const LARGE_IDLE_TIMES = 15;
 const STOP_MS_MAX = 2 * MS_PER_SECOND;
 const LOG_CHARS_MAX = 2000;
 /** Enough for a manifest of a million entries. If a project needs more, the thread ends, not the daemon. */
 const HEAP_MB_MAX = 1536;
-/** V8's young generation counts as three semi-spaces. Each gets the size that it has in the daemon's main thread. */
-const YOUNG_HEAP_MB_MAX = 3;
+/** Bounds the memory for short-lived objects. A scan makes several for each file, so less than this slows it down. */
+const YOUNG_HEAP_MB_MAX = 12;
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
 
@@ -35,12 +33,12 @@ export interface SyncThreadOptions extends ThreadSettings {
 interface Running {
   readonly worker: Worker;
   readonly calls: ThreadCalls;
-  idleMs: number;
 }
 
 /**
- * Runs the file operations of sync in a worker thread. The first call starts it, and a minute without calls ends it. If
- * it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
+ * Runs the file operations of sync in a worker thread. The first call starts it. It ends once it has had no call for a
+ * minute, and no project is in use. If it crashes, open calls reject with MeshError `internal`, and the next call
+ * starts a new one.
  */
 export class SyncThread<MoreFiles = object> {
   /** Each method runs the thread's operation of the same name. */
@@ -88,14 +86,29 @@ export class SyncThread<MoreFiles = object> {
     } finally {
       if (running === this.#running && calls.size === 0) {
         worker.unref();
-        clearTimeout(this.#idleTimer);
-        this.#idleTimer = setTimeout(() => void this.#end('it was idle'), running.idleMs).unref();
+        this.#endIfUnusedAfter(running, this.#options.idleMs ?? IDLE_MS);
       }
     }
   }
 
+  #endIfUnusedAfter(running: Running, delayMs: number): void {
+    clearTimeout(this.#idleTimer);
+    this.#idleTimer = setTimeout(() => void this.#endIfUnused(running), delayMs).unref();
+  }
+
+  async #endIfUnused(running: Running): Promise<void> {
+    const { calls } = running;
+    // A thread that can't answer has nothing that is worth keeping.
+    const [asked] = await Promise.allSettled([calls.call('unloadUnused', [])]);
+    // A call that has come meanwhile sets the timer again when it ends.
+    if (running !== this.#running || calls.size > 0) return;
+    const inUseMs = asked.status === 'fulfilled' ? asked.value : null;
+    if (typeof inUseMs === 'number') this.#endIfUnusedAfter(running, inUseMs);
+    else await this.#end('it was idle');
+  }
+
   #launch(): Running {
-    const { workerUrl, log, heapMb = HEAP_MB_MAX, idleMs = IDLE_MS } = this.#options;
+    const { workerUrl, log, heapMb = HEAP_MB_MAX } = this.#options;
     const { folder, home, env, user, quotaBytes } = this.#options;
     const trail = syncThreadPosition.renew();
     const worker = new Worker(workerUrl, {
@@ -114,11 +127,7 @@ export class SyncThread<MoreFiles = object> {
       log.warn('the workspace thread is lost; the next call starts it again', { reason });
       void this.#end(reason, 0);
     };
-    const running = { worker, calls, idleMs };
-    worker.on('message', (message: ThreadMessage | { t: 'large' }) => {
-      if (message.t === 'large') running.idleMs = LARGE_IDLE_TIMES * idleMs;
-      else calls.receive(message);
-    });
+    worker.on('message', (message: ThreadMessage) => calls.receive(message));
     worker.on('messageerror', (error) => onLost(messageOf(error)));
     worker.on('error', (error) => onLost(messageOf(error)));
     worker.on('exit', (code) => onLost(`it ended with code ${code}`));
@@ -127,7 +136,7 @@ export class SyncThread<MoreFiles = object> {
       output.on('data', (text: string) => log.warn('workspace thread', { text: text.slice(0, LOG_CHARS_MAX) }));
       output.on('error', (error: Error) => log.debug('workspace thread', { error: error.message }));
     }
-    return running;
+    return { worker, calls };
   }
 
   /** Asks the thread to stop between two steps, and terminates it if it has not after `graceMs`. */

@@ -28,6 +28,7 @@ import { writeUvRecords } from '../endpoint/install-records.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import { AgreedRecord } from './agreed-record.ts';
 import { countRound, type Tree } from './tree.ts';
+import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
@@ -65,6 +66,7 @@ export class TreeServer {
   readonly #context: ServerContext;
   readonly #git: GitEndpoint;
   readonly #agreed: AgreedRecord;
+  readonly #scanRequest: ScanRequestFile;
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
@@ -80,6 +82,7 @@ export class TreeServer {
     this.#tree = tree;
     this.#context = context;
     this.#agreed = new AgreedRecord(meta);
+    this.#scanRequest = new ScanRequestFile(meta);
     this.scanner = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
@@ -163,6 +166,14 @@ export class TreeServer {
     return this.#scan(call, list.requestHashOf(call));
   }
 
+  /** Does now what the next `look` would otherwise have to: it loads the tree, and checks all of its files. */
+  async scanEarly(): Promise<void> {
+    const request = this.#scanRequest.last;
+    if (request === null || this.#isWriting || !this.scanner.isOutdated) return;
+    // If the tree can't be scanned, the `look` that follows reports why.
+    await this.scanner.scan(rulesOf(request), 'watched');
+  }
+
   /** Scans the tree. @param question only for an unrequested scan: a hash of the call that it anticipates */
   async #scan(call: TreeCallOf<'look'>, question?: string): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
@@ -177,9 +188,10 @@ export class TreeServer {
       await unlockPermanently(`${top}/.git`, new TimeSlice());
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks([...known, ...this.#clones]);
     const before = this.#git.fingerprints(known);
-    const { rules, outputs, prepared, installed, depth } = call;
-    const asked = { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX };
-    const scanned = await this.scanner.scan(asked, depth);
+    const { rules, prepared, installed, depth } = call;
+    // The round before a command asks for no outputs.
+    this.#scanRequest.save({ rules, outputs: [], prepared, installed });
+    const scanned = await this.scanner.scan(rulesOf(call), depth);
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
     // Clones show in `marks` alone, where an origin before protocol 5 passes over them.
@@ -272,6 +284,10 @@ export class TreeServer {
     tree.update({ usedMs: Date.now(), kept: undefined });
     tree.save();
   }
+}
+
+function rulesOf({ rules, outputs, prepared, installed }: TreeScanRequest): RulesThere {
+  return { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX };
 }
 
 function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {

@@ -105,6 +105,7 @@ const LATER_REASONS = new Set<unknown>(['locked']);
 /** Later messages between nodes, which only links of a later version carry, and of the runner. */
 const LATER_MESSAGES = new Set<unknown>([
   'ws.gone',
+  'ws.expect',
   'ws.tree',
   'ws.taken',
   'ws.filled',

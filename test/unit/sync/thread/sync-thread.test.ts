@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CALLS_OPEN_MAX, SyncThread } from '../../../../src/sync/thread/sync-thread.ts';
 import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
@@ -98,30 +99,53 @@ describe('WorkspaceThread', () => {
     expect(await thread.files.readNote('here', 'a')).toBe('x');
   });
 
-  it('ends when idle, not while a call is open, and starts again', async () => {
-    // Of the timers alone: when the thread's own has fired is no question of how fast this machine is.
+  /** A thread that gives these answers to `unloadUnused`, never answers `close`, and gives its id to other calls. */
+  const threadWithProjects = (answers: readonly (number | null)[]): SyncThread =>
+    threadWith(
+      `globalThis.answers ??= ${JSON.stringify(answers)};
+      if (message.op === 'unloadUnused') reply(globalThis.answers.shift() ?? null);
+      else if (message.op !== 'close') reply(threadId);`,
+      IDLE_MS,
+    );
+
+  /** Lets time pass until the thread is asked. Its answer sets a timer: for the next question, or for its end. */
+  async function idleFor(ms: number): Promise<void> {
+    const setTimer = vi.spyOn(globalThis, 'setTimeout');
+    vi.advanceTimersByTime(ms);
+    while (setTimer.mock.calls.length === 0) await nextTurn();
+    setTimer.mockRestore();
+  }
+
+  it('ends when it is idle and no project is in use, and starts again', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const thread = threadWith(`if (message.op !== 'close') reply(threadId)`, IDLE_MS);
-    const id = async (): Promise<unknown> => thread.files.list();
-    const first = await id();
-    vi.advanceTimersByTime(IDLE_MS);
-    expect(await id()).not.toBe(first);
+    const thread = threadWithProjects([]);
+    const first = await thread.files.list();
+    await idleFor(IDLE_MS);
+    expect(await thread.files.list()).not.toBe(first);
+  });
+
+  it('does not end while a call is open', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const thread = threadWithProjects([]);
     const open = expect(thread.files.close('here')).rejects.toMatchObject({ code: 'internal' });
-    const second = await id();
+    const first = await thread.files.list();
     vi.advanceTimersByTime(2 * IDLE_MS);
-    expect(await id()).toBe(second);
+    expect(await thread.files.list()).toBe(first);
     vi.useRealTimers();
     await thread.stop();
     await open;
   });
 
-  it('stays longer once it knows a large project', async () => {
+  it('stays for as long as a project is in use', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const thread = threadWith(`parentPort.postMessage({ t: 'large' }); reply(threadId)`, IDLE_MS);
+    const inUseMs = 100 * IDLE_MS;
+    const thread = threadWithProjects([inUseMs, inUseMs, null]);
     const first = await thread.files.list();
-    vi.advanceTimersByTime(14 * IDLE_MS);
+    await idleFor(IDLE_MS);
+    vi.advanceTimersByTime(inUseMs - 1);
     expect(await thread.files.list()).toBe(first);
-    vi.advanceTimersByTime(15 * IDLE_MS);
+    await idleFor(IDLE_MS);
+    await idleFor(inUseMs);
     expect(await thread.files.list()).not.toBe(first);
   });
 

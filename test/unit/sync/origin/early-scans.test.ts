@@ -1,0 +1,49 @@
+import { expect, it } from 'vitest';
+import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import { type EarlyScanOptions, requestEarlyScans } from '../../../../src/sync/origin/early-scans.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
+
+const idOf = (name: string): string => name.padEnd(52, 'a');
+const PROTOCOLS: Record<string, number> = { old: 4, first: 5, second: 5, last: 5 };
+const warm = (...names: string[]) => names.map((name) => ({ node: idOf(name) }));
+const PROJECTS = [
+  { key: 'shop', root: '/src/shop', warm: warm('old', 'first', 'second', 'last') },
+  { key: 'inner', root: '/src/shop/inner', warm: warm('first', 'unlinked') },
+];
+
+/** @returns each node that is told to scan, with the project */
+function toldFor(spec: Partial<JobSpec>): string[] {
+  const told: string[] = [];
+  const names = Object.keys(PROTOCOLS);
+  const options = {
+    registry: { all: PROJECTS },
+    mesh: () => ({ trust: { members: new Map(names.map((name) => [idOf(name), { name }])) } }),
+    link: (id: string) => {
+      const name = names.find((one) => idOf(one) === id);
+      const send = ({ project }: { project: string }) => told.push(`${name} ${project}`);
+      return name === undefined ? null : { protocol: PROTOCOLS[name], send };
+    },
+  };
+  requestEarlyScans(lineSpec('make', { cwd: '/src/shop/lib', ...spec }), options as unknown as EarlyScanOptions);
+  return told;
+}
+
+it('with automatic routing, the two nodes that ran the project last are told to scan their trees', () => {
+  expect(toldFor({})).toEqual(['second shop', 'last shop']);
+});
+
+it('a named node alone is told to scan its tree', () => {
+  expect(toldFor({ target: { kind: 'node', node: 'first' } })).toEqual(['first shop']);
+});
+
+it('a node of an earlier release is not sent a message that it does not know', () => {
+  expect(toldFor({ target: { kind: 'node', node: 'old' } })).toEqual([]);
+});
+
+it('the innermost project counts, and a node without a link is passed over', () => {
+  expect(toldFor({ cwd: '/src/shop/inner' })).toEqual(['first inner']);
+});
+
+it('nobody is told of a folder that belongs to no known project', () => {
+  expect(toldFor({ cwd: '/src/shopping' })).toEqual([]);
+});
