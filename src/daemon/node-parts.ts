@@ -166,7 +166,7 @@ function preparationContext(parts: NodeParts): PreparationContext {
     // A linked node without a link for tunnels runs a release that can't lead ports back here.
     isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
   };
-  return { ...parts, projects: projects.service, servers };
+  return { ...parts, projects: projects.service, servers, ownLoad: () => parts.state.load() };
 }
 
 function newOrigin(parts: NodeParts, basis: ExplainBasis): Origin {

@@ -100,6 +100,11 @@ export class HistoryStore {
     return this.#secondsHere(this.#keyOf(cwd, command));
   }
 
+  /** How many seconds the longest of the command's kept runs took, on any node; null if it has none. */
+  longestS(cwd: string, command: Command): number | null {
+    return this.#history.longestS(this.#keyOf(cwd, command));
+  }
+
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */
   async estimates(cwd: string, commands: readonly string[]): Promise<(number | null)[]> {
     const found: (number | null)[] = [];

@@ -19,7 +19,7 @@ import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
 import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
 import type { Submission } from '../rules/scheduling/origin-job.ts';
 import type { MustLeave, PlacementRequest, StaysHere } from '../../commands/rules/placement-request.ts';
-import { isUserPlaced } from '../../commands/rules/placement-request.ts';
+import { hasRequirements, isUserPlaced } from '../../commands/rules/placement-request.ts';
 import { requirementReasons } from '../rules/scheduling/requirements.ts';
 import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
@@ -59,6 +59,7 @@ import {
 import type { CommandMarks } from './command-marks.ts';
 import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
 import type { HistoryStore } from './history-store.ts';
+import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { ApiResults } from '../../protocol/control-socket.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
@@ -81,7 +82,7 @@ export function checkCommand({ command }: JobSpec): void {
   );
 }
 
-export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
+export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>>, Pick<ShortCommandContext, 'ownLoad'> {
   readonly directories: LocalDirectories;
   readonly login?: Pick<LoginEnvironment, 'env'>;
   /** The account that commands run as; null: the daemon's own. */
@@ -89,8 +90,11 @@ export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
   readonly lists: ClassLists;
   readonly probe: NodeProbe;
   /** Null: projects' files are not sent. */
-  readonly projects: Pick<ProjectService, 'terms' | 'mayLeave' | 'staleNotice' | 'placeOf' | 'noteVersions'> | null;
-  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf'>;
+  readonly projects: Pick<
+    ProjectService,
+    'terms' | 'mayLeave' | 'staleNotice' | 'placeOf' | 'noteVersions' | 'hasProductsElsewhere'
+  > | null;
+  readonly history?: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
   readonly marks?: Pick<CommandMarks, 'whyHere'>;
   /** Without this, the command gets no tunnels back to servers on this machine. */
   readonly servers?: ServerAccess;
@@ -128,7 +132,8 @@ export async function prepareJob(
   ]);
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
   const isNamed = isUserPlaced({ target, mustLeave });
-  const mayLeave = isAutomatic(spec) && (classified.class !== 'bound' || mustLeave !== undefined);
+  const isShort = mustLeave === undefined && (await isTooShortToSend(spec, classified, context));
+  const mayLeave = !isShort && isAutomatic(spec) && (classified.class !== 'bound' || mustLeave !== undefined);
   const invocations = mayLeave || isNamed ? classified.invocations : [];
   const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
   const found: { reasonToStay: ReasonToStay | null; roots?: readonly string[] } = { reasonToStay: null };
@@ -139,12 +144,12 @@ export async function prepareJob(
   const all = caller.calls.map(({ invocation }) => invocation);
   const view = viewNeedsOf(requiredTools(requires), classified.invocations, all);
   const classification = { ...classified, mustLeave, view };
-  const terms = (await context.projects?.terms(job, spec, classification, outside)) ?? null;
+  const terms = isShort ? null : ((await context.projects?.terms(job, spec, classification, outside)) ?? null);
   const sent = context.projects?.placeOf(job) ?? null;
   const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
   const { workspace, served, ports, silentPorts } =
     mayLeave || isNamed ? await findLocalServers(leaving, context.servers) : { ...NO_SERVERS, workspace: terms };
-  const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
+  const isLeaving = !isShort && (context.projects?.mayLeave(spec, classification) ?? mayLeave);
   if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
   await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
   if (workspace !== null) found.reasonToStay ??= stayForMissing(served);
@@ -164,6 +169,7 @@ export async function prepareJob(
     ...placementByWords(spec, classified),
     ...called,
     mustLeave,
+    ...(isShort ? { isTooShortToSend: true as const } : {}),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...releaseNeeds({ ...spec, locks }, context),
     ...(workspace === null ? {} : { workspace }),
@@ -477,8 +483,7 @@ export async function classOf(
   const { class: jobClass, reason, containers, servesOrWatches: serves } = classified;
   const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
   const mustLeave = await whyItMustLeave(spec, { class: jobClass, containers }, probe, null);
-  const { os, arch, capabilities, cpus, memory_bytes: memory } = spec.requires;
-  const isDemanding = os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
+  const isDemanding = hasRequirements(spec.requires);
   const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
   // Only a job can hold a lock, or tell of a fault.
   const needsJob = locks.length > 0 || settingsFault !== null;

@@ -115,6 +115,11 @@ export class DurationHistory {
     return median(general);
   }
 
+  longestS(key: CommandKey): number | null {
+    const samples = this.#runs.get(key.exact) ?? [];
+    return samples.length === 0 ? null : Math.max(...samples.map(({ seconds }) => seconds));
+  }
+
   slownessOf(node: NodeId): number | null {
     return this.#slowness.get(node) ?? null;
   }

@@ -6,13 +6,15 @@ import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
 import { reasonsOf, type Assessment } from './node-objections.ts';
-import { isUserPlaced, type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import {
+  isUserPlaced,
+  type PlacementRequest,
+  SHORT_COMMAND_S,
+  whatKeepsHere,
+} from '../../../commands/rules/placement-request.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { objectionText, relativeObjectionText, staysText } from './route-text.ts';
 import type { Expectation } from './score.ts';
-
-/** A command known to take fewer seconds than this here is not sent away: sending it costs about as much time. */
-const SHORT_S = 1;
 
 /** On what ground nodes were chosen. A `note` is empty, or says that the project's products are elsewhere. */
 export type Ground =
@@ -63,11 +65,12 @@ export function chooseNodes(
     const ground = byRule(`${label}, so it stays here${note}`);
     return { nodes: [self], ground, othersStayOut: reasonOf('other', only) };
   }
-  const isShort = expected.source === 'history' && expected.hereS < SHORT_S;
-  if (request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable) {
+  const isShort = expected.source === 'history' && expected.hereS < SHORT_COMMAND_S;
+  const staysAsShort = request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable;
+  if (staysAsShort || (request.isTooShortToSend === true && hereMeets)) {
     const takes = formatDuration(expected.hereS * MS_PER_SECOND);
     const ground = byRule(`${label}, but takes only about ${takes}, so it stays here${note}`);
-    const limit = formatDuration(SHORT_S * MS_PER_SECOND);
+    const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
     const only = reasonOf('other', `commands known to take less than ${limit} stay here`);
     return { nodes: [self], ground, othersStayOut: only };
   }

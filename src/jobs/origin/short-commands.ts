@@ -1,0 +1,43 @@
+// Recognises a command that stays on this machine because it is known to be short, before its project is scanned.
+// Shims and hooks put meshwork in front of every build, and most builds have nothing to do.
+import type { Classification } from '../../commands/rules/classify.ts';
+import { hasRequirements, SHORT_COMMAND_S } from '../../commands/rules/placement-request.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
+import type { Load } from '../../protocol/load-fields.ts';
+import type { ProjectService } from '../../sync/index.ts';
+import { toolsHere } from '../executor/job-check.ts';
+import type { HistoryStore } from './history-store.ts';
+
+export interface ShortCommandContext {
+  readonly probe: NodeProbe;
+  readonly projects: Pick<ProjectService, 'hasProductsElsewhere'> | null;
+  readonly history?: Pick<HistoryStore, 'estimate' | 'longestS'>;
+  readonly ownLoad?: () => Pick<Load, 'slots_free' | 'overloaded'>;
+}
+
+/** Whether automatic routing keeps the command here, whatever a scan of its project would show. */
+export async function isTooShortToSend(
+  spec: JobSpec,
+  classified: Pick<Classification, 'class' | 'tools'>,
+  { probe, projects, history, ownLoad }: ShortCommandContext,
+): Promise<boolean> {
+  if (history === undefined || ownLoad === undefined || !mayStayForItsLength(spec, classified)) return false;
+  const usualS = history.estimate(spec.cwd, spec.command);
+  if (usualS === null || usualS >= SHORT_COMMAND_S) return false;
+  if (projects?.hasProductsElsewhere(spec.cwd) === true) return false;
+  const load = ownLoad();
+  if (load.slots_free <= 0) return false;
+  // A build that is only usually short may have work this time, which an overloaded node should pass on.
+  const longestS = history.longestS(spec.cwd, spec.command) ?? Number.POSITIVE_INFINITY;
+  if (load.overloaded && longestS >= SHORT_COMMAND_S) return false;
+  const found = await toolsHere(probe, classified.tools);
+  return classified.tools.every((tool) => found.includes(tool));
+}
+
+function mayStayForItsLength(spec: JobSpec, classified: Pick<Classification, 'class'>): boolean {
+  // The items of a batch are examined before any of them takes a slot, so all of them would find one free.
+  const isAlone = spec.batch === undefined && spec.avoid.length === 0;
+  const isSendable = classified.class === 'heavy' || classified.class === 'other';
+  return spec.target.kind === 'bash' && isAlone && isSendable && !hasRequirements(spec.requires);
+}
