@@ -1,4 +1,5 @@
 // Lets a script use the TypeScript sources of this checkout.
+import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { CHECKOUT } from './loopback-mesh.mjs';
 
@@ -12,6 +13,8 @@ export async function loadSources(...paths) {
     format: 'esm',
     platform: 'node',
     target: 'node20.19',
+    // The bundle has no file of its own. What the first source reads beside itself is still to be found.
+    define: { 'import.meta.dirname': JSON.stringify(dirname(join(CHECKOUT, paths[0]))) },
     logLevel: 'warning',
   });
   return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0].contents).toString('base64')}`);

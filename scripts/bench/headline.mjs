@@ -1,32 +1,188 @@
-// What users do most: an edit, a build there, and the product here.
-import { byMeshwork, bySsh, DAILY_NEEDS, editAndBuild, makeProject, PROJECT_FILES } from './daily-work.mjs';
-import { LINKS, titleOf } from './network.mjs';
-import { inTurns } from './programs.mjs';
-import { comparison, scaled } from './report.mjs';
-import { withTestbed } from './testbed.mjs';
+// How people and agents work: an edit and a short command in a project with node_modules, and minutes of thought between
+// two commands. The project is a copy of this checkout.
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { CHECKOUT } from '../loopback-mesh.mjs';
+import { daemonPids, memoryMib, processorMs } from './daemon-costs.mjs';
+import { byMeshwork } from './daily-work.mjs';
+import { LINKS } from './network.mjs';
+import { check, inTurns, pause } from './programs.mjs';
+import { git, GIT_ENVIRONMENT } from './projects.mjs';
+import { comparison, duration, median, milliseconds, scaled, verdict } from './report.mjs';
+import { meshwork, withTestbed } from './testbed.mjs';
 
-const ROUNDS = 7;
-/** The first sends the project. */
-const WARM_UPS = 2;
+const ROUNDS = 3;
+const ROUNDS_IN_A_LOOP = 7;
+const SHORT_PAUSE_MS = 130_000;
+const LONG_PAUSE_MS = 20 * 60_000;
+const EDITED = 'README.md';
+const COMMAND = `tail -n 1 ${EDITED}`;
+/** The highest ratios to ssh and rsync. */
+const TARGETS = { loop: 0.5, pause: 0.6, restart: 1.5, first: 1.3 };
+const MAC_TARGETS = { loop: 1, pause: 1, restart: 1, first: 1 };
+const IDLE_BUILD_EXTRA_MS_MAX = 150;
+const IN_USE_MIB_MAX = 200;
+
+async function copyCheckout({ here, path }, name) {
+  const root = path(name);
+  await here.run(git('clone', '--quiet', '--depth=1', `file://${CHECKOUT}`, root), { env: GIT_ENVIRONMENT });
+  await here.run(['cp', '-R', join(CHECKOUT, 'node_modules'), root]);
+  writeFileSync(join(root, 'Makefile'), 'package.json:\n\tfalse\n');
+  return root;
+}
+
+/** What a user of ssh does for the same result: send the project, run the command, and fetch what that has changed. */
+async function bySsh({ here, ssh }, cwd, line) {
+  const copy = `${cwd}.copy`;
+  await here.run(ssh.rsync('./', `there:${copy}/`), { cwd });
+  const stdout = await here.run(ssh.open(`cd ${copy} && ${line}`));
+  await here.run(ssh.rsync(`there:${copy}/`, './'), { cwd });
+  return stdout;
+}
+
+let edits = 0;
+
+/** The two contenders for `inTurns`. @param rootOf gives the project of a round */
+function editAndRun(bed, rootOf) {
+  return [byMeshwork, bySsh].map((by) => ({
+    prepare: (round) => appendFileSync(join(rootOf(round), EDITED), `edit ${++edits}\n`),
+    run: (round) => by(bed, rootOf(round), COMMAND),
+    verify: (_, printed) => check(printed === `edit ${edits}\n`, `after edit ${edits}, the command printed ${printed}`),
+  }));
+}
+
+/** The two contenders for a build that has nothing to do: through automatic routing, and plainly. */
+function idleBuild({ here }, cwd) {
+  return [meshwork('run', '--auto', '--', 'make'), ['make']].map((words) => ({
+    run: () => here.run(words, { cwd }),
+    verify: (_, printed) => check(printed.includes('is up to date'), `make printed ${printed}`),
+  }));
+}
+
+async function timeFirstCommand(bed, rounds) {
+  const roots = [];
+  for (let round = 0; round < rounds; round++) roots.push(await copyCheckout(bed, `project-${round}`));
+  return inTurns(
+    { rounds },
+    editAndRun(bed, (round) => roots[round]),
+  );
+}
+
+/** One project on one testbed, with the times that were taken in it so far. */
+class Desk {
+  times = { loop: [], shortPause: [], longPause: [], restart: [], idleBuild: [] };
+
+  constructor(bed, root) {
+    this.bed = bed;
+    this.root = root;
+  }
+
+  static async open(bed, scale) {
+    const desk = new Desk(bed, await copyCheckout(bed, 'project'));
+    const turns = { rounds: scaled(ROUNDS_IN_A_LOOP, scale), warmUps: 2 };
+    desk.times.loop.push(await inTurns(turns, desk.#editAndRun));
+    // By these runs meshwork learns how long the build takes.
+    await inTurns({ rounds: ROUNDS }, idleBuild(bed, desk.root));
+    return desk;
+  }
+
+  get #editAndRun() {
+    return editAndRun(this.bed, () => this.root);
+  }
+
+  async timeCommand(row) {
+    this.times[row].push(await inTurns({ rounds: 1 }, this.#editAndRun));
+  }
+
+  async timeIdleBuild() {
+    this.times.idleBuild.push(await inTurns({ rounds: 1 }, idleBuild(this.bed, this.root)));
+  }
+
+  /** The medians of both contenders. */
+  mediansOf(row) {
+    return [0, 1].map((contender) => median(this.times[row].map((pair) => pair[contender])));
+  }
+}
+
+/** Both desks share each pause. @returns what a daemon on Linux took of the machine during the long one */
+async function workWithPauses(linux, mac, scale) {
+  const rounds = scaled(ROUNDS, scale);
+  for (let round = 0; round < rounds; round++) {
+    await pause(SHORT_PAUSE_MS * scale);
+    await linux.timeIdleBuild();
+    for (const desk of [linux, mac]) await desk.timeCommand('shortPause');
+  }
+  const pids = await daemonPids(linux.bed.mesh);
+  const busyMib = Math.max(...pids.map(memoryMib));
+  const msBefore = pids.map(processorMs);
+  await pause(LONG_PAUSE_MS * scale);
+  const idleMs = Math.max(...pids.map((pid, at) => processorMs(pid) - msBefore[at]));
+  const mib = Math.max(busyMib, ...pids.map(memoryMib));
+  for (const desk of [linux, mac]) await desk.timeCommand('longPause');
+  for (let round = 0; round < rounds; round++) {
+    for (const desk of [linux, mac]) {
+      await desk.bed.restartDaemons();
+      await desk.timeCommand('restart');
+    }
+  }
+  return { mib, idleShare: idleMs / (LONG_PAUSE_MS * scale) };
+}
+
+function rowsOf(system, desk, firstCommand, targets) {
+  return [
+    [system, 'straight after the last command', ...comparison(...desk.mediansOf('loop'), targets.loop)],
+    ['', 'after 130 s', ...comparison(...desk.mediansOf('shortPause'), targets.pause)],
+    ['', 'after 20 minutes', ...comparison(...desk.mediansOf('longPause'), targets.pause)],
+    ['', 'after a restart of both daemons', ...comparison(...desk.mediansOf('restart'), targets.restart)],
+    ['', 'the first command, on the LAN', ...comparison(...firstCommand, targets.first)],
+  ];
+}
+
+function costRowsOf(linux, { mib, idleShare }) {
+  const [routedMs, plainMs] = linux.mediansOf('idleBuild');
+  const extra = verdict(`≤ ${IDLE_BUILD_EXTRA_MS_MAX} ms more`, routedMs - plainMs <= IDLE_BUILD_EXTRA_MS_MAX);
+  const memory = verdict(`≤ ${IN_USE_MIB_MAX} MiB`, mib <= IN_USE_MIB_MAX);
+  return [
+    [
+      'Linux',
+      '`run --auto -- make` with nothing to do, after 130 s',
+      duration(routedMs),
+      `make: ${milliseconds(plainMs)}`,
+      '',
+      extra,
+    ],
+    ['', 'memory of a daemon and its runner (PSS)', `${mib.toFixed(0)} MiB`, '', '', memory],
+    ['', 'their processor time during the 20 minutes', `${(100 * idleShare).toFixed(2)} % of a core`],
+  ];
+}
+
+async function measure({ scale }) {
+  const firstCommandOn = (isMac) =>
+    withTestbed({ ...LINKS.lan, isMac }, (bed) => timeFirstCommand(bed, scaled(ROUNDS, scale)));
+  const firstOnLinux = await firstCommandOn(false);
+  const firstOnMac = await firstCommandOn(true);
+  return withTestbed(LINKS.wifi, (linuxBed) =>
+    withTestbed({ ...LINKS.wifi, isMac: true }, async (macBed) => {
+      const linux = await Desk.open(linuxBed, scale);
+      const mac = await Desk.open(macBed, scale);
+      const costs = await workWithPauses(linux, mac, scale);
+      return [
+        ...rowsOf('Linux', linux, firstOnLinux, TARGETS),
+        ...rowsOf('imitated Macs', mac, firstOnMac, MAC_TARGETS),
+        ...costRowsOf(linux, costs),
+      ];
+    }),
+  );
+}
 
 export const headline = {
-  needs: DAILY_NEEDS,
+  needs: ['git', 'make', 'perl', 'rsync'],
   table: {
-    title: 'An edit, a build there, the product here',
-    about: `\`make\` compiles one file of a project of ${PROJECT_FILES}. Beside it: rsync, ssh and rsync over an open connection. Medians of ${ROUNDS}.`,
-    columns: ['link', 'meshwork', 'ssh and rsync', 'ratio', 'target'],
+    title: 'An edit and a short command',
+    about:
+      "In a copy of meshwork's checkout with its node_modules, over Wi-Fi. Beside it: rsync, ssh and rsync back, over an " +
+      `open connection. Medians of ${ROUNDS_IN_A_LOOP} in the loop and of ${ROUNDS} elsewhere; the long pause is made once.`,
+    columns: ['nodes', 'when', 'meshwork', 'ssh and rsync', 'ratio', 'target'],
   },
-  async measure({ links, scale }) {
-    const rows = [];
-    for (const link of links) {
-      const [ours, theirs] = await withTestbed(link, async (bed) =>
-        inTurns({ rounds: scaled(ROUNDS, scale), warmUps: WARM_UPS }, [
-          editAndBuild(bed, await makeProject(bed, 'ours'), byMeshwork),
-          editAndBuild(bed, await makeProject(bed, 'theirs'), bySsh),
-        ]),
-      );
-      rows.push([titleOf(link), ...comparison(ours, theirs, link === LINKS.lan ? 1 : 0.5)]);
-    }
-    return rows;
-  },
+  measure,
 };

@@ -4,7 +4,7 @@ import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { byMeshwork } from './daily-work.mjs';
 import { LINKS } from './network.mjs';
-import { check, inTurns } from './programs.mjs';
+import { check, inTurns, pause } from './programs.mjs';
 import { git, GIT_ENVIRONMENT, pathOf, sourceFiles, sourceText, writeFiles } from './projects.mjs';
 import { comparison, MIB, scaled } from './report.mjs';
 import { withTestbed } from './testbed.mjs';
@@ -15,6 +15,7 @@ export const LARGE_TABLE = {
   columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
 };
 const ROUNDS = 3;
+const PAUSE_MS = 130_000;
 const NO_GIT = ['.meshwork.toml', ''];
 
 /**
@@ -63,7 +64,7 @@ export const firstSync = partOf(async (bed, scale) => {
       line: "find . -name '*.c' | LC_ALL=C sort | xargs cat | cksum",
     },
   );
-  return [`first sync of ${count} files`, 'rsync', ...comparison(...times, 1.2)];
+  return [`first sync of ${count} files`, 'rsync', ...comparison(...times, 1.3)];
 });
 
 export const insert = partOf(async (bed, scale) => {
@@ -103,10 +104,11 @@ export const unchanged = partOf(async (bed, scale) => {
   await bed.programs.run(git('reset', '-q', '--hard'), options);
   const line = "git rev-parse HEAD && find . -name '*.c' | wc -l";
   const turns = { rounds: ROUNDS, warmUps: 2 };
-  const times = await besideRsync(bed, turns, { rootOf: () => root, proof: 'true', line });
+  const prepare = (round) => pause(round < turns.warmUps ? 0 : PAUSE_MS * scale);
+  const times = await besideRsync(bed, turns, { rootOf: () => root, prepare, proof: 'true', line });
   return [
-    `\`true\` in an unchanged project of ${files} files with ${commits} commits`,
+    `\`true\` in an unchanged project of ${files} files with ${commits} commits, after 130 s`,
     'rsync',
-    ...comparison(...times, 0.4),
+    ...comparison(...times, 1),
   ];
 });

@@ -1,9 +1,9 @@
 // Measures meshwork over links with delay, beside ssh, rsync, GNU parallel and distcc, and prints Markdown tables.
 //
 //     npm run bench                                        everything
-//     npm run bench -- --skip split                        all but the longest part
-//     npm run bench -- --only headline --link far          one part, on one link
-//     npm run bench -- --only first-sync --scale 0.02      a trial with small trees and few repeats
+//     npm run bench -- --skip headline --skip split        all but the longest parts
+//     npm run bench -- --only streams --link far           one part, on one link
+//     npm run bench -- --only first-sync --scale 0.02      a trial with small trees, short pauses and few repeats
 //
 // It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or a command did not do
 // its work. Its files lie below TMPDIR, and take up to 6 GiB.
@@ -20,14 +20,16 @@ import { overhead } from './overhead.mjs';
 import { CORES, SEARCH_PATH } from './programs.mjs';
 import { seconds, table } from './report.mjs';
 import { roundTrips } from './round-trips.mjs';
+import { smallProject } from './small-project.mjs';
 import { split } from './split.mjs';
 import { streams } from './streams.mjs';
-import { abandonTestbed } from './testbed.mjs';
+import { abandonTestbeds } from './testbed.mjs';
 
 /** Each part names its table and the programs that it needs. `measure(options)` returns its rows. */
 const PARTS = {
-  streams,
   headline,
+  streams,
+  'small-project': smallProject,
   trips: roundTrips,
   'first-sync': firstSync,
   insert,
@@ -102,7 +104,7 @@ try {
   fail(error.message);
 }
 checkMachine(options.names);
-const isLeaving = leaveCleanly(abandonTestbed);
+const isLeaving = leaveCleanly(abandonTestbeds);
 console.log(introduction(options.scale));
 let shown = null;
 for (const name of options.names) {

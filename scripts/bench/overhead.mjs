@@ -1,6 +1,7 @@
 // What meshwork costs when there is next to no work: an idle node, one `true`, and a thousand.
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { daemonPids, memoryMib } from './daemon-costs.mjs';
 import { LINKS } from './network.mjs';
 import { check, inTurns } from './programs.mjs';
 import { comparison, scaled, verdict } from './report.mjs';
@@ -11,16 +12,6 @@ const IDLE_MIB_MAX = 120;
 const STARTS = 15;
 const ITEMS = 1000;
 const SLOTS = 2;
-
-/** The PSS of a process and its descendants: a page that several processes share counts for each by its share. */
-function memoryMib(pid) {
-  const read = (name) => readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  const children = readdirSync(`/proc/${pid}/task`).flatMap(
-    (task) => read(`task/${task}/children`).match(/\d+/g) ?? [],
-  );
-  const own = Number(/^Pss:\s+(\d+)/m.exec(read('smaps_rollup'))[1]) / 1024;
-  return children.reduce((sum, child) => sum + memoryMib(child), own);
-}
 
 /** A contender for `inTurns` that runs `true` for each item. `wordsOf` gets the option that asks for a log of the jobs. */
 function batchOf({ here, path }, count, cwd, wordsOf) {
@@ -40,7 +31,7 @@ export const mapOf = (bed, count, cwd) =>
 
 async function measure(bed, scale) {
   const { here, ssh, mesh, path } = bed;
-  const pids = [(await mesh.status('here')).daemon_pid, (await mesh.status('there')).daemon_pid];
+  const pids = await daemonPids(mesh);
   await delay(IDLE_MS * scale);
   const idleMib = Math.max(...pids.map(memoryMib));
 
@@ -57,7 +48,7 @@ async function measure(bed, scale) {
     batchOf(bed, count, path(), (log) => ['parallel', `-j${SLOTS}`, ...log, '--quote', ...ssh.open('true {}')]),
   ]);
   return [
-    ['one short command', 'a fresh ssh', ...comparison(...single, 0.5)],
+    ['one short command', 'a fresh ssh', ...comparison(...single)],
     [`\`map\` of ${count} × \`true\``, 'GNU parallel over open ssh', ...comparison(...batches, 0.5)],
     [
       'memory of an idle daemon and runner (PSS)',

@@ -5,7 +5,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { plainEnvironment, signal } from '../loopback-mesh.mjs';
 import { median } from './report.mjs';
 
-export const RUN_MS_MAX = 20 * 60_000;
+/** No program lives longer, also not one that holds a testbed through its pauses. */
+export const RUN_MS_MAX = 60 * 60_000;
 const READY_MS_MAX = 60_000;
 const POLL_MS = 20;
 const END_MS_MAX = 3000;
@@ -111,4 +112,10 @@ export class Programs {
       }
     }
   }
+}
+
+/** Waits as a user would, and says so, since the benchmark is silent meanwhile. */
+export async function pause(ms) {
+  console.error(`… pausing for ${Math.round(ms / 1000)} s`);
+  await delay(ms);
 }

@@ -11,10 +11,11 @@ export const seconds = (ms) => `${(ms / 1000).toFixed(1)} s`;
 export const duration = (ms) => (ms < 2000 ? milliseconds(ms) : seconds(ms));
 export const verdict = (target, isMet) => `${target}: ${isMet ? 'met' : '**missed**'}`;
 
-/** The cells that compare two times: ours, theirs, the ratio, and its target. */
+/** The cells that compare two times: ours, theirs, the ratio, and its target if it has one. */
 export function comparison(ours, theirs, ratioMax) {
   const ratio = ours / theirs;
-  return [duration(ours), duration(theirs), `${ratio.toFixed(2)} ×`, verdict(`≤ ${ratioMax} ×`, ratio <= ratioMax)];
+  const target = ratioMax === undefined ? '' : verdict(`≤ ${ratioMax} ×`, ratio <= ratioMax);
+  return [duration(ours), duration(theirs), `${ratio.toFixed(2)} ×`, target];
 }
 
 /** @param hasHead false if the rows continue the table that was printed last */

@@ -1,6 +1,6 @@
 // What each link itself does, how much of it output and a forwarded port fill, and how soon a key in `shell` echoes.
 import { echoTimes } from './keys.mjs';
-import { titleOf } from './network.mjs';
+import { LINKS, titleOf } from './network.mjs';
 import { check } from './programs.mjs';
 import { median, milliseconds, percentile, scaled, verdict } from './report.mjs';
 import { freePort } from './ssh.mjs';
@@ -41,7 +41,8 @@ async function measureLink(bed, link, scale) {
   const echoMax = roundTripMs + ECHO_EXTRA_MS_MAX;
   return [
     [titleOf(link), 'plain TCP', `${milliseconds(roundTripMs)}, ${rate(plain)}`],
-    ['', 'output of a command', ...filled(output)],
+    // At the rate of the LAN, output is bound by the executor's core, and no reader follows it.
+    ['', 'output of a command', ...(link === LINKS.lan ? [rate(output)] : filled(output))],
     ['', 'a forwarded port', ...filled(forwarded)],
     [
       '',

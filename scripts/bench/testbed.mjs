@@ -1,4 +1,5 @@
 // What each measurement starts from: two new nodes and an sshd, on two hosts with a link between them.
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadSources } from '../load-sources.mjs';
 import { CLI_PATH, LoopbackMesh } from '../loopback-mesh.mjs';
@@ -10,14 +11,22 @@ export const meshwork = (...words) => [process.execPath, CLI_PATH, ...words];
 export const runThere = (...words) => meshwork('run', '--on', 'there', '--', ...words);
 export const probe = (...words) => [process.execPath, helper('probe.mjs'), ...words.map(String)];
 
-/** Removes the testbed that is in use. @returns what went wrong */
-let remove = async () => [];
+/** For each testbed that is in use, a function that removes it and returns what went wrong. */
+const removals = new Set();
 let isAbandoned = false;
 
-/** Removes the testbed that is in use, and allows no further one. @returns what went wrong */
-export function abandonTestbed() {
+/** Removes the testbeds that are in use, and allows no further one. @returns what went wrong */
+export async function abandonTestbeds() {
   isAbandoned = true;
-  return remove();
+  const problems = await Promise.all([...removals].map((remove) => remove()));
+  return problems.flat();
+}
+
+/** @returns the variables with which a program of Node.js sees a Mac, whose own files lie in this new folder */
+async function imitateMac(folder) {
+  const { ImitatedMac } = await loadSources('test/fixtures/imitated-mac.ts');
+  mkdirSync(folder);
+  return new ImitatedMac({}, folder).env;
 }
 
 function hostOf(programs, { address, prefix }, defaults) {
@@ -51,32 +60,42 @@ async function linkThroughRelay(mesh, portTo, { roundTripMs }) {
   }).finally(() => api.close());
 }
 
-async function build(mesh, programs, { slots = 'auto', mdns = false, ...link }) {
+async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = false, ...link }) {
   const path = (...parts) => join(mesh.folder, ...parts);
   const network = await linkKind().build(programs, link, mesh.folder);
-  const [here, there] = ['here', 'there'].map((name) =>
-    hostOf(programs, network[name], { cwd: mesh.folder, env: { MESHWORK_HOME: path(name) } }),
-  );
   const config = `slots = ${JSON.stringify(slots)}\n`;
-  for (const name of ['here', 'there'])
-    await mesh.start(name, { ...network[name], config, mdns, environment: ENVIRONMENT });
+  const startHost = async (name) => {
+    const ofSystem = isMac ? await imitateMac(path(`${name}-mac`)) : {};
+    await mesh.start(name, { ...network[name], config, mdns, environment: { ...ENVIRONMENT, ...ofSystem } });
+    return hostOf(programs, network[name], { cwd: mesh.folder, env: { MESHWORK_HOME: path(name), ...ofSystem } });
+  };
+  const here = await startHost('here');
+  const there = await startHost('there');
+  const awaitLink = async () => {
+    await mesh.linked();
+    await linkThroughRelay(mesh, network.portTo, link);
+  };
+  const restartDaemons = async () => {
+    for (const host of [here, there]) await host.run(meshwork('restart'));
+    await awaitLink();
+  };
   await mesh.pair('here', 'there');
-  await mesh.linked();
-  await linkThroughRelay(mesh, network.portTo, link);
-  const bed = { here, there, path, programs, mesh, portTo: network.portTo };
+  await awaitLink();
+  const bed = { here, there, path, programs, mesh, portTo: network.portTo, restartDaemons };
   return { ...bed, ssh: await startSsh(bed) };
 }
 
 /**
  * Calls `use` with a new testbed, and removes it afterwards.
  *
- * @param settings a link, and perhaps the `slots` of each node and whether it uses `mdns`
+ * @param settings a link, and perhaps the `slots` of each node, whether it uses `mdns`, and whether it `isMac`
  */
 export async function withTestbed(settings, use) {
   check(!isAbandoned, 'the benchmark is ending');
   const [mesh, programs] = [new LoopbackMesh('mw-bench-'), new Programs()];
   let removal;
-  remove = () => (removal ??= programs.end().then(() => mesh.remove()));
+  const remove = () => (removal ??= programs.end().then(() => mesh.remove()));
+  removals.add(remove);
   try {
     return await use(await build(mesh, programs, settings));
   } finally {
@@ -84,5 +103,6 @@ export async function withTestbed(settings, use) {
       console.error(`npm run bench: ${problem}`);
       process.exitCode = 1;
     }
+    removals.delete(remove);
   }
 }

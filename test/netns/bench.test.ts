@@ -23,7 +23,7 @@ function bench(words: string, env: Record<string, string> = {}) {
 }
 
 it.runIf(thorough && canRun).each([
-  ['--only nothing', {}, 'there is no part nothing: give streams, headline'],
+  ['--only nothing', {}, 'there is no part nothing: give headline, streams'],
   ['--only compile', { PATH: '/nowhere' }, /distcc, distccd not found\. On Debian: apt-get install .*make distcc$/],
 ])('the benchmark refuses %s before it starts anything', async (words, env, message) => {
   const { exitCode, stdout, stderr } = await bench(words, env).run;
@@ -31,16 +31,16 @@ it.runIf(thorough && canRun).each([
   expect(stderr).toMatch(message);
 });
 
-it.runIf(soak && canRun)('the benchmark prints a row with its verdict, and leaves nothing', async () => {
-  const { run, leftovers } = bench('--only headline --link lan --scale 0.01');
+it.runIf(soak && canRun)('the benchmark prints a row with its ratio, and leaves nothing', async () => {
+  const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
   const { exitCode, stdout, stderr } = await run;
   expect(exitCode, stderr).toBe(0);
-  expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \| ≤ 1 ×: (?:met|\*\*missed\*\*) \|$/m);
+  expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
   expect(await leftovers()).toEqual([]);
 });
 
 it.runIf(soak && canRun)('the benchmark leaves nothing after Ctrl-C', async () => {
-  const { run, folder, leftovers } = bench('--only headline --link far');
+  const { run, folder, leftovers } = bench('--only small-project --link far');
   const hasBegun = (): boolean => readdirSync(folder).some((bed) => existsSync(join(folder, bed, 'theirs')));
   await expect.poll(hasBegun, WAIT).toBe(true);
   run.kill('SIGINT');

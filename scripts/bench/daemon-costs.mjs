@@ -1,0 +1,32 @@
+// Reads what the daemons of a testbed take of the machine, each with its runner.
+import { readdirSync, readFileSync } from 'node:fs';
+
+const read = (pid, name) => readFileSync(`/proc/${pid}/${name}`, 'utf8');
+const threadsOf = (pid) => readdirSync(`/proc/${pid}/task`);
+const sum = (numbers) => numbers.reduce((all, number) => all + number, 0);
+
+export async function daemonPids(mesh) {
+  return [(await mesh.status('here')).daemon_pid, (await mesh.status('there')).daemon_pid];
+}
+
+function withDescendants(pid) {
+  const children = threadsOf(pid).flatMap((thread) => read(pid, `task/${thread}/children`).match(/\d+/g) ?? []);
+  return [pid, ...children.flatMap(withDescendants)];
+}
+
+/** The PSS: a page that several processes share counts for each by its share. */
+export function memoryMib(daemon) {
+  const kibOf = (pid) => Number(/^Pss:\s+(\d+)/m.exec(read(pid, 'smaps_rollup'))[1]);
+  return sum(withDescendants(daemon).map(kibOf)) / 1024;
+}
+
+/** The processor time so far. */
+export function processorMs(daemon) {
+  const MS_PER_TICK = 10;
+  const ticksOf = (pid) => {
+    const fields = read(pid, 'stat').split(') ').at(-1).split(' ');
+    // proc_pid_stat(5): utime and stime.
+    return Number(fields[11]) + Number(fields[12]);
+  };
+  return sum(withDescendants(daemon).map(ticksOf)) * MS_PER_TICK;
+}
