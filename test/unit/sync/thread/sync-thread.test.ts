@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CALLS_OPEN_MAX, SyncThread } from '../../../../src/sync/thread/sync-thread.ts';
 import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
@@ -110,10 +109,17 @@ describe('WorkspaceThread', () => {
 
   /** Lets time pass until the thread is asked. Its answer sets a timer: for the next question, or for its end. */
   async function idleFor(ms: number): Promise<void> {
-    const setTimer = vi.spyOn(globalThis, 'setTimeout');
-    vi.advanceTimersByTime(ms);
-    while (setTimer.mock.calls.length === 0) await nextTurn();
-    setTimer.mockRestore();
+    // A spy would not do: `restoreAllMocks` of a later file in this process would bring the fake timers back.
+    const setFakeTimeout = globalThis.setTimeout;
+    await new Promise<void>((resolve) => {
+      const setAndTell = (onOver: () => void, delayMs: number) => {
+        globalThis.setTimeout = setFakeTimeout;
+        resolve();
+        return setFakeTimeout(onOver, delayMs);
+      };
+      globalThis.setTimeout = setAndTell as typeof setTimeout;
+      vi.advanceTimersByTime(ms);
+    });
   }
 
   it('ends when it is idle and no project is in use, and starts again', async () => {
