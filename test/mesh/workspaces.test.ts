@@ -245,7 +245,8 @@ describe.runIf(thorough)('automatic routing', () => {
       expect(await answered('make', root)).toMatchObject({ executed_on: 'b', auto_routed: true });
       expect(read(root, 'made.txt')).toBe('made\n');
       write(root, { '.env': 'SECRET=1\n' });
-      const undecided = await node('a').run('make', automatic(root));
+      // With the same words as before, the command could stay here merely because it is known to be short.
+      const undecided = await node('a').run('make all', automatic(root));
       expect(undecided).toMatchObject({ executed_on: 'a' });
       expect(undecided.route).toContain('meshwork secrets send .env');
       await (await node('a').api()).call('secrets', { cwd: root, decision: 'send', files: ['.env'] });

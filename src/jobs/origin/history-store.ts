@@ -100,7 +100,7 @@ export class HistoryStore {
     return this.#secondsHere(this.#keyOf(cwd, command));
   }
 
-  /** How many seconds the longest of the command's kept runs took, on any node; null if it has none. */
+  /** How many seconds the longest of the command's kept runs took, on any node; null if it has too few. */
   longestS(cwd: string, command: Command): number | null {
     return this.#history.longestS(this.#keyOf(cwd, command));
   }

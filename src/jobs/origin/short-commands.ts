@@ -28,9 +28,10 @@ export async function isTooShortToSend(
   if (projects?.hasProductsElsewhere(spec.cwd) === true) return false;
   const load = ownLoad();
   if (load.slots_free <= 0) return false;
-  // A build that is only usually short may have work this time, which an overloaded node should pass on.
+  // An overloaded node passes commands on. It keeps only a build that has never had any work to speak of.
   const longestS = history.longestS(spec.cwd, spec.command) ?? Number.POSITIVE_INFINITY;
-  if (load.overloaded && longestS >= SHORT_COMMAND_S) return false;
+  const isIdleBuild = classified.class === 'heavy' && longestS < SHORT_COMMAND_S;
+  if (load.overloaded && !isIdleBuild) return false;
   const found = await toolsHere(probe, classified.tools);
   return classified.tools.every((tool) => found.includes(tool));
 }

@@ -70,6 +70,8 @@ const SLOWNESS_MAX = 50;
 /** Commands that differ only in numbers give an estimate only with at least this many runs, and at most this spread. */
 const GENERAL_SAMPLES_MIN = 3;
 export const GENERAL_SPREAD_MAX = 2;
+/** Fewer runs than this don't show how long a command may take. */
+const LONGEST_SAMPLES_MIN = 3;
 
 export interface Sample {
   readonly node: NodeId;
@@ -117,7 +119,7 @@ export class DurationHistory {
 
   longestS(key: CommandKey): number | null {
     const samples = this.#runs.get(key.exact) ?? [];
-    return samples.length === 0 ? null : Math.max(...samples.map(({ seconds }) => seconds));
+    return samples.length < LONGEST_SAMPLES_MIN ? null : Math.max(...samples.map(({ seconds }) => seconds));
   }
 
   slownessOf(node: NodeId): number | null {

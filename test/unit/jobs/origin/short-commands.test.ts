@@ -7,7 +7,8 @@ import { lineSpec, NOT_REQUIRED } from '../../../fixtures/plain-spec.ts';
 
 const USUAL = {
   usualS: 0.02 as number | null,
-  longestS: 0.03,
+  longestS: 0.03 as number | null,
+  jobClass: 'heavy' as 'heavy' | 'other',
   slotsFree: 1,
   isOverloaded: false,
   hasTool: true,
@@ -20,7 +21,7 @@ function stays(differences: Partial<typeof USUAL>): Promise<boolean> {
   const spec = lineSpec('make', { target: { kind: 'bash' }, ...facts.spec });
   return isTooShortToSend(
     spec,
-    { class: 'heavy', tools: ['make'] },
+    { class: facts.jobClass, tools: ['make'] },
     {
       probe: { hasTool: async () => facts.hasTool } as unknown as NodeProbe,
       projects: { hasProductsElsewhere: () => facts.hasProductsElsewhere },
@@ -42,12 +43,14 @@ it.each<[string, Partial<typeof USUAL>]>([
   ['it has never run', { usualS: null }],
   ['it usually takes a second', { usualS: 1 }],
   ['it has once been long, and this node is overloaded', { longestS: 60, isOverloaded: true }],
+  ['it has run only once or twice, and this node is overloaded', { longestS: null, isOverloaded: true }],
+  ['it is not heavy, and this node is overloaded', { jobClass: 'other', isOverloaded: true }],
   ['this node has no free slot', { slotsFree: 0 }],
   ['this node lacks its tool', { hasTool: false }],
   ['the newest products are on another node', { hasProductsElsewhere: true }],
   ['the user has asked for the best node', { spec: { target: { kind: 'any' } } }],
   ['it requires something of its node', { spec: { requires: { ...NOT_REQUIRED, cpus: 8 } } }],
   ['it is an item of a batch', { spec: { batch: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId } }],
-])('a build is examined like any other if %s', async (_, differences) => {
+])('a command is examined like any other if %s', async (_, differences) => {
   expect(await stays(differences)).toBe(false);
 });
