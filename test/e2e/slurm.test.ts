@@ -86,7 +86,9 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it('gives a terminal, which can be attached to', async () => {
-    const line = 'test -t 0 && test -t 2 && until read -t 0.2 a; do printf "ready?"; done && echo "got $a"; exit 4';
+    // A `read` whose time runs out drops what it has read of a line. With a time of 0 it only looks.
+    const ask = 'until read -t 0; do printf "ready?"; sleep 0.2; done';
+    const line = `test -t 0 && test -t 2 && ${ask} && read a && echo "got $a"; exit 4`;
     const { job_id: job } = await record(line, ['--background', '--tty']);
     const attach = `'${process.execPath}' '${CLI}' --home '${desk().home}' attach ${String(job)}`;
     const typed = startProgram('script', ['-qec', attach, '/dev/null'], { input: 'pipe' });
