@@ -14,7 +14,7 @@ import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-m
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */
 export const CALLS_OPEN_MAX = 4096;
 const IDLE_MS = 60 * MS_PER_SECOND;
-const STOP_MS_MAX = 2 * MS_PER_SECOND;
+export const STOP_MS_MAX = 2 * MS_PER_SECOND;
 const LOG_CHARS_MAX = 2000;
 /** Enough for a manifest of a million entries. If a project needs more, the thread ends, not the daemon. */
 const HEAP_MB_MAX = 1536;

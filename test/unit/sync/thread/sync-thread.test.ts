@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { CALLS_OPEN_MAX, SyncThread } from '../../../../src/sync/thread/sync-thread.ts';
+import { CALLS_OPEN_MAX, STOP_MS_MAX, SyncThread } from '../../../../src/sync/thread/sync-thread.ts';
 import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
@@ -107,15 +107,20 @@ describe('WorkspaceThread', () => {
       IDLE_MS,
     );
 
-  /** Lets time pass until the thread is asked. Its answer sets a timer: for the next question, or for its end. */
-  async function idleFor(ms: number): Promise<void> {
+  /**
+   * Lets time pass until the thread is asked, and waits for the timer that its answer sets: for the next question, or
+   * for its end. That timer is known by its delay, since other tests of this process may still set some.
+   */
+  async function idleFor(ms: number, nextDelayMs: number): Promise<void> {
     // A spy would not do: `restoreAllMocks` of a later file in this process would bring the fake timers back.
     const setFakeTimeout = globalThis.setTimeout;
     await new Promise<void>((resolve) => {
-      const setAndTell = (onOver: () => void, delayMs: number) => {
-        globalThis.setTimeout = setFakeTimeout;
-        resolve();
-        return setFakeTimeout(onOver, delayMs);
+      const setAndTell = (onOver: () => void, delayMs: number, ...values: []) => {
+        if (delayMs === nextDelayMs) {
+          globalThis.setTimeout = setFakeTimeout;
+          resolve();
+        }
+        return setFakeTimeout(onOver, delayMs, ...values);
       };
       globalThis.setTimeout = setAndTell as typeof setTimeout;
       vi.advanceTimersByTime(ms);
@@ -126,7 +131,7 @@ describe('WorkspaceThread', () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const thread = threadWithProjects([]);
     const first = await thread.files.list();
-    await idleFor(IDLE_MS);
+    await idleFor(IDLE_MS, STOP_MS_MAX);
     expect(await thread.files.list()).not.toBe(first);
   });
 
@@ -144,14 +149,14 @@ describe('WorkspaceThread', () => {
 
   it('stays for as long as a project is in use', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const inUseMs = 100 * IDLE_MS;
+    const inUseMs = 123 * IDLE_MS;
     const thread = threadWithProjects([inUseMs, inUseMs, null]);
     const first = await thread.files.list();
-    await idleFor(IDLE_MS);
+    await idleFor(IDLE_MS, inUseMs);
     vi.advanceTimersByTime(inUseMs - 1);
     expect(await thread.files.list()).toBe(first);
-    await idleFor(IDLE_MS);
-    await idleFor(inUseMs);
+    await idleFor(IDLE_MS, inUseMs);
+    await idleFor(inUseMs, STOP_MS_MAX);
     expect(await thread.files.list()).not.toBe(first);
   });
 
