@@ -98,7 +98,7 @@ export class SyncThread<MoreFiles = object> {
 
   async #endIfUnused(running: Running): Promise<void> {
     const { calls } = running;
-    // A thread that can't answer has nothing that is worth keeping.
+    // If the question fails, the thread is ended as if no project were in use. The next call starts a new one.
     const [asked] = await Promise.allSettled([calls.call('unloadUnused', [])]);
     // A call that has come meanwhile sets the timer again when it ends.
     if (running !== this.#running || calls.size > 0) return;

@@ -170,7 +170,7 @@ export class TreeServer {
   async scanEarly(): Promise<void> {
     const request = this.#scanRequest.last;
     if (request === null || this.#isWriting || !this.scanner.isOutdated) return;
-    // If the tree can't be scanned, the `look` that follows reports why.
+    // A failure is dropped here: the origin's own request for a scan follows, and its answer reports why.
     await this.scanner.scan(rulesOf(request), 'watched');
   }
 
