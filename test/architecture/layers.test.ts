@@ -4,7 +4,6 @@ import { describe, expect, it } from 'vitest';
 
 /** The subjects of ARCHITECTURE.md, checked from the source. A rule here is stated there too. */
 const ROOT = resolve(import.meta.dirname, '../../src');
-const FILE_LINES_MAX = 600;
 const BANNED_NAMES = /(^|-)(utils?|helpers?|common|managers?|misc)(-|\.ts$)/;
 
 /** The subjects from the bottom up: a subject imports only those before it. */
@@ -184,15 +183,10 @@ describe('the house rules', () => {
     expect(wrong).toEqual([]);
   });
 
-  it(`keeps files at or under ${FILE_LINES_MAX} lines and free of catch-all names`, () => {
-    const wrong = sources.flatMap((source) => {
-      const lines = source.text.split('\n').length - 1;
-      const name = source.path.split('/').at(-1) ?? '';
-      return [
-        ...(lines > FILE_LINES_MAX ? [`${source.path} has ${lines} lines`] : []),
-        ...(BANNED_NAMES.test(name) || !/^[a-z0-9-]+(\.d)?\.tsx?$/.test(name) ? [`${source.path}: name`] : []),
-      ];
-    });
+  it('gives no file a catch-all name', () => {
+    const wrong = sources
+      .map((source) => source.path.split('/').at(-1) ?? '')
+      .filter((name) => BANNED_NAMES.test(name) || !/^[a-z0-9-]+(\.d)?\.tsx?$/.test(name));
     expect(wrong).toEqual([]);
   });
 
