@@ -7,14 +7,20 @@ import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** Where the two libraries that can't be a part of a bundle lie in dist/. See src/platform/libraries.ts. */
-const LIBRARIES = { 'node-pty': './terminals/lib/index.js', systeminformation: './systeminformation.cjs' };
+const LIBRARIES = {
+  'node-pty': './terminals/lib/index.js',
+  systeminformation: './systeminformation.cjs',
+};
 
 /** Bundles Zod without its texts in other languages. That takes 6 instead of 18 MiB in each daemon and thread. */
 const loadsLittle = {
   name: 'loads-little',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^zod$/ }, () => ({ path: fileURLToPath(import.meta.resolve('zod')) }));
-    onResolve({ filter: /^\.\.\/locales\/index\.js$/ }, () => ({ path: 'zod-locales', namespace: 'empty' }));
+    onResolve({ filter: /^\.\.\/locales\/index\.js$/ }, () => ({
+      path: 'zod-locales',
+      namespace: 'empty',
+    }));
     onLoad({ filter: /.*/, namespace: 'empty' }, () => ({ contents: 'export {};' }));
   },
 };
@@ -30,8 +36,12 @@ const loadsLate = {
       const names = Object.entries(process.getBuiltinModule(path)).flatMap(([name, value]) =>
         typeof value === 'function' ? [name] : [],
       );
-      const functions = names.map((name) => `export const ${name} = (...args) => loaded().${name}(...args);`);
-      return { contents: `const loaded = () => process.getBuiltinModule('${path}');\n${functions.join('\n')}` };
+      const functions = names.map(
+        (name) => `export const ${name} = (...args) => loaded().${name}(...args);`,
+      );
+      return {
+        contents: `const loaded = () => process.getBuiltinModule('${path}');\n${functions.join('\n')}`,
+      };
     });
   },
 };
@@ -54,7 +64,9 @@ const keeps = (isKept) => ({
 async function commit() {
   // `git archive` writes it into this file (.gitattributes). npm fetches such an archive for a URL at GitHub or GitLab.
   const archived = await readFile('scripts/commit.txt', 'utf8');
-  const { stdout } = spawnSync('git', ['--git-dir=.git', 'rev-parse', 'HEAD'], { encoding: 'utf8' });
+  const { stdout } = spawnSync('git', ['--git-dir=.git', 'rev-parse', 'HEAD'], {
+    encoding: 'utf8',
+  });
   return /^[0-9a-f]{8}/m.exec(`${archived}\n${stdout}`)?.[0] ?? 'unknown';
 }
 
@@ -86,7 +98,12 @@ const OPTIONS = {
 };
 /** Runs a module of the sources. @returns what it exports */
 async function exportsOf(path) {
-  const { outputFiles } = await build({ entryPoints: [path], bundle: true, format: 'cjs', write: false });
+  const { outputFiles } = await build({
+    entryPoints: [path],
+    bundle: true,
+    format: 'cjs',
+    write: false,
+  });
   const file = { exports: {} };
   new Function('module', outputFiles[0].text)(file);
   return file.exports;
@@ -120,7 +137,12 @@ async function bundled(name, entryPoint, plugins = [], more = {}) {
 async function started(name, entryPoint) {
   const file = await bundled(name, entryPoint);
   const contents = `import { loadBundle } from './src/platform/code-cache.ts'; loadBundle('${file}');`;
-  await build({ ...OPTIONS, stdin: { contents, resolveDir: '.' }, outdir: undefined, outfile: `dist/${name}.js` });
+  await build({
+    ...OPTIONS,
+    stdin: { contents, resolveDir: '.' },
+    outdir: undefined,
+    outfile: `dist/${name}.js`,
+  });
   return file;
 }
 const DAEMON = /\/(daemon\/daemon|up-flags|other-commands)\.ts$/;
@@ -130,8 +152,10 @@ const HOOKS = /\/(hooks|other-commands)\.ts$/;
  * Keeps the late imports that `part` matches. Other late imports of main.ts and front/cli belong to other commands and
  * are left out. Those of all other files are kept, since any command may reach them.
  */
-const partWith = (part) => (path, importer) => part.test(path) || !/\/src\/(main\.ts|cli\/.*)$/.test(importer);
-const main = (name, isKept, ...plugins) => bundled(name, 'src/main.ts', [keeps(isKept), ...plugins]);
+const partWith = (part) => (path, importer) =>
+  part.test(path) || !/\/src\/(main\.ts|cli\/.*)$/.test(importer);
+const main = (name, isKept, ...plugins) =>
+  bundled(name, 'src/main.ts', [keeps(isKept), ...plugins]);
 const making = {
   quick: main('front', () => false, loadsLate),
   daemon: main('daemon', partWith(DAEMON)),
@@ -139,7 +163,9 @@ const making = {
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),
   map: main('map', (path) => path.endsWith('/map-command.ts'), loadsLate),
   rest: main('rest', (path) => !/\/(daemon\/daemon|mcp\/server)\.ts$/.test(path)),
-  codex: bundled('hook', 'src/agents/codex-hook.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
+  codex: bundled('hook', 'src/agents/codex-hook.ts', [loadsLate, hasLists], {
+    minifyIdentifiers: true,
+  }),
   runner: started('runner', 'src/processes/runner/main.ts'),
   mdns: started('mdns-worker', 'src/mesh/discovery/worker.ts'),
   workspace: started('workspace-worker', 'src/daemon/sync-worker.ts'),
@@ -161,7 +187,10 @@ const { codexFilter } = await exportsOf('src/agents/codex-filter.ts');
 const filter = codexFilter(await readFile('src/agents/codex-hook.sh', 'utf8'));
 await writeFile('dist/codex-hook', filter, { mode: 0o755 });
 const { shimParts } = await exportsOf('src/agents/shims/rules.ts');
-await writeFile('dist/shims.json', JSON.stringify(shimParts(await readFile('src/agents/shims/shim.sh', 'utf8'))));
+await writeFile(
+  'dist/shims.json',
+  JSON.stringify(shimParts(await readFile('src/agents/shims/shim.sh', 'utf8'))),
+);
 builds.push(
   await build({
     ...OPTIONS,
@@ -183,7 +212,9 @@ builds.push(
   }),
 );
 await chmod('dist/cli.js', 0o755);
-const { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } = await exportsOf('src/client/split/catcher-files.ts');
+const { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } = await exportsOf(
+  'src/client/split/catcher-files.ts',
+);
 await cp(`src/client/split/catchers/${NODE_CATCHER}`, `dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`);
 for (const name of CAUGHT_IN_PATH) {
   await cp('src/client/split/catchers/catch-in-path.sh', `dist/${CATCHERS_FOLDER}/${name}/${name}`);
@@ -192,8 +223,12 @@ for (const name of CAUGHT_IN_PATH) {
 await writeFile('dist/meshwork.1', execFileSync(process.execPath, ['dist/cli.js', 'manual']));
 
 // The binaries of all platforms are taken, so that one package serves every machine.
-const TERMINALS = /^node_modules\/node-pty(\/(LICENSE|lib(\/\w+\.js)?|prebuilds(\/(darwin|linux)-.*)?))?$/;
-await cp('node_modules/node-pty', 'dist/terminals', { recursive: true, filter: (path) => TERMINALS.test(path) });
+const TERMINALS =
+  /^node_modules\/node-pty(\/(LICENSE|lib(\/\w+\.js)?|prebuilds(\/(darwin|linux)-.*)?))?$/;
+await cp('node_modules/node-pty', 'dist/terminals', {
+  recursive: true,
+  filter: (path) => TERMINALS.test(path),
+});
 
 // Collects the licences of all bundled packages.
 const inputs = builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)).join('\n');
@@ -206,5 +241,7 @@ await writeFile('dist/LICENSES', (await Promise.all(licences)).join(`\n${'-'.rep
 
 // By this list, `upgrade` and `add` see that the package is whole before they send it.
 const entries = await readdir('dist', { recursive: true, withFileTypes: true });
-const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => `${parentPath}/${name}`);
+const paths = entries
+  .filter((entry) => entry.isFile())
+  .map(({ parentPath, name }) => `${parentPath}/${name}`);
 await writeFile('dist/files.json', JSON.stringify(paths.toSorted()));

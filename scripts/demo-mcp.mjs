@@ -36,7 +36,8 @@ export class McpSession {
         if (process.stdout.isTTY && message !== undefined) console.log(`  … ${message}`);
       },
     });
-    if (result.isError === true) throw new Error(`${name}: ${result.content.map(({ text }) => text).join('\n')}`);
+    if (result.isError === true)
+      throw new Error(`${name}: ${result.content.map(({ text }) => text).join('\n')}`);
     return result.structuredContent;
   }
 

@@ -94,14 +94,21 @@ async function writeProject(cwd, files) {
 /** Writes the project with the tests into a new folder within `folder`. */
 export async function testsProject(folder) {
   const cwd = join(folder, 'goldbach');
-  const files = Array.from({ length: TEST_FILES }, (_, part) => `test/part-${String(part).padStart(2, '0')}.test.js`);
+  const files = Array.from(
+    { length: TEST_FILES },
+    (_, part) => `test/part-${String(part).padStart(2, '0')}.test.js`,
+  );
   const installed = `node_modules/${PACKAGE}`;
   const { version } = JSON.parse(await readFile(join(CHECKOUT, installed, 'package.json'), 'utf8'));
   const dependencies = { [PACKAGE]: version };
   const packages = { '': { dependencies }, [installed]: { version } };
   await writeProject(cwd, {
     '.meshworkignore': 'node_modules\n',
-    'package.json': JSON.stringify({ type: 'module', scripts: { test: 'node --test' }, dependencies }),
+    'package.json': JSON.stringify({
+      type: 'module',
+      scripts: { test: 'node --test' },
+      dependencies,
+    }),
     'package-lock.json': JSON.stringify({ lockfileVersion: 3, packages }),
     'settings.toml': 'part_size = 20_000\n',
     'goldbach.js': GOLDBACH_JS,
@@ -118,7 +125,14 @@ export async function testsProject(folder) {
 export async function buildJob(folder, tests) {
   if (!(await hasTool('cc')) || !(await hasTool('make'))) {
     const command = `npm test -- ${tests.files[0]}`;
-    return { title: 'one test (no C compiler found)', command, cwd: tests.cwd, outputs: [], edit: null, product: null };
+    return {
+      title: 'one test (no C compiler found)',
+      command,
+      cwd: tests.cwd,
+      outputs: [],
+      edit: null,
+      product: null,
+    };
   }
   const cwd = join(folder, PROGRAM);
   await writeProject(cwd, {

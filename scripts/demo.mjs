@@ -30,7 +30,8 @@ async function startNodes(mesh) {
     console.log(await mesh.start(name, { facts, environment: { MESHWORK_SLOTS: String(SLOTS) } }));
   }
   heading('Pairing them: `meshwork invite` on desk, `meshwork join` on the others');
-  for (const name of Object.keys(NODES).slice(1)) console.log(`[${name}] ${await mesh.pair('desk', name)}`);
+  for (const name of Object.keys(NODES).slice(1))
+    console.log(`[${name}] ${await mesh.pair('desk', name)}`);
   await mesh.linked();
   heading('meshwork status (desk says that it is busy: 95 % CPU)');
   process.stdout.write(await mesh.cliOrFail('desk', 'status'));
@@ -39,13 +40,27 @@ async function startNodes(mesh) {
 async function runBuild(mcp, job) {
   const make = async (label) => {
     console.log(`$ ${job.command}`);
-    const args = { command: job.command, cwd: job.cwd, outputs: job.outputs, timeout_s: 240, wait_s: 270 };
+    const args = {
+      command: job.command,
+      cwd: job.cwd,
+      outputs: job.outputs,
+      timeout_s: 240,
+      wait_s: 270,
+    };
     const build = await mcp.call('cluster_bash', args);
     ran.push({ tool: 'cluster_bash', label, run: build });
-    check(build.return_code === 0, `the build ended with ${build.return_code}: ${build.stdout}${build.stderr}`);
+    check(
+      build.return_code === 0,
+      `the build ended with ${build.return_code}: ${build.stdout}${build.stderr}`,
+    );
     const synced = `${seconds(build.sync_ms)} for its files`;
-    console.log(`ran on ${build.executed_on} (${build.route}), exit 0, ${seconds(build.duration_ms)}, ${synced}`);
-    check(build.executed_on === LEAST_LOADED, `the build ran on ${build.executed_on}, not on ${LEAST_LOADED}`);
+    console.log(
+      `ran on ${build.executed_on} (${build.route}), exit 0, ${seconds(build.duration_ms)}, ${synced}`,
+    );
+    check(
+      build.executed_on === LEAST_LOADED,
+      `the build ran on ${build.executed_on}, not on ${LEAST_LOADED}`,
+    );
     return build;
   };
   heading(`cluster_bash: ${job.title}; its files go along, the program comes back`);
@@ -59,9 +74,16 @@ async function runBuild(mcp, job) {
   console.log(again.stdout.trim());
   check(compiled.length === 1, `${compiled.length} files were compiled, not 1:\n${again.stdout}`);
   heading('cluster_bash, auto_route false: the program that came back, run here');
-  const product = await mcp.call('cluster_bash', { command: job.product, cwd: job.cwd, auto_route: false });
+  const product = await mcp.call('cluster_bash', {
+    command: job.product,
+    cwd: job.cwd,
+    auto_route: false,
+  });
   ran.push({ tool: 'cluster_bash', label: job.product, run: product });
-  check(product.return_code === 0, `${job.product} ended with ${product.return_code}: ${product.stderr}`);
+  check(
+    product.return_code === 0,
+    `${job.product} ended with ${product.return_code}: ${product.stderr}`,
+  );
   check(
     product.stdout.startsWith('after an edit'),
     `the program is not the one that was built last: ${product.stdout}`,
@@ -82,19 +104,35 @@ async function runTests(mcp, { cwd, files }) {
   console.log('(a busy node takes what no freer one has a slot for)');
   console.log(`${batch.succeeded} succeeded, ${batch.failed} failed, in ${seconds(batch.wall_ms)}`);
   const failure = batch.results.find(({ success }) => success !== true);
-  check(batch.results.length === files.length, `${batch.results.length} results for ${files.length} commands`);
+  check(
+    batch.results.length === files.length,
+    `${batch.results.length} results for ${files.length} commands`,
+  );
   check(failure === undefined, `failed: ${JSON.stringify(failure, null, 2)}`);
 }
 
 async function splitTests(mcp, { cwd, files }) {
-  heading('cluster_bash, split true: the same tests as one suite, as `meshwork run --split -- npm test` runs them');
-  const run = await mcp.call('cluster_bash', { command: 'npm test', cwd, split: true, timeout_s: 240, wait_s: 270 });
-  check(run.return_code === 0 && run.tests.passed === files.length, `the split suite failed: ${JSON.stringify(run)}`);
+  heading(
+    'cluster_bash, split true: the same tests as one suite, as `meshwork run --split -- npm test` runs them',
+  );
+  const run = await mcp.call('cluster_bash', {
+    command: 'npm test',
+    cwd,
+    split: true,
+    timeout_s: 240,
+    wait_s: 270,
+  });
+  check(
+    run.return_code === 0 && run.tests.passed === files.length,
+    `the split suite failed: ${JSON.stringify(run)}`,
+  );
   for (const { node, units, duration_ms: ms } of run.parts)
     console.log(`[${node}] ${units} of ${files.length} files in ${seconds(ms)}`);
   for (const notice of run.notices) console.log(notice);
   console.log(run.route);
-  console.log("(these nodes share one machine's cores: on machines of their own, the parts would save time)");
+  console.log(
+    "(these nodes share one machine's cores: on machines of their own, the parts would save time)",
+  );
 }
 
 function printTable() {
@@ -111,7 +149,9 @@ function printTable() {
   rows.unshift(['TOOL', 'COMMAND', 'NODE', 'EXIT', 'RAN', 'QUEUED']);
   const widths = rows[0].map((_, column) => Math.max(...rows.map((row) => row[column].length)));
   for (const row of rows) {
-    const cells = row.map((cell, column) => (column < 3 ? cell.padEnd(widths[column]) : cell.padStart(widths[column])));
+    const cells = row.map((cell, column) =>
+      column < 3 ? cell.padEnd(widths[column]) : cell.padStart(widths[column]),
+    );
     console.log(cells.join('  ').trimEnd());
   }
   const count = (name) => ran.filter(({ run }) => run.executed_on === name).length;
@@ -128,7 +168,9 @@ async function cleanUp(mesh, mcp) {
   for (const { run } of ran) {
     // Every process of a job carries the job's id in its environment.
     const left = await processesOf(run.job_id);
-    problems.push(...left.map(({ pid, command }) => `process ${pid} of job ${run.job_id} is left: ${command}`));
+    problems.push(
+      ...left.map(({ pid, command }) => `process ${pid} of job ${run.job_id} is left: ${command}`),
+    );
   }
   if (problems.length === 0) console.log('No process and no file of the demo is left.');
   return problems;

@@ -6,11 +6,17 @@ import { runOrFail } from './fidelity-sources.mjs';
 /** The lock file is made once, before the copies are. */
 async function withPackages(folder, packages) {
   const file = join(folder, 'package.json');
-  const { devDependencies: _unwanted, scripts: _unused, ...released } = JSON.parse(readFileSync(file, 'utf8'));
+  const {
+    devDependencies: _unwanted,
+    scripts: _unused,
+    ...released
+  } = JSON.parse(readFileSync(file, 'utf8'));
   const manifest = { ...released, devDependencies: packages };
   writeFileSync(file, `${JSON.stringify(manifest, null, 2)}\n`);
   ignore(folder, 'node_modules/');
-  await runOrFail('npm', ['install', '--no-audit', '--no-fund', '--loglevel=error'], { cwd: folder });
+  await runOrFail('npm', ['install', '--no-audit', '--no-fund', '--loglevel=error'], {
+    cwd: folder,
+  });
 }
 
 function ignore(folder, ...lines) {
@@ -48,7 +54,11 @@ export const PROJECTS = [
       await sources.debian('cjson', folder);
       ignore(folder, 'build/');
     },
-    commands: ['cmake -S . -B build -DENABLE_CJSON_TEST=On', 'cmake --build build', 'ctest --test-dir build'],
+    commands: [
+      'cmake -S . -B build -DENABLE_CJSON_TEST=On',
+      'cmake --build build',
+      'ctest --test-dir build',
+    ],
   },
   {
     name: 'zod',
@@ -58,7 +68,9 @@ export const PROJECTS = [
       await sources.npm('zod@4.6.7', folder);
       await withPackages(folder, { vitest: '4.1.12' });
     },
-    commands: ['npx vitest run --no-file-parallelism --reporter=json src/v4/classic/tests/array.test.ts src/v4/mini'],
+    commands: [
+      'npx vitest run --no-file-parallelism --reporter=json src/v4/classic/tests/array.test.ts src/v4/mini',
+    ],
   },
   {
     name: 'hash.js',
@@ -99,10 +111,15 @@ export const PROJECTS = [
       await sources.debian('ply', folder);
       ignore(folder, '__pycache__/');
       // The tables as of an earlier grammar, tracked: the second command makes new ones.
-      await runOrFail('bash', ['-c', 'python3 calc.py < /dev/null'], { cwd: join(folder, 'example', 'calc') });
+      await runOrFail('bash', ['-c', 'python3 calc.py < /dev/null'], {
+        cwd: join(folder, 'example', 'calc'),
+      });
     },
     folder: 'example/calc',
-    commands: ['echo "x = 6 * 7" | python3 calc.py', 'sed -i s/NAME/WORD/g calc.py && python3 calc.py < /dev/null'],
+    commands: [
+      'echo "x = 6 * 7" | python3 calc.py',
+      'sed -i s/NAME/WORD/g calc.py && python3 calc.py < /dev/null',
+    ],
   },
   {
     name: 'prettier',

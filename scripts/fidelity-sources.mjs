@@ -8,8 +8,13 @@ const FETCH_TIMEOUT_MS = 300_000;
 const SOURCES_FOLDER = '/etc/apt/sources.list.d';
 
 export async function runOrFail(file, args, options = {}) {
-  const result = await runProgram(file, args, { timeout: FETCH_TIMEOUT_MS, env: plainEnvironment(), ...options });
-  if (result.code !== 0) throw new Error(`${file} ${args.join(' ')} ended with ${result.code}: ${result.stderr}`);
+  const result = await runProgram(file, args, {
+    timeout: FETCH_TIMEOUT_MS,
+    env: plainEnvironment(),
+    ...options,
+  });
+  if (result.code !== 0)
+    throw new Error(`${file} ${args.join(' ')} ended with ${result.code}: ${result.stderr}`);
   return result.stdout;
 }
 
@@ -19,7 +24,9 @@ function sourceArchives() {
   if (existsSync(SOURCES_FOLDER)) {
     for (const name of readdirSync(SOURCES_FOLDER)) {
       if (!name.endsWith('.sources')) continue;
-      texts.push(readFileSync(join(SOURCES_FOLDER, name), 'utf8').replace(/^Types:.*$/gm, 'Types: deb-src'));
+      texts.push(
+        readFileSync(join(SOURCES_FOLDER, name), 'utf8').replace(/^Types:.*$/gm, 'Types: deb-src'),
+      );
     }
   }
   return texts.length === 0 ? null : texts.join('\n\n');
@@ -40,9 +47,14 @@ export class Sources {
     const options = await this.#apt;
     const cwd = join(this.#folder, `deb-${name}`);
     mkdirSync(cwd, { recursive: true });
-    await runOrFail('apt-get', [...options, 'source', '--tar-only', '--download-only', '-qq', name], { cwd });
+    await runOrFail(
+      'apt-get',
+      [...options, 'source', '--tar-only', '--download-only', '-qq', name],
+      { cwd },
+    );
     const tarball = readdirSync(cwd).find((file) => /\.orig\.tar\.\w+$/.test(file));
-    if (tarball === undefined) throw new Error(`the source package ${name} has no upstream tarball`);
+    if (tarball === undefined)
+      throw new Error(`the source package ${name} has no upstream tarball`);
     mkdirSync(into, { recursive: true });
     await runOrFail('tar', ['-xf', join(cwd, tarball), '--strip-components=1', '-C', into]);
   }
@@ -59,7 +71,10 @@ export class Sources {
 
   async #prepareApt() {
     const text = sourceArchives();
-    if (text === null) throw new Error('source packages come from Debian: this machine has no /etc/apt/sources.list.d');
+    if (text === null)
+      throw new Error(
+        'source packages come from Debian: this machine has no /etc/apt/sources.list.d',
+      );
     const [parts, lists] = ['parts', 'lists'].map((name) => join(this.#folder, name));
     mkdirSync(parts);
     mkdirSync(join(lists, 'partial'), { recursive: true });

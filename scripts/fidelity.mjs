@@ -1,17 +1,40 @@
 // Runs the same commands of real projects here and on a peer, and compares: exit code, stdout, and the tree afterwards.
 // `node scripts/fidelity.mjs [NAME…]`, after a build. Ends with 0 only if every comparison holds.
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+} from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { PROJECTS } from './fidelity-projects.mjs';
 import { runOrFail, Sources } from './fidelity-sources.mjs';
-import { CLI_PATH, leaveCleanly, LoopbackMesh, plainEnvironment, runProgram } from './loopback-mesh.mjs';
+import {
+  CLI_PATH,
+  leaveCleanly,
+  LoopbackMesh,
+  plainEnvironment,
+  runProgram,
+} from './loopback-mesh.mjs';
 
 const COMMAND_TIMEOUT_MS = 600_000;
 /** Gives the commits of both copies the same hashes. */
-const WHO = { GIT_AUTHOR_NAME: 'a', GIT_AUTHOR_EMAIL: 'a@b', GIT_COMMITTER_NAME: 'a', GIT_COMMITTER_EMAIL: 'a@b' };
-const DATED = { ...WHO, GIT_AUTHOR_DATE: '2026-01-01T00:00:00Z', GIT_COMMITTER_DATE: '2026-01-01T00:00:00Z' };
+const WHO = {
+  GIT_AUTHOR_NAME: 'a',
+  GIT_AUTHOR_EMAIL: 'a@b',
+  GIT_COMMITTER_NAME: 'a',
+  GIT_COMMITTER_EMAIL: 'a@b',
+};
+const DATED = {
+  ...WHO,
+  GIT_AUTHOR_DATE: '2026-01-01T00:00:00Z',
+  GIT_COMMITTER_DATE: '2026-01-01T00:00:00Z',
+};
 
 /** A toolchain that rustup keeps in this user's home is not found from another home. */
 const RUST = existsSync(join(homedir(), '.rustup'))
@@ -32,13 +55,19 @@ function masked(text, roots) {
 /** Maps each file that git does not ignore to its mode and a hash of its content. */
 async function treeOf(root, isGit) {
   const listed = isGit
-    ? (await runOrFail('git', ['ls-files', '-co', '--exclude-standard', '-z'], { cwd: root })).split('\0')
-    : readdirSync(root, { recursive: true }).filter((path) => !lstatSync(join(root, path)).isDirectory());
+    ? (
+        await runOrFail('git', ['ls-files', '-co', '--exclude-standard', '-z'], { cwd: root })
+      ).split('\0')
+    : readdirSync(root, { recursive: true }).filter(
+        (path) => !lstatSync(join(root, path)).isDirectory(),
+      );
   const tree = {};
   for (const path of listed.filter((name) => name !== '').sort()) {
     const stats = lstatSync(join(root, path), { throwIfNoEntry: false });
     if (stats === undefined) continue;
-    const content = stats.isSymbolicLink() ? readlinkSync(join(root, path)) : readFileSync(join(root, path));
+    const content = stats.isSymbolicLink()
+      ? readlinkSync(join(root, path))
+      : readFileSync(join(root, path));
     const mode = stats.isSymbolicLink() ? 'link' : (stats.mode & 0o777).toString(8);
     tree[path] = `${mode} ${createHash('sha256').update(content).digest('hex').slice(0, 16)}`;
   }
@@ -46,7 +75,9 @@ async function treeOf(root, isGit) {
 }
 
 const differences = (here, there) =>
-  [...new Set([...Object.keys(here), ...Object.keys(there)])].filter((path) => here[path] !== there[path]);
+  [...new Set([...Object.keys(here), ...Object.keys(there)])].filter(
+    (path) => here[path] !== there[path],
+  );
 
 /** Shows the first line in which two outputs differ. */
 function shortDifference(here, there) {
@@ -56,7 +87,9 @@ function shortDifference(here, there) {
 }
 
 async function isThere(program) {
-  const { code } = await runProgram('bash', ['-c', `command -v ${program}`], { env: plainEnvironment() });
+  const { code } = await runProgram('bash', ['-c', `command -v ${program}`], {
+    env: plainEnvironment(),
+  });
   return code === 0;
 }
 
@@ -66,7 +99,11 @@ async function prepare(project, sources, folder) {
   const root = (side) => join(folder, side, project.name);
   for (const side of ['here', 'there']) {
     mkdirSync(join(folder, side), { recursive: true });
-    cpSync(original, root(side), { recursive: true, preserveTimestamps: true, verbatimSymlinks: true });
+    cpSync(original, root(side), {
+      recursive: true,
+      preserveTimestamps: true,
+      verbatimSymlinks: true,
+    });
     if (project.git === false) continue;
     const git = (...args) =>
       runOrFail('git', ['-c', 'init.defaultBranch=main', ...args], {
@@ -87,29 +124,61 @@ async function compare(project, mesh, sources) {
   const problems = [];
   const cwdOf = (side) => join(root(side), project.folder ?? '');
   for (const [index, command] of project.commands.entries()) {
-    const env = { ...mesh.environmentOf('here'), LC_ALL: 'C.UTF-8', NO_COLOR: '1', CI: '1', ...RUST };
+    const env = {
+      ...mesh.environmentOf('here'),
+      LC_ALL: 'C.UTF-8',
+      NO_COLOR: '1',
+      CI: '1',
+      ...RUST,
+    };
     const options = { timeout: COMMAND_TIMEOUT_MS, env };
     delete env.MESHWORK_HOME;
     const here = await runProgram('bash', ['-c', command], { ...options, cwd: cwdOf('here') });
     const passed = ['NO_COLOR', ...Object.keys(RUST)].flatMap((name) => ['--env', name]);
-    const words = [CLI_PATH, '--home', mesh.homes.get('here'), 'run', '--json', '--on', 'there', ...passed];
-    const answer = await runProgram(process.execPath, [...words, '--', command], { ...options, cwd: cwdOf('there') });
+    const words = [
+      CLI_PATH,
+      '--home',
+      mesh.homes.get('here'),
+      'run',
+      '--json',
+      '--on',
+      'there',
+      ...passed,
+    ];
+    const answer = await runProgram(process.execPath, [...words, '--', command], {
+      ...options,
+      cwd: cwdOf('there'),
+    });
     const run = JSON.parse(answer.stdout);
     const where = `command ${index + 1}`;
     if (run.error !== undefined) {
       problems.push(`${where}: ${run.error.message}`);
       break;
     }
-    if (run.return_code !== here.code) problems.push(`${where}: exit ${here.code} here, ${run.return_code} there`);
-    const inside = run.cwd.slice(0, run.cwd.length - (project.folder === undefined ? 0 : project.folder.length + 1));
-    const [out, outThere] = [masked(here.stdout, [root('here')]), masked(run.stdout, [inside, root('there')])];
-    if (out !== outThere) problems.push(`${where}: stdout differs at ${shortDifference(out, outThere)}`);
+    if (run.return_code !== here.code)
+      problems.push(`${where}: exit ${here.code} here, ${run.return_code} there`);
+    const inside = run.cwd.slice(
+      0,
+      run.cwd.length - (project.folder === undefined ? 0 : project.folder.length + 1),
+    );
+    const [out, outThere] = [
+      masked(here.stdout, [root('here')]),
+      masked(run.stdout, [inside, root('there')]),
+    ];
+    if (out !== outThere)
+      problems.push(`${where}: stdout differs at ${shortDifference(out, outThere)}`);
     const { conflicts, held_back: heldBack } = run.changes;
-    if (conflicts.length + heldBack.length > 0) problems.push(`${where}: not returned: ${[...conflicts, ...heldBack]}`);
+    if (conflicts.length + heldBack.length > 0)
+      problems.push(`${where}: not returned: ${[...conflicts, ...heldBack]}`);
     const isGit = project.git !== false;
-    const differing = differences(await treeOf(root('here'), isGit), await treeOf(root('there'), isGit));
-    if (differing.length > 0) problems.push(`${where}: ${differing.length} files differ: ${differing.slice(0, 5)}`);
-    if (problems.length > 0) problems.push(`  stderr there: ${run.stderr.trim().split('\n').slice(-3).join(' | ')}`);
+    const differing = differences(
+      await treeOf(root('here'), isGit),
+      await treeOf(root('there'), isGit),
+    );
+    if (differing.length > 0)
+      problems.push(`${where}: ${differing.length} files differ: ${differing.slice(0, 5)}`);
+    if (problems.length > 0)
+      problems.push(`  stderr there: ${run.stderr.trim().split('\n').slice(-3).join(' | ')}`);
   }
   return problems;
 }
@@ -130,7 +199,9 @@ try {
   await mesh.linked();
   mkdirSync(join(mesh.folder, 'sources'));
   const sources = new Sources(join(mesh.folder, 'sources'));
-  for (const project of PROJECTS.filter(({ name }) => wanted.length === 0 || wanted.includes(name))) {
+  for (const project of PROJECTS.filter(
+    ({ name }) => wanted.length === 0 || wanted.includes(name),
+  )) {
     const absent = [];
     for (const program of project.needs) if (!(await isThere(program))) absent.push(program);
     const started = performance.now();

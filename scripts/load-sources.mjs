@@ -17,5 +17,7 @@ export async function loadSources(...paths) {
     define: { 'import.meta.dirname': JSON.stringify(dirname(join(CHECKOUT, paths[0]))) },
     logLevel: 'warning',
   });
-  return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0].contents).toString('base64')}`);
+  return import(
+    `data:text/javascript;base64,${Buffer.from(outputFiles[0].contents).toString('base64')}`
+  );
 }

@@ -29,7 +29,9 @@ const POLL_MS = 50;
 
 /** This process's environment without anything of a node that the user may have. */
 export function plainEnvironment() {
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')));
+  return Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')),
+  );
 }
 
 /** Runs a program to its end. @returns {Promise<{code: number, stdout: string, stderr: string}>} */
@@ -66,7 +68,8 @@ export function leaveCleanly(cleanUp) {
       process.exit(1);
     }
   };
-  for (const [name, code] of Object.entries(SIGNAL_EXIT_CODES)) process.on(name, () => void leave(code));
+  for (const [name, code] of Object.entries(SIGNAL_EXIT_CODES))
+    process.on(name, () => void leave(code));
   process.stdout.on('error', () => void leave(READER_GONE_EXIT_CODE));
   process.stderr.on('error', () => void leave(READER_GONE_EXIT_CODE));
   return () => leaving;
@@ -94,7 +97,9 @@ export class LoopbackMesh {
   async cliOrFail(name, ...args) {
     const result = await this.cli(name, ...args);
     if (result.code !== 0) {
-      throw new Error(`meshwork ${args[0]} at ${name} ended with ${result.code}: ${result.stderr || result.stdout}`);
+      throw new Error(
+        `meshwork ${args[0]} at ${name} ended with ${result.code}: ${result.stderr || result.stdout}`,
+      );
     }
     return result.stdout;
   }
@@ -117,7 +122,14 @@ export class LoopbackMesh {
 
   async #start(
     name,
-    { facts = null, config = '', mdns = false, environment = {}, prefix = [], address = '127.0.0.1' } = {},
+    {
+      facts = null,
+      config = '',
+      mdns = false,
+      environment = {},
+      prefix = [],
+      address = '127.0.0.1',
+    } = {},
   ) {
     if (this.#removing) throw new Error('the mesh is being removed');
     const home = join(this.folder, name);
@@ -129,10 +141,19 @@ export class LoopbackMesh {
       env.MESHWORK_FACTS_FILE = join(this.folder, `${name}.facts.json`);
       writeFileSync(env.MESHWORK_FACTS_FILE, JSON.stringify(facts));
     }
-    const words = [CLI_PATH, 'up', '--name', name, '--listen', `${address}:0`, ...(mdns ? [] : ['--no-mdns'])];
+    const words = [
+      CLI_PATH,
+      'up',
+      '--name',
+      name,
+      '--listen',
+      `${address}:0`,
+      ...(mdns ? [] : ['--no-mdns']),
+    ];
     const [program, ...before] = [...prefix, process.execPath];
     const result = await runProgram(program, [...before, ...words], { env });
-    if (result.code !== 0) throw new Error(`meshwork up of ${name} ended with ${result.code}: ${result.stderr}`);
+    if (result.code !== 0)
+      throw new Error(`meshwork up of ${name} ended with ${result.code}: ${result.stderr}`);
     return result.stdout.trim();
   }
 
@@ -155,10 +176,13 @@ export class LoopbackMesh {
       const ready = all.every(
         ({ nodes }) =>
           nodes.length === this.homes.size &&
-          nodes.every((node) => node.state === 'alive' && node.reachable && node.cpu_percent !== null),
+          nodes.every(
+            (node) => node.state === 'alive' && node.reachable && node.cpu_percent !== null,
+          ),
       );
       if (ready) return;
-      if (performance.now() > deadline) throw new Error(`the nodes did not link within ${LINK_TIMEOUT_MS / 1000} s`);
+      if (performance.now() > deadline)
+        throw new Error(`the nodes did not link within ${LINK_TIMEOUT_MS / 1000} s`);
       await delay(POLL_MS);
     }
   }
@@ -174,18 +198,25 @@ export class LoopbackMesh {
     const problems = [];
     await Promise.all(
       [...this.homes.keys()].map(async (name) => {
-        const result = await this.cli(name, 'down', '--json').catch((error) => ({ code: 1, stderr: error.message }));
+        const result = await this.cli(name, 'down', '--json').catch((error) => ({
+          code: 1,
+          stderr: error.message,
+        }));
         if (result.code !== 0) problems.push(`meshwork down at ${name}: ${result.stderr.trim()}`);
-        else if (result.stdout.trim() === '') problems.push(`meshwork down at ${name} ended well and said nothing`);
+        else if (result.stdout.trim() === '')
+          problems.push(`meshwork down at ${name} ended well and said nothing`);
         else if (!JSON.parse(result.stdout).stopped) await this.#endHalfStarted(name);
       }),
     );
     let left = await this.#processesGone();
     if (left.length > 0) {
-      problems.push(`still there after down: ${left.map(({ pid, command }) => `${pid} (${command})`).join(', ')}`);
+      problems.push(
+        `still there after down: ${left.map(({ pid, command }) => `${pid} (${command})`).join(', ')}`,
+      );
       for (const { pid } of left) signal(pid, 'SIGKILL');
       left = await this.#processesGone();
-      if (left.length > 0) problems.push(`cannot be ended: ${left.map(({ pid }) => pid).join(', ')}`);
+      if (left.length > 0)
+        problems.push(`cannot be ended: ${left.map(({ pid }) => pid).join(', ')}`);
     }
     rmSync(this.folder, { recursive: true, force: true });
     if (existsSync(this.folder)) problems.push(`${this.folder} could not be removed`);
@@ -224,9 +255,14 @@ export async function processesOf(text) {
     return stdout
       .split('\n')
       .filter((line) => line.includes(text))
-      .map((line) => ({ pid: Number.parseInt(line, 10), command: line.trim().replace(/^\d+ /, '') }));
+      .map((line) => ({
+        pid: Number.parseInt(line, 10),
+        command: line.trim().replace(/^\d+ /, ''),
+      }));
   }
-  const pids = readdirSync('/proc').filter((entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid);
+  const pids = readdirSync('/proc').filter(
+    (entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid,
+  );
   return pids.flatMap((pid) => {
     try {
       const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ').trim();

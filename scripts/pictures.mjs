@@ -15,10 +15,17 @@ const COLUMNS = 104;
 const [CELL_WIDTH_PX, LINE_PX, MARGIN_PX] = [8.43, 19, 14];
 const LINE_MS_MAX = 180_000;
 const PAUSE_MS = 25_000;
-const COLOURS = { red: '#f47067', green: '#57ab5a', yellow: '#c69026', blue: '#539bf5', cyan: '#39c5cf' };
+const COLOURS = {
+  red: '#f47067',
+  green: '#57ab5a',
+  yellow: '#c69026',
+  blue: '#539bf5',
+  cyan: '#39c5cf',
+};
 
 const [, , given, minutes = '60'] = process.argv;
-if (given === undefined || !/^\d+$/.test(minutes)) throw new Error('usage: node scripts/pictures.mjs FOLDER [MINUTES]');
+if (given === undefined || !/^\d+$/.test(minutes))
+  throw new Error('usage: node scripts/pictures.mjs FOLDER [MINUTES]');
 const folder = resolve(given);
 const mesh = new LoopbackMesh('meshwork-pictures-');
 leaveCleanly(() => mesh.remove());
@@ -34,7 +41,11 @@ const env = {
 
 async function startMesh() {
   for (const path of [folder, home, bin]) mkdirSync(path, { recursive: true });
-  writeFileSync(join(bin, 'meshwork'), `#!/bin/sh\nexec '${process.execPath}' '${CLI_PATH}' "$@"\n`, { mode: 0o755 });
+  writeFileSync(
+    join(bin, 'meshwork'),
+    `#!/bin/sh\nexec '${process.execPath}' '${CLI_PATH}' "$@"\n`,
+    { mode: 0o755 },
+  );
   for (const [core, name] of ['desk', 'tower'].entries())
     await mesh.start(name, {
       prefix: ['taskset', '-c', String(core)],
@@ -48,15 +59,31 @@ async function startMesh() {
 /** Types lines into a shell in tmux, each once the one before has ended. @returns the screen, with its colour codes */
 async function screenAfter(lines) {
   const tmux = (...words) =>
-    execFileSync('tmux', ['-S', join(mesh.folder, 'tmux'), '-f', '/dev/null', ...words], { env, encoding: 'utf8' });
+    execFileSync('tmux', ['-S', join(mesh.folder, 'tmux'), '-f', '/dev/null', ...words], {
+      env,
+      encoding: 'utf8',
+    });
   const screen = () => tmux('capture-pane', '-p', '-e').trimEnd();
   const prompted = async (count) => {
-    for (const untilMs = Date.now() + LINE_MS_MAX; (screen().match(/^\S*~\S*\$/gm) ?? []).length < count;) {
+    for (
+      const untilMs = Date.now() + LINE_MS_MAX;
+      (screen().match(/^\S*~\S*\$/gm) ?? []).length < count;
+    ) {
       if (Date.now() > untilMs) throw new Error(`no prompt came:\n${screen()}`);
       await delay(500);
     }
   };
-  tmux('new-session', '-d', '-x', `${COLUMNS}`, '-y', '200', '-c', home, String.raw`PS1='\w$ ' exec bash --norc`);
+  tmux(
+    'new-session',
+    '-d',
+    '-x',
+    `${COLUMNS}`,
+    '-y',
+    '200',
+    '-c',
+    home,
+    String.raw`PS1='\w$ ' exec bash --norc`,
+  );
   try {
     for (const [at, line] of lines.entries()) {
       await prompted(at + 1);
@@ -70,17 +97,27 @@ async function screenAfter(lines) {
 }
 
 function svgOf(screen) {
-  if (screen.includes(mesh.folder)) throw new Error(`the terminal shows a path of this machine:\n${screen}`);
+  if (screen.includes(mesh.folder))
+    throw new Error(`the terminal shows a path of this machine:\n${screen}`);
   const rows = [''];
-  for (const { content, fg, decorations } of Anser.ansiToJson(screen, { use_classes: true, remove_empty: true })) {
+  for (const { content, fg, decorations } of Anser.ansiToJson(screen, {
+    use_classes: true,
+    remove_empty: true,
+  })) {
     const fill = decorations.includes('dim') ? '#909dab' : COLOURS[fg?.split('-').at(-1)];
     const style = `${fill ? ` fill="${fill}"` : ''}${decorations.includes('bold') ? ' font-weight="bold"' : ''}`;
-    const [first, ...more] = content.split('\n').map((text) => `<tspan${style}>${Anser.escapeForHtml(text)}</tspan>`);
+    const [first, ...more] = content
+      .split('\n')
+      .map((text) => `<tspan${style}>${Anser.escapeForHtml(text)}</tspan>`);
     rows.push(rows.pop() + first, ...more);
   }
-  const [width, height] = [Math.ceil(COLUMNS * CELL_WIDTH_PX) + 2 * MARGIN_PX, rows.length * LINE_PX + 2 * MARGIN_PX];
+  const [width, height] = [
+    Math.ceil(COLUMNS * CELL_WIDTH_PX) + 2 * MARGIN_PX,
+    rows.length * LINE_PX + 2 * MARGIN_PX,
+  ];
   const texts = rows.map(
-    (row, at) => `<text x="${MARGIN_PX}" y="${MARGIN_PX + 14 + at * LINE_PX}" xml:space="preserve">${row}</text>`,
+    (row, at) =>
+      `<text x="${MARGIN_PX}" y="${MARGIN_PX + 14 + at * LINE_PX}" xml:space="preserve">${row}</text>`,
   );
   return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">
 <rect width="100%" height="100%" rx="8" fill="#1c2128"/>
@@ -94,7 +131,9 @@ ${texts.join('\n')}
 async function takePage() {
   const ui = spawn(process.execPath, [CLI_PATH, 'ui', '--print'], { env });
   const address = String(await once(ui.stdout, 'data')).trim();
-  const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim();
+  const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], {
+    encoding: 'utf8',
+  }).trim();
   const browser = await chromium.launch({ executablePath });
   try {
     const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
@@ -139,7 +178,11 @@ try {
   for (let turn = 0; Date.now() < untilMs; turn++) {
     await delay(PAUSE_MS);
     const [{ cwd }, line] = work[turn % work.length];
-    const { code, stderr } = await runProgram('meshwork', line.split(' '), { cwd, env, timeout: LINE_MS_MAX });
+    const { code, stderr } = await runProgram('meshwork', line.split(' '), {
+      cwd,
+      env,
+      timeout: LINE_MS_MAX,
+    });
     if (code !== 0) console.error(`\`${line}\` ended with ${code}: ${stderr}`);
   }
   await takePage();

@@ -55,7 +55,13 @@ const CONDA_TOOLS = {
   tools: ['uv=0.12.21', 'sccache=0.11.0', 'git-lfs=3.7.1', 'go-nocgo=1.26.3', 'mise=2026.4.3'],
   // This is the first git whose settings can define hooks.
   git: ['git=2.54.0'],
-  pytest: ['python=3.13', 'pytest=9.1.1', 'pytest-cov=7.1.0', 'pytest-order=1.3.0', 'pytest-xdist=3.8.0'],
+  pytest: [
+    'python=3.13',
+    'pytest=9.1.1',
+    'pytest-cov=7.1.0',
+    'pytest-order=1.3.0',
+    'pytest-xdist=3.8.0',
+  ],
   // conda-forge's syrupy does not go with pytest 9.
   syrupy: ['python=3.13', 'pytest=8.4.2', 'syrupy=5.1.0'],
   rust: ['rust=1.94.0', 'rust-std-aarch64-unknown-linux-gnu=1.94.0'],
@@ -84,7 +90,9 @@ if (unknown.length > 0) {
 
 // The suites start real daemons: nothing of the caller's own node may reach them.
 const environment = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_') || name === 'MESHWORK_SEEDS'),
+  Object.entries(process.env).filter(
+    ([name]) => !name.startsWith('MESHWORK_') || name === 'MESHWORK_SEEDS',
+  ),
 );
 // Extra certificates triple the start of each Node.js process. Only npm gets them: see test/fixtures/npm-settings.ts.
 const { NODE_EXTRA_CA_CERTS } = environment;
@@ -106,12 +114,17 @@ let newestInstalled = null;
 
 function run(command, args, env) {
   return new Promise((resolve) => {
-    const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment, ...env } });
+    const child = spawn(command, args, {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      env: { ...environment, ...env },
+    });
     const output = [];
     child.stdout.on('data', (chunk) => output.push(chunk));
     child.stderr.on('data', (chunk) => output.push(chunk));
     child.on('error', (error) => output.push(Buffer.from(`${error.message}\n`)));
-    child.on('close', (code) => resolve({ good: code === 0, output: Buffer.concat(output).toString('utf8') }));
+    child.on('close', (code) =>
+      resolve({ good: code === 0, output: Buffer.concat(output).toString('utf8') }),
+    );
   });
 }
 
@@ -119,7 +132,9 @@ async function step(title, command, args, env = {}) {
   const started = performance.now();
   const { good, output } = await run(command, args, env);
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
-  console.log(`\n== ${title}\n${output.trimEnd()}\n== ${title}: ${good ? 'ok' : 'FAILED'} (${seconds} s)`);
+  console.log(
+    `\n== ${title}\n${output.trimEnd()}\n== ${title}: ${good ? 'ok' : 'FAILED'} (${seconds} s)`,
+  );
   return good;
 }
 
@@ -132,23 +147,39 @@ async function check(title, command, args) {
 }
 
 function printSlowest(files) {
-  const timed = files.map(({ name, startTime, endTime }) => ({ name, seconds: (endTime - startTime) / 1000 }));
+  const timed = files.map(({ name, startTime, endTime }) => ({
+    name,
+    seconds: (endTime - startTime) / 1000,
+  }));
   console.log('The test files that took longest:');
-  for (const { name, seconds } of timed.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN))
+  for (const { name, seconds } of timed
+    .toSorted((a, b) => b.seconds - a.seconds)
+    .slice(0, SLOWEST_SHOWN))
     console.log(`${seconds.toFixed(0).padStart(5)} s  ${relative('.', name)}`);
 }
 
 /** @param args what vitest is to run, all suites where it is empty */
 async function test(title, node, args) {
   const report = join(work, `${title.replaceAll(' ', '-')}.json`);
-  const words = ['run', '--passWithNoTests', '--reporter=dot', '--reporter=json', `--maxWorkers=${WORKERS}`];
+  const words = [
+    'run',
+    '--passWithNoTests',
+    '--reporter=dot',
+    '--reporter=json',
+    `--maxWorkers=${WORKERS}`,
+  ];
   const env = {
     MESHWORK_TEST_BUILT: '1',
     NO_COLOR: '1',
     TEST_SHORT: isShort ? '1' : '',
     ...(soak ? { MESHWORK_SOAK: '1', MESHWORK_SEEDS: '1000' } : {}),
   };
-  const vitest = ['node_modules/vitest/vitest.mjs', ...words, `--outputFile.json=${report}`, ...args];
+  const vitest = [
+    'node_modules/vitest/vitest.mjs',
+    ...words,
+    `--outputFile.json=${report}`,
+    ...args,
+  ];
   const good = await step(title, node, vitest, env);
   let counted = { numPassedTests: 0, numFailedTests: 0 };
   try {
@@ -170,9 +201,19 @@ function installed(name, version, ...more) {
 
 async function installedIn(folder, name, version, ...more) {
   const where = join(work, 'installed', folder);
-  const args = ['install', '--prefix', where, '--no-save', '--no-audit', '--no-fund', `${name}@${version}`];
+  const args = [
+    'install',
+    '--prefix',
+    where,
+    '--no-save',
+    '--no-audit',
+    '--no-fund',
+    `${name}@${version}`,
+  ];
   if (
-    await step(`install ${name} ${version}`, 'npm', [...args, ...more, '--loglevel=error'], { NODE_EXTRA_CA_CERTS })
+    await step(`install ${name} ${version}`, 'npm', [...args, ...more, '--loglevel=error'], {
+      NODE_EXTRA_CA_CERTS,
+    })
   ) {
     return join(where, 'node_modules', name);
   }
@@ -210,8 +251,19 @@ async function installFromConda(root) {
     console.log(`\nNo tools are installed from conda-forge: that takes Linux and micromamba.`);
     return;
   }
-  for (const [folder, packages] of Object.entries({ ...CONDA_TOOLS, ...(isShort ? {} : THOROUGH_CONDA_TOOLS) })) {
-    const create = ['create', '--yes', '--quiet', '--prefix', join(root, folder), '--channel', 'conda-forge'];
+  for (const [folder, packages] of Object.entries({
+    ...CONDA_TOOLS,
+    ...(isShort ? {} : THOROUGH_CONDA_TOOLS),
+  })) {
+    const create = [
+      'create',
+      '--yes',
+      '--quiet',
+      '--prefix',
+      join(root, folder),
+      '--channel',
+      'conda-forge',
+    ];
     await check(`install ${packages.join(' ')}`, 'micromamba', [...create, ...packages]);
   }
 }
@@ -237,7 +289,8 @@ async function testArm64(node) {
 
 /** The files that changed since COMMIT; without it, those that are not committed, or else those of the last commit. */
 function changedFiles() {
-  const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).split('\n').filter(Boolean);
+  const git = (...args) =>
+    execFileSync('git', args, { encoding: 'utf8' }).split('\n').filter(Boolean);
   const untracked = git('ls-files', '--others', '--exclude-standard');
   const given = changed.split('=')[1];
   const isClean = untracked.length === 0 && git('diff', '--name-only', 'HEAD').length === 0;
@@ -290,7 +343,9 @@ async function testSuites(node) {
 
 async function testChanged(node) {
   const { base, files } = changedFiles();
-  const inProcess = ['architecture', 'unit', 'alone', 'simulation'].map((name) => `--project=${name}`);
+  const inProcess = ['architecture', 'unit', 'alone', 'simulation'].map(
+    (name) => `--project=${name}`,
+  );
   await test('tests that import what changed', node, [...inProcess, `--changed=${base}`]);
   const suites = suitesTouchedBy(files);
   if (suites.length > 0) await test('tests of the built product', node, suites);
@@ -314,7 +369,10 @@ try {
   else if (arm64) await testArm64(node);
   else await testAll(node);
   printSkipped();
-  if (isShort) console.log('\nThis was the short run. `scripts/test --all` adds the tests that are marked `thorough`.');
+  if (isShort)
+    console.log(
+      '\nThis was the short run. `scripts/test --all` adds the tests that are marked `thorough`.',
+    );
 } finally {
   rmSync(work, { recursive: true, force: true });
 }

@@ -13,9 +13,13 @@ const VITEST = ['node_modules/vitest/vitest.mjs', 'run', 'test/e2e/rounds-random
 const OUTCOME = /^ *([✓×]) .*MESHWORK_SEED=(\d+)/;
 const PROGRESS_EVERY = 25;
 
-const [first, count, meshes = Math.ceil(availableParallelism() * MESHES_PER_CORE)] = process.argv.slice(2).map(Number);
+const [first, count, meshes = Math.ceil(availableParallelism() * MESHES_PER_CORE)] = process.argv
+  .slice(2)
+  .map(Number);
 if (![first, count, meshes].every((number) => Number.isSafeInteger(number) && number > 0)) {
-  console.error('usage: node scripts/sequences.mjs FIRST COUNT [MESHES], all of them whole numbers above 0');
+  console.error(
+    'usage: node scripts/sequences.mjs FIRST COUNT [MESHES], all of them whole numbers above 0',
+  );
   process.exit(2);
 }
 process.chdir(fileURLToPath(new URL('..', import.meta.url)));
@@ -44,16 +48,25 @@ function onLine(line) {
 /** Runs the seeds from `from` up to, but without, `to` on one mesh. @returns whether vitest found all well */
 async function runSeeds(from, to) {
   if (from === to) return true;
-  const seeds = { MESHWORK_SEED: '', MESHWORK_FIRST_SEED: String(from), MESHWORK_SEEDS: String(to - from) };
+  const seeds = {
+    MESHWORK_SEED: '',
+    MESHWORK_FIRST_SEED: String(from),
+    MESHWORK_SEEDS: String(to - from),
+  };
   const env = { ...process.env, ...seeds, MESHWORK_TEST_BUILT: '1', NO_COLOR: '1', TEST_SHORT: '' };
-  const child = spawn(process.execPath, [...VITEST, '--reporter=verbose'], { env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [...VITEST, '--reporter=verbose'], {
+    env,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   for (const input of [child.stdout, child.stderr]) createInterface({ input }).on('line', onLine);
   const [code] = await once(child, 'close');
   return code === 0;
 }
 
 const firstSeedOf = (mesh) => first + Math.floor((mesh * count) / meshes);
-const runs = Array.from({ length: meshes }, (_, mesh) => runSeeds(firstSeedOf(mesh), firstSeedOf(mesh + 1)));
+const runs = Array.from({ length: meshes }, (_, mesh) =>
+  runSeeds(firstSeedOf(mesh), firstSeedOf(mesh + 1)),
+);
 const isAllWell = (await Promise.all(runs)).every(Boolean);
 printProgress();
 process.exitCode = isAllWell && passed === count ? 0 : 1;

@@ -3,7 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
-const pages = ['README.md', ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : []))];
+const pages = [
+  'README.md',
+  ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
+];
 
 /** @returns the path in a list if the file has changed, else an empty list */
 function rewrite(path, from, to) {
@@ -15,9 +18,14 @@ function rewrite(path, from, to) {
 }
 
 const changed = [
-  ...rewrite('integrations/claude/.claude-plugin/plugin.json', /"version": "[^"]*"/, `"version": "${version}"`),
+  ...rewrite(
+    'integrations/claude/.claude-plugin/plugin.json',
+    /"version": "[^"]*"/,
+    `"version": "${version}"`,
+  ),
   ...pages.flatMap((page) => rewrite(page, /meshwork-\d[\w.+-]*\.tgz/g, `meshwork-${version}.tgz`)),
 ];
 // npm commits what is staged. For `--no-git-tag-version` it makes this variable empty, and commits nothing.
-const commits = existsSync('.git') && !['', 'false'].includes(process.env.npm_config_git_tag_version);
+const commits =
+  existsSync('.git') && !['', 'false'].includes(process.env.npm_config_git_tag_version);
 if (commits && changed.length > 0) execFileSync('git', ['add', '--', ...changed]);

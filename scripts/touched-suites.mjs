@@ -8,7 +8,12 @@ const FILES = [
   'test/contract/hostile-workspaces',
 ];
 const JOBS = ['test/mesh/jobs', 'test/mesh/restart', 'test/mesh/placement', 'test/e2e/cli-jobs'];
-const LINKS = ['test/e2e/cli-pairing', 'test/contract/hostile-strangers', 'test/contract/security', 'test/netns/mesh'];
+const LINKS = [
+  'test/e2e/cli-pairing',
+  'test/contract/hostile-strangers',
+  'test/contract/security',
+  'test/netns/mesh',
+];
 const PROCESSES = ['test/e2e/cli-ending', 'test/e2e/cli-fidelity', 'test/mesh/jobs-crash'];
 const SMOKE = ['test/e2e/cli-fidelity', 'test/mesh/placement'];
 

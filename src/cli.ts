@@ -6,7 +6,9 @@ import type { main } from './main.ts';
 // This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of src/main.ts to load.
 
 /** These are the file names of the builds of src/main.ts. scripts/build.mjs says which parts each build has. */
-declare const FILES: Readonly<Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>>;
+declare const FILES: Readonly<
+  Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>
+>;
 
 function fileFor(words: readonly string[]): string {
   const command = firstWord(words);

@@ -5,7 +5,8 @@ import type { CliParts } from './cli/command-context.ts';
 import { lastingProgramPath } from './platform/service/lasting-path.ts';
 import { keepFlagsOfSharedStreams } from './platform/shared-streams.ts';
 
-const answerHook: CliParts['answerHook'] = async (agent) => (await import('./agents/hooks.ts')).answerHook(agent);
+const answerHook: CliParts['answerHook'] = async (agent) =>
+  (await import('./agents/hooks.ts')).answerHook(agent);
 
 /** The composition root: the only place that knows every part. Parts that a command does not need are not loaded. */
 function partsOf(realPath: string): CliParts {
@@ -40,7 +41,8 @@ function partsOf(realPath: string): CliParts {
       const { startUi } = await import('./web/start-ui.ts');
       return startUi({ folder: beside('web'), port, connect, examine: () => examine(home, null) });
     },
-    runMcp: async (home, path) => (await import('./mcp/server.ts')).runMcpServer({ home, cliPath: path }),
+    runMcp: async (home, path) =>
+      (await import('./mcp/server.ts')).runMcpServer({ home, cliPath: path }),
     answerHook,
   };
 }
@@ -50,12 +52,16 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   keepFlagsOfSharedStreams(!runsDaemon(words));
   // A coding agent waits for its hook at every tool call, so the usual hook commands skip loading the argument parser.
   const [command = '', agent = '', ...others] = words;
-  if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex')) return answerHook(agent);
+  if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex'))
+    return answerHook(agent);
   // Only the plugin for Claude Code calls this.
-  if (command === 'claude-news') return (await import('./agents/job-news.ts')).reportEndedJobs(process.env);
+  if (command === 'claude-news')
+    return (await import('./agents/job-news.ts')).reportEndedJobs(process.env);
   // Only the shims call this.
-  if (command === 'shim-locks') return (await import('./agents/shims/note-locks.ts')).noteLocksCommand(words.slice(1));
+  if (command === 'shim-locks')
+    return (await import('./agents/shims/note-locks.ts')).noteLocksCommand(words.slice(1));
   // Only the catchers of a split run call this.
-  if (command === 'split-call') return (await import('./cli/run/split-call.ts')).splitCallCommand(words.slice(1));
+  if (command === 'split-call')
+    return (await import('./cli/run/split-call.ts')).splitCallCommand(words.slice(1));
   return (await import('./cli/program.ts')).runCli(words, partsOf(cliPath));
 }

@@ -101,7 +101,14 @@ async function measure(bed, count) {
   const [make, map, distcc] = await inTurns({ rounds: 1 }, [
     build('make', (cwd) => here.run(['make', 'CC=gcc'], { cwd })),
     build('map', async (cwd) => {
-      const words = ['--joblog', path('joblog'), '--', `gcc ${FLAGS} -o obj/{/.}.o {}`, ':::', ...sources];
+      const words = [
+        '--joblog',
+        path('joblog'),
+        '--',
+        `gcc ${FLAGS} -o obj/{/.}.o {}`,
+        ':::',
+        ...sources,
+      ];
       await here.run(meshwork('map', ...words), { cwd });
       // This only links, and fails if an object is missing or older than its source.
       await here.run(['make', 'CC=false'], { cwd });
@@ -110,7 +117,11 @@ async function measure(bed, count) {
   ]);
   const sent = readFileSync(path('joblog'), 'utf8').split('\tthere\t').length - 1;
   return [
-    [`a C project of ${count} files by \`map\` (${sent} there)`, '`make` on one core', ...comparison(map, make, 0.62)],
+    [
+      `a C project of ${count} files by \`map\` (${sent} there)`,
+      '`make` on one core',
+      ...comparison(map, make, 0.62),
+    ],
     ['', 'distcc', ...comparison(map, distcc, 1)],
   ];
 }

@@ -10,7 +10,9 @@ export async function daemonPids(mesh) {
 }
 
 function withDescendants(pid) {
-  const children = threadsOf(pid).flatMap((thread) => read(pid, `task/${thread}/children`).match(/\d+/g) ?? []);
+  const children = threadsOf(pid).flatMap(
+    (thread) => read(pid, `task/${thread}/children`).match(/\d+/g) ?? [],
+  );
   return [pid, ...children.flatMap(withDescendants)];
 }
 

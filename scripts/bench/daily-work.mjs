@@ -7,7 +7,10 @@ import { runThere } from './testbed.mjs';
 export const PROJECT_FILES = 600;
 export const DAILY_NEEDS = ['cc', 'git', 'make', 'rsync'];
 
-const mainOf = (text) => ['main.c', `#include <stdio.h>\nint main(void) { return printf("${text}") < 0; }\n`];
+const mainOf = (text) => [
+  'main.c',
+  `#include <stdio.h>\nint main(void) { return printf("${text}") < 0; }\n`,
+];
 
 export const makeProject = (bed, name) =>
   makeRepository(bed.here, bed.path(name), [
@@ -35,7 +38,10 @@ export function editAndBuild(bed, root, by, label = 'edit') {
     run: () => by(bed, root, 'make'),
     async verify(round) {
       const printed = await bed.here.run([join(root, 'build/app')]);
-      check(printed === `${label} ${round}`, `after ${label} ${round}, the program here prints "${printed}"`);
+      check(
+        printed === `${label} ${round}`,
+        `after ${label} ${round}, the program here prints "${printed}"`,
+      );
     },
   };
 }

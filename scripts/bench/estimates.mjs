@@ -20,7 +20,11 @@ const WORK = {
 
 /** Commands that do the same work, and have a history of their own for each load under which they first run. */
 const commandsOf = (learnt, scale) =>
-  Object.entries(WORK).map(([work, lineOf]) => ({ work, learnt, line: `: ${learnt}; ${lineOf(scale)}` }));
+  Object.entries(WORK).map(([work, lineOf]) => ({
+    work,
+    learnt,
+    line: `: ${learnt}; ${lineOf(scale)}`,
+  }));
 
 async function answerOf({ here }, verb, { line }) {
   return JSON.parse(await here.run(meshwork(verb, '--json', '--on', 'there', '--', line)));
@@ -54,7 +58,9 @@ async function compare(bed, commands, load) {
 
 /** Runs `use` while programs that are no jobs keep the core of `there` busy. */
 async function whileBusy({ there }, use) {
-  const loops = Array.from({ length: BUSY_LOOPS }, () => there.start(['sh', '-c', 'while :; do :; done']));
+  const loops = Array.from({ length: BUSY_LOOPS }, () =>
+    there.start(['sh', '-c', 'while :; do :; done']),
+  );
   try {
     return await use();
   } finally {
@@ -80,7 +86,15 @@ export const estimates = {
   table: {
     title: 'Estimates',
     about: `What \`explain\` expects on a node with one core after ${LEARNING_RUNS} runs, and what the next run takes. A busy node also runs ${BUSY_LOOPS} endless loops.`,
-    columns: ['the command', 'earlier runs', 'the node now', 'estimate', 'outcome', 'ratio', 'target'],
+    columns: [
+      'the command',
+      'earlier runs',
+      'the node now',
+      'estimate',
+      'outcome',
+      'ratio',
+      'target',
+    ],
   },
   measure: ({ scale }) => withTestbed(LINKS.lan, (bed) => measure(bed, scale)),
 };

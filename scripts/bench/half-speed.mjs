@@ -16,7 +16,8 @@ function unlessGone(act) {
 
 function runnerOf(home) {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
-  const wordsOf = (pid) => unlessGone(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).split('\0');
+  const wordsOf = (pid) =>
+    unlessGone(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).split('\0');
   const runner = pids.find((pid) => wordsOf(pid).includes(`${home}/runner.sock`));
   check(runner !== undefined, `no runner of ${home} was found`);
   return runner;
@@ -26,9 +27,11 @@ function runnerOf(home) {
 export function halveSpeed(host) {
   const runner = runnerOf(host.env.MESHWORK_HOME);
   // Each command is a child of the runner, and leads a process group.
-  const commands = () => unlessGone(() => readFileSync(`/proc/${runner}/task/${runner}/children`, 'utf8'));
+  const commands = () =>
+    unlessGone(() => readFileSync(`/proc/${runner}/task/${runner}/children`, 'utf8'));
   const signalAll = (signal) => {
-    for (const pid of commands().split(' ').filter(Boolean)) unlessGone(() => process.kill(-Number(pid), signal));
+    for (const pid of commands().split(' ').filter(Boolean))
+      unlessGone(() => process.kill(-Number(pid), signal));
   };
   let areStopped = false;
   const timer = setInterval(() => {

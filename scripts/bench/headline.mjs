@@ -25,7 +25,9 @@ const IN_USE_MIB_MAX = 200;
 
 async function copyCheckout({ here, path }, name) {
   const root = path(name);
-  await here.run(git('clone', '--quiet', '--depth=1', `file://${CHECKOUT}`, root), { env: GIT_ENVIRONMENT });
+  await here.run(git('clone', '--quiet', '--depth=1', `file://${CHECKOUT}`, root), {
+    env: GIT_ENVIRONMENT,
+  });
   await here.run(['cp', '-R', join(CHECKOUT, 'node_modules'), root]);
   writeFileSync(join(root, 'Makefile'), 'package.json:\n\tfalse\n');
   return root;
@@ -47,7 +49,8 @@ function editAndRun(bed, rootOf) {
   return [byMeshwork, bySsh].map((by) => ({
     prepare: (round) => appendFileSync(join(rootOf(round), EDITED), `edit ${++edits}\n`),
     run: (round) => by(bed, rootOf(round), COMMAND),
-    verify: (_, printed) => check(printed === `edit ${edits}\n`, `after edit ${edits}, the command printed ${printed}`),
+    verify: (_, printed) =>
+      check(printed === `edit ${edits}\n`, `after edit ${edits}, the command printed ${printed}`),
   }));
 }
 
@@ -61,7 +64,8 @@ function idleBuild({ here }, cwd) {
 
 async function timeFirstCommand(bed, rounds) {
   const roots = [];
-  for (let round = 0; round < rounds; round++) roots.push(await copyCheckout(bed, `project-${round}`));
+  for (let round = 0; round < rounds; round++)
+    roots.push(await copyCheckout(bed, `project-${round}`));
   return inTurns(
     { rounds },
     editAndRun(bed, (round) => roots[round]),
@@ -130,17 +134,28 @@ async function workWithPauses(linux, mac, scale) {
 
 function rowsOf(system, desk, firstCommand, targets) {
   return [
-    [system, 'straight after the last command', ...comparison(...desk.mediansOf('loop'), targets.loop)],
+    [
+      system,
+      'straight after the last command',
+      ...comparison(...desk.mediansOf('loop'), targets.loop),
+    ],
     ['', 'after 130 s', ...comparison(...desk.mediansOf('shortPause'), targets.pause)],
     ['', 'after 20 minutes', ...comparison(...desk.mediansOf('longPause'), targets.pause)],
-    ['', 'after a restart of both daemons', ...comparison(...desk.mediansOf('restart'), targets.restart)],
+    [
+      '',
+      'after a restart of both daemons',
+      ...comparison(...desk.mediansOf('restart'), targets.restart),
+    ],
     ['', 'the first command, on the LAN', ...comparison(...firstCommand, targets.first)],
   ];
 }
 
 function costRowsOf(linux, { mib, idleShare }) {
   const [routedMs, plainMs] = linux.mediansOf('idleBuild');
-  const extra = verdict(`≤ ${IDLE_BUILD_EXTRA_MS_MAX} ms more`, routedMs - plainMs <= IDLE_BUILD_EXTRA_MS_MAX);
+  const extra = verdict(
+    `≤ ${IDLE_BUILD_EXTRA_MS_MAX} ms more`,
+    routedMs - plainMs <= IDLE_BUILD_EXTRA_MS_MAX,
+  );
   const memory = verdict(`≤ ${IN_USE_MIB_MAX} MiB`, mib <= IN_USE_MIB_MAX);
   return [
     [
@@ -152,7 +167,11 @@ function costRowsOf(linux, { mib, idleShare }) {
       extra,
     ],
     ['', 'memory of a daemon and its runner (PSS)', `${mib.toFixed(0)} MiB`, '', '', memory],
-    ['', 'their processor time during the 20 minutes', `${(100 * idleShare).toFixed(2)} % of a core`],
+    [
+      '',
+      'their processor time during the 20 minutes',
+      `${(100 * idleShare).toFixed(2)} % of a core`,
+    ],
   ];
 }
 

@@ -10,7 +10,9 @@ const PAUSE_MS = 50;
 /** @returns for each key the milliseconds until the shell of the other node has shown it */
 export async function echoTimes({ here, path }, count) {
   const [file, ...args] = [...here.prefix, ...meshwork('shell', '--no-sync', 'there')];
-  const env = Object.fromEntries(Object.entries(here.env).filter(([, value]) => value !== undefined));
+  const env = Object.fromEntries(
+    Object.entries(here.env).filter(([, value]) => value !== undefined),
+  );
   const terminal = spawn(file, args, { cols: 200, cwd: path(), env });
   let [shown, shownAtMs] = ['', 0];
   terminal.onData((text) => ([shown, shownAtMs] = [shown + text, performance.now()]));

@@ -11,7 +11,8 @@ import { withTestbed } from './testbed.mjs';
 
 export const LARGE_TABLE = {
   title: 'Large projects',
-  about: 'On the LAN, until the command has ended. Medians of 3, except for the builds, which run once.',
+  about:
+    'On the LAN, until the command has ended. Medians of 3, except for the builds, which run once.',
   columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
 };
 const ROUNDS = 3;
@@ -40,7 +41,8 @@ async function besideRsync(bed, turns, { rootOf, prepare, proof, line }) {
     },
     {
       run: (round) => here.run(ssh.rsync(`${rootOf(round)}/`, `there:${rootOf(round)}.copy/`)),
-      verify: async (round) => expect(round, proof, await here.run(ssh.open(`cd ${rootOf(round)}.copy && ${proof}`))),
+      verify: async (round) =>
+        expect(round, proof, await here.run(ssh.open(`cd ${rootOf(round)}.copy && ${proof}`))),
     },
   ]);
 }
@@ -82,7 +84,12 @@ export const insert = partOf(async (bed, scale) => {
   };
   const proof = `wc -c < image.bin && tail -c +${(mib * MIB) / 2 - 1000} image.bin | head -c 2000 | cksum`;
   const turns = { rounds: scaled(ROUNDS, scale), warmUps: 1 };
-  const times = await besideRsync(bed, turns, { rootOf: () => root, prepare, proof, line: 'cksum image.bin' });
+  const times = await besideRsync(bed, turns, {
+    rootOf: () => root,
+    prepare,
+    proof,
+    line: 'cksum image.bin',
+  });
   return [`one byte inserted into ${mib} MiB`, 'rsync', ...comparison(...times, 1.2)];
 });
 
@@ -97,10 +104,17 @@ function historyOf(files, commits) {
 }
 
 export const unchanged = partOf(async (bed, scale) => {
-  const [files, commits, root] = [scaled(75_000, scale), scaled(20_000, scale), bed.path('project')];
+  const [files, commits, root] = [
+    scaled(75_000, scale),
+    scaled(20_000, scale),
+    bed.path('project'),
+  ];
   const options = { cwd: root, env: GIT_ENVIRONMENT };
   await bed.programs.run(git('init', '-q', '-b', 'main', root), { env: GIT_ENVIRONMENT });
-  await bed.programs.run(git('fast-import', '--quiet'), { ...options, input: historyOf(files, commits) });
+  await bed.programs.run(git('fast-import', '--quiet'), {
+    ...options,
+    input: historyOf(files, commits),
+  });
   await bed.programs.run(git('reset', '-q', '--hard'), options);
   const line = "git rev-parse HEAD && find . -name '*.c' | wc -l";
   const turns = { rounds: ROUNDS, warmUps: 2 };

@@ -41,7 +41,13 @@ const PARTS = {
 };
 
 /** Debian's package of each program that is not named like it. */
-const PACKAGES = { cc: 'gcc', distccd: 'distcc', ip: 'iproute2', ssh: 'openssh-client', sshd: 'openssh-server' };
+const PACKAGES = {
+  cc: 'gcc',
+  distccd: 'distcc',
+  ip: 'iproute2',
+  ssh: 'openssh-client',
+  sshd: 'openssh-server',
+};
 
 function fail(message) {
   console.error(`npm run bench: ${message}`);
@@ -59,11 +65,13 @@ function readOptions() {
   const { only, skip, link, scale } = parseArgs({ options }).values;
   const check = (what, names, known) => {
     const unknown = names.find((name) => !Object.hasOwn(known, name));
-    if (unknown !== undefined) throw new Error(`there is no ${what} ${unknown}: give ${Object.keys(known).join(', ')}`);
+    if (unknown !== undefined)
+      throw new Error(`there is no ${what} ${unknown}: give ${Object.keys(known).join(', ')}`);
   };
   check('part', [...only, ...skip], PARTS);
   check('link', link, LINKS);
-  if (!(Number(scale) > 0 && Number(scale) <= 1)) throw new Error(`--scale is above 0 and at most 1, not ${scale}`);
+  if (!(Number(scale) > 0 && Number(scale) <= 1))
+    throw new Error(`--scale is above 0 and at most 1, not ${scale}`);
   return {
     names: Object.keys(PARTS).filter((name) => only.includes(name) && !skip.includes(name)),
     links: link.map((name) => LINKS[name]),
@@ -75,12 +83,18 @@ function checkMachine(names) {
   if (tmpdir().startsWith('/dev/'))
     fail('no view shows a project below /dev, so builds would stay there: set another TMPDIR');
   if (process.platform !== 'linux' || CORES.length < 2) fail('it needs Linux and two cores');
-  const needed = ['ssh', 'sshd', ...linkKind().needs, ...names.flatMap((name) => PARTS[name].needs)];
+  const needed = [
+    'ssh',
+    'sshd',
+    ...linkKind().needs,
+    ...names.flatMap((name) => PARTS[name].needs),
+  ];
   const isThere = (name) =>
     spawnSync('/bin/sh', ['-c', `command -v ${name}`], { env: { PATH: SEARCH_PATH } }).status === 0;
   const missing = [...new Set(needed)].filter((name) => !isThere(name));
   const packages = [...new Set(missing.map((name) => PACKAGES[name] ?? name))];
-  if (missing.length > 0) fail(`${missing.join(', ')} not found. On Debian: apt-get install ${packages.join(' ')}`);
+  if (missing.length > 0)
+    fail(`${missing.join(', ')} not found. On Debian: apt-get install ${packages.join(' ')}`);
 }
 
 function introduction(scale) {

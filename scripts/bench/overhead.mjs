@@ -45,11 +45,21 @@ async function measure(bed, scale) {
   const count = scaled(ITEMS, scale, 20);
   const batches = await inTurns({ rounds: 1 }, [
     mapOf(bed, count, path()),
-    batchOf(bed, count, path(), (log) => ['parallel', `-j${SLOTS}`, ...log, '--quote', ...ssh.open('true {}')]),
+    batchOf(bed, count, path(), (log) => [
+      'parallel',
+      `-j${SLOTS}`,
+      ...log,
+      '--quote',
+      ...ssh.open('true {}'),
+    ]),
   ]);
   return [
     ['one short command', 'a fresh ssh', ...comparison(...single)],
-    [`\`map\` of ${count} × \`true\``, 'GNU parallel over open ssh', ...comparison(...batches, 0.5)],
+    [
+      `\`map\` of ${count} × \`true\``,
+      'GNU parallel over open ssh',
+      ...comparison(...batches, 0.5),
+    ],
     [
       'memory of an idle daemon and runner (PSS)',
       '',
@@ -68,5 +78,6 @@ export const overhead = {
     about: `On the LAN, without files, with ${SLOTS} slots and mDNS. The median of ${STARTS} commands, and one batch.`,
     columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
   },
-  measure: ({ scale }) => withTestbed({ ...LINKS.lan, slots: SLOTS, mdns: true }, (bed) => measure(bed, scale)),
+  measure: ({ scale }) =>
+    withTestbed({ ...LINKS.lan, slots: SLOTS, mdns: true }, (bed) => measure(bed, scale)),
 };

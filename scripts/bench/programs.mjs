@@ -24,7 +24,9 @@ export const ENVIRONMENT = {
 };
 
 /** The first cores that this process may use. */
-export const CORES = (existsSync('/proc/self/status') ? readFileSync('/proc/self/status', 'utf8') : '')
+export const CORES = (
+  existsSync('/proc/self/status') ? readFileSync('/proc/self/status', 'utf8') : ''
+)
   .replace(/^[^]*Cpus_allowed_list:\s*(\S+)[^]*$/, '$1')
   .split(',')
   .flatMap((range) => {
@@ -72,14 +74,21 @@ export class Programs {
   /** @returns what the program has written so far, and `ended`, which gives its exit code */
   start([file, ...args], { cwd, env, input = '' } = {}) {
     check(!this.#isEnding, 'the benchmark is ending');
-    const child = spawn(file, args, { cwd, env: { ...ENVIRONMENT, ...env }, detached: true, timeout: RUN_MS_MAX });
+    const child = spawn(file, args, {
+      cwd,
+      env: { ...ENVIRONMENT, ...env },
+      detached: true,
+      timeout: RUN_MS_MAX,
+    });
     const program = { pid: child.pid, stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'])
       child[name].setEncoding('utf8').on('data', (text) => (program[name] += text));
     // A program that does not read its input is judged by its exit code.
     child.stdin.on('error', () => undefined).end(input);
     child.once('error', (error) => (program.stderr += error.message));
-    program.ended = new Promise((resolve) => child.once('close', (code, name) => resolve(code ?? name)));
+    program.ended = new Promise((resolve) =>
+      child.once('close', (code, name) => resolve(code ?? name)),
+    );
     this.#running.add(program);
     void program.ended.finally(() => this.#running.delete(program));
     return program;
@@ -89,7 +98,10 @@ export class Programs {
   async run(words, options) {
     const program = this.start(words, options);
     const code = await program.ended;
-    check(code === 0, `${words.join(' ').slice(0, 500)} ended with ${code}: ${program.stderr || program.stdout}`);
+    check(
+      code === 0,
+      `${words.join(' ').slice(0, 500)} ended with ${code}: ${program.stderr || program.stdout}`,
+    );
     return program.stdout;
   }
 

@@ -1,7 +1,8 @@
 // Medians, units and Markdown tables.
 export const MIB = 2 ** 20;
 
-export const percentile = (values, share) => values.toSorted((a, b) => a - b)[Math.floor(values.length * share)];
+export const percentile = (values, share) =>
+  values.toSorted((a, b) => a - b)[Math.floor(values.length * share)];
 export const median = (values) => percentile(values, 0.5);
 /** A size or a number of repeats in a trial. */
 export const scaled = (whole, scale, least = 1) => Math.max(least, Math.round(whole * scale));
@@ -21,6 +22,14 @@ export function comparison(ours, theirs, ratioMax) {
 /** @param hasHead false if the rows continue the table that was printed last */
 export function table({ title, about, columns }, rows, hasHead) {
   const lineOf = (cells) => `| ${columns.map((_, at) => cells[at] ?? '').join(' | ')} |`;
-  const head = ['', `## ${title}`, '', about, '', lineOf(columns), lineOf(columns.map(() => '---'))];
+  const head = [
+    '',
+    `## ${title}`,
+    '',
+    about,
+    '',
+    lineOf(columns),
+    lineOf(columns.map(() => '---')),
+  ];
   return [...(hasHead ? head : []), ...rows.map(lineOf)].join('\n');
 }

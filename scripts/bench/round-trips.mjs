@@ -1,7 +1,14 @@
 // How many round trips a user waits for: the same work at two delays differs by that many times their difference.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { byMeshwork, bySsh, DAILY_NEEDS, editAndBuild, makeProject, PROJECT_FILES } from './daily-work.mjs';
+import {
+  byMeshwork,
+  bySsh,
+  DAILY_NEEDS,
+  editAndBuild,
+  makeProject,
+  PROJECT_FILES,
+} from './daily-work.mjs';
 import { mapOf } from './overhead.mjs';
 import { check, inTurns } from './programs.mjs';
 import { git, GIT_ENVIRONMENT, pathOf } from './projects.mjs';
@@ -21,7 +28,8 @@ function firstCommand(bed, name, by) {
   return {
     prepare: (round) => makeProject(bed, `${name}-${round}`),
     run: (round) => by(bed, rootOf(round), `cat ${last}`, { fetches: false }),
-    verify: (round, text) => check(text === readFileSync(join(rootOf(round), last), 'utf8'), `${last} differs there`),
+    verify: (round, text) =>
+      check(text === readFileSync(join(rootOf(round), last), 'utf8'), `${last} differs there`),
   };
 }
 
@@ -35,10 +43,12 @@ function commitAndBuild(bed, cwd) {
 }
 
 function formatter(bed, root) {
-  const isFormatted = (round) => (path) => readFileSync(join(root, path), 'utf8').startsWith(`// ${round}\n`);
+  const isFormatted = (round) => (path) =>
+    readFileSync(join(root, path), 'utf8').startsWith(`// ${round}\n`);
   return {
     run: (round) => byMeshwork(bed, root, `sed -i '1i // ${round}' ${FORMATTED.join(' ')}`),
-    verify: (round) => check(FORMATTED.every(isFormatted(round)), "the formatter's changes are not here"),
+    verify: (round) =>
+      check(FORMATTED.every(isFormatted(round)), "the formatter's changes are not here"),
   };
 }
 
@@ -66,7 +76,12 @@ function workOf(bed, ours, theirs) {
     ],
     ['a commit here, then `make`', 5, commitAndBuild(bed, ours)],
     ['a formatter changes 100 files', 4, formatter(bed, ours)],
-    ['the first command in the project', 6, firstCommand(bed, 'new', byMeshwork), firstCommand(bed, 'sent', bySsh)],
+    [
+      'the first command in the project',
+      6,
+      firstCommand(bed, 'new', byMeshwork),
+      firstCommand(bed, 'sent', bySsh),
+    ],
     ['`map` of 40 × `true`, two slots', 12, mapOf(bed, 40, ours)],
   ];
 }
@@ -96,10 +111,14 @@ export const roundTrips = {
   },
   async measure({ scale }) {
     const timesAt = (roundTripMs) =>
-      withTestbed({ roundTripMs, mbits: 1000, slots: 2 }, (bed) => timeWork(bed, scaled(ROUNDS, scale)));
+      withTestbed({ roundTripMs, mbits: 1000, slots: 2 }, (bed) =>
+        timeWork(bed, scaled(ROUNDS, scale)),
+      );
     const [near, far] = [await timesAt(DELAYS_MS[0]), await timesAt(DELAYS_MS[1])];
     return near.map(({ title, target, times }, row) => {
-      const [ours, theirs] = times.map((ms, at) => (far[row].times[at] - ms) / (DELAYS_MS[1] - DELAYS_MS[0]));
+      const [ours, theirs] = times.map(
+        (ms, at) => (far[row].times[at] - ms) / (DELAYS_MS[1] - DELAYS_MS[0]),
+      );
       const waited = [times[0], far[row].times[0]].map(duration).join(' · ');
       return [
         title,

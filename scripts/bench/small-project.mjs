@@ -1,5 +1,12 @@
 // An edit, a build there and the product here, in a project so small that only the link and the start of programs count.
-import { byMeshwork, bySsh, DAILY_NEEDS, editAndBuild, makeProject, PROJECT_FILES } from './daily-work.mjs';
+import {
+  byMeshwork,
+  bySsh,
+  DAILY_NEEDS,
+  editAndBuild,
+  makeProject,
+  PROJECT_FILES,
+} from './daily-work.mjs';
 import { titleOf } from './network.mjs';
 import { inTurns } from './programs.mjs';
 import { comparison, scaled } from './report.mjs';

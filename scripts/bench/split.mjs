@@ -21,8 +21,14 @@ export default { resolve: { alias: [entry(/^zod$/, 'index.ts'), entry(/^zod\\/(.
 `;
 
 async function installSuite(programs, cwd, scale) {
-  const { zod, vitest } = JSON.parse(readFileSync(join(CHECKOUT, 'package.json'), 'utf8')).devDependencies;
-  const manifest = { type: 'module', scripts: { test: 'vitest run' }, devDependencies: { zod, vitest } };
+  const { zod, vitest } = JSON.parse(
+    readFileSync(join(CHECKOUT, 'package.json'), 'utf8'),
+  ).devDependencies;
+  const manifest = {
+    type: 'module',
+    scripts: { test: 'vitest run' },
+    devDependencies: { zod, vitest },
+  };
   mkdirSync(cwd);
   writeFileSync(join(cwd, 'package.json'), JSON.stringify(manifest));
   writeFileSync(join(cwd, '.gitignore'), 'node_modules\n');
@@ -32,7 +38,10 @@ async function installSuite(programs, cwd, scale) {
   cpSync(join(cwd, 'node_modules/zod/src'), join(cwd, 'src'), { recursive: true });
   const all = readdirSync(join(cwd, 'src'), { recursive: true })
     .map((path) => `src/${path}`)
-    .filter((path) => path.endsWith('.test.ts') && !NEEDS_MORE.test(readFileSync(join(cwd, path), 'utf8')));
+    .filter(
+      (path) =>
+        path.endsWith('.test.ts') && !NEEDS_MORE.test(readFileSync(join(cwd, path), 'utf8')),
+    );
   const files = all.toSorted().filter((_, at) => at % Math.round(1 / scale) === 0);
   const chosen = [];
   /** Adds the files to the suite, from the second call on as copies. @returns what the suite is then */
@@ -66,25 +75,39 @@ async function measure({ here, there, path, programs, mesh }, scale) {
   await here.run(runThere('npx', 'vitest', '--version'), { cwd });
   const row = (title, ms, target, parts) => {
     const share = ms / whole.ms;
-    return [title, seconds(ms), `${share.toFixed(2)} ×`, target && verdict(`≤ ${target} ×`, share <= target), parts];
+    return [
+      title,
+      seconds(ms),
+      `${share.toFixed(2)} ×`,
+      target && verdict(`≤ ${target} ×`, share <= target),
+      parts,
+    ];
   };
   // A split run plans differently for a node that still reports the load of the run before.
   const isCalm = async () =>
     (await mesh.status('here')).nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
   const bySplit = async (title, target) => {
     await until('calm nodes', isCalm);
-    const { stdout, code, ms } = await timed(here, ...meshwork('run', '--split', '--json', '--', 'npm', 'test'));
+    const { stdout, code, ms } = await timed(
+      here,
+      ...meshwork('run', '--split', '--json', '--', 'npm', 'test'),
+    );
     const { tests, parts, notices } = JSON.parse(stdout);
     const fault = `exit ${whole.code} with ${passedOf(whole)} passed, but split exit ${code}: ${JSON.stringify({ notices, tests })}`;
     check(code === whole.code && tests?.passed === passedOf(whole), fault);
-    const sizes = parts.map(({ node, units, duration_ms: took }) => `${node} ${units} in ${seconds(took)}`);
+    const sizes = parts.map(
+      ({ node, units, duration_ms: took }) => `${node} ${units} in ${seconds(took)}`,
+    );
     return row(title, ms, target, sizes.join(', '));
   };
   const byShards = async (title) => {
     const both = await Promise.all(
       [here, there].map((host, at) => timed(host, 'npm', 'test', '--', `--shard=${at + 1}/2`)),
     );
-    check(passedOf(both[0]) + passedOf(both[1]) === passedOf(whole), 'the shards passed other tests than the whole');
+    check(
+      passedOf(both[0]) + passedOf(both[1]) === passedOf(whole),
+      'the shards passed other tests than the whole',
+    );
     return row(title, Math.max(...both.map(({ ms }) => ms)));
   };
   const rows = [

@@ -55,6 +55,14 @@ export async function startSsh(bed) {
     open: (...words) => [...ssh, 'there', ...words],
     fresh: (...words) => [...ssh, '-o', 'ControlPath=none', 'there', ...words],
     // By default rsync misses an edit that keeps the size and comes within the same second.
-    rsync: (...words) => ['rsync', '-a', '--delete', '--modify-window=-1', '-e', ssh.join(' '), ...words],
+    rsync: (...words) => [
+      'rsync',
+      '-a',
+      '--delete',
+      '--modify-window=-1',
+      '-e',
+      ssh.join(' '),
+      ...words,
+    ],
   };
 }

@@ -15,19 +15,29 @@ const ECHO_EXTRA_MS_MAX = 5;
 async function measureLink(bed, link, scale) {
   const { here, there } = bed;
   const bytes = scaled(STREAM_MS, scale, STREAM_MS_MIN) * link.mbits * 125;
-  const serve = async (host) => Number((await there.serve(probe('serve', host), /port (\d+)/)).match[1]);
+  const serve = async (host) =>
+    Number((await there.serve(probe('serve', host), /port (\d+)/)).match[1]);
   const rateOf = async (words) => {
     const arrived = JSON.parse(await here.run(words));
     check(arrived.bytes === bytes, `${arrived.bytes} of ${bytes} bytes arrived`);
     // A stream that is faster than its link has found a way around it.
-    check(arrived.mbits !== null && arrived.mbits < 1.5 * link.mbits, 'the bytes did not take the link');
+    check(
+      arrived.mbits !== null && arrived.mbits < 1.5 * link.mbits,
+      'the bytes did not take the link',
+    );
     return arrived.mbits;
   };
   const plainPort = await bed.portTo(await serve(there.address));
   const roundTripMs = Number(await here.run(probe('ping', there.address, plainPort)));
   const plain = await rateOf(probe('download', there.address, plainPort, bytes));
 
-  const toReader = ['bash', '-c', 'set -o pipefail; "${@:4}" | "${@:1:3}"', 'bash', ...probe('read')];
+  const toReader = [
+    'bash',
+    '-c',
+    'set -o pipefail; "${@:4}" | "${@:1:3}"',
+    'bash',
+    ...probe('read'),
+  ];
   const output = await rateOf([...toReader, ...runThere(...probe('write', bytes))]);
 
   const local = await freePort();
@@ -36,8 +46,12 @@ async function measureLink(bed, link, scale) {
 
   const echoes = await echoTimes(bed, scaled(KEYS, scale, 10));
   check(Math.min(...echoes) >= link.roundTripMs, 'the keys did not take the link');
-  const rate = (mbits) => `${mbits.toFixed(0)} Mbit/s, ${(mbits / link.mbits).toFixed(2)} of the link`;
-  const filled = (mbits) => [rate(mbits), verdict(`≥ ${SHARE_MIN}`, mbits >= SHARE_MIN * link.mbits)];
+  const rate = (mbits) =>
+    `${mbits.toFixed(0)} Mbit/s, ${(mbits / link.mbits).toFixed(2)} of the link`;
+  const filled = (mbits) => [
+    rate(mbits),
+    verdict(`≥ ${SHARE_MIN}`, mbits >= SHARE_MIN * link.mbits),
+  ];
   const echoMax = roundTripMs + ECHO_EXTRA_MS_MAX;
   return [
     [titleOf(link), 'plain TCP', `${milliseconds(roundTripMs)}, ${rate(plain)}`],
@@ -62,7 +76,8 @@ export const streams = {
   },
   async measure({ links, scale }) {
     const rows = [];
-    for (const link of links) rows.push(...(await withTestbed(link, (bed) => measureLink(bed, link, scale))));
+    for (const link of links)
+      rows.push(...(await withTestbed(link, (bed) => measureLink(bed, link, scale))));
     return rows;
   },
 };

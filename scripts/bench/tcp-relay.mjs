@@ -19,7 +19,8 @@ function forward(from, to, wire) {
     regulate();
   };
   const regulate = () => {
-    const isFull = to.writableNeedDrain || (queue.length > 0 && wire.freeMs > performance.now() + QUEUE_MS);
+    const isFull =
+      to.writableNeedDrain || (queue.length > 0 && wire.freeMs > performance.now() + QUEUE_MS);
     if (isFull) from.pause();
     else from.resume();
   };

@@ -30,14 +30,19 @@ async function imitateMac(folder) {
 }
 
 function hostOf(programs, { address, prefix }, defaults) {
-  const optionsOf = (options) => ({ ...defaults, ...options, env: { ...defaults.env, ...options?.env } });
+  const optionsOf = (options) => ({
+    ...defaults,
+    ...options,
+    env: { ...defaults.env, ...options?.env },
+  });
   return {
     address,
     prefix,
     env: { ...ENVIRONMENT, ...defaults.env },
     start: (words, options) => programs.start([...prefix, ...words], optionsOf(options)),
     run: (words, options) => programs.run([...prefix, ...words], optionsOf(options)),
-    serve: (words, ready, options) => programs.serve([...prefix, ...words], ready, optionsOf(options)),
+    serve: (words, ready, options) =>
+      programs.serve([...prefix, ...words], ready, optionsOf(options)),
   };
 }
 
@@ -52,7 +57,8 @@ async function linkThroughRelay(mesh, portTo, { roundTripMs }) {
   if (relayed === port) return;
   const { connectDaemon } = await loadSources('src/client/api-client.ts');
   const api = await connectDaemon(join(mesh.homes.get(from.name), 'control.sock'));
-  const hasDelay = async () => (await mesh.status('here')).nodes.some((node) => node.rtt_ms >= roundTripMs);
+  const hasDelay = async () =>
+    (await mesh.status('here')).nodes.some((node) => node.rtt_ms >= roundTripMs);
   await until('a link through the relay', async () => {
     await api.call('reach', { node: to.id, peers: [`127.0.0.1:${relayed}`] });
     await mesh.linked();
@@ -66,8 +72,16 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
   const config = `slots = ${JSON.stringify(slots)}\n`;
   const startHost = async (name) => {
     const ofSystem = isMac ? await imitateMac(path(`${name}-mac`)) : {};
-    await mesh.start(name, { ...network[name], config, mdns, environment: { ...ENVIRONMENT, ...ofSystem } });
-    return hostOf(programs, network[name], { cwd: mesh.folder, env: { MESHWORK_HOME: path(name), ...ofSystem } });
+    await mesh.start(name, {
+      ...network[name],
+      config,
+      mdns,
+      environment: { ...ENVIRONMENT, ...ofSystem },
+    });
+    return hostOf(programs, network[name], {
+      cwd: mesh.folder,
+      env: { MESHWORK_HOME: path(name), ...ofSystem },
+    });
   };
   const here = await startHost('here');
   const there = await startHost('there');

@@ -1,7 +1,13 @@
 import { join, resolve } from 'node:path';
 import { isAtOrBelow, MS_PER_SECOND } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
-import { type ClaudeRules, claudePaths, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
+import {
+  type ClaudeRules,
+  claudePaths,
+  readClaudeRules,
+  readSessionShell,
+  realFolder,
+} from './claude-settings.ts';
 import { allowChanged } from './hook-command.ts';
 import { type PlainCommand, rewriteLine, type ShellCall } from './shell-call.ts';
 import { defaultClassPatterns } from '../commands/rules/default-class-patterns.ts';
@@ -24,7 +30,11 @@ export function answerClaude(
   claudePid: number,
   onUnknown: (field: string) => void = () => undefined,
 ): string {
-  const { cwd, permission_mode: mode, tool_input: given } = (event ?? {}) as Readonly<Record<string, unknown>>;
+  const {
+    cwd,
+    permission_mode: mode,
+    tool_input: given,
+  } = (event ?? {}) as Readonly<Record<string, unknown>>;
   const input = bashInput(given);
   if (input === null || typeof cwd !== 'string' || typeof mode !== 'string') {
     onUnknown(input === null ? 'tool_input' : typeof cwd === 'string' ? 'permission_mode' : 'cwd');
@@ -45,7 +55,11 @@ export function answerClaude(
   const texts = [input.command, line.command];
   if (rules === null || !runsUnasked(line.call, { texts, cwd: folder, mode, rules })) return '';
   if (PERMISSION_OPTIONS.test(system.commandLineOf(claudePid))) return '';
-  return allowChanged({ ...input, command: line.command, timeout: timeoutWithWait(input.timeout, env) });
+  return allowChanged({
+    ...input,
+    command: line.command,
+    timeout: timeoutWithWait(input.timeout, env),
+  });
 }
 
 interface BashInput {
@@ -58,14 +72,18 @@ interface BashInput {
 function bashInput(given: unknown): BashInput | null {
   if (typeof given === 'string') return given.startsWith('{') ? bashInput(JSON.parse(given)) : null;
   const { command, timeout } = (given ?? {}) as Readonly<Record<string, unknown>>;
-  const isKnown = typeof command === 'string' && (timeout === undefined || typeof timeout === 'number');
+  const isKnown =
+    typeof command === 'string' && (timeout === undefined || typeof timeout === 'number');
   return isKnown ? (given as BashInput) : null;
 }
 
 /** Adds the time to wait for a slot, up to Claude Code's own limit for timeouts. */
 function timeoutWithWait(givenMs: number | undefined, env: NodeJS.ProcessEnv): number {
   const baseMs = givenMs ?? (Number(env['BASH_DEFAULT_TIMEOUT_MS']) || BASH_DEFAULT_MS);
-  return Math.max(baseMs, Math.min(baseMs + SLOT_WAIT_MS_MAX, Number(env['BASH_MAX_TIMEOUT_MS']) || BASH_MS_MAX));
+  return Math.max(
+    baseMs,
+    Math.min(baseMs + SLOT_WAIT_MS_MAX, Number(env['BASH_MAX_TIMEOUT_MS']) || BASH_MS_MAX),
+  );
 }
 
 /** In these permission modes, Claude Code runs a command without a prompt only if a rule allows it. */
@@ -74,7 +92,15 @@ const RULE_BASED_MODES: readonly string[] = ['default', 'acceptEdits', 'dontAsk'
 const KEPT_IN_AUTO =
   /^(?:(?:make|ninja|cargo|gradle|mvn|tsc|eslint|pytest|tox|just)\b|(?:go|npm|pnpm|yarn|bun) test\b|npm run \w)/;
 /** Permission rules for these tools also apply to the files that a shell command names. */
-const FILE_TOOLS: readonly string[] = ['Read', 'Edit', 'Write', 'MultiEdit', 'NotebookEdit', 'Glob', 'Grep'];
+const FILE_TOOLS: readonly string[] = [
+  'Read',
+  'Edit',
+  'Write',
+  'MultiEdit',
+  'NotebookEdit',
+  'Glob',
+  'Grep',
+];
 /** `rm` of a home, a root or a path that the shell computes. Claude Code asks about that in every mode. */
 const RISKY_REMOVAL = /\brm(?:dir)?\s(?:[^;&|]*\s)?["']?(?:[/~$*]|\.)/;
 /** Programs that filter a pipe. With only these options, and at most `words` other arguments, they read no file. */
@@ -96,23 +122,38 @@ const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: n
  */
 export function runsUnasked(
   { commands, line }: ShellCall,
-  { texts, cwd, mode, rules }: { texts: readonly string[]; cwd: string; mode: string; rules: ClaudeRules },
+  {
+    texts,
+    cwd,
+    mode,
+    rules,
+  }: { texts: readonly string[]; cwd: string; mode: string; rules: ClaudeRules },
 ): boolean {
-  if (texts.some((text) => rules.stop.some((rule) => mayForbid(rule, text, cwd, commands !== null)))) return false;
+  if (
+    texts.some((text) => rules.stop.some((rule) => mayForbid(rule, text, cwd, commands !== null)))
+  )
+    return false;
   if (mode === 'bypassPermissions') return !RISKY_REMOVAL.test(line);
   if (!RULE_BASED_MODES.includes(mode) || commands === null) return false;
   const allow = rules.allow.filter((rule) => mode !== 'auto' || isNarrowEnoughForAutoMode(rule));
-  return commands.every((command) => isFilter(command) || (!isFileCommand(command) && allow.some(allowing(command))));
+  return commands.every(
+    (command) => isFilter(command) || (!isFileCommand(command) && allow.some(allowing(command))),
+  );
 }
 
 /** Claude Code checks the files that these commands name, whatever rule allows the commands. */
-const isFileCommand = ({ name }: PlainCommand): boolean => defaultClassPatterns.light.includes(name);
+const isFileCommand = ({ name }: PlainCommand): boolean =>
+  defaultClassPatterns.light.includes(name);
 
 /** Whether a command reads nothing but its stdin, such as `tail -5` at the end of a pipeline. */
 function isFilter({ name, args }: PlainCommand): boolean {
   const filter = FILTERS.get(name);
   const words = args.filter((word) => !/^\d+$/.test(word) && filter?.options.test(word) !== true);
-  return filter !== undefined && words.length <= filter.words && !words.some((word) => word.startsWith('-'));
+  return (
+    filter !== undefined &&
+    words.length <= filter.words &&
+    !words.some((word) => word.startsWith('-'))
+  );
 }
 
 const BASH_RULE = /^Bash(?:\((.*)\))?$/s;
@@ -137,7 +178,9 @@ function allowing({ text }: PlainCommand): (rule: string) => boolean {
 const globRegExpSource = (glob: string): string =>
   glob
     .split('*')
-    .map((text) => text.replaceAll(/[\\^$.+?()[\]{}|]/g, String.raw`\$&`).replaceAll(/\s+/g, String.raw`\s+`))
+    .map((text) =>
+      text.replaceAll(/[\\^$.+?()[\]{}|]/g, String.raw`\$&`).replaceAll(/\s+/g, String.raw`\s+`),
+    )
     .join('.*');
 
 /** Whether a `deny` or `ask` rule could match any part of a line. A false match is the safe error here. */

@@ -32,13 +32,22 @@ export interface ClaudeRules {
 }
 
 interface Settings {
-  readonly permissions?: { readonly allow?: string[]; readonly ask?: string[]; readonly deny?: string[] };
+  readonly permissions?: {
+    readonly allow?: string[];
+    readonly ask?: string[];
+    readonly deny?: string[];
+  };
   readonly sandbox?: { readonly enabled?: boolean };
   readonly allowManagedPermissionRulesOnly?: boolean;
 }
 
 /** A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies other rules. */
-export function readClaudeRules({ config, state, project, managed }: ClaudePaths): ClaudeRules | null {
+export function readClaudeRules({
+  config,
+  state,
+  project,
+  managed,
+}: ClaudePaths): ClaudeRules | null {
   try {
     if (ifThere(() => statSync(PROFILE)) !== null) return null;
     const checkout = mainCheckout(project);
@@ -47,25 +56,39 @@ export function readClaudeRules({ config, state, project, managed }: ClaudePaths
       readSettings(join(project, '.claude', name)),
     );
     // Claude Code stores the user's permanent approvals in the main work tree of the repository.
-    if (checkout !== project) ofProject.push(readSettings(join(checkout, '.claude/settings.local.json')));
-    const ofOrganization = [join(config, 'remote-settings.json'), ...managed.flatMap(settingsFiles)].map(readSettings);
+    if (checkout !== project)
+      ofProject.push(readSettings(join(checkout, '.claude/settings.local.json')));
+    const ofOrganization = [
+      join(config, 'remote-settings.json'),
+      ...managed.flatMap(settingsFiles),
+    ].map(readSettings);
     const all = [...ofUser, ...ofProject, ...ofOrganization];
     if (all.some(({ sandbox }) => sandbox?.enabled === true)) return null;
-    const isManagedOnly = ofOrganization.some((settings) => settings.allowManagedPermissionRulesOnly === true);
+    const isManagedOnly = ofOrganization.some(
+      (settings) => settings.allowManagedPermissionRulesOnly === true,
+    );
     // A project's `allow` rules apply only after the user has marked the project as trusted.
     const allowing = isManagedOnly
       ? ofOrganization
-      : [...ofUser, ...ofOrganization, ...(trustsAnyOf(state, [project, checkout]) ? ofProject : [])];
+      : [
+          ...ofUser,
+          ...ofOrganization,
+          ...(trustsAnyOf(state, [project, checkout]) ? ofProject : []),
+        ];
     return {
       allow: allowing.flatMap(({ permissions }) => permissions?.allow ?? []),
-      stop: all.flatMap(({ permissions }) => [...(permissions?.deny ?? []), ...(permissions?.ask ?? [])]),
+      stop: all.flatMap(({ permissions }) => [
+        ...(permissions?.deny ?? []),
+        ...(permissions?.ask ?? []),
+      ]),
     };
   } catch {
     return null;
   }
 }
 
-const readJson = (file: string): unknown => JSON.parse(withoutBom(ifThere(() => readFileSync(file, 'utf8')) ?? '{}'));
+const readJson = (file: string): unknown =>
+  JSON.parse(withoutBom(ifThere(() => readFileSync(file, 'utf8')) ?? '{}'));
 const readSettings = (file: string): Settings => readJson(file) as Settings;
 
 const settingsFiles = (folder: string): string[] => [
@@ -76,7 +99,9 @@ const settingsFiles = (folder: string): string[] => [
 ];
 
 function trustsAnyOf(stateFile: string, folders: readonly string[]): boolean {
-  const { projects } = readJson(stateFile) as { projects?: Record<string, { hasTrustDialogAccepted?: boolean }> };
+  const { projects } = readJson(stateFile) as {
+    projects?: Record<string, { hasTrustDialogAccepted?: boolean }>;
+  };
   return folders.some((folder) => projects?.[folder]?.hasTrustDialogAccepted === true);
 }
 
@@ -96,16 +121,22 @@ export function readSessionShell(folder: string, shell: string): SessionShell {
   const newest = copies
     .map((name) => ({ name, atMs: ifThere(() => statSync(join(folder, name)).mtimeMs) ?? 0 }))
     .toSorted((a, b) => b.atMs - a.atMs)[0];
-  const text = newest === undefined ? '' : (ifThere(() => readFileSync(join(folder, newest.name), 'utf8')) ?? '');
+  const text =
+    newest === undefined
+      ? ''
+      : (ifThere(() => readFileSync(join(folder, newest.name), 'utf8')) ?? '');
   return {
     isZsh: (newest?.name ?? shell).includes('zsh'),
     defines: (name) =>
-      [`\n${name} ()`, `\nalias -- ${name}=`, `\nalias ${name}=`].some((start) => text.includes(start)),
+      [`\n${name} ()`, `\nalias -- ${name}=`, `\nalias ${name}=`].some((start) =>
+        text.includes(start),
+      ),
   };
 }
 
 /** The text of an agent's file; '' if the file is missing or out of this process's reach. */
-export const textOrEmpty = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+export const textOrEmpty = (file: string): string =>
+  ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
 
 /** A folder with all links followed; null if there is none. */
 export const realFolder = (folder: string): string | null =>

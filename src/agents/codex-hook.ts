@@ -10,14 +10,23 @@ import { rewriteLine } from './shell-call.ts';
 /** A line that begins so bypasses meshwork, unless it has just failed on another node: see `hasFailedThere`. */
 const OFF = 'MESHWORK=off ';
 
-export const codexHome = (env: NodeJS.ProcessEnv): string => env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
+export const codexHome = (env: NodeJS.ProcessEnv): string =>
+  env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
 
 /**
  * Answers Codex's `PreToolUse` hook for shell commands. Commands are rewritten only if Codex has no sandbox: a
  * sandboxed command can't reach the daemon, and if it could, it would escape from the sandbox.
  */
-export function answerCodex(event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void): string {
-  const { cwd, transcript_path: transcript, tool_input: input } = (event ?? {}) as Readonly<Record<string, unknown>>;
+export function answerCodex(
+  event: unknown,
+  env: NodeJS.ProcessEnv,
+  onUnknown: (field: string) => void,
+): string {
+  const {
+    cwd,
+    transcript_path: transcript,
+    tool_input: input,
+  } = (event ?? {}) as Readonly<Record<string, unknown>>;
   const { command } = (input ?? {}) as { readonly command?: unknown };
   if (typeof command !== 'string' || typeof cwd !== 'string') {
     onUnknown(typeof cwd === 'string' ? 'tool_input' : 'cwd');
@@ -63,8 +72,16 @@ function hasFullAccess(recordFile: string): boolean | null {
   const at = bytes.lastIndexOf('"type":"turn_context"');
   if (at === -1) return null;
   const end = bytes.indexOf('\n', at);
-  const line = bytes.toString('utf8', bytes.lastIndexOf('\n', at) + 1, end === -1 ? bytes.length : end);
+  const line = bytes.toString(
+    'utf8',
+    bytes.lastIndexOf('\n', at) + 1,
+    end === -1 ? bytes.length : end,
+  );
   const { payload } = JSON.parse(line) as { payload?: Record<string, { type?: string } | null> };
-  const reported = Object.entries(NO_SANDBOX).filter(([field]) => (payload?.[field] ?? null) !== null);
-  return reported.length === 0 ? null : reported.every(([field, type]) => payload?.[field]?.type === type);
+  const reported = Object.entries(NO_SANDBOX).filter(
+    ([field]) => (payload?.[field] ?? null) !== null,
+  );
+  return reported.length === 0
+    ? null
+    : reported.every(([field, type]) => payload?.[field]?.type === type);
 }

@@ -10,7 +10,11 @@ export type HookedAgent = 'claude' | 'codex';
 const NAMES: Readonly<Record<HookedAgent, string>> = { claude: 'Claude Code', codex: 'Codex' };
 
 /** Returns a hook's answer; '' changes nothing. @param onUnknown gets the name of a field in an unknown format */
-type Answer = (event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void) => string;
+type Answer = (
+  event: unknown,
+  env: NodeJS.ProcessEnv,
+  onUnknown: (field: string) => void,
+) => string;
 
 /** Answers a hook of an agent on stdin and stdout. @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON */
 export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise<number> {
@@ -19,10 +23,13 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
     event = JSON.parse(readFileSync(0, 'utf8'));
   } catch (error) {
     const what = `stdin holds no JSON of a hook (${messageOf(error)}), so the command stays as it was typed`;
-    process.stderr.write(`meshwork: ${what}. ${NAMES[agent]} calls \`meshwork hook ${agent}\` by itself\n`);
+    process.stderr.write(
+      `meshwork: ${what}. ${NAMES[agent]} calls \`meshwork hook ${agent}\` by itself\n`,
+    );
     return EXIT_UNREADABLE;
   }
-  const note = (field: string): void => noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(field);
+  const note = (field: string): void =>
+    noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(field);
   // Write to the descriptor directly, since Node.js takes some milliseconds to create `process.stdout`.
   writeSync(1, answerTo(event, process.env, note));
   return 0;
@@ -47,4 +54,6 @@ export const noteUnknown =
 
 /** The answer by which a `PreToolUse` hook makes an agent run a call with changed input, and allows it once. */
 export const allowChanged = (updatedInput: object): string =>
-  JSON.stringify({ hookSpecificOutput: { hookEventName: 'PreToolUse', permissionDecision: 'allow', updatedInput } });
+  JSON.stringify({
+    hookSpecificOutput: { hookEventName: 'PreToolUse', permissionDecision: 'allow', updatedInput },
+  });

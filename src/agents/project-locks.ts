@@ -8,7 +8,10 @@ import { rootWithSettings, settingsFileOf } from './shims/lock-notes.ts';
 export function takesLock(line: string, folder: string): boolean {
   const patterns = lockedPatterns(folder);
   if (patterns.length === 0) return false;
-  const { invocations } = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
+  const { invocations } = classify(
+    { kind: 'line', line },
+    { lists: defaultClassLists, scripts: () => null },
+  );
   return locksFor({ any: patterns }, invocations).length > 0;
 }
 
@@ -19,5 +22,7 @@ function lockedPatterns(folder: string): string[] {
   if (settings?.ok !== true) return [];
   return Object.values(tableOf(settings.value?.['locks']))
     .flat()
-    .filter((pattern): pattern is string => typeof pattern === 'string' && parsePattern(pattern).ok);
+    .filter(
+      (pattern): pattern is string => typeof pattern === 'string' && parsePattern(pattern).ok,
+    );
 }

@@ -44,9 +44,14 @@ export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const first = script?.commands[0]?.command;
   if (script === null || first === undefined) return null;
   const lead = leadingFolder(first);
-  const nodes = nodesOf(script).filter(({ node }) => lead === null || !('pos' in node) || node.pos >= lead.end);
+  const nodes = nodesOf(script).filter(
+    ({ node }) => lead === null || !('pos' in node) || node.pos >= lead.end,
+  );
   const line = text.slice(lead?.end ?? 0).trim();
-  if (OWN_CALL.test(line) || nodes.some((found) => needsAgentShell(found) || (isZsh && differsInZsh(found))))
+  if (
+    OWN_CALL.test(line) ||
+    nodes.some((found) => needsAgentShell(found) || (isZsh && differsInZsh(found)))
+  )
     return null;
   const names = nodes.flatMap(({ node }) =>
     node.type === 'Command' && node.name !== undefined ? node.name.value : [],
@@ -77,9 +82,17 @@ function leadingFolder(first: Part): { readonly directory: string; readonly end:
   const [move, next] = first.commands;
   if (move?.type !== 'Command' || next === undefined || move.name?.text !== 'cd') return null;
   const [folder] = move.args;
-  if (folder === undefined || move.args.length > 1 || move.prefix.length > 0 || move.redirects.length > 0) return null;
+  if (
+    folder === undefined ||
+    move.args.length > 1 ||
+    move.prefix.length > 0 ||
+    move.redirects.length > 0
+  )
+    return null;
   const word = readWord(folder);
-  return word.dynamic || /^[-~+]|^$/.test(folder.text) ? null : { directory: word.text, end: next.pos };
+  return word.dynamic || /^[-~+]|^$/.test(folder.text)
+    ? null
+    : { directory: word.text, end: next.pos };
 }
 
 /** Whether a syntax node changes the directory, runs in the background or is a here-document (of any content). */
@@ -111,9 +124,13 @@ function partsOf(part: Part): Part[] {
 
 /** Null if the command sets variables (except CI, NODE_ENV), redirects a file (except /dev/null) or needs expansion. */
 function plainCommand({ name, args, prefix, redirects }: Simple): PlainCommand | null {
-  if (name === undefined || prefix.some((part) => part.type === 'Assignment' && !HARMLESS_VARIABLE.test(part.text)))
+  if (
+    name === undefined ||
+    prefix.some((part) => part.type === 'Assignment' && !HARMLESS_VARIABLE.test(part.text))
+  )
     return null;
-  const isPlain = (word: Simple['args'][number]): boolean => !readWord(word).dynamic && !word.text.startsWith('~');
+  const isPlain = (word: Simple['args'][number]): boolean =>
+    !readWord(word).dynamic && !word.text.startsWith('~');
   const changesNoFile = redirects.every(
     (redirect) =>
       redirect.type === 'Redirect' &&
@@ -146,7 +163,8 @@ export function rewriteLine(text: string, cwd: string, sessionShell: () => Sessi
 }
 
 /** Where a line runs, after its leading `cd DIR &&`. */
-const folderOf = (text: string, cwd: string): string => resolve(cwd, readShellCall(text, false)?.directory ?? '.');
+const folderOf = (text: string, cwd: string): string =>
+  resolve(cwd, readShellCall(text, false)?.directory ?? '.');
 
 /** Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto` reads them later. */
 const isHeavy = (line: string): boolean =>

@@ -37,7 +37,9 @@ export const bytesOfArgument = (text: string): Buffer =>
   Buffer.concat(
     text
       .split(/(\p{Surrogate})/u)
-      .map((part) => (SURROGATE.test(part) ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part))),
+      .map((part) =>
+        SURROGATE.test(part) ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part),
+      ),
   );
 
 /** The words of a job as one line for a shell: several are quoted, a single one stays as it is if it is UTF-8. */

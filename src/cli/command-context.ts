@@ -10,7 +10,11 @@ import type { UpOptions } from './mesh/up-flags.ts';
 export type StartUi = (
   context: CliContext,
   port: number,
-) => Promise<{ readonly address: string; open(onFailure: (why: string) => void): void; close(): void }>;
+) => Promise<{
+  readonly address: string;
+  open(onFailure: (why: string) => void): void;
+  close(): void;
+}>;
 
 /** Runs the checks of `doctor`. If `trial` is given, also runs a tiny project on each node until it is aborted. */
 export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
@@ -58,25 +62,32 @@ export class CliCommand extends Command {
   example(...lines: readonly string[]): this {
     this.examples = lines;
     const title = lines.length === 1 ? 'Example' : 'Examples';
-    return this.addHelpText('after', `\n${title}:\n${lines.map((line) => `  $ ${line}`).join('\n')}`);
+    return this.addHelpText(
+      'after',
+      `\n${title}:\n${lines.map((line) => `  $ ${line}`).join('\n')}`,
+    );
   }
 
   runs(action: Action): this {
     return this.action(async (...args: unknown[]) => {
-      this.invocation.exitCode = (await action(this.invocation.context(), ...(args as never[]))) ?? 0;
+      this.invocation.exitCode =
+        (await action(this.invocation.context(), ...(args as never[]))) ?? 0;
     });
   }
 }
 
-export const collect = (value: string, previous: readonly string[] | undefined): readonly string[] => [
-  ...(previous ?? []),
-  value,
-];
+export const collect = (
+  value: string,
+  previous: readonly string[] | undefined,
+): readonly string[] => [...(previous ?? []), value];
 
 /** Checks a job id from the command line. An empty one, as from an unset variable in a script, is refused. */
 export function givenJobId(text: string): string {
   if (text !== '') return text;
-  throw new MeshError('bad_argument', 'the id of the job is empty, so nothing was done; `meshwork jobs` lists the ids');
+  throw new MeshError(
+    'bad_argument',
+    'the id of the job is empty, so nothing was done; `meshwork jobs` lists the ids',
+  );
 }
 
 export interface CliContext {
@@ -119,13 +130,18 @@ export async function withDaemon<T>(
   use: (api: ApiClient) => Promise<T>,
   { flags = [], staysUp = false, isPassing = false }: StartOptions = {},
 ): Promise<T> {
-  const { api, started } = await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags });
+  const { api, started } = await ensureDaemon(context.home, 'cli', {
+    cliPath: context.cliPath,
+    flags,
+  });
   try {
     if (started) {
       const { name, listen, mdns } = await api.call('settings', {});
       const has = `name ${name}, listen ${listen}, mDNS ${mdns ? 'on' : 'off'}`;
       const change = `. To change that, give the flags of \`up\` to \`${cliCommand('restart')}\``;
-      process.stderr.write(`started this node's daemon (${has})${isPassing ? ' for a moment' : change}\n`);
+      process.stderr.write(
+        `started this node's daemon (${has})${isPassing ? ' for a moment' : change}\n`,
+      );
     }
     return await use(api);
   } catch (error) {

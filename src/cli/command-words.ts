@@ -31,11 +31,15 @@ export function splitAtCommand(program: Command, argv: readonly string[]): Split
     const word = argv[at] ?? '';
     const takesArguments = command !== undefined && !takesCommand(command);
     // For such commands, the words after `--` are arguments, such as a file name that begins with a dash.
-    if (word === '--' && takesArguments) return { command, own: [...own, ...argv.slice(at)], words: [] };
+    if (word === '--' && takesArguments)
+      return { command, own: [...own, ...argv.slice(at)], words: [] };
     if (word === '--') return { command, own, words: argv.slice(at + 1), isMarked: true };
     if (!isOption(word)) {
       if (command !== undefined && !takesArguments) return { command, own, words: argv.slice(at) };
-      if (!isNamed) command = program.commands.find((one) => one.name() === word || one.aliases().includes(word));
+      if (!isNamed)
+        command = program.commands.find(
+          (one) => one.name() === word || one.aliases().includes(word),
+        );
       isNamed = true;
     }
     own.push(word);
@@ -53,7 +57,11 @@ export function splitAtCommand(program: Command, argv: readonly string[]): Split
 const isOption = (word: string): boolean => word.startsWith('-') && word !== '-';
 
 /** The option whose value is the next word. Undefined if the word contains its value, takes none, or is unknown. */
-export function optionOf(program: Command, command: Command | undefined, word: string): Option | undefined {
+export function optionOf(
+  program: Command,
+  command: Command | undefined,
+  word: string,
+): Option | undefined {
   const known = [...(command?.options ?? []), ...program.options];
   return known.find(({ long, short, required }) => required && (word === long || word === short));
 }

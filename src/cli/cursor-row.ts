@@ -42,7 +42,8 @@ export class CursorRow {
     this.#unfinished = UNFINISHED.exec(text.slice(-UNFINISHED_CHARS_MAX))?.[0] ?? '';
     const finished = text.slice(0, text.length - this.#unfinished.length);
     for (const [token, parameters = '', letter] of finished.matchAll(TOKEN)) {
-      this.#at = letter === undefined ? this.#afterText(token) : this.#afterSequence(letter, parameters);
+      this.#at =
+        letter === undefined ? this.#afterText(token) : this.#afterSequence(letter, parameters);
     }
   }
 
@@ -72,11 +73,17 @@ export class CursorRow {
     if (token === '\r') return { ...at, isInFirstColumn: true };
     if (token === '\n') {
       const isInFirstColumn = at.isInFirstColumn || !this.isRaw;
-      return { row: at.rowsBelow > 0 ? 'text' : 'nothing', isInFirstColumn, rowsBelow: Math.max(0, at.rowsBelow - 1) };
+      return {
+        row: at.rowsBelow > 0 ? 'text' : 'nothing',
+        isInFirstColumn,
+        rowsBelow: Math.max(0, at.rowsBelow - 1),
+      };
     }
     if (token === `${ESC}M`) return movedUp(at, 1);
     const restoresCursor = token === `${ESC}8`;
-    return token.startsWith(ESC) && !restoresCursor ? at : { ...at, row: 'text', isInFirstColumn: false };
+    return token.startsWith(ESC) && !restoresCursor
+      ? at
+      : { ...at, row: 'text', isInFirstColumn: false };
   }
 
   /** The letters are those of ECMA-48. */
@@ -103,7 +110,9 @@ export class CursorRow {
       case 'K':
         return clearsRow ? { ...at, row: 'nothing' } : at;
       case 'J':
-        return parameters === '1' ? at : { ...at, row: clearsRow ? 'nothing' : at.row, rowsBelow: 0 };
+        return parameters === '1'
+          ? at
+          : { ...at, row: clearsRow ? 'nothing' : at.row, rowsBelow: 0 };
       case 'h':
         if (OTHER_SCREEN.test(parameters)) this.#onMainScreen = at;
         return at;
@@ -117,5 +126,9 @@ export class CursorRow {
 
 function movedUp(at: Position, rows: number): Position {
   const leavesEmptyRow = at.row === 'nothing' && at.rowsBelow === 0;
-  return { ...at, row: 'text', rowsBelow: Math.min(ROWS_MAX, at.rowsBelow + rows - Number(leavesEmptyRow)) };
+  return {
+    ...at,
+    row: 'text',
+    rowsBelow: Math.min(ROWS_MAX, at.rowsBelow + rows - Number(leavesEmptyRow)),
+  };
 }

@@ -39,7 +39,8 @@ export function statOf({ path, state, patch }: DiffFile): FileStat {
 
 const changedLines = ({ insertions, deletions }: FileStat): number => insertions + deletions;
 const countText = (stat: FileStat): string => (stat.binary ? BINARY : String(changedLines(stat)));
-const largest = (numbers: readonly number[]): number => numbers.reduce((most, one) => Math.max(most, one), 0);
+const largest = (numbers: readonly number[]): number =>
+  numbers.reduce((most, one) => Math.max(most, one), 0);
 
 /** @param columns the terminal's width. Without a terminal it is null, and no name is cut */
 export function statView(stats: readonly FileStat[], columns: number | null, paint: Paint): string {
@@ -47,8 +48,11 @@ export function statView(stats: readonly FileStat[], columns: number | null, pai
   const fixedCells = ' '.length + ' | '.length + countCells + ' '.length;
   const remarkCells = largest(stats.map(({ state }) => REMARKS[state].length));
   const freeCells = (columns ?? USUAL_COLUMNS) - fixedCells - remarkCells;
-  const nameCellsMax = columns === null ? Infinity : Math.max(NAME_CELLS_MIN, freeCells - BAR_CELLS_MIN);
-  const names = stats.map(({ path }) => cutCell({ text: escapeControls(path) }, nameCellsMax, 'end').text);
+  const nameCellsMax =
+    columns === null ? Infinity : Math.max(NAME_CELLS_MIN, freeCells - BAR_CELLS_MIN);
+  const names = stats.map(
+    ({ path }) => cutCell({ text: escapeControls(path) }, nameCellsMax, 'end').text,
+  );
   const nameCells = largest(names.map((name) => displayWidth(name)));
   const barCells = Math.max(BAR_CELLS_MIN, freeCells - nameCells);
   const cellsPerLine = Math.min(1, barCells / largest(stats.map(changedLines)));

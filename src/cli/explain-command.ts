@@ -19,13 +19,23 @@ const TERM_TEXTS: Readonly<Record<string, string>> = {
   rtt: 'on the network',
 };
 
-export async function explainCommand({ connect, json, words }: CliContext, options: JobOptions): Promise<number> {
-  const spec = { ...jobSpecOf(words, options, false), terminal: getsTerminal(options, json) ? terminalSize() : null };
+export async function explainCommand(
+  { connect, json, words }: CliContext,
+  options: JobOptions,
+): Promise<number> {
+  const spec = {
+    ...jobSpecOf(words, options, false),
+    terminal: getsTerminal(options, json) ? terminalSize() : null,
+  };
   const open = referencedFds(words);
   if (open.length > 0) await checkRunsHere(open, options, connect);
   const isHere = open.length > 0;
-  const answer = await askDaemon(connect, 'explain', { spec: isHere ? { ...spec, target: { kind: 'local' } } : spec });
-  const report: ExplainReport = isHere ? { ...answer, route: `here: ${openFilesText(open)}`, slotless: true } : answer;
+  const answer = await askDaemon(connect, 'explain', {
+    spec: isHere ? { ...spec, target: { kind: 'local' } } : spec,
+  });
+  const report: ExplainReport = isHere
+    ? { ...answer, route: `here: ${openFilesText(open)}`, slotless: true }
+    : answer;
   printReport({ json }, report, explainView);
   return report.error === undefined ? 0 : EXIT_MESHWORK;
 }
@@ -44,21 +54,28 @@ export function explainView(report: ExplainReport): string {
     `class     ${report.class} (${escapeControls(report.class_reason)})`,
     `tools     ${report.tools.length === 0 ? 'none of its own' : report.tools.map((tool) => escapeControls(tool)).join(', ')}`,
   ];
-  if (report.slotless) lines.push('slot      none: it runs beside the slots, unless that node is of an older release');
+  if (report.slotless)
+    lines.push('slot      none: it runs beside the slots, unless that node is of an older release');
   if (report.expected !== null) {
     const source =
-      report.expected.source === 'history' ? 'from earlier runs' : 'a guess, since no earlier run is known';
+      report.expected.source === 'history'
+        ? 'from earlier runs'
+        : 'a guess, since no earlier run is known';
     lines.push(
       `takes     about ${formatDuration(report.expected.seconds_here * MS_PER_SECOND)} here when idle (${source})`,
     );
     const { memory_peak_bytes: peakBytes } = report.expected;
-    if (peakBytes !== undefined) lines.push(`needs     about ${formatSize(peakBytes)} of memory (from earlier runs)`);
+    if (peakBytes !== undefined)
+      lines.push(`needs     about ${formatSize(peakBytes)} of memory (from earlier runs)`);
   }
   if (report.candidates.length > 0) lines.push('', 'candidates, best score first:');
   for (const candidate of report.candidates) {
     const terms = Object.entries(candidate.terms)
       .filter(([, seconds]) => seconds >= SCORE_PART_S_MIN)
-      .map(([name, seconds]) => `${formatDuration(seconds * MS_PER_SECOND)} ${TERM_TEXTS[name] ?? name}`);
+      .map(
+        ([name, seconds]) =>
+          `${formatDuration(seconds * MS_PER_SECOND)} ${TERM_TEXTS[name] ?? name}`,
+      );
     const sum = terms.length > 1 ? `: ${terms.join(', ')}` : '';
     const mark = candidate.chosen ? '>' : ' ';
     const slow =
@@ -67,8 +84,14 @@ export function explainView(report: ExplainReport): string {
         : '';
     // `memory_room_bytes` is present only if the command would have to wait for memory on that node.
     const { sync_bytes: bytes, memory_room_bytes: usableBytes } = candidate;
-    const memory = usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
-    const files = bytes === null ? '' : bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;
+    const memory =
+      usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
+    const files =
+      bytes === null
+        ? ''
+        : bytes === 0
+          ? '  (has the files)'
+          : `  (${formatSize(bytes)} of files to send)`;
     lines.push(
       `  ${mark} ${escapeControls(candidate.name)}  done in about ${formatDuration(candidate.score_s * MS_PER_SECOND)}${sum}${slow}${files}${linkText(candidate)}${memory}`,
     );
@@ -86,10 +109,17 @@ export function explainView(report: ExplainReport): string {
 }
 
 /** The speed of a node's link, if that adds noticeably to its score. */
-function linkText({ terms, rtt_ms: rttMs = 0, link_bytes_per_s: rate, sync_bytes: bytes }: ExplainCandidate): string {
+function linkText({
+  terms,
+  rtt_ms: rttMs = 0,
+  link_bytes_per_s: rate,
+  sync_bytes: bytes,
+}: ExplainCandidate): string {
   const parts = [
     ...((terms['rtt'] ?? 0) < SCORE_PART_S_MIN ? [] : [`${Math.round(rttMs)} ms there and back`]),
-    ...(rate === undefined || (bytes ?? 0) / rate < SCORE_PART_S_MIN ? [] : [`${formatSize(rate)}/s`]),
+    ...(rate === undefined || (bytes ?? 0) / rate < SCORE_PART_S_MIN
+      ? []
+      : [`${formatSize(rate)}/s`]),
   ];
   return parts.length === 0 ? '' : `  (link: ${parts.join(', ')})`;
 }

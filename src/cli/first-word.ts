@@ -4,7 +4,18 @@
  * These commands must start quickly. They must not `import()` our own files, since their bundle leaves such files out.
  * The exceptions are `map` and the job of `run --split`, which get other bundles that include the shell parser.
  */
-export const QUICK = ['run', 'map', 'explain', 'jobs', 'logs', 'wait', 'cancel', 'status', 'shims', '--version'];
+export const QUICK = [
+  'run',
+  'map',
+  'explain',
+  'jobs',
+  'logs',
+  'wait',
+  'cancel',
+  'status',
+  'shims',
+  '--version',
+];
 
 /** Whether the words run the daemon in this process. */
 export const runsDaemon = (words: readonly string[]): boolean =>

@@ -2,12 +2,27 @@
 import { escapeControls, MeshError, cliCommand } from '../util/index.ts';
 import { requireNode } from '../client/nodes.ts';
 import { runObjectOf } from '../jobs/rules/run-object.ts';
-import type { ApiClient, ApiResults, JobRecord, JobsReport, LogStream, RunObject } from '../client/types.ts';
+import type {
+  ApiClient,
+  ApiResults,
+  JobRecord,
+  JobsReport,
+  LogStream,
+  RunObject,
+} from '../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { withApi, type CliContext } from './command-context.ts';
 import { exitCodeOf, signalExitCode } from './run/exit-code.ts';
-import { colourWanted, JsonOutput, printError, printJson, printLine, terminalColumns, withOutput } from './output.ts';
+import {
+  colourWanted,
+  JsonOutput,
+  printError,
+  printJson,
+  printLine,
+  terminalColumns,
+  withOutput,
+} from './output.ts';
 import { withLiveNotices, writeJobOutput } from './run/live-notices.ts';
 import { outputExitCode, reportEnd, reportOutputError } from './run/run-report.ts';
 import { offsetOfTail } from '../client/log-tail.ts';
@@ -22,8 +37,13 @@ interface JobsOptions {
 }
 
 /** `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are stored. */
-export async function jobsCommand({ connect, json }: CliContext, { all = false, on }: JobsOptions): Promise<void> {
-  const report = await withApi(connect, (api) => (on === undefined ? api.call('jobs', { all }) : jobsOn(api, on, all)));
+export async function jobsCommand(
+  { connect, json }: CliContext,
+  { all = false, on }: JobsOptions,
+): Promise<void> {
+  const report = await withApi(connect, (api) =>
+    on === undefined ? api.call('jobs', { all }) : jobsOn(api, on, all),
+  );
   const facts = report.jobs.map(({ job, ...rest }) => ({ job_id: job, ...rest, mesh: undefined }));
   if (json) printJson({ ...report, jobs: facts });
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
@@ -33,9 +53,17 @@ export async function jobsCommand({ connect, json }: CliContext, { all = false, 
 async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
   const { id } = requireNode(typed, await api.call('status', {}));
   const report = await api.call('jobs', { all: true });
-  const its = report.jobs.filter((job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id));
-  const older = new Set(all ? [] : its.filter(({ state }) => state === 'finished').slice(ENDED_SHOWN_MAX));
-  return { ...report, jobs: its.filter((job) => !older.has(job)), more: all ? report.more : older.size };
+  const its = report.jobs.filter(
+    (job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id),
+  );
+  const older = new Set(
+    all ? [] : its.filter(({ state }) => state === 'finished').slice(ENDED_SHOWN_MAX),
+  );
+  return {
+    ...report,
+    jobs: its.filter((job) => !older.has(job)),
+    more: all ? report.more : older.size,
+  };
 }
 
 /** `wait`: waits until the job has ended, and exits as `run` would have. Ctrl-C leaves the job alone. */
@@ -46,7 +74,11 @@ export async function waitCommand({ connect, json }: CliContext, job: string): P
     if (json) printJson(await withLogs(api, result));
     else {
       reportEnd(result, false);
-      printChanges(addChanges(EMPTY_TOTALS, result.changes, result.executed_on), shownFolder(), null);
+      printChanges(
+        addChanges(EMPTY_TOTALS, result.changes, result.executed_on),
+        shownFolder(),
+        null,
+      );
     }
     return exitCodeOf(result);
   });
@@ -120,7 +152,9 @@ export async function logsCommand(
     try {
       if (lines === null && process.stderr.isTTY) await printWaitReason(api, job);
       const reading = api.logs(request, lines ?? plainOutput(stream));
-      const read = await (request.follow ? withLiveNotices(api, job, reading, json ? 'notices' : undefined) : reading);
+      const read = await (request.follow
+        ? withLiveNotices(api, job, reading, json ? 'notices' : undefined)
+        : reading);
       lines?.end(read);
       return 0;
     } catch (error) {
@@ -133,14 +167,21 @@ export async function logsCommand(
 async function printWaitReason(api: ApiClient, job: string): Promise<void> {
   const record = await api.call('job', { job });
   if (record.state === 'finished' || record.state === 'running') return;
-  printError(`not running yet: ${stateText(record)}${record.detail === '' ? '' : ` (${record.detail})`}`);
+  printError(
+    `not running yet: ${stateText(record)}${record.detail === '' ? '' : ` (${record.detail})`}`,
+  );
 }
 
 /** The id of the last job that was submitted on this node. At a terminal, says which one that is. */
 async function lastJob(api: ApiClient): Promise<string> {
-  const [{ local_node: self }, { jobs }] = await Promise.all([api.call('status', {}), api.call('jobs', { all: true })]);
+  const [{ local_node: self }, { jobs }] = await Promise.all([
+    api.call('status', {}),
+    api.call('jobs', { all: true }),
+  ]);
   // Ids begin with the time of submission.
-  const [last] = jobs.filter(({ origin_id: origin }) => origin === self).toSorted((a, b) => (a.job < b.job ? 1 : -1));
+  const [last] = jobs
+    .filter(({ origin_id: origin }) => origin === self)
+    .toSorted((a, b) => (a.job < b.job ? 1 : -1));
   if (last === undefined) {
     const text = `no job that was submitted on this node is kept: give an id, as \`${cliCommand('jobs')}\` shows it`;
     throw new MeshError('job_unknown', text);
@@ -154,7 +195,9 @@ function plainOutput(stream: LogStream): LogsIo {
     onBytes: (bytes) => writeJobOutput(process.stdout, bytes),
     onGap: (from, to) => printError(gapText(stream, from, to)),
     onAttempt: (attempt) =>
-      printError(`the command was run again: what follows is the output of attempt ${attempt}, from offset 0`),
+      printError(
+        `the command was run again: what follows is the output of attempt ${attempt}, from offset 0`,
+      ),
   };
 }
 
@@ -210,14 +253,19 @@ function offsetOf(text = '0'): number {
   if (!/^[+-]?\d+$/.test(text) || !Number.isSafeInteger(offset))
     throw new MeshError('bad_argument', `--since-offset ${text}: give a number of bytes`);
   if (offset < 0)
-    throw new MeshError('offset_out_of_range', `--since-offset ${text}: bytes count from 0; nothing was read`);
+    throw new MeshError(
+      'offset_out_of_range',
+      `--since-offset ${text}: bytes count from 0; nothing was read`,
+    );
   return offset;
 }
 
 function tailOf({ tail, sinceOffset }: LogsOptions): number | null {
   if (tail === undefined) return null;
-  if (sinceOffset !== undefined) throw new MeshError('bad_argument', '--tail and --since-offset exclude each other');
-  if (!/^\d+$/.test(tail)) throw new MeshError('bad_argument', `--tail ${tail}: give a number of lines`);
+  if (sinceOffset !== undefined)
+    throw new MeshError('bad_argument', '--tail and --since-offset exclude each other');
+  if (!/^\d+$/.test(tail))
+    throw new MeshError('bad_argument', `--tail ${tail}: give a number of lines`);
   return Number(tail);
 }
 

@@ -3,7 +3,15 @@ import { isAbsolute, resolve } from 'node:path';
 import { homedir } from 'node:os';
 import { type Command as Program, Option } from 'commander';
 import type { Result } from '../util/index.ts';
-import { ARCH_ALIASES, MeshError, MIB, OS_ALIASES, parseDuration, parseSize, splitAtEquals } from '../util/index.ts';
+import {
+  ARCH_ALIASES,
+  MeshError,
+  MIB,
+  OS_ALIASES,
+  parseDuration,
+  parseSize,
+  splitAtEquals,
+} from '../util/index.ts';
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
@@ -59,23 +67,53 @@ export interface JobCall extends CliContext {
 /** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
 export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'): P {
   program
-    .option('--on <node>', 'run it on this node: its name, or the start of its id; for `run` also all')
+    .option(
+      '--on <node>',
+      'run it on this node: its name, or the start of its id; for `run` also all',
+    )
     .option('--os <os>', 'linux, darwin (macos) or any; default: like this machine')
-    .option('--arch <arch>', 'x64 (x86_64, amd64), arm64 (aarch64) or any; default: like this machine')
-    .option('--need <capability>', 'require tool:NAME, gpu or label:KEY=VALUE; may be repeated', collect)
-    .option('--lock <name>', 'hold this name: on each node one job does at a time; may be repeated', collect)
+    .option(
+      '--arch <arch>',
+      'x64 (x86_64, amd64), arm64 (aarch64) or any; default: like this machine',
+    )
+    .option(
+      '--need <capability>',
+      'require tool:NAME, gpu or label:KEY=VALUE; may be repeated',
+      collect,
+    )
+    .option(
+      '--lock <name>',
+      'hold this name: on each node one job does at a time; may be repeated',
+      collect,
+    )
     .option('--cpus <n>', 'reserve this many cores on its node while it runs')
-    .option('--mem <size>', 'reserve this much memory on its node while it runs, such as 512M or 2G')
-    .option('--timeout <duration>', 'end the command after it has run for this time, such as 90s or 1h30m')
-    .option('--env <name[=value]>', 'set a variable; without a value, to the one it has here; may be repeated', collect)
+    .option(
+      '--mem <size>',
+      'reserve this much memory on its node while it runs, such as 512M or 2G',
+    )
+    .option(
+      '--timeout <duration>',
+      'end the command after it has run for this time, such as 90s or 1h30m',
+    )
+    .option(
+      '--env <name[=value]>',
+      'set a variable; without a value, to the one it has here; may be repeated',
+      collect,
+    )
     .option('--cwd <dir>', 'directory to run in; default: the current one')
     .option('--local', 'run on this machine')
     .option(
       '--retry <n>',
       `run it again elsewhere, up to n times (at most ${RETRIES_MAX}), if its node fails; it may then run twice, so it must be safe to repeat`,
     )
-    .option('--idempotent', 'it may run twice at once: lets `map` start a second copy of a slow job')
-    .option('--priority <n>', `-${PRIORITY_MAX} to ${PRIORITY_MAX}: jobs with a higher one start first; default: 0`)
+    .option(
+      '--idempotent',
+      'it may run twice at once: lets `map` start a second copy of a slow job',
+    )
+    .option(
+      '--priority <n>',
+      `-${PRIORITY_MAX} to ${PRIORITY_MAX}: jobs with a higher one start first; default: 0`,
+    )
     .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
     .option('--notify', 'ring the terminal at the end if the command took more than a minute')
     .option('--no-notify', 'do not ring, whatever the settings say');
@@ -91,24 +129,37 @@ export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'
       'let heavy commands, such as builds, wait for a slot here or on the best node; others run here at once',
     )
     .addOption(new Option('--shim', 'internal: a shim stands for the command').hideHelp())
-    .addOption(new Option('--nohup', 'internal: the shim was started to ignore a hangup').hideHelp())
-    .option('--split', 'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed')
+    .addOption(
+      new Option('--nohup', 'internal: the shim was started to ignore a hangup').hideHelp(),
+    )
+    .option(
+      '--split',
+      'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed',
+    )
     .option('--junit <file>', 'with --split: write one JUnit report of all parts')
     .addOption(new Option('--split-id <id>', 'internal: the split run is a job').hideHelp())
     .addOption(new Option('--split-quiet', 'internal: its submitter prints the summary').hideHelp())
-    .option('--live', 'bring its changes back while it runs, as is done for shells, dev servers and watchers')
+    .option(
+      '--live',
+      'bring its changes back while it runs, as is done for shells, dev servers and watchers',
+    )
     .option('--merge', 'write stdout and stderr to stdout, in the order written')
     .option(
       '--tty',
       'give it a terminal, or say why not; default: if you type the command at one. With --background it is kept for `attach`',
     )
-    .option('--no-tty', 'give it pipes and an empty stdin, even if you type the command at a terminal')
+    .option(
+      '--no-tty',
+      'give it pipes and an empty stdin, even if you type the command at a terminal',
+    )
     .option('-n', 'give it an empty stdin, such as in a loop that reads its own lines from stdin')
     .option('--trace', 'say at the end, on stderr, where the time went');
 }
 
-export const badArgument = (message: string): MeshError => new MeshError('bad_argument', `${message}; nothing was run`);
-const badCommand = (message: string): MeshError => new MeshError('bad_command', `${message}; nothing was run`);
+export const badArgument = (message: string): MeshError =>
+  new MeshError('bad_argument', `${message}; nothing was run`);
+const badCommand = (message: string): MeshError =>
+  new MeshError('bad_command', `${message}; nothing was run`);
 
 export const clash = (one: string, other: string, why?: string): MeshError =>
   badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
@@ -126,7 +177,8 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
       submitter: sessionOf(process.env, `cli:${process.ppid}`),
       requires: requirementsOf(options),
       target: targetOf(options),
-      timeout_ms: options.timeout === undefined ? null : valueOf('--timeout', parseDuration(options.timeout)),
+      timeout_ms:
+        options.timeout === undefined ? null : valueOf('--timeout', parseDuration(options.timeout)),
       stdin,
       merge: options.merge === true,
       durable: options.background === true,
@@ -147,7 +199,12 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
  * or ports. Being a job, it needs the same rights as any other command, and appears in the audit log.
  * @param serves the meshwork command that the job works for; lists of jobs show this as its command
  */
-export const helperJobSpec = (serves: string, node: string, words: readonly string[], stdin: boolean): JobSpec => ({
+export const helperJobSpec = (
+  serves: string,
+  node: string,
+  words: readonly string[],
+  stdin: boolean,
+): JobSpec => ({
   ...jobSpecOf(words, { on: node, cwd: homedir(), sync: false, ports: false }, stdin),
   in_home: true,
   serves,
@@ -159,14 +216,22 @@ export function jobCommandOf(words: readonly string[], options: JobOptions): Com
   const exported = (options.env ?? []).filter((item) => !isUtf8(item));
   const command = commandOf(words, options);
   if (exported.length === 0 && words.every(isUtf8)) return command;
-  const exports = exported.map(splitAtEquals).map(([name, value = '']) => `export ${name}=${quote(value)}`);
+  const exports = exported
+    .map(splitAtEquals)
+    .map(([name, value = '']) => `export ${name}=${quote(value)}`);
   return { kind: 'line', line: [...exports, commandText(words)].join('; ') };
 }
 
-export function wholeNumber(flag: string, text: string | undefined, least: number, most: number): number {
+export function wholeNumber(
+  flag: string,
+  text: string | undefined,
+  least: number,
+  most: number,
+): number {
   if (text === undefined) return 0;
   const number = Number(text);
-  if (text.trim() !== '' && Number.isInteger(number) && number >= least && number <= most) return number;
+  if (text.trim() !== '' && Number.isInteger(number) && number >= least && number <= most)
+    return number;
   throw badArgument(`${flag} ${text}: give a whole number from ${least} to ${most}`);
 }
 
@@ -178,7 +243,9 @@ function directoryOf(given: string | undefined): string {
 }
 
 /** These builtins change the shell that runs them, so they can't be run as programs. */
-const SHELL_BUILTINS: ReadonlySet<string> = new Set('. alias cd eval exec export set source unset'.split(' '));
+const SHELL_BUILTINS: ReadonlySet<string> = new Set(
+  '. alias cd eval exec export set source unset'.split(' '),
+);
 
 /** One word is a line for the shell. Several are a program, or an exported function, with its arguments. */
 function commandOf(words: readonly string[], { out, include, exclude, shim }: JobOptions): Command {
@@ -186,7 +253,9 @@ function commandOf(words: readonly string[], { out, include, exclude, shim }: Jo
   if (first === undefined) {
     const takesAll = (out ?? include ?? exclude) !== undefined;
     const why = takesAll ? ' (--out, --include and --exclude take all words before it)' : '';
-    throw badCommand(`no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`);
+    throw badCommand(
+      `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`,
+    );
   }
   if (rest.length === 0 && first.trim() === '') throw badCommand('the command is empty');
   if (rest.length === 0) return { kind: 'line', line: first };
@@ -196,7 +265,9 @@ function commandOf(words: readonly string[], { out, include, exclude, shim }: Jo
   if (shim !== true && Object.hasOwn(exportedFunctions(process.env), first))
     return { kind: 'line', line: words.map(quote).join(' ') };
   if (SHELL_BUILTINS.has(first))
-    throw badCommand(`${first} works only in a shell line: ${remedy}, as in \`meshwork run -- 'cd src && make'\``);
+    throw badCommand(
+      `${first} works only in a shell line: ${remedy}, as in \`meshwork run -- 'cd src && make'\``,
+    );
   return { kind: 'argv', argv: [first, ...rest] };
 }
 
@@ -207,7 +278,8 @@ function targetOf(options: JobOptions): Target {
   // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that are not heavy here.
   if (options.auto === true) return { kind: 'bash' };
   if (options.local === true) return { kind: 'local' };
-  if (options.on === '') throw badArgument('--on is empty: give the name of a node, or the start of its id');
+  if (options.on === '')
+    throw badArgument('--on is empty: give the name of a node, or the start of its id');
   return options.on === undefined ? { kind: 'any' } : { kind: 'node', node: options.on };
 }
 
@@ -218,22 +290,38 @@ function requirementsOf(options: JobOptions): Requirements {
   if (cpus !== null && !(Number.isFinite(cpus) && cpus > 0))
     throw badArgument(`--cpus ${options.cpus} is not a number above 0`);
   const capabilities = options.need ?? [];
-  if (capabilities.includes('')) throw badArgument('--need is empty: give tool:NAME, gpu or label:KEY=VALUE');
+  if (capabilities.includes(''))
+    throw badArgument('--need is empty: give tool:NAME, gpu or label:KEY=VALUE');
   const odd = capabilities.find((need) => /^tool:(?:$|.*[,:])/.test(capabilityOf(need)));
   if (odd !== undefined)
-    throw badArgument(`--need ${odd}: give tool:NAME, gpu or label:KEY=VALUE, and one --need for each`);
+    throw badArgument(
+      `--need ${odd}: give tool:NAME, gpu or label:KEY=VALUE, and one --need for each`,
+    );
   const memoryBytes = options.mem === undefined ? null : valueOf('--mem', parseSize(options.mem));
   if (memoryBytes !== null && memoryBytes < MIB)
     throw badArgument(`--mem ${options.mem} has no unit: give one, such as 512M or 2G`);
-  return { os, arch, capabilities: capabilities.map(capabilityOf), cpus, memory_bytes: memoryBytes };
+  return {
+    os,
+    arch,
+    capabilities: capabilities.map(capabilityOf),
+    cpus,
+    memory_bytes: memoryBytes,
+  };
 }
 
 const capabilityOf = (need: string): string => (CAPABILITY.test(need) ? need : `tool:${need}`);
 
 /** Reads an option whose values have aliases, such as `macos`. @returns null if the option is missing */
-function lookUp<T>(aliases: Record<string, T>, text: string | undefined, flag: string, accepted: string): T | null {
+function lookUp<T>(
+  aliases: Record<string, T>,
+  text: string | undefined,
+  flag: string,
+  accepted: string,
+): T | null {
   if (text === undefined) return null;
-  const value = Object.hasOwn(aliases, text.toLowerCase()) ? aliases[text.toLowerCase()] : undefined;
+  const value = Object.hasOwn(aliases, text.toLowerCase())
+    ? aliases[text.toLowerCase()]
+    : undefined;
   if (value === undefined) throw badArgument(`${flag} ${text}: give ${accepted}`);
   return value;
 }
@@ -257,14 +345,20 @@ interface SyncOptions {
 
 function addSyncOptions(program: Program): void {
   program
-    .option('--sync <dir>', 'use this folder as the project, or send it as well if it is elsewhere (../dep)')
+    .option(
+      '--sync <dir>',
+      'use this folder as the project, or send it as well if it is elsewhere (../dep)',
+    )
     .option('--no-sync', 'send no files: run only on nodes that have the same files already')
     // These take several values, because a shell may replace a pattern by the names of all files that fit.
     .option(
       '--out <glob...>',
       'bring these git-ignored files back whatever their size or platform, such as "build/**"; may be repeated',
     )
-    .option('--include <glob...>', 'send these files even if a rule leaves them out; may be repeated')
+    .option(
+      '--include <glob...>',
+      'send these files even if a rule leaves them out; may be repeated',
+    )
     .option('--exclude <glob...>', 'do not send these files; may be repeated')
     .option('--no-return', 'do not bring back files that the command changes')
     .option('--clean', 'run without git-ignored files');
@@ -321,7 +415,9 @@ function checkedGlobs(flag: string, globs: readonly string[] = []): string[] {
   for (const glob of globs) {
     if (glob === '') throw badArgument(`${flag} is empty: give a pattern, such as 'build/**'`);
     if (glob.length > GLOB_CHARS_MAX)
-      throw badArgument(`${flag}: a pattern has at most ${GLOB_CHARS_MAX} characters, this one ${glob.length}`);
+      throw badArgument(
+        `${flag}: a pattern has at most ${GLOB_CHARS_MAX} characters, this one ${glob.length}`,
+      );
   }
   return [...globs];
 }
@@ -331,5 +427,7 @@ function checkedRootGlobs(flag: string, globs: readonly string[] | undefined): s
   const checked = checkedGlobs(flag, globs);
   const outside = checked.find((glob) => glob.split('/').includes('..'));
   if (outside === undefined) return checked;
-  throw badArgument(`${flag} ${outside}: a pattern is relative to the project's root and leads nowhere above it`);
+  throw badArgument(
+    `${flag} ${outside}: a pattern is relative to the project's root and leads nowhere above it`,
+  );
 }

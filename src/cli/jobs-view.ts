@@ -1,12 +1,34 @@
 // Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other commands share.
 // A job is `late` if its outcome came after it was reported as unknown, and `untold` until a command has reported that.
 // `away` is set while its node is out of reach, `stopped` after Ctrl-Z, and `cluster_wait` says why Slurm has it wait.
-import { escapeControls, formatDuration, HOUR_MS, namesOf, cliCommand, withShortIds } from '../util/index.ts';
+import {
+  escapeControls,
+  formatDuration,
+  HOUR_MS,
+  namesOf,
+  cliCommand,
+  withShortIds,
+} from '../util/index.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
 import { listedCommand } from '../jobs/rules/part-title.ts';
-import { adviceOf, awayText, endedByShutdown, hasPendingChanges, lateText } from '../jobs/rules/node-away-text.ts';
-import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
+import {
+  adviceOf,
+  awayText,
+  endedByShutdown,
+  hasPendingChanges,
+  lateText,
+} from '../jobs/rules/node-away-text.ts';
+import {
+  type Cell,
+  type Colour,
+  fitted,
+  headerOf,
+  narrowed,
+  painter,
+  textTable,
+  withoutColumn,
+} from './text-table.ts';
 
 /** The least number of characters shown of an id. Jobs submitted in the same second differ only in later ones. */
 const ID_CHARS_MIN = 8;
@@ -23,7 +45,12 @@ const LATE_SHOWN_MAX = 5;
 const LATE_SHOWN_MS = HOUR_MS;
 
 /** A table of jobs in the report's order. `nowMs` counts from 1970. Commands are cut to `columns`; null keeps them. */
-export function jobsView(report: JobsReport, nowMs: number, columns: number | null, colour: boolean): string {
+export function jobsView(
+  report: JobsReport,
+  nowMs: number,
+  columns: number | null,
+  colour: boolean,
+): string {
   const paint = painter(colour);
   const lines: string[] = [];
   if (report.jobs.length === 0) lines.push('no jobs');
@@ -37,16 +64,20 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
       : fittedTo(OWNER_COLUMNS.reduce(withoutColumn, rows), columns, OPTIONAL_COLUMNS);
     lines.push(textTable(shown, paint), ...report.jobs.flatMap((job) => portLines(job, idChars)));
   }
-  if (report.more > 0) lines.push(paint('dim', `and ${report.more} more (\`${cliCommand('jobs --all')}\`)`));
+  if (report.more > 0)
+    lines.push(paint('dim', `and ${report.more} more (\`${cliCommand('jobs --all')}\`)`));
   const late = report.jobs.filter((job) => needsLateNotice(job, nowMs)).slice(0, LATE_SHOWN_MAX);
   const notices = [...report.notices, ...awayNotices(report.jobs), ...late.map(lateText)];
-  for (const notice of notices) lines.push(paint('yellow', `! ${escapeControls(withShortIds(notice))}`));
+  for (const notice of notices)
+    lines.push(paint('yellow', `! ${escapeControls(withShortIds(notice))}`));
   return lines.join('\n');
 }
 
 /** Says which ports of the origin lead `there`, to a job's servers, since a background job can't print that itself. */
 function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): string[] {
-  const open = ports.filter(({ leads }) => leads === 'there').map(({ port }) => `localhost:${port}`);
+  const open = ports
+    .filter(({ leads }) => leads === 'there')
+    .map(({ port }) => `localhost:${port}`);
   if (open.length === 0) return [];
   const shown = namesOf(open, open.length, PORTS_SHOWN_MAX);
   return [`${job.slice(0, idChars)} is reached from ${escapeControls(origin)} at ${shown}`];
@@ -68,10 +99,16 @@ export function ageText(job: JobRecord, nowMs: number): string {
   if (job.state === 'queued') return formatDuration(job.queue_ms);
   if (job.state !== 'finished' && job.attempts === 0) return '-';
   if (job.state === 'running' && job.duration_ms > 0) return formatDuration(job.duration_ms);
-  return formatDuration(Math.max(0, nowMs - job.submitted_ms - job.queue_ms - job.sync_ms - job.dispatch_ms));
+  return formatDuration(
+    Math.max(0, nowMs - job.submitted_ms - job.queue_ms - job.sync_ms - job.dispatch_ms),
+  );
 }
 
-const fittedTo = (rows: readonly (readonly Cell[])[], columns: number | null, leaveOut: readonly string[]) =>
+const fittedTo = (
+  rows: readonly (readonly Cell[])[],
+  columns: number | null,
+  leaveOut: readonly string[],
+) =>
   narrowed(rows, columns, leaveOut, (some, isLastTry) =>
     fitted(some, columns, { charsMin: isLastTry ? 1 : COMMAND_CHARS_MIN, kept: 'start' }),
   );
@@ -91,7 +128,10 @@ export function idCharsOf(ids: readonly string[]): number {
 }
 
 /** The node that runs or ran the job; or for which job it waits, such as `after 01MA54W5KB +2`. */
-function placeOf({ executed_on: node, waits_for: waitsFor = [] }: ListedJob, idChars: number): string {
+function placeOf(
+  { executed_on: node, waits_for: waitsFor = [] }: ListedJob,
+  idChars: number,
+): string {
   const [first, ...more] = waitsFor;
   if (first === undefined) return node ?? '-';
   return `after ${first.slice(0, idChars)}${more.length === 0 ? '' : ` +${more.length}`}`;
@@ -123,7 +163,8 @@ function colourOf(job: JobRecord): Colour {
 
 /** The state of a job or how it ended, such as `running`, `queued #3`, `exit 0`, `SIGKILL` or `timeout`. */
 export function stateText(record: JobRecord): string {
-  if (record.away !== undefined) return record.away.restarting === true ? 'node restarts' : 'unreachable';
+  if (record.away !== undefined)
+    return record.away.restarting === true ? 'node restarts' : 'unreachable';
   if (record.stopped === true) return 'stopped';
   if (record.cluster_wait !== undefined) return escapeControls(record.cluster_wait);
   if (record.state !== 'finished')

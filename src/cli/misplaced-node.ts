@@ -39,7 +39,10 @@ function wordsOfLine(line: string): string[] {
 }
 
 /** A hint for a command that begins with the name of a node, and with that of no program here; else null. */
-export async function misplacedNode({ command, own, words }: SplitCommand, connect: Connect): Promise<string | null> {
+export async function misplacedNode(
+  { command, own, words }: SplitCommand,
+  connect: Connect,
+): Promise<string | null> {
   if (own.some((word) => /^--(?:on(?:=|$)|local$|auto$)/.test(word))) return null;
   const meant = meantBy(words);
   if (meant === null || isInPath(meant.program)) return null;

@@ -38,7 +38,9 @@ export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<voi
   const isFile = !((stream as object) instanceof Socket) && !isPipeOrSocket(stream.fd);
   if (isFile) return writeAll(stream.fd, bytes);
   await new Promise<void>((resolve, reject) => {
-    stream.write(bytes, (error) => (error === null || error === undefined ? resolve() : reject(error)));
+    stream.write(bytes, (error) =>
+      error === null || error === undefined ? resolve() : reject(error),
+    );
   }).catch(writeFailed);
 }
 
@@ -68,19 +70,28 @@ export function printJson(document: unknown, indent = 2): boolean {
 }
 
 /** Prints a report as JSON, or else its `view`, which has to escape what other nodes wrote. */
-export function printReport<R>({ json }: { readonly json: boolean }, report: R, view: (report: R) => string): void {
+export function printReport<R>(
+  { json }: { readonly json: boolean },
+  report: R,
+  view: (report: R) => string,
+): void {
   if (json) printJson(report);
   else printLine(view(report));
 }
 
-export function printAnswer({ json }: { readonly json: boolean }, document: object, lines: readonly string[]): void {
+export function printAnswer(
+  { json }: { readonly json: boolean },
+  document: object,
+  lines: readonly string[],
+): void {
   if (json) printJson(document);
   // Names and notices may come from other nodes.
   else for (const line of lines) printLine(escapeControls(line));
 }
 
 /** A node as messages name it, such as `desk (k3j9x2ma)`. */
-export const nameAndId = (name: string, id: string): string => `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
+export const nameAndId = (name: string, id: string): string =>
+  `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
 
 /** Formats JSON with all terminal control characters escaped, because parts of it come from other nodes. */
 export function jsonText(document: unknown, indent: number): string {
@@ -144,16 +155,28 @@ export class JsonOutput extends HeadAndTail {
 }
 
 /** Puts the collected output into the run object; the order of its keys (docs/cli.md) is kept. */
-export function withOutput<R extends RunReport>(result: R, stdout: JsonOutput, stderr: JsonOutput): R {
+export function withOutput<R extends RunReport>(
+  result: R,
+  stdout: JsonOutput,
+  stderr: JsonOutput,
+): R {
   const dropped = stdout.droppedBytes + stderr.droppedBytes > 0;
-  return { ...result, stdout: stdout.text(), stderr: stderr.text(), truncated: result.truncated || dropped };
+  return {
+    ...result,
+    stdout: stdout.text(),
+    stderr: stderr.text(),
+    truncated: result.truncated || dropped,
+  };
 }
 
 /** Width of the terminal at stdout. Null if it is unknown or there is no terminal: lines are then printed whole. */
-export const terminalColumns = (): number | null => (process.stdout.isTTY && process.stdout.columns) || null;
+export const terminalColumns = (): number | null =>
+  (process.stdout.isTTY && process.stdout.columns) || null;
 
-export const colourWanted = (): boolean => process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '';
-export const stderrColourWanted = (): boolean => process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
+export const colourWanted = (): boolean =>
+  process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '';
+export const stderrColourWanted = (): boolean =>
+  process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 
 /** Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line unfinished. */
 const ABORTED = '\x03';
@@ -165,7 +188,9 @@ export async function requireYes(question: string): Promise<void> {
   try {
     // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the prompt. Both mean no.
     const closed = once(lines, 'close').then(() => ABORTED);
-    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(() => ABORTED);
+    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(
+      () => ABORTED,
+    );
     if (answer === ABORTED) process.stderr.write('\n');
     if (!/^y(?:es)?$/i.test(answer.trim())) throw new MeshError('refused', 'nothing was changed');
   } finally {

@@ -40,7 +40,8 @@ const INSIDE_CLUSTER_JOB =
 export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
   let split: SplitCommand = { command: undefined, own: argv, words: [] };
   // A `--json` after `--` is not an option of meshwork.
-  const isJson = (): boolean => split.own.find((word) => word === '--json' || word === '--') === '--json';
+  const isJson = (): boolean =>
+    split.own.find((word) => word === '--json' || word === '--') === '--json';
   const context = (): CliContext => {
     const { home } = program.opts<{ home?: string }>();
     const ours = resolveHome(home, process.env);
@@ -52,7 +53,9 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   const invocation = { context, exitCode: 0 };
   const program: CliCommand = new CliCommand('meshwork', invocation)
     .example('meshwork up && meshwork run -- make -j8')
-    .description('Run commands on the least-loaded machine of your desk and LAN, with no server in the middle.')
+    .description(
+      'Run commands on the least-loaded machine of your desk and LAN, with no server in the middle.',
+    )
     .option('--home <dir>', 'folder with all files of this node, instead of MESHWORK_HOME')
     .option('--json', 'print one JSON document on stdout and nothing else there')
     // The first line is the version alone, as scripts expect it.
@@ -61,13 +64,21 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
     .configureOutput({ writeOut: printText, writeErr: () => undefined })
     .configureHelp(HELP)
     .showSuggestionAfterError(true);
-  for (const add of [addStatusCommand, addShimsCommand, addJobCommands, addJobRecordCommands]) add(program);
-  if (!QUICK.includes(firstWord(argv))) (await import('./other-commands.ts')).addOtherCommands(program, parts);
+  for (const add of [addStatusCommand, addShimsCommand, addJobCommands, addJobRecordCommands])
+    add(program);
+  if (!QUICK.includes(firstWord(argv)))
+    (await import('./other-commands.ts')).addOtherCommands(program, parts);
   try {
     split = splitAtCommand(program, wordsAsTyped(argv));
-    const version = split.words.length === 0 ? undefined : split.own.find((word) => /^(?:-v|--version)$/.test(word));
+    const version =
+      split.words.length === 0
+        ? undefined
+        : split.own.find((word) => /^(?:-v|--version)$/.test(word));
     if (version !== undefined)
-      throw new MeshError('bad_argument', `${version} prints meshwork's version, so nothing ran: leave it out`);
+      throw new MeshError(
+        'bad_argument',
+        `${version} prints meshwork's version, so nothing ran: leave it out`,
+      );
     await program.parseAsync([...split.own], { from: 'user' });
   } catch (thrown) {
     const error = fileFault(thrown, "MESHWORK_HOME's disk") ?? thrown;
@@ -93,38 +104,69 @@ async function misplacedWord(
 }
 
 /** Reports why a command has failed. @returns the exit code */
-function reportThrown(error: unknown, json: boolean, program: Command, command: Command | undefined): number {
+function reportThrown(
+  error: unknown,
+  json: boolean,
+  program: Command,
+  command: Command | undefined,
+): number {
   if (error instanceof CommanderError) return reportUsage(error, json, program, command);
-  return command?.name() === 'run' ? reportRefusal(error, json, shownFolder()) : reportFailure(error, json);
+  return command?.name() === 'run'
+    ? reportRefusal(error, json, shownFolder())
+    : reportFailure(error, json);
 }
 
 /** Reports a wrong command line, or shows the help if no command was given. @returns the exit code */
-function reportUsage(error: CommanderError, json: boolean, program: Command, command: Command | undefined): number {
+function reportUsage(
+  error: CommanderError,
+  json: boolean,
+  program: Command,
+  command: Command | undefined,
+): number {
   const [first, topic] = program.args;
   // After `help`, commander ends with whatever process.exitCode was before.
   const wasHelpAsked =
-    first === 'help' && (topic === undefined || program.commands.some((one) => one.name() === topic));
+    first === 'help' &&
+    (topic === undefined || program.commands.some((one) => one.name() === topic));
   if (error.exitCode === 0 || (wasHelpAsked && error.code === 'commander.help')) return 0;
   if (error.code === 'commander.help') {
-    if (json) return reportFailure(new MeshError('bad_argument', 'no command was given; see `meshwork --help`'), true);
-    process.stderr.write(program.args.length === 0 ? DAILY_HELP : (command ?? program).helpInformation());
+    if (json)
+      return reportFailure(
+        new MeshError('bad_argument', 'no command was given; see `meshwork --help`'),
+        true,
+      );
+    process.stderr.write(
+      program.args.length === 0 ? DAILY_HELP : (command ?? program).helpInformation(),
+    );
     return EXIT_MESHWORK;
   }
-  const where = ['meshwork', ...(command === undefined ? [] : [command.name()]), '--help'].join(' ');
+  const where = ['meshwork', ...(command === undefined ? [] : [command.name()]), '--help'].join(
+    ' ',
+  );
   // `ls` and `ps` are aliases of meshwork commands, but the user may have meant the programs of these names.
-  const mayBeProgram = error.code === 'commander.unknownCommand' || ['ls', 'ps'].includes(program.args[0] ?? '');
+  const mayBeProgram =
+    error.code === 'commander.unknownCommand' || ['ls', 'ps'].includes(program.args[0] ?? '');
   const run = mayBeProgram ? '. To run a program: `meshwork run -- COMMAND`' : '';
-  const refusal = new MeshError('bad_argument', `${usageErrorText(error, command)}; see \`${where}\`${run}`);
+  const refusal = new MeshError(
+    'bad_argument',
+    `${usageErrorText(error, command)}; see \`${where}\`${run}`,
+  );
   return reportThrown(refusal, json, program, command);
 }
 
 function addStatusCommand(program: CliCommand): void {
   program
-    .subcommand('status', 'show every node with its load, and machines nearby that have not joined; also `ls`')
+    .subcommand(
+      'status',
+      'show every node with its load, and machines nearby that have not joined; also `ls`',
+    )
     .alias('ls')
     .argument('[node]', 'show only this node and its jobs')
     .option('--watch', 'show it again every second until you press q')
-    .option('--short', 'print only the slots in use, in one line, such as for the status line of an editor')
+    .option(
+      '--short',
+      'print only the slots in use, in one line, such as for the status line of an editor',
+    )
     .example('meshwork status --watch')
     .runs(statusCommand);
 }
@@ -132,7 +174,10 @@ function addStatusCommand(program: CliCommand): void {
 function addJobRecordCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
   program
-    .subcommand('jobs', 'list jobs of the whole mesh: those that have not ended, and the last few that have; also `ps`')
+    .subcommand(
+      'jobs',
+      'list jobs of the whole mesh: those that have not ended, and the last few that have; also `ps`',
+    )
     .alias('ps')
     .option('-a, --all', 'list all jobs that are kept')
     .option('--on <node>', 'list only jobs that run or ran on this node, or wait for it')
@@ -140,20 +185,36 @@ function addJobRecordCommands(program: CliCommand): void {
     .runs(jobsCommand);
   program
     .subcommand('logs', 'print the output of a job; Ctrl-C does not end the job')
-    .argument('[job]', `${jobId}; default: the last job that was submitted on this node`, givenJobId)
+    .argument(
+      '[job]',
+      `${jobId}; default: the last job that was submitted on this node`,
+      givenJobId,
+    )
     .option('-f, --follow', 'go on printing until the job has ended')
     .option('-n, --tail <n>', 'begin with the last n lines')
-    .option('--since-offset <n>', 'begin at this byte of the stream, or without --stream of both together')
-    .option('--stream <name>', 'print only stdout or only stderr; default: both, in the order written')
+    .option(
+      '--since-offset <n>',
+      'begin at this byte of the stream, or without --stream of both together',
+    )
+    .option(
+      '--stream <name>',
+      'print only stdout or only stderr; default: both, in the order written',
+    )
     .example('meshwork logs -f 01JD8Z3K', 'meshwork logs --tail 20')
     .runs(logsCommand);
   program
-    .subcommand('wait', 'wait until a job has ended, and exit with its exit code; Ctrl-C does not end the job')
+    .subcommand(
+      'wait',
+      'wait until a job has ended, and exit with its exit code; Ctrl-C does not end the job',
+    )
     .argument('<job>', jobId, givenJobId)
     .example('meshwork wait 01JD8Z3K')
     .runs(waitCommand);
   program
-    .subcommand('cancel', 'end a job; returns once its process tree is gone; also `stop` and `kill`')
+    .subcommand(
+      'cancel',
+      'end a job; returns once its process tree is gone; also `stop` and `kill`',
+    )
     .aliases(['stop', 'kill'])
     .argument('<job>', jobId, givenJobId)
     .example('meshwork cancel 01JD8Z3K')
@@ -179,18 +240,27 @@ function addJobCommands(program: CliCommand): void {
     notifyAfter({ ...context, notify: options.notify }, () => runCommand({ ...context, options })),
   );
   const map = program
-    .subcommand('map', 'run a command for each argument or line of stdin, which replaces {}; output stays in order')
+    .subcommand(
+      'map',
+      'run a command for each argument or line of stdin, which replaces {}; output stays in order',
+    )
     .usage('[options] -- COMMAND… [::: ARG…]')
     .option('-j, --jobs <n>', 'how many jobs may run or wait at once; default: 64')
     .option('--tag', 'start every line of output with its argument')
-    .option('-0, --null', 'arguments on stdin end with a null byte instead of a newline, as `find -print0` gives them')
+    .option(
+      '-0, --null',
+      'arguments on stdin end with a null byte instead of a newline, as `find -print0` gives them',
+    )
     .option('--bar', 'show progress on stderr, with the time that the rest will take')
     .option(
       '--halt <when>',
       'after N failures (or N% of finished jobs), end all jobs (now,fail=N) or only start no more (soon,fail=N)',
     )
     .option('--joblog <file>', 'write a line when a job ends, in the format of GNU parallel')
-    .option('--resume-failed', 'run only the jobs that failed or are missing in the --joblog of an earlier run')
+    .option(
+      '--resume-failed',
+      'run only the jobs that failed or are missing in the --joblog of an earlier run',
+    )
     .example(
       "meshwork map --tag -- 'gzip -9 {}' ::: *.log",
       'ls *.wav | meshwork map --bar --joblog flac.log --halt soon,fail=3 -- flac --best {}',
@@ -215,7 +285,9 @@ function addShimsCommand(program: CliCommand): void {
       'shims',
       'print lines that have make, npm and other heavy commands of a shell share slots and find the best node',
     )
-    .addArgument(new Argument('<shell>', 'the shell that reads the lines').choices(Object.keys(SHELL_CODE)))
+    .addArgument(
+      new Argument('<shell>', 'the shell that reads the lines').choices(Object.keys(SHELL_CODE)),
+    )
     .example(
       `echo 'eval "$(meshwork shims bash)"' >> ~/.bashrc`,
       `echo 'meshwork shims fish | source' >> ~/.config/fish/config.fish`,

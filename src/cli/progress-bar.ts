@@ -32,7 +32,9 @@ export class ProgressBar {
     } else {
       // The end is shown only once, by the last call.
       if (!last && share === 1) return;
-      const due = nowMs - this.#lastMs >= NO_TTY_EVERY_MS || (share !== null && share - this.#lastShare >= NO_TTY_STEP);
+      const due =
+        nowMs - this.#lastMs >= NO_TTY_EVERY_MS ||
+        (share !== null && share - this.#lastShare >= NO_TTY_STEP);
       if (!last && this.#lastMs !== -Infinity && !due) return;
       this.#print(line());
       this.#lastShare = share ?? 0;
@@ -60,7 +62,9 @@ export function progressLine(progress: Progress, hidesTimeLeft = false): string 
   const total = progress.arguments;
   const share = total === 0 ? 0 : finished / total;
   const bar = '#'.repeat(Math.floor(share * BAR_CELLS)).padEnd(BAR_CELLS);
-  const done = complete ? `${Math.floor(share * 100)}% ${finished}/${total}` : `${finished} of at least ${total}`;
+  const done = complete
+    ? `${Math.floor(share * 100)}% ${finished}/${total}`
+    : `${finished} of at least ${total}`;
   const parts = [
     complete ? `[${bar}] ${done}` : done,
     ...(failed > 0 ? [`${failed} failed`] : []),
@@ -105,7 +109,8 @@ export class WaitLine {
     if (event.away !== undefined) return this.#reach.onEvent(event);
     if (event.state === 'running') return this.clear();
     this.#text = waitText(event);
-    this.#preparingSinceMs = event.state === 'preparing' ? (this.#preparingSinceMs ?? performance.now()) : null;
+    this.#preparingSinceMs =
+      event.state === 'preparing' ? (this.#preparingSinceMs ?? performance.now()) : null;
     this.#timer ??= setTimeout(this.#draw, this.#bar === null ? NO_TTY_DELAY_MS : DELAY_MS).unref();
   }
 

@@ -10,10 +10,39 @@ import {
   withShortIds,
 } from '../util/index.ts';
 import { currentFolder, shownFolder } from '../platform/current-folder.ts';
-import type { ApplyReport, Changes, DiffFile, DiffReport, SecretsReport, WorkspacesReport } from '../client/types.ts';
-import { askDaemon, type CliCommand, type CliContext, givenJobId, withApi } from './command-context.ts';
-import { colourWanted, printAnswer, printError, printJson, printLine, printReport, terminalColumns } from './output.ts';
-import { type Cell, type Colour, fitted, headerOf, type Paint, painter, textTable } from './text-table.ts';
+import type {
+  ApplyReport,
+  Changes,
+  DiffFile,
+  DiffReport,
+  SecretsReport,
+  WorkspacesReport,
+} from '../client/types.ts';
+import {
+  askDaemon,
+  type CliCommand,
+  type CliContext,
+  givenJobId,
+  withApi,
+} from './command-context.ts';
+import {
+  colourWanted,
+  printAnswer,
+  printError,
+  printJson,
+  printLine,
+  printReport,
+  terminalColumns,
+} from './output.ts';
+import {
+  type Cell,
+  type Colour,
+  fitted,
+  headerOf,
+  type Paint,
+  painter,
+  textTable,
+} from './text-table.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { checkWorkspacesCommand } from './workspace-check.ts';
 import { type FileStat, statOf, statView } from './diff-stat.ts';
@@ -67,38 +96,57 @@ export function addProjectCommands(program: CliCommand): void {
     .example('meshwork secrets ls')
     .runs((context) => secretsCommand(context, 'ask', []));
   for (const [decision, what] of [
-    ['send', 'send these to the node that runs a command; only its account can read the files there'],
+    [
+      'send',
+      'send these to the node that runs a command; only its account can read the files there',
+    ],
     ['skip', 'keep these on this machine'],
     ['forget', 'take back what was decided about these'],
   ] as const) {
     secrets
       .subcommand(decision, what)
-      .argument('<name...>', 'names of files or folders, relative to the current one, or of variables')
+      .argument(
+        '<name...>',
+        'names of files or folders, relative to the current one, or of variables',
+      )
       .example(`meshwork secrets ${decision} .env`)
-      .runs((context, names: string[]) => secretsCommand(context, decision === 'forget' ? 'ask' : decision, names));
+      .runs((context, names: string[]) =>
+        secretsCommand(context, decision === 'forget' ? 'ask' : decision, names),
+      );
   }
 }
 
 export async function workspacesCommand(context: CliContext): Promise<void> {
   const report = await askDaemon(context.connect, 'workspaces', {});
-  printReport(context, report, () => workspacesView(report, Date.now(), terminalColumns(), colourWanted()));
+  printReport(context, report, () =>
+    workspacesView(report, Date.now(), terminalColumns(), colourWanted()),
+  );
 }
 
 /** `workspaces rm`: removes those named, or all that no job uses. Returns 1 if one of those named stays. */
-export async function removeWorkspacesCommand(context: CliContext, names: string[]): Promise<number> {
+export async function removeWorkspacesCommand(
+  context: CliContext,
+  names: string[],
+): Promise<number> {
   refuseEmptyNameOrTooMany(names, 'workspace');
   const report = await askDaemon(context.connect, 'workspaces_rm', { names });
   const { removed, bytes, notices } = report;
   printAnswer(context, report, [
     ...removed.map((name) => `removed ${name}`),
-    removed.length === 0 && bytes === 0 ? 'nothing was removed' : `${formatSize(bytes)} are free again`,
+    removed.length === 0 && bytes === 0
+      ? 'nothing was removed'
+      : `${formatSize(bytes)} are free again`,
     ...notices.map((notice) => `! ${notice}`),
   ]);
   return names.every((name) => removed.includes(name)) ? 0 : EXIT_KEPT;
 }
 
 /** `secrets`: records a decision for files or variables, and lists this project's secrets. `ask` clears a decision. */
-export async function secretsCommand(context: CliContext, decision: Decision, files: string[]): Promise<void> {
+export async function secretsCommand(
+  context: CliContext,
+  decision: Decision,
+  files: string[],
+): Promise<void> {
   refuseEmptyNameOrTooMany(files, 'secret');
   const ask = (api: ApiClient) => api.call('secrets', { cwd: currentFolder(), decision, files });
   printReport(context, await withApi(context.connect, ask), secretsView);
@@ -110,7 +158,8 @@ async function unmarkCommand(context: CliContext, id: string): Promise<void> {
 }
 
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {
-  if (names.includes('')) throw new MeshError('bad_argument', `a ${noun}'s name is empty; nothing was changed`);
+  if (names.includes(''))
+    throw new MeshError('bad_argument', `a ${noun}'s name is empty; nothing was changed`);
   if (names.length > NAMES_MAX) {
     const text = `${names.length} ${noun}s are too many at once: give at most ${NAMES_MAX}; nothing was changed`;
     throw new MeshError('bad_argument', text);
@@ -145,7 +194,12 @@ export function workspacesView(
       ['PROJECT', 'FROM', 'COPIES', 'IN USE', 'SIZE', 'USED', 'PATH THERE'],
       ['COPIES', 'IN USE', 'SIZE', 'USED'],
     );
-    lines.push(textTable(fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }), paint));
+    lines.push(
+      textTable(
+        fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }),
+        paint,
+      ),
+    );
   }
   if (projects.length > 0) {
     const rows = projects.map((one): Cell[] => [
@@ -154,11 +208,24 @@ export function workspacesView(
       { text: String(one.waiting.length), right: true },
       { text: escapeControls(one.root) },
     ]);
-    const header = headerOf(['OWN PROJECT', 'STORED', 'JOBS HELD', 'PATH'], ['STORED', 'JOBS HELD']);
+    const header = headerOf(
+      ['OWN PROJECT', 'STORED', 'JOBS HELD', 'PATH'],
+      ['STORED', 'JOBS HELD'],
+    );
     if (lines.length > 0) lines.push('');
-    lines.push(textTable(fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }), paint));
+    lines.push(
+      textTable(
+        fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }),
+        paint,
+      ),
+    );
   } else if (report.store_bytes > 0)
-    lines.push(paint('dim', `also ${formatSize(report.store_bytes)} of stored files, from which new copies are made`));
+    lines.push(
+      paint(
+        'dim',
+        `also ${formatSize(report.store_bytes)} of stored files, from which new copies are made`,
+      ),
+    );
   for (const notice of report.notices) lines.push(paint('yellow', `! ${escapeControls(notice)}`));
   return lines.join('\n');
 }
@@ -168,17 +235,27 @@ type Decision = keyof typeof DECISIONS;
 
 export function secretsView(report: SecretsReport): string {
   const root = escapeControls(report.root);
-  const variables = (report.variables ?? []).map(({ name, decision }) => ({ path: `$${name}`, decision }));
+  const variables = (report.variables ?? []).map(({ name, decision }) => ({
+    path: `$${name}`,
+    decision,
+  }));
   const lines = [...report.files, ...variables].map(
-    ({ path, decision }) => `${DECISIONS[decision ?? 'ask'].padEnd(DECISIONS.ask.length)}  ${escapeControls(path)}`,
+    ({ path, decision }) =>
+      `${DECISIONS[decision ?? 'ask'].padEnd(DECISIONS.ask.length)}  ${escapeControls(path)}`,
   );
   const open = report.files.some(({ decision }) => decision === null);
   const isHeld = variables.some(({ decision }) => decision === null);
   return [
     lines.length === 0 ? `${root}: no untracked secrets` : `${root}:`,
     ...lines.map((line) => `  ${line}`),
-    ...(open ? [`decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``] : []),
-    ...(isHeld ? [`variables like these are not sent before \`${cliCommand('secrets send NAME…')}\``] : []),
+    ...(open
+      ? [
+          `decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``,
+        ]
+      : []),
+    ...(isHeld
+      ? [`variables like these are not sent before \`${cliCommand('secrets send NAME…')}\``]
+      : []),
     ...report.notices.map((notice) => `! ${escapeControls(notice)}`),
   ].join('\n');
 }
@@ -198,7 +275,10 @@ export function addShelfCommands(program: CliCommand): void {
     .example('meshwork diff --stat', 'meshwork diff 01JD8Z3K | less')
     .runs(diffCommand);
   program
-    .subcommand('undo', 'take back what a job on another node did to the project; what was changed since stays')
+    .subcommand(
+      'undo',
+      'take back what a job on another node did to the project; what was changed since stays',
+    )
     .argument('[job]', lastJob)
     .argument('[path...]', 'take back only these files or folders')
     .example('meshwork undo', 'meshwork undo 01JD8Z3K src/main.c')
@@ -206,25 +286,40 @@ export function addShelfCommands(program: CliCommand): void {
       undoCommand(context, first === undefined ? [] : [first, ...rest]),
     );
   program
-    .subcommand('apply', 'bring changes of a job that were held back or undone; what was changed since stays')
+    .subcommand(
+      'apply',
+      'bring changes of a job that were held back or undone; what was changed since stays',
+    )
     .argument('<job>', jobId, givenJobId)
-    .argument('[path...]', "bring only these files or folders, even where the job's version lost a conflict")
+    .argument(
+      '[path...]',
+      "bring only these files or folders, even where the job's version lost a conflict",
+    )
     .example('meshwork apply 01JD8Z3K', 'meshwork apply 01JD8Z3K src/main.c')
     .runs(applyCommand);
 }
 
 /** `apply`: applies a job's held or undone changes. For named `paths`, also its versions that lost a conflict. */
-export async function applyCommand(context: CliContext, job: string, paths: readonly string[]): Promise<number> {
+export async function applyCommand(
+  context: CliContext,
+  job: string,
+  paths: readonly string[],
+): Promise<number> {
   requireJobName(job, `The job comes first: \`${cliCommand(`apply JOB ${pathWord(job)}`)}\``);
   const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
   return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
 }
 
 /** `undo`: takes a job's changes back. @param words paths, of which the first may name the job instead */
-export async function undoCommand({ connect, json }: CliContext, words: readonly string[]): Promise<number> {
+export async function undoCommand(
+  { connect, json }: CliContext,
+  words: readonly string[],
+): Promise<number> {
   const [first = '', ...rest] = words;
   const named = JOB_NAME.test(first) ? { job: first, ...pathsOf(rest) } : pathsOf(words);
-  const report = await withApi(connect, (api) => api.call('undo', { ...named, cwd: currentFolder() }));
+  const report = await withApi(connect, (api) =>
+    api.call('undo', { ...named, cwd: currentFolder() }),
+  );
   return printApplied(report, undoView, json);
 }
 
@@ -237,12 +332,17 @@ function requireJobName(word: string, remedy: string): void {
 
 function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
   // An empty word would mean the whole folder, and mostly comes from a variable that is not set.
-  if (words.includes('')) throw new MeshError('bad_argument', 'a path is empty: name a file; nothing was changed');
+  if (words.includes(''))
+    throw new MeshError('bad_argument', 'a path is empty: name a file; nothing was changed');
   return words.length === 0 ? {} : { paths: words.map((word) => resolve(currentFolder(), word)) };
 }
 
 /** @returns the exit code */
-function printApplied(report: ApplyReport, view: (report: ApplyReport) => string, json: boolean): number {
+function printApplied(
+  report: ApplyReport,
+  view: (report: ApplyReport) => string,
+  json: boolean,
+): number {
   const { job, ...facts } = report;
   printReport({ json }, { job_id: job, ...facts }, () => view(report));
   return report.changes.conflicts.length > 0 ? EXIT_CONFLICTS : 0;
@@ -255,19 +355,26 @@ export async function diffCommand(
   { stat = false }: { readonly stat?: boolean } = {},
 ): Promise<void> {
   const whole = cliCommand(stat ? 'diff --stat' : 'diff');
-  if (name !== undefined) requireJobName(name, `diff takes no paths: \`${whole}\` shows all that the last job changed`);
+  if (name !== undefined)
+    requireJobName(name, `diff takes no paths: \`${whole}\` shows all that the last job changed`);
   return withApi(connect, async (api) => {
-    const first = await api.call('diff', { ...(name === undefined ? {} : { job: name }), cwd: currentFolder() });
+    const first = await api.call('diff', {
+      ...(name === undefined ? {} : { job: name }),
+      cwd: currentFolder(),
+    });
     const { job, notices, git } = first;
     if (json) {
       const files: (DiffFile | FileStat)[] = [];
       for await (const file of filesOf(api, first)) files.push(stat ? statOf(file) : file);
       return void printJson({ job_id: job, notices, git, files });
     }
-    const isRead = stat ? await printStat(filesOf(api, first)) : await printPatches(job, filesOf(api, first));
+    const isRead = stat
+      ? await printStat(filesOf(api, first))
+      : await printPatches(job, filesOf(api, first));
     if (!isRead) return;
     const isEmpty = first.files.length + git.length + notices.length === 0;
-    for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices]) printError(line);
+    for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices])
+      printError(line);
   });
 }
 
@@ -282,7 +389,9 @@ async function printPatches(job: string, files: AsyncIterable<DiffFile>): Promis
 async function printStat(files: AsyncIterable<DiffFile>): Promise<boolean> {
   const stats: FileStat[] = [];
   for await (const file of files) stats.push(statOf(file));
-  return stats.length === 0 || printLine(statView(stats, terminalColumns(), painter(colourWanted())));
+  return (
+    stats.length === 0 || printLine(statView(stats, terminalColumns(), painter(colourWanted())))
+  );
 }
 
 /** Yields a diff's files, page by page. Later requests name the job, since the project's last job may change. */
@@ -293,7 +402,10 @@ async function* filesOf(api: ApiClient, first: DiffReport): AsyncGenerator<DiffF
     yield* part.files;
     if (part.more === 0) return;
     if (part.files.length === 0) {
-      throw new MeshError('limit', `the daemon gave none of the last ${part.more} files, so the diff is not whole`);
+      throw new MeshError(
+        'limit',
+        `the daemon gave none of the last ${part.more} files, so the diff is not whole`,
+      );
     }
     offset += part.files.length;
     part = await api.call('diff', { job: first.job, cwd: currentFolder(), offset });
@@ -319,9 +431,10 @@ function undoView({ job, changes, notices }: ApplyReport): string {
 function fileLines(changes: Changes, placed: string, removed: string): string[] {
   const { returned, deleted, conflicts, held_back: held, left_there: left, more } = changes;
   const list = (word: string, names: readonly string[], beyond = 0): string[] =>
-    [...names.map((name) => escapeControls(name)), ...(beyond > 0 ? [`and ${beyond} more`] : [])].map(
-      (text) => `${word.padEnd(WORD_CHARS)}  ${text}`,
-    );
+    [
+      ...names.map((name) => escapeControls(name)),
+      ...(beyond > 0 ? [`and ${beyond} more`] : []),
+    ].map((text) => `${word.padEnd(WORD_CHARS)}  ${text}`);
   return [
     ...list(placed, returned, more?.returned),
     ...list(removed, deleted, more?.deleted),
@@ -332,13 +445,19 @@ function fileLines(changes: Changes, placed: string, removed: string): string[] 
 }
 
 /** Joins the file lines and the notices, which explain why no file changed. If there are neither, returns `nothing`. */
-function withNotices(lines: readonly string[], notices: readonly string[], nothing: string): string {
+function withNotices(
+  lines: readonly string[],
+  notices: readonly string[],
+  nothing: string,
+): string {
   const all = [...lines, ...notices.map((notice) => `! ${escapeControls(notice)}`)];
   return all.length === 0 ? nothing : withShortIds(all.join('\n'));
 }
 
 /** Comment lines printed above changes that are not applied to the project. `git apply` and patch(1) skip them. */
-const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) => readonly string[]>> = {
+const COMMENTS: Readonly<
+  Record<DiffFile['state'], (job: string, path: string) => readonly string[]>
+> = {
   applied: () => [],
   held: (job) => [`# held back: \`${cliCommand(`apply ${job}`)}\` brings this change`],
   conflict: (job, path) => [
@@ -348,8 +467,15 @@ const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) =
 };
 
 /** A file's patch without its last newline. @param paint null without a terminal: programs need the exact bytes */
-export function diffView(job: string, { path, state, patch }: DiffFile, paint: Paint | null): string {
-  const lines = [...COMMENTS[state](job, path).map(withShortIds), ...patch.replace(/\n$/, '').split('\n')];
+export function diffView(
+  job: string,
+  { path, state, patch }: DiffFile,
+  paint: Paint | null,
+): string {
+  const lines = [
+    ...COMMENTS[state](job, path).map(withShortIds),
+    ...patch.replace(/\n$/, '').split('\n'),
+  ];
   if (paint === null) return lines.join('\n');
   let isHeader = true;
   const shown = lines.map((line) => {
@@ -363,4 +489,9 @@ export function diffView(job: string, { path, state, patch }: DiffFile, paint: P
   return shown.join('\n');
 }
 
-const LINE_COLOURS: Readonly<Record<string, Colour>> = { '#': 'yellow', '@': 'dim', '-': 'red', '+': 'green' };
+const LINE_COLOURS: Readonly<Record<string, Colour>> = {
+  '#': 'yellow',
+  '@': 'dim',
+  '-': 'red',
+  '+': 'green',
+};

@@ -43,7 +43,10 @@ export function beforeOutput(stream: OutStream, bytes: Uint8Array): void {
 
 /** Whether stdout may end up in one file with stderr. Within a job, whoever reads its two streams may join them. */
 function mayJoinErrorFile(): boolean {
-  return kindOfStdout() === 'stderr' || (process.env['MESHWORK_JOB_ID'] !== undefined && !process.stderr.isTTY);
+  return (
+    kindOfStdout() === 'stderr' ||
+    (process.env['MESHWORK_JOB_ID'] !== undefined && !process.stderr.isTTY)
+  );
 }
 
 function beforeTerminalOutput(stream: OutStream, text: string): void {
@@ -102,7 +105,8 @@ export function asOwnLines(fd: 1 | 2, lines: string): string {
   // Most commands show no output of others, and Node.js takes some milliseconds to make a stream.
   if (!isTerminalShared && !cursor.isRaw) return lines;
   const stream = fd === 1 ? process.stdout : process.stderr;
-  if (stream.isTTY) return toFreeRow(stream) + (cursor.isRaw ? lines.replaceAll('\n', '\r\n') : lines);
+  if (stream.isTTY)
+    return toFreeRow(stream) + (cursor.isRaw ? lines.replaceAll('\n', '\r\n') : lines);
   if (fd === 1) beforeOutput(stream, Buffer.from(lines));
   return lines;
 }

@@ -30,24 +30,41 @@ export function addSetupCommand(program: CliCommand): void {
       "have heavy commands of a coding agent wait for a slot, here or on the best node; asks before it changes the agent's settings",
     )
     .addArgument(
-      new Argument('<agent>', 'for others than Claude Code and Codex, it only says what to put where').choices(AGENTS),
+      new Argument(
+        '<agent>',
+        'for others than Claude Code and Codex, it only says what to put where',
+      ).choices(AGENTS),
     )
     .option('--yes', 'ask nothing: for scripts')
     .option('--remove', 'take out what setup added')
-    .option('--status-line', "have Claude Code's status line show the slots of this machine, if it has none")
+    .option(
+      '--status-line',
+      "have Claude Code's status line show the slots of this machine, if it has none",
+    )
     .example('meshwork setup claude')
     .runs(setupCommand);
 }
 
 /** `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests nothing. */
-async function setupCommand(context: CliContext, agent: Agent, options: SetupCommandOptions): Promise<void> {
+async function setupCommand(
+  context: CliContext,
+  agent: Agent,
+  options: SetupCommandOptions,
+): Promise<void> {
   const { agentClients, makeChanges, testHook } = await import('../agents/setup/setup.ts');
   const { remove: isRemoval = false, statusLine: wantsStatusLine = false } = options;
   if (wantsStatusLine && agent !== 'claude') {
-    throw new MeshError('bad_argument', '--status-line is for Claude Code alone; nothing was changed');
+    throw new MeshError(
+      'bad_argument',
+      '--status-line is for Claude Code alone; nothing was changed',
+    );
   }
   if (agent !== 'claude' && agent !== 'codex') {
-    const steps = stepsByHand(agent, { ...setupOptions(context), shell: process.env['SHELL'], isRemoval });
+    const steps = stepsByHand(agent, {
+      ...setupOptions(context),
+      shell: process.env['SHELL'],
+      isRemoval,
+    });
     return printAnswer(context, { agent, changed: [], notices: steps }, steps);
   }
   const { program, clients } = await agentClients({ ...setupOptions(context), wantsStatusLine });
@@ -55,7 +72,10 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
   if (!isRemoval) requireHomeOfHooks(context, client.name, agent);
   if (program === null && !isRemoval) {
     const text = `there is no \`meshwork\` on your PATH, which ${client.name} would start; nothing was changed`;
-    throw new MeshError('refused', `${text}. Install it with \`npm install -g\`, or add its folder to your PATH`);
+    throw new MeshError(
+      'refused',
+      `${text}. Install it with \`npm install -g\`, or add its folder to your PATH`,
+    );
   }
   const { changes, notices } = client.plan(isRemoval);
   if (changes.length > 0) {
@@ -72,7 +92,8 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
     const undo = `\`${cliCommand(`setup ${agent} --remove`)}\` takes it out again`;
     throw new MeshError('refused', `${client.name} is set up, but ${fault.why}. ${undo}`);
   }
-  const removed = changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';
+  const removed =
+    changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';
   const added = `is set up${changes.length > 0 ? '' : ' already'}, and a test shows that it works: heavy commands wait for a slot`;
   const todo = isRemoval ? null : client.todo();
   const all = [...notices, ...(todo === null ? [] : [todo])];
@@ -83,7 +104,11 @@ async function setupCommand(context: CliContext, agent: Agent, options: SetupCom
 }
 
 /** Runs `change`, records the folders that it makes for these files, and removes recorded ones that it leaves empty. */
-function recordingFolders(home: Home, files: readonly { readonly path: string }[], change: () => void): void {
+function recordingFolders(
+  home: Home,
+  files: readonly { readonly path: string }[],
+  change: () => void,
+): void {
   const missing = files.flatMap(({ path }) => missingFolders(dirname(path)));
   if (missing.length > 0) {
     missing.push(...missingFolders(home.path));
@@ -121,7 +146,13 @@ function printDiff(path: string, diff: readonly string[]): void {
   printLine(paint('bold', path));
   for (const text of diff) {
     const line = escapeControls(text.replace(/\r$/, ''), '\t');
-    printLine(line.startsWith('+') ? paint('green', line) : line.startsWith('-') ? paint('red', line) : line);
+    printLine(
+      line.startsWith('+')
+        ? paint('green', line)
+        : line.startsWith('-')
+          ? paint('red', line)
+          : line,
+    );
   }
   printLine('');
 }

@@ -4,7 +4,14 @@ import { requireNode } from '../client/nodes.ts';
 import type { ApiClient, JobRecord, NodeReport, StatusReport } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import { withApi, type CliContext, askDaemon } from './command-context.ts';
-import { colourWanted, printError, printJson, printLine, printText, terminalColumns } from './output.ts';
+import {
+  colourWanted,
+  printError,
+  printJson,
+  printLine,
+  printText,
+  terminalColumns,
+} from './output.ts';
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import {
@@ -52,7 +59,8 @@ type Form = 'json' | 'lines' | 'text' | 'screen';
 async function watchStatus({ connect, json }: CliContext, node?: string): Promise<void> {
   const form = json ? 'lines' : process.stdout.isTTY ? 'screen' : 'text';
   const quit = new AbortController();
-  const releaseKeys = form === 'screen' && process.stdin.isTTY ? listenForKeys(() => quit.abort()) : null;
+  const releaseKeys =
+    form === 'screen' && process.stdin.isTTY ? listenForKeys(() => quit.abort()) : null;
   let api: ApiClient | null = null;
   try {
     api = await connect();
@@ -63,7 +71,9 @@ async function watchStatus({ connect, json }: CliContext, node?: string): Promis
       } catch (error) {
         if (!hasCode(error, 'lost', 'daemon_not_running')) throw error;
         if (api !== null)
-          printError(`the daemon has ended; waiting for the next one (\`${cliCommand('up')}\` starts it)`);
+          printError(
+            `the daemon has ended; waiting for the next one (\`${cliCommand('up')}\` starts it)`,
+          );
         api?.close();
         api = null;
       }
@@ -80,16 +90,21 @@ async function showOnce(api: ApiClient, form: Form, node?: string): Promise<bool
   const only = node === undefined ? null : requireNode(node, mesh);
   const status = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
   if (form === 'json' || form === 'lines') return printJson(status, form === 'json' ? 2 : 0);
-  const jobs = (await jobsToShow(api, status)).filter((job) => only === null || job.executed_on_id === only.id);
+  const jobs = (await jobsToShow(api, status)).filter(
+    (job) => only === null || job.executed_on_id === only.id,
+  );
   const view = statusView(status, jobs, terminalColumns(), colourWanted());
   if (form === 'text') return printLine(view);
-  printText(`${CURSOR_HOME}${view.replaceAll('\n', `${END_OF_LINE}\n`)}${END_OF_LINE}\n${REST_OF_SCREEN}`);
+  printText(
+    `${CURSOR_HOME}${view.replaceAll('\n', `${END_OF_LINE}\n`)}${END_OF_LINE}\n${REST_OF_SCREEN}`,
+  );
   return true;
 }
 
 /** Lists the jobs of the whole mesh, including queued and ended ones. Skips the request if no node runs a job. */
 async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<readonly JobRecord[]> {
-  if (nodes.every(({ jobs_running: running, away }) => (running ?? 0) === 0 && away === undefined)) return [];
+  if (nodes.every(({ jobs_running: running, away }) => (running ?? 0) === 0 && away === undefined))
+    return [];
   // A command inside a job may look at the mesh, but not at other jobs.
   return (await api.call('jobs', { all: false }).catch(nullOn('not_permitted')))?.jobs ?? [];
 }
@@ -123,7 +138,9 @@ const NEARBY_SHOWN_MAX = 20;
 
 const LOAD_COLUMNS = REPORTED_LOAD_NAMES.flatMap((name) => {
   const field = LOAD_FIELDS[name];
-  return 'column' in field ? [{ name, heading: field.column, isPercent: field.kind === 'percent' }] : [];
+  return 'column' in field
+    ? [{ name, heading: field.column, isPercent: field.kind === 'percent' }]
+    : [];
 });
 const HEADERS_RIGHT: readonly string[] = [...LOAD_COLUMNS.map(({ heading }) => heading), 'JOBS'];
 const HEADERS = ['  NODE', 'STATE', ...HEADERS_RIGHT, 'PLATFORM', 'ID', 'ADDRESS', 'NOTES'];
@@ -147,7 +164,9 @@ export function statusView(
 ): string {
   const paint = painter(colour);
   const nodes = [...status.nodes].sort(
-    (a, b) => Number(b.id === status.local_node) - Number(a.id === status.local_node) || a.name.localeCompare(b.name),
+    (a, b) =>
+      Number(b.id === status.local_node) - Number(a.id === status.local_node) ||
+      a.name.localeCompare(b.name),
   );
   const rowsWith = (hasBars: boolean) => [
     headerOf(HEADERS, HEADERS_RIGHT),
@@ -226,10 +245,15 @@ function cellsOf(node: NodeReport, isLocal: boolean, hasBars: boolean): Cell[] {
     { text: `${isLocal ? '*' : ' '} ${escapeControls(node.name)}`, colour: 'bold' },
     stateCell(node),
     ...LOAD_COLUMNS.map(({ name, isPercent }) => ({
-      text: known(node[name] ?? null, (value) => (isPercent ? percentText(value, hasBars) : value.toFixed(2))),
+      text: known(node[name] ?? null, (value) =>
+        isPercent ? percentText(value, hasBars) : value.toFixed(2),
+      ),
       right: true,
     })),
-    { text: known(node.jobs_running, (value) => `${slotsText(node, value)}${queued(node)}`), right: true },
+    {
+      text: known(node.jobs_running, (value) => `${slotsText(node, value)}${queued(node)}`),
+      right: true,
+    },
     { text: node.os === null ? '-' : `${node.os}/${node.arch} ${node.cores}c` },
     { text: node.id.slice(0, 8), colour: 'dim' },
     { text: escapeControls(addressOf(node)) },
@@ -252,12 +276,16 @@ function percentText(percent: number, hasBar: boolean): string {
 function stateCell({ state, status, stopped, restarting, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
   if (restarting === true) return { text: 'restarting', colour: 'yellow' };
-  if (away !== undefined || state === 'suspect' || state === 'dead') return { text: 'unreachable', colour: 'yellow' };
+  if (away !== undefined || state === 'suspect' || state === 'dead')
+    return { text: 'unreachable', colour: 'yellow' };
   if (state !== 'alive') return { text: state, colour: 'red' };
-  return status === 'overloaded' ? { text: status, colour: 'yellow' } : { text: state, colour: 'green' };
+  return status === 'overloaded'
+    ? { text: status, colour: 'yellow' }
+    : { text: state, colour: 'green' };
 }
 
-const queued = ({ jobs_queued: jobs }: NodeReport): string => (jobs === null || jobs === 0 ? '' : ` +${jobs} queued`);
+const queued = ({ jobs_queued: jobs }: NodeReport): string =>
+  jobs === null || jobs === 0 ? '' : ` +${jobs} queued`;
 
 function addressOf({ addresses: [first = '-'] }: NodeReport): string {
   return first.endsWith(DEFAULT_PORT) ? first.slice(0, -DEFAULT_PORT.length) : first;
@@ -269,7 +297,9 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
     .slice(0, LABELS_SHOWN_MAX)
     .map(([key, value]) => `${key}=${value}`);
   const notes = [
-    ...(isLocal || node.reachable || node.state === 'left' || node.stopped === true ? [] : ['no link']),
+    ...(isLocal || node.reachable || node.state === 'left' || node.stopped === true
+      ? []
+      : ['no link']),
     ...(node.draining === true ? ['drained'] : []),
     ...(node.other_paths === true ? ['other paths'] : []),
     ...(node.roles.includes('admin') ? ['admin'] : []),
@@ -282,13 +312,18 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
 }
 
 /** A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere` */
-export function shortStatus(status: Pick<StatusReport, 'nodes' | 'local_node'>, only?: NodeReport): string {
+export function shortStatus(
+  status: Pick<StatusReport, 'nodes' | 'local_node'>,
+  only?: NodeReport,
+): string {
   const { nodes, local_node: own } = status;
   if (only?.reachable === false)
     return `meshwork: ${only.name} is ${only.restarting === true ? 'restarting' : 'unreachable'}`;
   const here = nodes.filter(({ id }) => id === (only?.id ?? own));
-  const others = only === undefined ? nodes.filter(({ id, reachable }) => id !== own && reachable) : [];
-  const sum = (counts: readonly (number | null)[]): number => counts.reduce<number>((all, one) => all + (one ?? 0), 0);
+  const others =
+    only === undefined ? nodes.filter(({ id, reachable }) => id !== own && reachable) : [];
+  const sum = (counts: readonly (number | null)[]): number =>
+    counts.reduce<number>((all, one) => all + (one ?? 0), 0);
   const used = (some: StatusReport['nodes']): string =>
     `${sum(some.map((node) => (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0)))}/${sum(some.map((node) => node.slots))}`;
   const waiting = sum(here.map((node) => node.jobs_queued));

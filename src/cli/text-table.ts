@@ -43,8 +43,13 @@ export function fitted(
 ): readonly Row[] {
   if (columns === null) return rows;
   const before = widthsOf(rows).slice(0, -1);
-  const widthLeft = Math.max(charsMin, columns - before.reduce((sum, width) => sum + width + GAP, 0));
-  return rows.map((row) => row.map((cell, at) => (at === before.length ? cutCell(cell, widthLeft, kept) : cell)));
+  const widthLeft = Math.max(
+    charsMin,
+    columns - before.reduce((sum, width) => sum + width + GAP, 0),
+  );
+  return rows.map((row) =>
+    row.map((cell, at) => (at === before.length ? cutCell(cell, widthLeft, kept) : cell)),
+  );
 }
 
 export function cutCell(cell: Cell, width: number, kept: 'start' | 'end'): Cell {
@@ -66,7 +71,9 @@ export function narrowed(
   const [least, ...others] = leaveOut;
   const tried = cut(rows, false);
   if (columns === null || widthOf(tried) <= columns) return tried;
-  return least === undefined ? cut(rows, true) : narrowed(withoutColumn(rows, least), columns, others, cut);
+  return least === undefined
+    ? cut(rows, true)
+    : narrowed(withoutColumn(rows, least), columns, others, cut);
 }
 
 export function withoutColumn(rows: readonly Row[], header: string): readonly Row[] {

@@ -19,7 +19,8 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   changed_here: 'changed here; the next command there gets it',
   not_home_yet: 'changed by a command whose changes are not home yet',
   postponed: 'changed there, and could not come home yet; the next command there tries again',
-  no_agreed_state: 'what both sides last had in common is unknown; the next command there settles it',
+  no_agreed_state:
+    'what both sides last had in common is unknown; the next command there settles it',
   changing: 'a program changed it during the check',
   ignore_file: 'left out by .meshworkignore or the settings',
   option: 'left out by --exclude',
@@ -40,7 +41,10 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
 };
 
 /** @returns 1 if a difference has no reason, and 125 if there are trees, but none of them could be checked */
-export async function checkWorkspacesCommand(context: CliContext, node: string | undefined): Promise<number> {
+export async function checkWorkspacesCommand(
+  context: CliContext,
+  node: string | undefined,
+): Promise<number> {
   const params = { cwd: currentFolder(), ...(node === undefined ? {} : { node }) };
   const report = await askDaemon(context.connect, 'workspaces_check', params);
   printReport(context, report, () => auditView(report, node, painter(colourWanted())));
@@ -48,7 +52,11 @@ export async function checkWorkspacesCommand(context: CliContext, node: string |
   return report.trees.length === 0 ? EXIT_UNCHECKED : EXIT_UNEXPLAINED;
 }
 
-function auditView({ root, trees, unchecked }: AuditReport, named: string | undefined, paint: Paint): string {
+function auditView(
+  { root, trees, unchecked }: AuditReport,
+  named: string | undefined,
+  paint: Paint,
+): string {
   if (trees.length + unchecked.length === 0) {
     const who = named === undefined ? 'no node has a' : `${named} has no`;
     return escapeControls(`${who} tree of ${root}, so there is nothing to check`);
@@ -62,8 +70,11 @@ function auditView({ root, trees, unchecked }: AuditReport, named: string | unde
 function treeView(tree: AuditReport['trees'][number], paint: Paint): string {
   const { differences, more, unexplained } = tree;
   const node = escapeControls(tree.node);
-  const lines = [`${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${verdictOf(tree)}`];
-  if (differences.length > 0) lines.push(textTable(differences.map(rowOf), paint).replaceAll(/^/gm, '  '));
+  const lines = [
+    `${paint('bold', node)}: ${countOf(tree.files_alike, 'file')} alike, ${verdictOf(tree)}`,
+  ];
+  if (differences.length > 0)
+    lines.push(textTable(differences.map(rowOf), paint).replaceAll(/^/gm, '  '));
   if (more > 0) lines.push(`  and ${more} more`);
   if (unexplained > 0) {
     const mending = `The next command on ${node} gets your version. What it replaces there is kept on the shelf here.`;
@@ -81,6 +92,7 @@ function verdictOf({ differences, more, unexplained }: AuditReport['trees'][numb
 
 function rowOf({ path, side, files, bytes, reason }: ReportedDifference): Cell[] {
   const sum = files > 1 ? ` (${countOf(files, 'file')}, ${formatSize(bytes)})` : '';
-  const why: Cell = reason === null ? { text: 'NO REASON', colour: 'red' } : { text: REASONS[reason] };
+  const why: Cell =
+    reason === null ? { text: 'NO REASON', colour: 'red' } : { text: REASONS[reason] };
   return [{ text: SIDES[side] }, { text: escapeControls(path) + sum }, why];
 }

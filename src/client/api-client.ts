@@ -63,7 +63,8 @@ export class ApiClient {
       } catch (error) {
         // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
-        if (waitsForEnd && connection.closed && connection.canReconnect) await this.#nextConnection();
+        if (waitsForEnd && connection.closed && connection.canReconnect)
+          await this.#nextConnection();
         else if (error instanceof MeshError && UNKNOWN_REQUEST.test(error.message))
           throw olderDaemonError(connection.daemon, error);
         else throw error;
@@ -122,13 +123,16 @@ export class ApiClient {
 }
 
 /** As `connectDaemon`, but while a daemon is restarted, waits for the next one. */
-export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'restarting'>): Promise<ApiClient> {
+export async function connectNextDaemon(
+  home: Pick<Home, 'controlSocket' | 'restarting'>,
+): Promise<ApiClient> {
   for (let isLastTry = false; ;) {
     try {
       return await connectDaemon(home.controlSocket, 'cli');
     } catch (error) {
       // The daemon that is shutting down may still have accepted the connection.
-      const isCutOff = error instanceof MeshError && SOCKET_CLOSED_CODES.includes(systemCodeOf(error.cause));
+      const isCutOff =
+        error instanceof MeshError && SOCKET_CLOSED_CODES.includes(systemCodeOf(error.cause));
       const isGone = isCutOff || hasCode(error, 'daemon_not_running', 'lost');
       const since = ifThere(() => statSync(home.restarting), NO_ACCESS)?.mtimeMs ?? 0;
       const isRestarting = Math.abs(Date.now() - since) < RECONNECT_MS;
@@ -140,7 +144,10 @@ export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'rest
   }
 }
 
-export async function connectDaemon(controlSocket: string, client: ApiHello['client'] = 'other'): Promise<ApiClient> {
+export async function connectDaemon(
+  controlSocket: string,
+  client: ApiHello['client'] = 'other',
+): Promise<ApiClient> {
   const open = (): Promise<ApiConnection> => openConnection(controlSocket, client);
   return new ApiClient(await open(), open);
 }

@@ -10,7 +10,10 @@ const WRITING_MS = 50;
 const TRIES_MAX = 5;
 
 /** Checks the audit log. @param lastWritten asks the daemon for the hash of its last line; null without an answer */
-export async function verifyAudit({ auditLog }: Home, lastWritten: () => Promise<string | null>): Promise<AuditCheck> {
+export async function verifyAudit(
+  { auditLog }: Home,
+  lastWritten: () => Promise<string | null>,
+): Promise<AuditCheck> {
   for (let tries = 1; ; tries++) {
     const written = await lastWritten();
     const check = checkAudit(auditLog, { written });

@@ -2,7 +2,16 @@ import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import type { ErrorCode, Result } from '../util/index.ts';
-import { err, KIB, MeshError, messageOf, ok, cliCommand, systemCodeOf, withoutShims } from '../util/index.ts';
+import {
+  err,
+  KIB,
+  MeshError,
+  messageOf,
+  ok,
+  cliCommand,
+  systemCodeOf,
+  withoutShims,
+} from '../util/index.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { withoutJobServer } from '../protocol/inherited-variables.ts';
 import { fileFault } from '../platform/file-fault.ts';
@@ -25,7 +34,13 @@ import { Pending } from '../platform/pending-requests.ts';
 const HELLO_TIMEOUT_MS = 5000;
 /** Size as JSON. Environment and command line together must fit into one message to the runner. */
 const ENVIRONMENT_BYTES_MAX = 768 * KIB;
-const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set(['submit', 'attach', 'explain', 'classify', 'secrets']);
+const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
+  'submit',
+  'attach',
+  'explain',
+  'classify',
+  'secrets',
+]);
 
 type DaemonHello = Extract<ApiDaemonMessage, { t: 'hello' }>;
 
@@ -76,7 +91,10 @@ export class ApiConnection {
     more?: ClientEnvironment,
   ): Promise<unknown> {
     const { rounds: knowsRounds = false, locks: knowsLocks = false } = this.#hello;
-    if ((!knowsRounds && needsRounds(method, params)) || (!knowsLocks && needsLockSupport(method, params)))
+    if (
+      (!knowsRounds && needsRounds(method, params)) ||
+      (!knowsLocks && needsLockSupport(method, params))
+    )
       return Promise.reject(olderDaemonError(this.daemon));
     if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
@@ -88,14 +106,18 @@ export class ApiConnection {
     if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
     const id = ++this.#lastId;
     return new Promise((resolve, reject) => {
-      const dropsContext = !knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
+      const dropsContext =
+        !knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
       this.#pending.add(id, { method, onEvent }, (answer) => {
         if (answer.ok) resolve(dropsContext ? withoutLimitsNotice(answer.value) : answer.value);
         else reject(answer.error);
       });
       const known = knowsRounds ? params : withoutNewFields(params);
       if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
-      this.#pending.settle(id, err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')));
+      this.#pending.settle(
+        id,
+        err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')),
+      );
     });
   }
 
@@ -111,13 +133,20 @@ export class ApiConnection {
       if (message.comes_back) this.#lastHandledId = message.last_request ?? Infinity;
     } else if (message.t === 'event') this.#pending.contextOf(message.id)?.onEvent(message.event);
     else if (message.ok) this.#pending.settle(message.id, ok(message.result));
-    else this.#pending.settle(message.id, err(new MeshError(message.error.code as ErrorCode, message.error.message)));
+    else
+      this.#pending.settle(
+        message.id,
+        err(new MeshError(message.error.code as ErrorCode, message.error.message)),
+      );
   }
 
   onClose(reason: string): void {
     const error = connectionLost(reason);
     for (const [id, { method }] of this.#pending.entries())
-      this.#pending.settle(id, err(method === 'submit' && id > this.#lastHandledId ? daemonRestarting() : error));
+      this.#pending.settle(
+        id,
+        err(method === 'submit' && id > this.#lastHandledId ? daemonRestarting() : error),
+      );
     this.#settleClosed(reason);
   }
 }
@@ -153,19 +182,28 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
   if (method === 'apply') return (params as ApiParams<'apply'>).paths !== undefined;
   if (method !== 'submit' && method !== 'explain') return false;
   const { sync, shell, durable, terminal, group } = (params as ApiParams<'explain'>).spec;
-  return sync?.live === true || shell === true || group !== undefined || (durable && terminal !== null);
+  return (
+    sync?.live === true || shell === true || group !== undefined || (durable && terminal !== null)
+  );
 }
 
 /** Whether a job uses locks, `shell --no-record` or `ports open`, which a daemon without `locks` in hello ignores. */
 function needsLockSupport(method: ApiMethod, params: unknown): boolean {
   const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
-  return method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined);
+  return (
+    method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined)
+  );
 }
 
 /** Removes newer fields from a job's spec, since the daemon of the first release refuses fields it does not know. */
 function withoutNewFields(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
-  const later = { context: undefined, typed: undefined, keeps_leftovers: undefined, in_home: undefined };
+  const later = {
+    context: undefined,
+    typed: undefined,
+    keeps_leftovers: undefined,
+    in_home: undefined,
+  };
   return spec === undefined ? params : { ...(params as object), spec: { ...spec, ...later } };
 }
 
@@ -175,7 +213,10 @@ function withoutLimitsNotice(result: unknown): ApiResults['submit'] {
   return { ...ran, notices: [...ran.notices, notice] };
 }
 
-export function olderDaemonError({ version, pid }: ApiConnection['daemon'], cause?: unknown): MeshError {
+export function olderDaemonError(
+  { version, pid }: ApiConnection['daemon'],
+  cause?: unknown,
+): MeshError {
   const text = `the running daemon (version ${version}, pid ${pid}) is older than this program and does not know this command or one of its options; nothing was changed. Run \`${cliCommand('restart')}\`: jobs run on meanwhile`;
   return new MeshError('protocol_mismatch', text, cause);
 }
@@ -183,8 +224,11 @@ export function olderDaemonError({ version, pid }: ApiConnection['daemon'], caus
 /** This process's environment for jobs, without `MESHWORK_*` variables. @returns null if it is too large to be sent */
 function ownEnvironment(): ClientEnvironment | null {
   const variables: Record<string, string> = {};
-  for (const [name, value] of Object.entries(withoutJobServer(withoutShims(process.env), availableParallelism))) {
-    if (value !== undefined && name !== '' && !name.startsWith('MESHWORK_')) variables[name] = value;
+  for (const [name, value] of Object.entries(
+    withoutJobServer(withoutShims(process.env), availableParallelism),
+  )) {
+    if (value !== undefined && name !== '' && !name.startsWith('MESHWORK_'))
+      variables[name] = value;
   }
   return Buffer.byteLength(JSON.stringify(variables)) > ENVIRONMENT_BYTES_MAX ? null : variables;
 }
@@ -195,7 +239,10 @@ function environmentTooLarge(): MeshError {
 }
 
 /** @throws MeshError `daemon_not_running`, `protocol_mismatch`, `timeout`, `io`, `lost` */
-export function openConnection(controlSocket: string, client: ApiHello['client']): Promise<ApiConnection> {
+export function openConnection(
+  controlSocket: string,
+  client: ApiHello['client'],
+): Promise<ApiConnection> {
   let connection: ApiConnection | undefined;
   return new Promise((resolve, reject) => {
     const socket = connect(socketAddress(controlSocket));
@@ -208,7 +255,9 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
       clearTimeout(timer);
       const code = systemCodeOf(error);
       const gone = code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR';
-      const text = gone ? noDaemonText(code, controlSocket) : `the control socket: ${messageOf(error)}`;
+      const text = gone
+        ? noDaemonText(code, controlSocket)
+        : `the control socket: ${messageOf(error)}`;
       const fault = gone ? null : fileFault(error, controlSocket);
       reject(fault ?? new MeshError(gone ? 'daemon_not_running' : 'io', text, error));
     });
@@ -239,7 +288,12 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
       resolve(connection);
     };
     const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
-    const hello: ApiHello = { t: 'hello', protocol: PROTOCOL_VERSION, client, parent_job: parentJob };
+    const hello: ApiHello = {
+      t: 'hello',
+      protocol: PROTOCOL_VERSION,
+      client,
+      parent_job: parentJob,
+    };
     channel.sendControl(hello);
   });
 }

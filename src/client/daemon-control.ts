@@ -3,13 +3,27 @@ import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import type { ErrorCode } from '../util/index.ts';
-import { isTable, MeshError, messageOf, namesOf, nullOn, cliCommand, parseJson, withoutShims } from '../util/index.ts';
+import {
+  isTable,
+  MeshError,
+  messageOf,
+  namesOf,
+  nullOn,
+  cliCommand,
+  parseJson,
+  withoutShims,
+} from '../util/index.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { pause, pollFor } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 import { type ApiClient, connectDaemon } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
-import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
+import {
+  daemonArguments,
+  MALLOC_ARENAS,
+  mergedFlags,
+  settingsOfEnv,
+} from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
 import { ensureHome, type Home, isDefaultHome } from '../settings/home-paths.ts';
 import type { DoctorReport, PeerFindings } from '../protocol/doctor.ts';
@@ -35,7 +49,11 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
     loadConfig(home.config, process.env, flags);
   } catch (error) {
     if (!(error instanceof MeshError)) throw error;
-    throw new MeshError(error.code, `${error.message}. The daemon was not restarted and goes on as it was`, error);
+    throw new MeshError(
+      error.code,
+      `${error.message}. The daemon was not restarted and goes on as it was`,
+      error,
+    );
   }
 }
 
@@ -61,7 +79,9 @@ export function otherNodeHome(home: Home): string | null {
 
 /** The processes that run a daemon of this home, also those that hang before they have its lock. */
 export const daemonsOf = (home: Home): number[] =>
-  system.ownCommandLines().flatMap(({ pid, line }) => (DAEMON_LINE.exec(line)?.[1] === home.path ? [pid] : []));
+  system
+    .ownCommandLines()
+    .flatMap(({ pid, line }) => (DAEMON_LINE.exec(line)?.[1] === home.path ? [pid] : []));
 
 interface LaunchOptions {
   readonly waitMsMax?: number;
@@ -101,7 +121,10 @@ export async function ensureDaemon(
     await pause(POLL_MS);
   }
   const remedy = `\`${cliCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
-  throw new MeshError('daemon_start_failed', `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`);
+  throw new MeshError(
+    'daemon_start_failed',
+    `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`,
+  );
 }
 
 /** A daemon that is being started. */
@@ -115,7 +138,9 @@ interface Starting {
 
 export async function installedService(home: Home): Promise<SystemService | null> {
   // This module is imported only here, since most commands don't need it.
-  return existsSync(home.service) ? new (await import('./system-service.ts')).SystemService(home) : null;
+  return existsSync(home.service)
+    ? new (await import('./system-service.ts')).SystemService(home)
+    : null;
 }
 
 /** Starts the daemon through the installed service, which stores new flags, or detached if no service is usable. */
@@ -126,14 +151,19 @@ async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   const before = { cliPath, flags: service.flags, env: service.env };
   const now =
     env === undefined
-      ? { cliPath, flags: mergedFlags(before.flags, flags), env: { ...before.env, ...settingsOfEnv(process.env) } }
+      ? {
+          cliPath,
+          flags: mergedFlags(before.flags, flags),
+          env: { ...before.env, ...settingsOfEnv(process.env) },
+        }
       : { cliPath, flags, env };
   if ((await service.host.whyUnusable()) !== null) return startDetached(home, now);
   if (env === undefined && flags.length > 0) service.requireOwnFile();
   rmSync(home.startReport, { force: true });
   await service.start(now);
   return {
-    failure: () => (existsSync(home.startReport) ? readFailure(home.startReport, 'its service ended') : null),
+    failure: () =>
+      existsSync(home.startReport) ? readFailure(home.startReport, 'its service ended') : null,
     isOurs: () => true,
     giveUp: async () => {
       await service.host.stop();
@@ -154,7 +184,12 @@ function startDetached(home: Home, options: LaunchOptions): Starting {
   environment[MALLOC_ARENAS.name] ??= MALLOC_ARENAS.value;
   const words = daemonArguments(options.cliPath, home, ['--detached-child', ...options.flags]);
   const stdio: StdioOptions = ['ignore', 'ignore', report];
-  const child = spawn(process.execPath, words, { detached: true, stdio, cwd: '/', env: environment });
+  const child = spawn(process.execPath, words, {
+    detached: true,
+    stdio,
+    cwd: '/',
+    env: environment,
+  });
   closeSync(report);
   let end: string | null = null;
   child.once('error', (error) => (end = messageOf(error)));
@@ -172,7 +207,10 @@ function readFailure(reportPath: string, exit: string): MeshError {
   const last = parseJson(text.split('\n').at(-1) ?? '');
   if (isTable(last) && 'code' in last && 'message' in last)
     return new MeshError(String(last['code']) as ErrorCode, String(last['message']));
-  return new MeshError('daemon_start_failed', `the daemon could not start (${exit}): ${text || 'it said nothing'}`);
+  return new MeshError(
+    'daemon_start_failed',
+    `the daemon could not start (${exit}): ${text || 'it said nothing'}`,
+  );
 }
 
 /** A daemon ends its jobs within 12 s, and then writes its state to a disk that may be slow. */
@@ -223,19 +261,25 @@ export async function reportAfterDials(
 /** Waits until a new daemon has dialled or linked each peer. @returns notices about the unreachable ones */
 export async function linkNotices(api: ApiClient): Promise<string[]> {
   const isPending = ({ state, reachable, dials }: PeerFindings): boolean =>
-    state !== 'left' && !reachable && (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
+    state !== 'left' &&
+    !reachable &&
+    (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
   const report = await reportAfterDials(api, isPending);
   const peers = report.peers.filter(({ state }) => state !== 'left');
   const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
   // macOS may block only outgoing connections, so a peer can be linked although this node could not dial it.
-  const blocked = peers.filter(({ dials }) => mayBeBlocked(dials) && dials.every(({ kind }) => kind !== 'linked'));
+  const blocked = peers.filter(
+    ({ dials }) => mayBeBlocked(dials) && dials.every(({ kind }) => kind !== 'linked'),
+  );
   const names = [
     ...blocked.map(({ name }) => name),
     ...report.unanswered.filter((dial) => mayBeBlocked([dial])).map(({ address }) => address),
   ];
   const advice = names.length === 0 ? null : (report.local_network ?? null);
   return [
-    ...(unlinked.length === 0 ? [] : [`no link stands to ${namesOf(unlinked)}: \`${cliCommand('doctor')}\` says why`]),
+    ...(unlinked.length === 0
+      ? []
+      : [`no link stands to ${namesOf(unlinked)}: \`${cliCommand('doctor')}\` says why`]),
     ...(advice === null ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`]),
   ];
 }

@@ -6,7 +6,13 @@ import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
 import type { StopSignal } from '../protocol/jobs.ts';
 import type { Steered, Steering } from '../protocol/steering.ts';
 import { STREAM_WINDOW_BYTES, type StreamMux } from '../protocol/stream-mux.ts';
-import { connectionLost, daemonRestarting, ignoreFailure, type ApiConnection, type DaemonLink } from './connection.ts';
+import {
+  connectionLost,
+  daemonRestarting,
+  ignoreFailure,
+  type ApiConnection,
+  type DaemonLink,
+} from './connection.ts';
 import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
 
 /** How many daemons in a row may turn a job away because they are being restarted. */
@@ -105,7 +111,10 @@ export class JobSession {
       for (const fault of faults) if (fault !== null) throw fault.error;
       const fault = this.#stdin?.fault ?? null;
       if (fault === null || result.reason !== 'cancelled') return result;
-      throw new MeshError('io', `stdin cannot be read here (${messageOf(fault.error)}): the command was ended`);
+      throw new MeshError(
+        'io',
+        `stdin cannot be read here (${messageOf(fault.error)}): the command was ended`,
+      );
     } finally {
       // After a refused submission the daemon never opens these streams, so nothing else would end them.
       this.#stdout.drop();
@@ -129,7 +138,8 @@ export class JobSession {
           continue;
         }
         // A job without an id can't be found again. Reconnect anyway: later jobs of its batch need the new daemon.
-        if (connection.closed && connection.canReconnect && this.#id === null) ignoreFailure(this.#link.reconnect());
+        if (connection.closed && connection.canReconnect && this.#id === null)
+          ignoreFailure(this.#link.reconnect());
         if (!connection.closed || this.#id === null) throw error;
         connection = await this.#waitForDaemon(this.#id, error);
         answer = this.#attach(connection, this.#id);
@@ -140,16 +150,27 @@ export class JobSession {
   #submit(connection: ApiConnection): Promise<RunObject> {
     // A closed connection would end the streams while they are being opened.
     if (connection.closed) {
-      return Promise.reject(connection.canReconnect ? daemonRestarting() : connectionLost('the connection is closed'));
+      return Promise.reject(
+        connection.canReconnect ? daemonRestarting() : connectionLost('the connection is closed'),
+      );
     }
     const { mux } = connection;
     const { stdin } = this.#io;
     const stdinId = stdin === null ? null : mux.nextId();
-    const streams = { stdin: stdinId, stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
+    const streams = {
+      stdin: stdinId,
+      stdout: this.#stdout.open(mux),
+      stderr: this.#stderr.open(mux),
+    };
     if (this.#stdin !== null && stdinId !== null) this.#stdin.moveTo(mux, stdinId);
     else if (stdin !== null && stdinId !== null) {
       // A read error cancels the job, except on a terminal, whose loss is reported by a signal instead.
-      this.#stdin = new InputFeed(mux, stdinId, stdin, this.#spec.terminal === null ? () => this.cancel() : null);
+      this.#stdin = new InputFeed(
+        mux,
+        stdinId,
+        stdin,
+        this.#spec.terminal === null ? () => this.cancel() : null,
+      );
     }
     const params = { spec: this.#spec, streams, window_bytes: STREAM_WINDOW_BYTES };
     return this.#request(connection, 'submit', params);
@@ -157,10 +178,19 @@ export class JobSession {
 
   /** Asks a restarted daemon for the result, and for the output from the first missing byte on. */
   #attach(connection: ApiConnection, job: JobId): Promise<RunObject> {
-    const offsets = { stdout_offset: this.#stdout.receivedBytes, stderr_offset: this.#stderr.receivedBytes };
+    const offsets = {
+      stdout_offset: this.#stdout.receivedBytes,
+      stderr_offset: this.#stderr.receivedBytes,
+    };
     const { mux } = connection;
     const streams = { stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
-    const params = { job, streams, ...this.#reattachStdin(mux), ...offsets, window_bytes: STREAM_WINDOW_BYTES };
+    const params = {
+      job,
+      streams,
+      ...this.#reattachStdin(mux),
+      ...offsets,
+      window_bytes: STREAM_WINDOW_BYTES,
+    };
     return this.#request(connection, 'attach', params);
   }
 
@@ -180,7 +210,11 @@ export class JobSession {
     return { stdin_stream: id };
   }
 
-  #request(connection: ApiConnection, method: 'submit' | 'attach', params: object): Promise<RunObject> {
+  #request(
+    connection: ApiConnection,
+    method: 'submit' | 'attach',
+    params: object,
+  ): Promise<RunObject> {
     const onEvent = (event: JobEvent | GroupEvent): void => {
       if (event.kind === 'accepted') this.#onAccepted(event.job as JobId);
       else if (event.kind === 'state') this.#io.onEvent?.(event);
@@ -207,7 +241,8 @@ export class JobSession {
     const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.reconnect()));
     if (next !== null) return next;
     if (this.#cancelled.signal.aborted) {
-      const text = "its end was asked for while this machine's daemon was being restarted; nothing was run";
+      const text =
+        "its end was asked for while this machine's daemon was being restarted; nothing was run";
       throw new MeshError('cancelled', text);
     }
     const text = `this machine's daemon went away and did not come back: start it with \`${cliCommand('up')}\`; nothing was run`;
@@ -226,7 +261,9 @@ export class JobSession {
     this.#io.onEvent?.({ kind: 'state', state: 'running', node: null, detail });
     const next = await this.#unlessCancelled(this.#link.reconnect());
     if (next !== null) return next;
-    const how = this.#cancelled.signal.aborted ? 'its end was asked for meanwhile' : 'it did not come back';
+    const how = this.#cancelled.signal.aborted
+      ? 'its end was asked for meanwhile'
+      : 'it did not come back';
     const fate = `job ${job} is ended when it starts again, or by the node it runs on`;
     const text = `the connection to this machine's daemon was lost, and ${how}: ${fate}; ${remedy}`;
     throw new MeshError('lost', text, lost);

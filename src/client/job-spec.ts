@@ -28,13 +28,23 @@ export const REQUIRES_NOTHING: Requirements = {
   cpus: null,
   memory_bytes: null,
 };
-const SENDS_PROJECT: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
+const SENDS_PROJECT: SyncSpec = {
+  root: null,
+  include: [],
+  exclude: [],
+  outputs: [],
+  returns: true,
+  clean: false,
+};
 
 /** What a command inherits that only this process knows. */
 function callersContext(): Pick<JobSpec, 'context'> {
   const limits = callersLimits();
   const niceness = getPriority();
-  const context = { ...(Object.keys(limits).length > 0 && { limits }), ...(niceness > 0 && { niceness }) };
+  const context = {
+    ...(Object.keys(limits).length > 0 && { limits }),
+    ...(niceness > 0 && { niceness }),
+  };
   return Object.keys(context).length === 0 ? {} : { context };
 }
 
@@ -69,10 +79,13 @@ export function environmentOf(
 ): Pick<JobSpec, 'env' | 'named_env'> {
   const env = inheritedVariables(here);
   const names = new Set<string>();
-  for (const [name, given] of Array.isArray(named) ? named.map(splitAtEquals) : Object.entries(named)) {
+  for (const [name, given] of Array.isArray(named)
+    ? named.map(splitAtEquals)
+    : Object.entries(named)) {
     const value = given ?? here[name];
     const fault =
-      variableNameFault(name) ?? (value === undefined ? `${name} is not set here; give ${name}=VALUE` : null);
+      variableNameFault(name) ??
+      (value === undefined ? `${name} is not set here; give ${name}=VALUE` : null);
     if (fault !== null || value === undefined)
       throw new MeshError('bad_argument', `${option}: ${fault}; nothing was run`);
     env[name] = value;
@@ -83,9 +96,15 @@ export function environmentOf(
 }
 
 /** Validates the lock names that a user gave. @param option the option's name, which begins the error message */
-export function checkedLocks(names: readonly string[] = [], option: string): Pick<JobSpec, 'locks'> {
+export function checkedLocks(
+  names: readonly string[] = [],
+  option: string,
+): Pick<JobSpec, 'locks'> {
   const odd = names.find((name) => !LOCK_NAME.test(name));
-  const fault = odd === undefined ? `: give at most ${LOCKS_MAX}` : ` ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`;
+  const fault =
+    odd === undefined
+      ? `: give at most ${LOCKS_MAX}`
+      : ` ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`;
   if (odd !== undefined || names.length > LOCKS_MAX)
     throw new MeshError('bad_argument', `${option}${fault}; nothing was run`);
   return names.length === 0 ? {} : { locks: [...names] };

@@ -40,12 +40,22 @@ async function sizeOf(api: ApiClient, log: Log): Promise<number> {
 }
 
 /** The offsets at which lines begin within a byte range, in order: all of them, or at least the last `wanted`. */
-async function lineStarts(api: ApiClient, log: Log, from: number, to: number, wanted: number): Promise<number[]> {
+async function lineStarts(
+  api: ApiClient,
+  log: Log,
+  from: number,
+  to: number,
+  wanted: number,
+): Promise<number[]> {
   const enough = new AbortController();
   let starts: number[] = [];
   let offset = from;
   const onBytes = (bytes: Uint8Array): void => {
-    for (let at = bytes.indexOf(NEWLINE); at >= 0 && offset + at < to; at = bytes.indexOf(NEWLINE, at + 1))
+    for (
+      let at = bytes.indexOf(NEWLINE);
+      at >= 0 && offset + at < to;
+      at = bytes.indexOf(NEWLINE, at + 1)
+    )
       starts.push(offset + at + 1);
     if (starts.length > 2 * wanted) starts = starts.slice(-wanted);
     offset += bytes.byteLength;
@@ -54,6 +64,9 @@ async function lineStarts(api: ApiClient, log: Log, from: number, to: number, wa
   const onGap = (_from: number, gapEnd: number): void => {
     offset = gapEnd;
   };
-  await api.logs({ ...log, offset: from, follow: false }, { onBytes, onGap, signal: enough.signal });
+  await api.logs(
+    { ...log, offset: from, follow: false },
+    { onBytes, onGap, signal: enough.signal },
+  );
   return starts;
 }

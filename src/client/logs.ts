@@ -30,7 +30,11 @@ export const gapText = (stream: LogStream, from: number, to: number): string =>
   `bytes ${from} to ${to} of ${stream === 'merged' ? 'the output' : stream} were dropped: the job wrote more than is kept (jobs.output_max_bytes), or the disk of its node was full`;
 
 /** Reads a log, and skips its gaps. With `follow`, reads on until the job ends, also over lost links and reruns. */
-export async function readLogs(link: DaemonLink, request: LogsRequest, io: LogsIo): Promise<ApiResults['logs']> {
+export async function readLogs(
+  link: DaemonLink,
+  request: LogsRequest,
+  io: LogsIo,
+): Promise<ApiResults['logs']> {
   let { job, offset } = request;
   let attempt: number | null = null;
   let emptyPieces = 0;
@@ -43,7 +47,8 @@ export async function readLogs(link: DaemonLink, request: LogsRequest, io: LogsI
     }
     const { answer } = piece;
     ({ job, attempt } = answer);
-    if (io.signal?.aborted === true) return { ...answer, from: request.offset, next_offset: piece.nextOffset };
+    if (io.signal?.aborted === true)
+      return { ...answer, from: request.offset, next_offset: piece.nextOffset };
     if (answer.run_again !== null) {
       attempt = answer.run_again;
       io.onAttempt?.(attempt);
@@ -63,7 +68,11 @@ export async function readLogs(link: DaemonLink, request: LogsRequest, io: LogsI
 }
 
 /** The gaps around a piece, as [from, to]: at most one before its first byte and one after its last. */
-function gapsIn(answer: ApiResults['logs'], offset: number, nextOffset: number): [number, number][] {
+function gapsIn(
+  answer: ApiResults['logs'],
+  offset: number,
+  nextOffset: number,
+): [number, number][] {
   const before: [number, number][] = answer.from > offset ? [[offset, answer.from]] : [];
   return answer.next_offset > nextOffset ? [...before, [nextOffset, answer.next_offset]] : before;
 }

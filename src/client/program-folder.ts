@@ -29,12 +29,22 @@ const FILE_LIST = 'dist/files.json';
 type PackedFile = readonly [path: string, isExecutable: boolean, base64: string];
 
 export const manifestOf = (root: string) =>
-  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string; files?: readonly string[] };
+  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+    version: string;
+    files?: readonly string[];
+  };
 
 /** An upgrade's folder lies beside the package, so that a rename installs the new one. npm ignores dot folders. */
-export function upgradePaths(root: string): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
+export function upgradePaths(
+  root: string,
+): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
   const folder = join(dirname(root), `.${basename(root)}.upgrade`);
-  return { folder, lock: join(folder, 'lock'), fresh: join(folder, 'new'), old: join(folder, 'old') };
+  return {
+    folder,
+    lock: join(folder, 'lock'),
+    fresh: join(folder, 'new'),
+    old: join(folder, 'old'),
+  };
 }
 
 /** Locks the package, not the home, since several nodes may share it. @throws MeshError `refused` if it is locked */
@@ -42,7 +52,9 @@ export function lockForUpgrade(root: string): Promise<Lock> {
   const { folder, lock } = upgradePaths(root);
   mkdirSync(folder, { recursive: true });
   return acquireLock(lock).catch((error: unknown) => {
-    throw hasCode(error, 'already_running') ? new MeshError('refused', 'another upgrade is under way') : error;
+    throw hasCode(error, 'already_running')
+      ? new MeshError('refused', 'another upgrade is under way')
+      : error;
   });
 }
 
@@ -50,13 +62,15 @@ function filesAt(root: string, path: string): PackedFile[] {
   const place = join(root, path);
   const stats = statSync(place, { throwIfNoEntry: false });
   if (stats === undefined) return [];
-  if (!stats.isDirectory()) return [[path, (stats.mode & 0o100) !== 0, readFileSync(place, 'base64')]];
+  if (!stats.isDirectory())
+    return [[path, (stats.mode & 0o100) !== 0, readFileSync(place, 'base64')]];
   return readdirSync(place)
     .sort()
     .flatMap((name) => filesAt(root, join(path, name)));
 }
 
-export const sha256Of = (bytes: string | Buffer): string => createHash('sha256').update(bytes).digest('hex');
+export const sha256Of = (bytes: string | Buffer): string =>
+  createHash('sha256').update(bytes).digest('hex');
 
 const packageFiles = (root: string): PackedFile[] =>
   ['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path));
@@ -88,18 +102,31 @@ export function packProgram(root: string): Buffer {
 
 /** Unpacks a package and flushes each file, so that the files survive a power cut after the folder is renamed. */
 export function unpackProgram(packed: Buffer, to: string): void {
-  const files = JSON.parse(gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString()) as PackedFile[];
+  const files = JSON.parse(
+    gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString(),
+  ) as PackedFile[];
   for (const [path, isExecutable, content] of files) {
     const place = join(to, path);
-    if (!place.startsWith(`${to}/`)) throw new MeshError('bad_argument', `${path} lies outside of the package`);
+    if (!place.startsWith(`${to}/`))
+      throw new MeshError('bad_argument', `${path} lies outside of the package`);
     mkdirSync(dirname(place), { recursive: true });
-    writeFileSync(place, content, { encoding: 'base64', mode: isExecutable ? 0o777 : 0o666, flush: true });
+    writeFileSync(place, content, {
+      encoding: 'base64',
+      mode: isExecutable ? 0o777 : 0o666,
+      flush: true,
+    });
   }
 }
 
 /** The names in a package's folder that are no part of the package. */
 export function namesBesidePackage(root: string): string[] {
-  const own = ['package.json', 'node_modules', '.DS_Store', PREVIOUS, ...(manifestOf(root).files ?? [])];
+  const own = [
+    'package.json',
+    'node_modules',
+    '.DS_Store',
+    PREVIOUS,
+    ...(manifestOf(root).files ?? []),
+  ];
   return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
 }
 
@@ -118,10 +145,12 @@ export function whyIrreplaceable(root: string, newVersion: string): string | nul
   if (others.includes('.git'))
     return `runs from the git checkout ${root}. Run there: git pull && npm ci && meshwork restart`;
   const remedy = 'Update it there as it was installed, then run `meshwork restart`';
-  if (others.length > 0) return `runs from ${root}, which has more than the package (${namesOf(others)}). ${remedy}`;
+  if (others.length > 0)
+    return `runs from ${root}, which has more than the package (${namesOf(others)}). ${remedy}`;
   const isWritable = (folder: string): boolean =>
     ifThere(() => accessSync(folder, constants.W_OK), ['EACCES', 'EPERM', 'EROFS']) !== null;
-  if (statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable)) return null;
+  if (statSync(root).uid === process.geteuid?.() && [root, dirname(root)].every(isWritable))
+    return null;
   return `runs from ${root}, which is another account's or cannot be written. ${remedy}`;
 }
 

@@ -11,6 +11,8 @@ export function projectRecords({ workspaces }: Home) {
   return {
     projects: new ProjectRegistry(join(workspaces, 'projects.json'), silentLogger).all,
     // No changes are expected with `--no-return`, or from a batch's duplicate of a slow job (`isSecondCopy`).
-    pending: jobs.filter(({ returns, stage, terms }) => returns && stage !== 'home' && !terms.isSecondCopy),
+    pending: jobs.filter(
+      ({ returns, stage, terms }) => returns && stage !== 'home' && !terms.isSecondCopy,
+    ),
   };
 }

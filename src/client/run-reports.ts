@@ -10,9 +10,14 @@ export function refusalReport(error: unknown, cwd: string | null): RunReport {
   const code = errorCodeOf(error);
   const lost = code === 'lost';
   const reason = lost ? 'lost' : code === 'cancelled' ? 'cancelled' : 'refused';
-  const notices = lost ? ['the command may have run, wholly or in part: look before it is run again'] : [];
+  const notices = lost
+    ? ['the command may have run, wholly or in part: look before it is run again']
+    : [];
   const record = { ...NO_RECORD, job: '', state: 'finished', cwd, reason, notices } as const;
-  return { ...runObjectOf({ ...record, error: { code, message: messageOf(error) } }), job_id: null };
+  return {
+    ...runObjectOf({ ...record, error: { code, message: messageOf(error) } }),
+    job_id: null,
+  };
 }
 
 /** Whether the command ran to its own end or its time limit, so that there is no reason to run it again. */
@@ -44,5 +49,7 @@ const NAMES_THAT_STAY = /^(.+?)(?: and \d+ more)? stays? on /;
 /** Whether a notice says why this stayed and how it comes. That way may be another one than `--out`. */
 export function isExplained({ path }: LeftThere, notices: readonly string[]): boolean {
   const name = namesOf([path]);
-  return notices.some((notice) => NAMES_THAT_STAY.exec(notice)?.[1]?.split(', ').includes(name) === true);
+  return notices.some(
+    (notice) => NAMES_THAT_STAY.exec(notice)?.[1]?.split(', ').includes(name) === true,
+  );
 }

@@ -23,7 +23,9 @@ export class SeenEnds {
   /** Marks a job's end as seen. @returns false if it was marked before or can't be marked, so a report may repeat */
   mark(job: string): boolean {
     ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), CREATE_ERRORS);
-    return ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), CREATE_ERRORS) !== null;
+    return (
+      ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), CREATE_ERRORS) !== null
+    );
   }
 
   has(job: string): boolean {

@@ -1,5 +1,9 @@
 import type { Readable } from 'node:stream';
-import { STREAM_WINDOW_BYTES, type OutgoingStream, type StreamMux } from '../protocol/stream-mux.ts';
+import {
+  STREAM_WINDOW_BYTES,
+  type OutgoingStream,
+  type StreamMux,
+} from '../protocol/stream-mux.ts';
 
 /** If the handler returns a promise, at most two more windows (2 MiB) are delivered until that promise settles. */
 export type OutputHandler = (bytes: Uint8Array) => void | Promise<void>;

@@ -4,7 +4,12 @@ import { delimiter, dirname } from 'node:path';
 import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
 import { isVersionedPath, stablePath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
-import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '../platform/service/service-host.ts';
+import type {
+  ServiceCommand,
+  ServiceHost,
+  ServiceScope,
+  ServiceState,
+} from '../platform/service/service-host.ts';
 import { Systemd } from '../platform/service/systemd.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
@@ -54,7 +59,9 @@ const serviceNameOf = (home: Home): string =>
 /** Turns a shell's PATH into one for a daemon that starts with the machine. */
 export function stableSearchPath(path: string): string {
   const node = stablePath(process.execPath);
-  const given = path.split(delimiter).filter((folder) => !TRANSIENT_FOLDER.test(folder) && !isShimFolder(folder));
+  const given = path
+    .split(delimiter)
+    .filter((folder) => !TRANSIENT_FOLDER.test(folder) && !isShimFolder(folder));
   // Jobs must find the Node.js that runs the daemon, even if a version manager has moved it since.
   const folders = given.includes(dirname(node)) ? given : [dirname(node), ...given];
   return [...new Set(folders)].join(delimiter);
@@ -66,7 +73,8 @@ function readRecord(home: Home): ServiceRecord | null {
     if (text === null) return null;
     const record = JSON.parse(text) as Partial<ServiceRecord>;
     // Another program's file of this name must be neither rewritten nor removed, nor the file that it names.
-    if (typeof record.sum !== 'string' || !Array.isArray(record.flags)) throw new Error('meshwork has not written it');
+    if (typeof record.sum !== 'string' || !Array.isArray(record.flags))
+      throw new Error('meshwork has not written it');
     return record as ServiceRecord;
   } catch (error) {
     const remedy = `move it away and run \`${cliCommand('service install --force')}\``;
@@ -131,8 +139,14 @@ export class SystemService {
       writeTemporary(this.file, ' '.repeat(UNIT_BYTES_MAX));
       rmSync(temporaryOf(this.file));
     } catch (error) {
-      const why = fileFault(error, this.file)?.message ?? `${this.file} cannot be written: ${messageOf(error)}`;
-      throw new MeshError('io', `${why.replace(/\.$/, '')}. Nothing was changed, and a running daemon goes on`, error);
+      const why =
+        fileFault(error, this.file)?.message ??
+        `${this.file} cannot be written: ${messageOf(error)}`;
+      throw new MeshError(
+        'io',
+        `${why.replace(/\.$/, '')}. Nothing was changed, and a running daemon goes on`,
+        error,
+      );
     }
   }
 
@@ -142,7 +156,9 @@ export class SystemService {
 
   /** Whether the file has exactly this content already. */
   isCurrent(start: ServiceStart): boolean {
-    return this.#fileText() === this.host.textOf(this.#commandOf(this.#recordOf(start), start.cliPath));
+    return (
+      this.#fileText() === this.host.textOf(this.#commandOf(this.#recordOf(start), start.cliPath))
+    );
   }
 
   /** Writes the file and has the manager read it. @throws MeshError `refused`, `io` */
@@ -162,7 +178,8 @@ export class SystemService {
 
   /** Starts the daemon, once the manager has noticed the end of the last one. A file changed by hand stays as it is. */
   async start(start: ServiceStart): Promise<void> {
-    const isUpToDate = ({ pid }: ServiceState): true | null => pid === null || system.process(pid) !== null || null;
+    const isUpToDate = ({ pid }: ServiceState): true | null =>
+      pid === null || system.process(pid) !== null || null;
     await pollFor(() => this.host.state().then(isUpToDate), RECHECK_MS, EXIT_SEEN_MS_MAX);
     await this.renew(start);
     await this.host.start();
@@ -217,7 +234,10 @@ export class SystemService {
 
   /** @throws MeshError `bad_argument` if a word or variable has a control character */
   #commandOf({ flags, env, path }: ServiceRecord, cliPath: string): ServiceCommand {
-    const words = [stablePath(process.execPath), ...daemonArguments(stablePath(cliPath), this.#home, flags)];
+    const words = [
+      stablePath(process.execPath),
+      ...daemonArguments(stablePath(cliPath), this.#home, flags),
+    ];
     const all = { PATH: stableSearchPath(path), [MALLOC_ARENAS.name]: MALLOC_ARENAS.value, ...env };
     const odd = [...words, ...Object.values(all)].find((text) => CONTROL.test(text));
     if (odd !== undefined) {

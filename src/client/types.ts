@@ -6,7 +6,14 @@ export type { LoadSample, LogRead, LogStream } from '../protocol/job-query.ts';
 export type { NodeAway, JobRecord, JobTrace } from '../protocol/job-record.ts';
 export type { Steered, Steering } from '../protocol/steering.ts';
 export type { StopSignal } from '../protocol/jobs.ts';
-export type { Command, JobSpec, Requirements, SyncSpec, Target, TerminalSize } from '../protocol/job-spec.ts';
+export type {
+  Command,
+  JobSpec,
+  Requirements,
+  SyncSpec,
+  Target,
+  TerminalSize,
+} from '../protocol/job-spec.ts';
 export type { ApiClient } from './api-client.ts';
 export type { PlainMethod } from './connection.ts';
 export type { JobHandle } from './job-session.ts';

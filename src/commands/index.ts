@@ -33,6 +33,13 @@ export {
   whatItSurelyChanges,
 } from './outside-files.ts';
 export { callsOf, directoryFrom, readPins, readScripts } from './tools/tool-calls.ts';
-export { type Caller, toolsAsCalled, toolSettings, viewNeedsOf, whatIsOutside, whatLocks } from './tools/tool-needs.ts';
+export {
+  type Caller,
+  toolsAsCalled,
+  toolSettings,
+  viewNeedsOf,
+  whatIsOutside,
+  whatLocks,
+} from './tools/tool-needs.ts';
 export { programsChosen, whatToolsChange } from './tools/tool-writes.ts';
 export { otherSettings, settingsForOlder } from './tools/user-settings.ts';

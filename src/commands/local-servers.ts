@@ -3,11 +3,20 @@
 import { relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
 import type { NamedPort } from './rules/environment/local-ports.ts';
-import { localPortsInFile, localPortsInWords, localPortsNamedBy } from './rules/environment/local-ports.ts';
+import {
+  localPortsInFile,
+  localPortsInWords,
+  localPortsNamedBy,
+} from './rules/environment/local-ports.ts';
 import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
 import { classifySecret } from './rules/secret-files.ts';
 import { system } from '../platform/system/this-system.ts';
-import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
+import {
+  type ClientEnvironment,
+  type JobContext,
+  type JobSpec,
+  PORTS_MAX,
+} from '../protocol/job-spec.ts';
 import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
@@ -65,17 +74,24 @@ async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> 
     return paths.flatMap((path, at) => localPortsInFile(relative(root, path), texts[at] ?? ''));
   };
   const named = calls.flatMap(({ invocation: { argv }, folder }) =>
-    argv.flatMap(({ text }) => (/\.\w+$/.test(text) ? resolve(folder, text.replace(/^-[\w-]+=/, '')) : [])),
+    argv.flatMap(({ text }) =>
+      /\.\w+$/.test(text) ? resolve(folder, text.replace(/^-[\w-]+=/, '')) : [],
+    ),
   );
   // A secret file that is sent is already listed among the settings files.
-  const plain = [...new Set(named)].filter((path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain');
+  const plain = [...new Set(named)].filter(
+    (path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain',
+  );
   const ofSettings = portsCache.get(settings) ?? (await portsIn(settings));
   portsCache.set(settings, ofSettings);
   return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];
 }
 
 /** Finds the servers on localhost that a command's variables, words or files name, and picks the ports to tunnel. */
-export async function findLocalServers(outgoing: OutgoingJob, access: ServerAccess | undefined): Promise<ServerNeeds> {
+export async function findLocalServers(
+  outgoing: OutgoingJob,
+  access: ServerAccess | undefined,
+): Promise<ServerNeeds> {
   const { spec, variables, calls, classified, terms, isNamed } = outgoing;
   const inherited = portsCache.get(variables) ?? localPortsNamedBy(variables);
   portsCache.set(variables, inherited);
@@ -86,7 +102,8 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
     ),
     ...(await portsInFiles(outgoing)),
   ];
-  const listening = inherited.length + ofLine.length === 0 ? new Set() : await system.listeningPorts();
+  const listening =
+    inherited.length + ofLine.length === 0 ? new Set() : await system.listeningPorts();
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const silentPorts = [...inherited, ...ofLine].filter(({ port }) => !listening.has(port));
   const [first] = needed;
@@ -100,7 +117,10 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
   const left = needed.find(({ port }) => !back.includes(port));
   const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);
   const remedy = isUnsent ? `, and it is not sent along (\`--env ${left?.by}\` sends it)` : '';
-  const served = left === undefined ? null : ({ code: 'files', text: `${listenerText(left)}${remedy}` } as const);
+  const served =
+    left === undefined
+      ? null
+      : ({ code: 'files', text: `${listenerText(left)}${remedy}` } as const);
   const ofOlder = `runs an older meshwork, which leads no port back here, and ${listenerText(first)}`;
   return {
     served,
@@ -109,7 +129,8 @@ export async function findLocalServers(outgoing: OutgoingJob, access: ServerAcce
     workspace: terms && {
       ...terms,
       staysHere: terms.staysHere ?? served,
-      whyAvoided: (node) => terms.whyAvoided(node) ?? (access?.isOlder(node) === true ? ofOlder : null),
+      whyAvoided: (node) =>
+        terms.whyAvoided(node) ?? (access?.isOlder(node) === true ? ofOlder : null),
     },
   };
 }

@@ -37,7 +37,10 @@ export interface ReasonToStay {
  * Finds the files that lie outside the synced folders, except files of the system that are only read.
  * @returns at most FOUND_MAX files, as written or relative to the directory
  */
-export async function filesOutside({ roots, cwd }: JobFolders, files: readonly NamedFile[]): Promise<string[]> {
+export async function filesOutside(
+  { roots, cwd }: JobFolders,
+  files: readonly NamedFile[],
+): Promise<string[]> {
   const isInside = (place: string): boolean => roots.some((root) => isAtOrBelow(root, place));
   const found = new Set<string>();
   let from: string | undefined;
@@ -53,7 +56,9 @@ export async function filesOutside({ roots, cwd }: JobFolders, files: readonly N
     const isShared = (one: string): boolean => isRead && isAbsolute(path) && isSystemPath(one);
     // A path such as `/home/$(whoami)/app` may be the project itself.
     const mayBeRoot =
-      !isChanged && place.endsWith(UNKNOWN) && roots.some((root) => root.startsWith(place.replace(/[*…].*/s, '')));
+      !isChanged &&
+      place.endsWith(UNKNOWN) &&
+      roots.some((root) => root.startsWith(place.replace(/[*…].*/s, '')));
     if ((isRead && isInside(place)) || isShared(place) || mayBeRoot) continue;
     checks += 1;
     const real = checks > CHECKS_MAX ? place : await placeOnDisk(place, file);
@@ -81,11 +86,16 @@ async function placeOnDisk(place: string, file: NamedFile): Promise<string | nul
   // A word that looks like a file in `/` is more often a regular expression or a route.
   if (real === '/') return null;
   const isPattern = /[*…]/.test(missing[0] ?? '');
-  return file.access === 'name' || isPattern || (file.access === 'read' && missing.length === 1) ? whole : null;
+  return file.access === 'name' || isPattern || (file.access === 'read' && missing.length === 1)
+    ? whole
+    : null;
 }
 
 /** The real path of as much of a path as exists, and the names that follow. */
-async function nearest(path: string, links = 0): Promise<{ readonly real: string; readonly missing: string[] }> {
+async function nearest(
+  path: string,
+  links = 0,
+): Promise<{ readonly real: string; readonly missing: string[] }> {
   const real = path === '/' ? path : await whenThere(userFiles.realpath(path), UNREADABLE);
   if (real !== null) return { real, missing: [] };
   const above = await nearest(dirname(path), links);
@@ -96,7 +106,8 @@ async function nearest(path: string, links = 0): Promise<{ readonly real: string
   return { real: above.real, missing: [...above.missing, basename(path)] };
 }
 
-const changesThere = (node: string): string => `on ${node} it changes the files of ${node}, not those of this machine`;
+const changesThere = (node: string): string =>
+  `on ${node} it changes the files of ${node}, not those of this machine`;
 const reasonToStay = (text: string, there: ReasonToStay['there']): ReasonToStay => ({
   reason: { code: 'files', text: escapeControls(text) },
   there,
@@ -121,21 +132,29 @@ export async function whatItChanges(
     const found = await filesOutside(place, changed);
     if (found.length > 0) texts.push(`${verb} ${namesOf(found)}`);
   }
-  if (texts.length > 0) return reasonToStay(`it ${texts.join(' and ')}, outside the project`, changesThere);
+  if (texts.length > 0)
+    return reasonToStay(`it ${texts.join(' and ')}, outside the project`, changesThere);
   const shownWord = ({ word = '' }: NamedFile): string => word.slice(0, WORD_CHARS_MAX);
   const owned = files.find(({ access }) => access === 'owner');
   if (owned !== undefined) {
     const name = owned.path.startsWith(UNKNOWN) ? shownWord(owned) : owned.path;
-    return reasonToStay(`it changes the owner or ACL of ${name}, and these do not travel`, changesThere);
+    return reasonToStay(
+      `it changes the owner or ACL of ${name}, and these do not travel`,
+      changesThere,
+    );
   }
   const unsure = files.filter(({ access, path }) => access === 'name' && isSystemPath(path));
   const named = await filesOutside(place, unsure);
   const maybeTheirs = (node: string): string => `on ${node} these are the files of ${node}`;
-  if (named.length > 0) return reasonToStay(`it may change ${namesOf(named)}, outside the project`, maybeTheirs);
+  if (named.length > 0)
+    return reasonToStay(`it may change ${namesOf(named)}, outside the project`, maybeTheirs);
   const unknown = files.find((file) => isChange(file) && file.path.startsWith(UNKNOWN));
   if (unknown === undefined) return doubt === null ? null : reasonToStay(doubt, null);
   const text = `it changes a path that is known only when it runs (${shownWord(unknown)})`;
-  return reasonToStay(text, (node) => `if that lies outside the project, then ${changesThere(node)}`);
+  return reasonToStay(
+    text,
+    (node) => `if that lies outside the project, then ${changesThere(node)}`,
+  );
 }
 
 /**
@@ -147,7 +166,10 @@ export function whatItSurelyChanges(
   files: readonly NamedFile[],
 ): Promise<ReasonToStay | null> {
   const known = files.filter(({ path, access }) => access === 'owner' || /^[~/]/.test(path));
-  return whatItChanges({ cwd, roots: [...roots, '/tmp', '/private/tmp', tmpdir()] }, { files: known, doubt: null });
+  return whatItChanges(
+    { cwd, roots: [...roots, '/tmp', '/private/tmp', tmpdir()] },
+    { files: known, doubt: null },
+  );
 }
 
 /** The reason to stay on this machine for a command that needs something which other nodes lack. */
@@ -155,7 +177,11 @@ export const stayForMissing = (reason: StaysHere | null): ReasonToStay | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 
 /** The warnings for a user who has named a node for a command that would otherwise have stayed here. */
-export function noticesThere(tied: ReasonToStay | null, needs: Pick<LineNeeds, 'installer'>, node: string): string[] {
+export function noticesThere(
+  tied: ReasonToStay | null,
+  needs: Pick<LineNeeds, 'installer'>,
+  node: string,
+): string[] {
   const { installer } = needs;
   const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
   if (installer === null || tied?.there === changesThere) return reported;
@@ -177,7 +203,9 @@ interface Repository {
 }
 
 /** For each git variable: what it names, and the path that git uses without it (null if there is none). */
-const GIT_VARIABLES: Readonly<Record<string, readonly [what: string, usual: (of: Repository) => string | null]>> = {
+const GIT_VARIABLES: Readonly<
+  Record<string, readonly [what: string, usual: (of: Repository) => string | null]>
+> = {
   GIT_DIR: ['repository', ({ own }) => own],
   GIT_WORK_TREE: ['work tree', ({ top }) => top],
   GIT_COMMON_DIR: ['repository', ({ shared }) => shared],
@@ -217,15 +245,25 @@ export async function gitReasonToStay(
     // Git resolves these two variables before it changes to the top of the work tree.
     const from = name === 'GIT_DIR' || name === 'GIT_WORK_TREE' ? cwd : (found?.top ?? cwd);
     if (place === null || (await realPathOf(resolve(from, value))) !== (await realPathOf(place)))
-      return held(`${name} names ${namesOf([value])}, and only git on this machine has that ${what}`);
+      return held(
+        `${name} names ${namesOf([value])}, and only git on this machine has that ${what}`,
+      );
   }
   const message =
-    set.length === 0 ? undefined : calls.flatMap(({ words }) => words).find((one) => MESSAGE_FILE.test(one));
-  if (message !== undefined) return held(`it names ${namesOf([message])}, which git keeps on this machine`);
+    set.length === 0
+      ? undefined
+      : calls.flatMap(({ words }) => words).find((one) => MESSAGE_FILE.test(one));
+  if (message !== undefined)
+    return held(`it names ${namesOf([message])}, which git keeps on this machine`);
   const settings = valueOf('GIT_CONFIG_PARAMETERS');
   if (!settings.includes('/')) return null;
-  const { outside } = findOutsidePath(settings, { roots: roots ?? [cwd], topNames: new Set(await reader.names('/')) });
-  return outside === null ? null : held(`GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`);
+  const { outside } = findOutsidePath(settings, {
+    roots: roots ?? [cwd],
+    topNames: new Set(await reader.names('/')),
+  });
+  return outside === null
+    ? null
+    : held(`GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`);
 }
 
 /** The repository that git finds from a folder if no variable names one (gitrepository-layout(5)). */
@@ -234,7 +272,11 @@ async function repositoryAt(cwd: string, reader: SmallFileReader): Promise<Repos
     const mark = join(top, '.git');
     if (!(await reader.exists(mark))) continue;
     const own = resolve(top, /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1] ?? mark);
-    return { top, own, shared: resolve(own, (await reader.text(join(own, 'commondir')))?.trim() ?? '.') };
+    return {
+      top,
+      own,
+      shared: resolve(own, (await reader.text(join(own, 'commondir')))?.trim() ?? '.'),
+    };
   }
   return null;
 }

@@ -14,7 +14,12 @@ export const CHANGE_PACKS_FOLDER = 'changes-for';
 export type ReportStep = (
   step:
     | { readonly t: 'begin' }
-    | { readonly t: 'want'; readonly want: Uint8Array; readonly objects: number; readonly bytes: number }
+    | {
+        readonly t: 'want';
+        readonly want: Uint8Array;
+        readonly objects: number;
+        readonly bytes: number;
+      }
     | { readonly t: 'received'; readonly objects: number; readonly bytes: number }
     | { readonly t: 'placed'; readonly files: number },
 ) => Promise<Result<Uint8Array | null, TreeRefusal>>;

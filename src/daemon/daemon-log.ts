@@ -8,7 +8,8 @@ type Level = keyof Logger;
 function ignoreFailure(): void {}
 
 function loggerOf(write: (level: Level, message: string, fields?: LogFields) => void): Logger {
-  const at = (level: Level) => (message: string, fields?: LogFields) => write(level, message, fields);
+  const at = (level: Level) => (message: string, fields?: LogFields) =>
+    write(level, message, fields);
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
@@ -33,12 +34,16 @@ export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger
       file.append(Buffer.from(line));
       broken = false;
     } catch (error) {
-      if (!broken) process.stderr.write(`meshwork: ${options.path} can't be written: ${String(error)}\n`);
+      if (!broken)
+        process.stderr.write(`meshwork: ${options.path} can't be written: ${String(error)}\n`);
       broken = true;
     }
     if (options.alsoStderr) process.stderr.write(line);
   };
-  const logger = pino({ level: options.level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, { write });
+  const logger = pino(
+    { level: options.level, base: null, timestamp: pino.stdTimeFunctions.isoTime },
+    { write },
+  );
   const all = loggerOf((level, message, fields = {}) => logger[level](fields, message));
   const { log, flush } = limitLog(all, () => performance.now());
   return {
@@ -65,12 +70,20 @@ interface Kind {
 }
 
 /** Drops and counts lines of a kind that come too often, so that no peer can make this node's log fill the disk. */
-export function limitLog(log: Logger, nowMs: () => number): { readonly log: Logger; flush(): void } {
+export function limitLog(
+  log: Logger,
+  nowMs: () => number,
+): { readonly log: Logger; flush(): void } {
   const kinds = new RecentMap<string, Kind>(LOG_KINDS_MAX);
 
   const limited = loggerOf((level, message, fields) => {
     const key = `${message}\n${fields?.['peer'] ?? ''}`;
-    const kind = kinds.getOrCreate(key, () => ({ level, sinceMs: nowMs(), lines: 0, suppressed: 0 }));
+    const kind = kinds.getOrCreate(key, () => ({
+      level,
+      sinceMs: nowMs(),
+      lines: 0,
+      suppressed: 0,
+    }));
     if (nowMs() - kind.sinceMs >= LOG_WINDOW_MS) [kind.sinceMs, kind.lines] = [nowMs(), 0];
     if (kind.lines >= LOG_LINES_PER_WINDOW_MAX) return void (kind.suppressed += 1);
     kind.lines += 1;

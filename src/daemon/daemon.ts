@@ -16,7 +16,16 @@ import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
 import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
 import type { LeaseId, Logger } from '../util/index.ts';
-import { base32, errorCodeOf, hasCode, MeshError, messageOf, seededRandom, tryOrWarn, VERSION } from '../util/index.ts';
+import {
+  base32,
+  errorCodeOf,
+  hasCode,
+  MeshError,
+  messageOf,
+  seededRandom,
+  tryOrWarn,
+  VERSION,
+} from '../util/index.ts';
 import { classListsWith } from '../commands/rules/classify.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { replaceFile } from '../platform/replace-file.ts';
@@ -37,7 +46,10 @@ export interface DaemonFlags extends ConfigFlags {
   readonly detached: boolean;
 }
 
-export interface DaemonOptions extends Pick<NodeSetup, 'home' | 'runnerPath' | 'mdnsWorkerUrl' | 'workspaceWorkerUrl'> {
+export interface DaemonOptions extends Pick<
+  NodeSetup,
+  'home' | 'runnerPath' | 'mdnsWorkerUrl' | 'workspaceWorkerUrl'
+> {
   readonly flags: DaemonFlags;
   /** `flags` as command-line arguments, for the daemon that takes over at `restart`. */
   readonly flagWords: readonly string[];
@@ -100,14 +112,19 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { home, flags } = options;
   const { config, warnings } = loadConfig(home.config, process.env, flags);
   const lists = classListsWith(config.classes);
-  if (!lists.ok) throw new MeshError('bad_config', `${home.config}: classes: ${lists.error}; nothing was started`);
+  if (!lists.ok)
+    throw new MeshError(
+      'bad_config',
+      `${home.config}: classes: ${lists.error}; nothing was started`,
+    );
   // Until both have passed, the folder may be one of the user's, named by mistake.
   requireFreeNames(home);
   const identity = await loadOrCreateIdentity(home.identity, Date.now());
   const logging = { path: home.daemonLog, level: config.log.level, bytesMax: config.log.bytes_max };
   const { log, close: closeLog } = openDaemonLog({ ...logging, alsoStderr: !flags.detached });
   if (flags.detached) leaveJobGroup(log);
-  for (const folder of [home.jobs, home.workspaces]) mkdirSync(folder, { recursive: true, mode: 0o700 });
+  for (const folder of [home.jobs, home.workspaces])
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
   const { bytes_max: bytesMax, segments: segmentsMax } = config.audit;
   const audit = openAuditLog(home.auditLog, { bytesMax, segmentsMax }, log);
   for (const warning of warnings) log.warn(warning);
@@ -121,7 +138,8 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const probe = new MachineProbe({
     env: login.env,
     home: login.home,
-    readLoginPath: async () => (await captureLoginEnvironment({ user, daemonEnv: process.env })).env['PATH'] ?? '',
+    readLoginPath: async () =>
+      (await captureLoginEnvironment({ user, daemonEnv: process.env })).env['PATH'] ?? '',
     user: user.own ? null : user,
     labels: config.labels,
     factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,
@@ -156,11 +174,16 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   }
 }
 
-async function serveUntilStopped(node: LocalNode, { home, flags }: DaemonOptions, log: Logger): Promise<number> {
+async function serveUntilStopped(
+  node: LocalNode,
+  { home, flags }: DaemonOptions,
+  log: Logger,
+): Promise<number> {
   try {
     const stopAsked = firstStopSignal();
     await node.start();
-    if (flags.name !== undefined && flags.name !== givenName(home)) replaceFile(home.givenName, `${flags.name}\n`);
+    if (flags.name !== undefined && flags.name !== givenName(home))
+      replaceFile(home.givenName, `${flags.name}\n`);
     const control = await serveControl(home.controlSocket, VERSION, node.handlers, log);
     rmSync(home.restarting, { force: true });
     log.info('ready', { pid: process.pid, node: node.id, port: node.port });
@@ -179,7 +202,9 @@ async function serveUntilStopped(node: LocalNode, { home, flags }: DaemonOptions
   } catch (error) {
     endSoon(EXIT_FAILED);
     // During a restart the jobs stay in the runner, for the daemon that is started in place of this one.
-    await (existsSync(home.restarting) ? node.release('restart') : node.stopWithJobs('could not start'));
+    await (existsSync(home.restarting)
+      ? node.release('restart')
+      : node.stopWithJobs('could not start'));
     throw error;
   }
 }

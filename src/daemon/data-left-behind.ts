@@ -1,6 +1,13 @@
 // Reports or removes the data that this node and the others store for each other, when this node leaves its mesh.
 
-import { formatSize, MeshError, messageOf, namesOf, type NodeId, cliCommand } from '../util/index.ts';
+import {
+  formatSize,
+  MeshError,
+  messageOf,
+  namesOf,
+  type NodeId,
+  cliCommand,
+} from '../util/index.ts';
 import type { ExecutorJobs, MeshJobs, OriginJobs } from '../jobs/index.ts';
 import { heldChangesTexts, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { LocalProjects } from './local-projects.ts';
@@ -46,7 +53,10 @@ export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions & Shelves)
   const losses = [...held, ...(await onlyCopiesAtStake(parts))];
   if (losses.length === 0) return;
   const remedy = `Save it first. \`${cliCommand('leave --purge --force')}\` gives up what lies on this node`;
-  throw new MeshError('refused', `work would be lost (${losses.join('; ')}); nothing was changed. ${remedy}`);
+  throw new MeshError(
+    'refused',
+    `work would be lost (${losses.join('; ')}); nothing was changed. ${remedy}`,
+  );
 }
 
 /**
@@ -64,14 +74,19 @@ export async function settleDataLeftBehind(
     if (purge) return await removeFrom(parts, elsewhere, givesUp);
     const here = await keptHere(parts);
     if (elsewhere.length === 0) return here;
-    const remedy = 'there `meshwork workspaces rm` removes the files; the output goes by itself (jobs.keep_days)';
+    const remedy =
+      'there `meshwork workspaces rm` removes the files; the output goes by itself (jobs.keep_days)';
     return [...here, `${namesOfNodes(parts, elsewhere)} may keep ${OURS}: ${remedy}`];
   } catch (error) {
     return [`what stays behind here and elsewhere could not be found out (${messageOf(error)})`];
   }
 }
 
-async function removeFrom(parts: DataLeftBehindOptions, known: readonly NodeId[], givesUp: boolean): Promise<string[]> {
+async function removeFrom(
+  parts: DataLeftBehindOptions,
+  known: readonly NodeId[],
+  givesUp: boolean,
+): Promise<string[]> {
   const linked = parts.mesh().links.peers.map(({ id }) => id);
   // This node may have forgotten that it used another one, so all linked nodes are asked.
   const asked = [...new Set([...known, ...linked])];
@@ -92,7 +107,9 @@ async function removeFrom(parts: DataLeftBehindOptions, known: readonly NodeId[]
 function nodesUsed({ self, mesh, originJobs, projects }: DataLeftBehindOptions): NodeId[] {
   const { members } = mesh().trust;
   const ranOn = originJobs.records().flatMap(({ executed_on_id: node }) => node ?? []);
-  return [...new Set([...ranOn, ...projects.sentTo])].filter((node) => node !== self() && members.has(node));
+  return [...new Set([...ranOn, ...projects.sentTo])].filter(
+    (node) => node !== self() && members.has(node),
+  );
 }
 
 async function keptHere(parts: DataLeftBehindOptions): Promise<string[]> {
@@ -102,7 +119,9 @@ async function keptHere(parts: DataLeftBehindOptions): Promise<string[]> {
   const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
   const whose = namesOfNodes(parts, [...new Set(workspaces.map(({ origin }) => origin))]);
   const ofFiles = `this node keeps files of ${projects} of ${whose} (${size}): \`${cliCommand('workspaces rm')}\` removes those that are copies`;
-  const ran = executorJobs.records('').filter((job) => job.mesh === mesh().id && job.origin_id !== self());
+  const ran = executorJobs
+    .records('')
+    .filter((job) => job.mesh === mesh().id && job.origin_id !== self());
   const commands = ran.length === 1 ? 'a command' : `${ran.length} commands`;
   const ofOutput = `this node keeps the output of ${commands} of others for ${config.jobs.keep_days} days at most (jobs.keep_days)`;
   return [...(workspaces.length > 0 ? [ofFiles] : []), ...(ran.length > 0 ? [ofOutput] : [])];

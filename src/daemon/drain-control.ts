@@ -43,9 +43,11 @@ export class DrainControl {
   async change({ node: typed, drain }: ApiParams<'drain'>): Promise<DrainReport> {
     const self = this.#options.self();
     const found = lookupNode(typed ?? self, nodesWithNames(this.#options));
-    if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
+    if (!found.ok)
+      throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
     const { id, name } = found.value;
-    const changed = id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);
+    const changed =
+      id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);
     const stranded = drain ? await this.#countStranded(id) : 0;
     // The advice names the node as the user typed it, since other nodes may have the same name.
     const undrain = cliCommand(typed === undefined ? 'undrain' : `undrain ${quoteWord(typed)}`);
@@ -56,7 +58,8 @@ export class DrainControl {
   /** Drains or undrains this node for an admin, or says how many jobs that wait here could run only on a given node. */
   answer(from: NodeId, question: DrainQuestion): JobAnswer {
     const { origin, mesh } = this.#options;
-    if (question.kind === 'stranded') return { kind: 'stranded', jobs: origin.countStrandedBy(question.node, nowMs()) };
+    if (question.kind === 'stranded')
+      return { kind: 'stranded', jobs: origin.countStrandedBy(question.node, nowMs()) };
     if (mesh().trust.members.get(from)?.roles.includes('admin') !== true)
       return errorAnswer('not_permitted', 'it does not know this node as an admin');
     return { kind: 'drain', changed: this.#setDrained(question.drain, from) };
@@ -72,7 +75,11 @@ export class DrainControl {
       flushPath(dirname(home.drained));
     }
     this.#isDrained = drain;
-    audit.append({ event: 'trust', by, outcome: drain ? 'drained this node' : 'undrained this node' });
+    audit.append({
+      event: 'trust',
+      by,
+      outcome: drain ? 'drained this node' : 'undrained this node',
+    });
     state.reportLoad();
     return true;
   }
@@ -93,7 +100,10 @@ export class DrainControl {
     const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
     if (answer.kind === 'drain') return answer.changed;
     if (answer.kind === 'error' && answer.code !== 'job_unreachable') {
-      throw new MeshError(errorOf(answer).code, `${name} refused: ${answer.message}; nothing was changed`);
+      throw new MeshError(
+        errorOf(answer).code,
+        `${name} refused: ${answer.message}; nothing was changed`,
+      );
     }
     const why = answer.kind === 'error' ? answer.message : `${name} answered something else`;
     const text = `${why}, so it may be ${command}ed or not: \`${cliCommand('status')}\` shows that. Run the same command again`;
@@ -103,16 +113,24 @@ export class DrainControl {
   /** Counts the queued jobs in the mesh that only node `id` could run. Origins that don't answer are left out. */
   async #countStranded(id: NodeId): Promise<number> {
     const { mesh, jobs, origin } = this.#options;
-    const others = mesh().links.peers.filter((peer) => peer.id !== id && peer.protocol >= DRAIN_PROTOCOL);
+    const others = mesh().links.peers.filter(
+      (peer) => peer.id !== id && peer.protocol >= DRAIN_PROTOCOL,
+    );
     const answers = await Promise.all(
-      others.map((peer) => jobs.questions.ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
+      others.map((peer) =>
+        jobs.questions.ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX),
+      ),
     );
     const own = origin.countStrandedBy(id, nowMs());
-    return answers.reduce((sum, answer) => sum + (answer.kind === 'stranded' ? answer.jobs : 0), own);
+    return answers.reduce(
+      (sum, answer) => sum + (answer.kind === 'stranded' ? answer.jobs : 0),
+      own,
+    );
   }
 }
 
 function strandedText(jobs: number, name: string, undrain: string): string {
-  const [wait, them] = jobs === 1 ? ['1 queued job waits', 'it'] : [`${jobs} queued jobs wait`, 'them'];
+  const [wait, them] =
+    jobs === 1 ? ['1 queued job waits', 'it'] : [`${jobs} queued jobs wait`, 'them'];
   return `${wait}, since no other node than ${name} can take ${them}: \`${undrain}\` lets ${them} run, \`${cliCommand('cancel JOB')}\` gives one up (\`${cliCommand('jobs')}\` shows their ids)`;
 }

@@ -28,7 +28,10 @@ export class LoadHistory {
   }
 
   /** Adds a measurement to the current sample, which has the mean CPU and memory use and the peak of used slots. */
-  note(load: Pick<Load, 'cpu_percent' | 'memory_percent' | 'jobs_running' | 'jobs_slotless'>, wallMs: number): void {
+  note(
+    load: Pick<Load, 'cpu_percent' | 'memory_percent' | 'jobs_running' | 'jobs_slotless'>,
+    wallMs: number,
+  ): void {
     const atS = Math.floor(wallMs / MS_PER_SECOND / LOAD_SAMPLE_S) * LOAD_SAMPLE_S;
     const offset = offsetOf(atS);
     if (atS !== this.#current.atS) {
@@ -40,7 +43,10 @@ export class LoadHistory {
     open.count += 1;
     open.cpu += load.cpu_percent;
     open.memory += load.memory_percent;
-    open.slots = Math.min(SLOTS_MAX, Math.max(open.slots, load.jobs_running - (load.jobs_slotless ?? 0)));
+    open.slots = Math.min(
+      SLOTS_MAX,
+      Math.max(open.slots, load.jobs_running - (load.jobs_slotless ?? 0)),
+    );
     this.#ring.writeUInt32BE(atS, offset);
     this.#ring.writeUInt8(Math.round(open.cpu / open.count), offset + 4);
     this.#ring.writeUInt8(Math.round(open.memory / open.count), offset + 5);
@@ -50,11 +56,20 @@ export class LoadHistory {
   /** The samples of the last seconds, oldest first. A time at which the daemon did not run has none. */
   last(seconds: number): LoadSample[] {
     const samples: LoadSample[] = [];
-    for (let back = Math.min(LOAD_SAMPLES_MAX - 1, Math.ceil(seconds / LOAD_SAMPLE_S)); back >= 0; back--) {
+    for (
+      let back = Math.min(LOAD_SAMPLES_MAX - 1, Math.ceil(seconds / LOAD_SAMPLE_S));
+      back >= 0;
+      back--
+    ) {
       const atS = this.#current.atS - back * LOAD_SAMPLE_S;
       const at = offsetOf(atS);
       if (atS <= 0 || this.#ring.readUInt32BE(at) !== atS) continue;
-      samples.push([atS, this.#ring.readUInt8(at + 4), this.#ring.readUInt8(at + 5), this.#ring.readUInt16BE(at + 6)]);
+      samples.push([
+        atS,
+        this.#ring.readUInt8(at + 4),
+        this.#ring.readUInt8(at + 5),
+        this.#ring.readUInt16BE(at + 6),
+      ]);
     }
     return samples;
   }
@@ -65,7 +80,9 @@ export class LoadHistory {
     const writeAll = (fd: number): void => {
       for (const offset of offsets) writeSync(fd, this.#ring, offset, SAMPLE_BYTES, offset);
     };
-    this.#orWarn(() => closing(openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600), writeAll));
+    this.#orWarn(() =>
+      closing(openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600), writeAll),
+    );
   }
 
   #orWarn(act: () => unknown): void {

@@ -63,11 +63,14 @@ export class LocalNode {
     ]);
     this.#publishFacts(detected);
     // Without views, trees move to a plain path in the user's home. Not for a cluster, which may not see that home.
-    if (views.problem !== null && user === null && launcher.elsewhere === null) moveToPlainPath(home.trees, login.home);
+    if (views.problem !== null && user === null && launcher.elsewhere === null)
+      moveToPlainPath(home.trees, login.home);
     await executorJobs.restore();
     await control.start();
     // If a cluster runs the commands and gains or loses views, peers must link anew: only the hello tells them.
-    launcher.elsewhere?.onViews(() => mesh().links.closeAll('this node has something new to say in its hello'));
+    launcher.elsewhere?.onViews(() =>
+      mesh().links.closeAll('this node has something new to say in its hello'),
+    );
     for (const part of [executorJobs, originJobs]) part.compact();
     jobs.begin();
     originJobs.restore();
@@ -130,7 +133,9 @@ export class LocalNode {
         return offerFor(here, tookMs, { home: this.#parts.home, lastMs, classify, explain });
       },
       classify: ({ spec }, _signal, environment) => {
-        const isOverloaded = origin.candidates().some(({ isSelf, load }) => isSelf && load?.overloaded === true);
+        const isOverloaded = origin
+          .candidates()
+          .some(({ isSelf, load }) => isSelf && load?.overloaded === true);
         return classOf(spec, this.#parts, environment, isOverloaded);
       },
       invite: (params) => control.invite(params),
@@ -143,28 +148,44 @@ export class LocalNode {
       revoke: async ({ node }) => control.revoke(node, nodesWithNames(this.#parts)),
       drain: (params) => drain.change(params),
       upgrade: ({ node, step }) => upgrades.send(node, step),
-      upgrade_ended: (end) => upgrades.ended(end).catch((error: unknown) => this.#giveWayToOldBuild(error)),
+      upgrade_ended: (end) =>
+        upgrades.ended(end).catch((error: unknown) => this.#giveWayToOldBuild(error)),
       reach: ({ node, peers }) => control.reach(node, peers),
       down: (params) => this.#goDown(params.drain),
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         if (this.#restarting) throw daemonRestarting();
-        if (this.isGoingDown) throw new MeshError('refused', 'this node is going down; nothing was run');
+        if (this.isGoingDown)
+          throw new MeshError('refused', 'this node is going down; nothing was run');
         const { jobs_max: jobsMax } = config.queue;
         if (origin.jobsQueued >= jobsMax) {
-          throw new MeshError('queue_full', `${jobsMax} jobs wait here already (queue.jobs_max); nothing was run`);
+          throw new MeshError(
+            'queue_full',
+            `${jobsMax} jobs wait here already (queue.jobs_max); nothing was run`,
+          );
         }
-        return originJobs.submit(this.#cwdHere(parent?.job ?? null, spec), streams, onEvent, parent, environment);
+        return originJobs.submit(
+          this.#cwdHere(parent?.job ?? null, spec),
+          streams,
+          onEvent,
+          parent,
+          environment,
+        );
       },
       cancel: (params, signal) => jobs.cancel(params, signal),
       steer: (params, signal) => jobs.steering.steer(params, signal),
       jobs: ({ all }, signal) => jobs.directory.jobs(all, signal),
-      ports: ({ close }) => ports.origin.report(close, (job) => originJobs.record(job)?.command ?? ''),
+      ports: ({ close }) =>
+        ports.origin.report(close, (job) => originJobs.record(job)?.command ?? ''),
       watch: (params, signal) => jobs.watch(params, signal),
       job: ({ job }, signal) => jobs.directory.find(job, signal),
       wait: ({ job, wait_ms: waitMs }, signal) => jobs.directory.wait(job, waitMs, signal),
       logs: (params, to, signal) => jobs.logs(params, to, signal),
-      attach: ({ job, stdout_offset: stdout, stderr_offset: stderr }, streams, onEvent, environment) =>
-        originJobs.attach(job, streams, { stdout, stderr }, onEvent, environment),
+      attach: (
+        { job, stdout_offset: stdout, stderr_offset: stderr },
+        streams,
+        onEvent,
+        environment,
+      ) => originJobs.attach(job, streams, { stdout, stderr }, onEvent, environment),
       clientGone: (job) => {
         // During a restart the job is not cancelled, since its client reconnects to the next daemon.
         if (!this.#restarting) originJobs.clientGone(job);
@@ -176,7 +197,10 @@ export class LocalNode {
       restart: () => this.#goDownForRestart(),
       ...new ProjectRequests(this.#parts).handlers,
       passing_project: (params, clientGone) => projects.temporary.register(params, clientGone),
-      nesting: { depthOf: (job) => this.#depthOf(job), isWithin: (name, parent) => originJobs.isChildOf(name, parent) },
+      nesting: {
+        depthOf: (job) => this.#depthOf(job),
+        isWithin: (name, parent) => originJobs.isChildOf(name, parent),
+      },
     };
   }
 
@@ -214,7 +238,8 @@ export class LocalNode {
 
   #statusNotices(): string[] {
     const { login, audit, home, state, executorJobs, originJobs } = this.#parts;
-    const minimal = login.warning === null ? null : `jobs here get a minimal environment: ${login.warning}`;
+    const minimal =
+      login.warning === null ? null : `jobs here get a minimal environment: ${login.warning}`;
     const risk = homeNotice(home.path);
     const loss = audit.lossNotice();
     const lossy = loss === null ? null : `the audit log ${loss}`;
@@ -253,7 +278,11 @@ export class LocalNode {
     this.isGoingDown = true;
     this.#restarting = true;
     setImmediate(() => this.#settleDown({ why: 'restart', comesBack: true }));
-    return { jobs_running: this.#jobsOpen, ...this.#parts.startedWith, env: settingsOfEnv(process.env) };
+    return {
+      jobs_running: this.#jobsOpen,
+      ...this.#parts.startedWith,
+      env: settingsOfEnv(process.env),
+    };
   }
 }
 
@@ -281,7 +310,9 @@ function doctorReportOf(parts: NodeParts): DoctorReport {
     audit_loss: audit.lossNotice(),
     audit_last: audit.lastHash(),
     local_network: localNetworkAdvice(parts.facts().os),
-    peers: [...trust.members.keys()].filter((id) => id !== self).map((id) => peerFindings(mesh, id, nameOf(id))),
+    peers: [...trust.members.keys()]
+      .filter((id) => id !== self)
+      .map((id) => peerFindings(mesh, id, nameOf(id))),
     // Some users give all nodes the same list of peers, so a node's own address is left out.
     unanswered: config.peers
       .filter(({ host, port }) => port !== mesh.port || !isOwnHost(host))

@@ -1,5 +1,13 @@
 import { join } from 'node:path';
-import { DAY_MS, HOUR_MS, type JobId, KeyedQueue, messageOf, type NodeId, unreachable } from '../util/index.ts';
+import {
+  DAY_MS,
+  HOUR_MS,
+  type JobId,
+  KeyedQueue,
+  messageOf,
+  type NodeId,
+  unreachable,
+} from '../util/index.ts';
 import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
@@ -23,7 +31,13 @@ import {
   TreeSessions,
 } from '../sync/index.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
-import { AllJobEnds, type CompatFiles, OldOrigins, OldStarts, ShippedJobs } from '../compat/index.ts';
+import {
+  AllJobEnds,
+  type CompatFiles,
+  OldOrigins,
+  OldStarts,
+  ShippedJobs,
+} from '../compat/index.ts';
 import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
@@ -39,7 +53,10 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'showNotice'>;
+  readonly originJobs: Pick<
+    OriginService,
+    'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'showNotice'
+  >;
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
@@ -127,7 +144,12 @@ export class LocalProjects implements ProjectSync {
     const linked = link(node);
     if (!hasThisPlatform(node) || (linked !== null && this.#oldStarts.isOld(linked))) return null;
     const toolsThere = factsOf(node)?.tools ?? {};
-    return { isOwnPath: linked?.ownPaths !== false, toolsHere: probe.facts().tools, toolsThere, programs: null };
+    return {
+      isOwnPath: linked?.ownPaths !== false,
+      toolsHere: probe.facts().tools,
+      toolsThere,
+      programs: null,
+    };
   }
 
   /** Maps between the path at which a job sees its project and the real one. Null if the two are the same. */
@@ -145,7 +167,9 @@ export class LocalProjects implements ProjectSync {
   async followRenamed(cwd: string): Promise<void> {
     await whenResponsive(cwd);
     for (const project of await this.#options.files.followRenamed(cwd)) {
-      for (const job of this.#jobs.all.filter(({ terms }) => terms.scan.project.key === project.key))
+      for (const job of this.#jobs.all.filter(
+        ({ terms }) => terms.scan.project.key === project.key,
+      ))
         this.#jobs.update(job, { terms: { ...job.terms, scan: { ...job.terms.scan, project } } });
     }
   }
@@ -159,7 +183,10 @@ export class LocalProjects implements ProjectSync {
       this.#sweepTimer = setTimeout(sweep, SWEEP_MS).unref();
     };
     this.#sweepTimer = setTimeout(sweep, FIRST_SWEEP_MS).unref();
-    this.#removedTimer = setInterval(() => void reportRemoved(this.#registry, this.#options), REMOVED_CHECK_MS).unref();
+    this.#removedTimer = setInterval(
+      () => void reportRemoved(this.#registry, this.#options),
+      REMOVED_CHECK_MS,
+    ).unref();
   }
 
   stop(): void {
@@ -212,7 +239,10 @@ export class LocalProjects implements ProjectSync {
   /** Forgets what was kept for a job's files, except changes that may still be applied. */
   finished(job: JobId, ranOn: NodeId | null): void {
     this.service.forget(job, ranOn === this.#options.self()).catch((error: unknown) => {
-      this.#options.log.warn('the products of a job cannot be looked for', { job, error: messageOf(error) });
+      this.#options.log.warn('the products of a job cannot be looked for', {
+        job,
+        error: messageOf(error),
+      });
     });
     this.returns.finished(job);
   }
@@ -227,7 +257,10 @@ export class LocalProjects implements ProjectSync {
   }
 
   /** Removes an origin's trees. @returns how many projects remain, because a job uses them or for their only copies */
-  async forget(origin: NodeId, givesUp: boolean): Promise<{ remaining: number; kept: readonly OnlyCopies[] }> {
+  async forget(
+    origin: NodeId,
+    givesUp: boolean,
+  ): Promise<{ remaining: number; kept: readonly OnlyCopies[] }> {
     const { files } = this.#options;
     const { kept } = await files.forgetOrigin(origin, givesUp);
     // While its pack exists, a change that an old origin has not fetched counts as an only copy.
@@ -245,13 +278,18 @@ export class LocalProjects implements ProjectSync {
     return this.#options.files.sharedRoot(origin, project);
   }
 
-  async #removeGone(from: NodeId, { projects, for_good: isForGood }: TreeMessageOf<'ws.gone'>): Promise<void> {
+  async #removeGone(
+    from: NodeId,
+    { projects, for_good: isForGood }: TreeMessageOf<'ws.gone'>,
+  ): Promise<void> {
     const { files, log } = this.#options;
     try {
       await files.removeGone(from, projects, isForGood);
       if (isForGood === true) await this.#tidyIfIdle();
     } catch (error) {
-      log.warn('trees of projects that are gone at their origin could not be removed', { error: messageOf(error) });
+      log.warn('trees of projects that are gone at their origin could not be removed', {
+        error: messageOf(error),
+      });
     }
   }
 
@@ -275,7 +313,10 @@ export class LocalProjects implements ProjectSync {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
       for (const jobs of await files.sweepProjects(shelfDays, stateDays, home.conflicts))
         log.info('the shelf let go of old changes', { jobs });
-      this.#oldOrigins.packs.sweep({ keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes }, Date.now());
+      this.#oldOrigins.packs.sweep(
+        { keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes },
+        Date.now(),
+      );
       await files.sweep(config.workspaces.keep_days);
       if (this.#options.views.isLongUnused) await this.#tidyIfIdle();
     } catch (error) {

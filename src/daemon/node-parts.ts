@@ -1,5 +1,13 @@
 import { join } from 'node:path';
-import { DAY_MS, type LeaseId, messageOf, type NodeId, type Random, stackOf, VERSION } from '../util/index.ts';
+import {
+  DAY_MS,
+  type LeaseId,
+  messageOf,
+  type NodeId,
+  type Random,
+  stackOf,
+  VERSION,
+} from '../util/index.ts';
 import type { ChainedLog, LoadedIdentity, MeshOptions, MeshSeed, ThisNode } from '../mesh/index.ts';
 import { Discovery, JoinAndLeave, Mesh } from '../mesh/index.ts';
 import { PathViews } from '../processes/index.ts';
@@ -45,7 +53,11 @@ import type { ClassLists } from '../commands/rules/classify.ts';
 import { SyncThread } from '../sync/index.ts';
 import type { CompatFiles } from '../compat/index.ts';
 
-const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
+const TOOL_RULES: ToolRules = {
+  compatible,
+  pinSatisfied,
+  isCatalogued: (tool) => KNOWN_TOOLS.has(tool),
+};
 
 type Opened = 'home' | 'config' | 'log' | 'name' | 'login' | 'user' | 'probe' | 'launcher';
 
@@ -106,7 +118,9 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   const { home, config, log, login, user, launcher, random, history } = setup;
   const node: Omit<ThisNode, keyof NodeSetup> & Pick<NodeParts, 'prepare'> = {
     timings: timingsOfConfig(config),
-    loop: new MachineLoop((error) => log.error('a step failed', { error: messageOf(error), stack: stackOf(error) })),
+    loop: new MachineLoop((error) =>
+      log.error('a step failed', { error: messageOf(error), stack: stackOf(error) }),
+    ),
     self: () => parts.control.id,
     mesh: () => parts.control.mesh,
     link: (id) => node.mesh().links.get(id),
@@ -126,8 +140,15 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   parts.drain = new DrainControl(parts);
   parts.upgrades = new UpgradeControl(parts);
   const settle = (purge: boolean, givesUp: boolean) => settleDataLeftBehind(parts, purge, givesUp);
-  parts.control = new JoinAndLeave({ ...parts, startMesh: meshStarter(parts), settleDataLeftBehind: settle });
-  parts.runnerHost = new RunnerHost({ ...parts, onLost: (message) => parts.executorJobs.runnerLost(message) });
+  parts.control = new JoinAndLeave({
+    ...parts,
+    startMesh: meshStarter(parts),
+    settleDataLeftBehind: settle,
+  });
+  parts.runnerHost = new RunnerHost({
+    ...parts,
+    onLost: (message) => parts.executorJobs.runnerLost(message),
+  });
   parts.jobLinks = new JobLinks(parts, (from, message) => receiveJobMessage(parts, from, message));
   parts.thread = new SyncThread({
     folder: home.workspaces,
@@ -149,8 +170,16 @@ export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeP
   parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.processTrees });
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
   parts.origin = newOrigin(parts, basis);
-  const kept = { log, keepMax: config.jobs.keep_max, keepDays: config.jobs.keep_days, wallMs: () => Date.now() };
-  parts.originJobs = new OriginService({ ...parts, store: JobStore.open(home.originJournal, kept) });
+  const kept = {
+    log,
+    keepMax: config.jobs.keep_max,
+    keepDays: config.jobs.keep_days,
+    wallMs: () => Date.now(),
+  };
+  parts.originJobs = new OriginService({
+    ...parts,
+    store: JobStore.open(home.originJournal, kept),
+  });
   parts.explain = new ExplainService(parts.origin, basis, parts.originJobs.send);
   parts.executor = newExecutor(parts);
   parts.executorJobs = newExecutorService(parts);
@@ -216,7 +245,11 @@ function newExecutorService(parts: NodeParts): ExecutorService {
   });
 }
 
-function receiveJobMessage({ executorJobs, explain, originJobs }: NodeParts, from: NodeId, message: JobMessage): void {
+function receiveJobMessage(
+  { executorJobs, explain, originJobs }: NodeParts,
+  from: NodeId,
+  message: JobMessage,
+): void {
   if (isForExecutor(message)) executorJobs.receive(from, message);
   else if (!explain.receive(from, message)) originJobs.receive(from, message);
 }
@@ -225,7 +258,8 @@ function receiveJobMessage({ executorJobs, explain, originJobs }: NodeParts, fro
 function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
   let selfBefore: NodeId | null = null;
   return async (seed) => {
-    const { config, log, self, views, state, originJobs, executorJobs, jobs, projects, ports } = parts;
+    const { config, log, self, views, state, originJobs, executorJobs, jobs, projects, ports } =
+      parts;
     const endForeign = ({ trust: { members } }: Mesh): void => {
       executorJobs.cancelNonMembers((node) => members.has(node));
       ports.tunnels.resetAll((node) => members.has(node));
@@ -246,7 +280,8 @@ function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
         for (const part of [originJobs, jobs.questions, projects, ports.tunnels]) part.linkUp(peer);
       },
       onPeerDown: (peer, heardAtMs) => {
-        for (const part of [originJobs, executorJobs, projects, jobs]) part.linkDown(peer, heardAtMs);
+        for (const part of [originJobs, executorJobs, projects, jobs])
+          part.linkDown(peer, heardAtMs);
       },
       onChanged: () => originJobs.nodesChanged(),
       onRevoked: () => endForeign(parts.mesh()),

@@ -2,7 +2,12 @@
 import { ID_CHARS_SHOWN, namesOf, type NodeId, olderNodeReport } from '../util/index.ts';
 import type { NodeView, UnseenMember } from '../jobs/rules/scheduling/candidate.ts';
 import { isSshUrl } from '../platform/ssh.ts';
-import type { NodeReport, ReportedLoad, ReportedSpeed, StatusReport } from '../protocol/control-socket.ts';
+import type {
+  NodeReport,
+  ReportedLoad,
+  ReportedSpeed,
+  StatusReport,
+} from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { NodeAway } from '../protocol/job-record.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
@@ -10,12 +15,27 @@ import { clusterNotices } from '../jobs/index.ts';
 import { type Mesh, sameNameNotices, type ThisNode } from '../mesh/index.ts';
 import type { LinkSpeed } from '../mesh/rules/link-meter.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { localNetworkAdvice, mayBeBlocked, meansNoRoute } from '../platform/local-network-advice.ts';
+import {
+  localNetworkAdvice,
+  mayBeBlocked,
+  meansNoRoute,
+} from '../platform/local-network-advice.ts';
 
-const ALWAYS_USABLE = { state: 'alive', reachable: true, ownPaths: true, acceptsOurs: true } as const;
+const ALWAYS_USABLE = {
+  state: 'alive',
+  reachable: true,
+  ownPaths: true,
+  acceptsOurs: true,
+} as const;
 
 /** Describes this node, and every other node that it has heard from, for the scheduler. */
-export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, nowMs: number): NodeView[] {
+export function nodeViews(
+  mesh: Mesh,
+  self: NodeId,
+  facts: Facts,
+  load: Load,
+  nowMs: number,
+): NodeView[] {
   const { members } = mesh.trust;
   const ourRoles = members.get(self)?.roles ?? [];
   const weMaySubmit = ourRoles.includes('submit');
@@ -56,7 +76,9 @@ export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
 /** All nodes with their names, also members that have not been heard since this node started. */
 export const nodesWithNames = ({ mesh, self, name }: ThisNode) => [
   { id: self(), name, state: 'alive' as const },
-  ...mesh().members.flatMap(({ id, facts, state }) => (id === self() ? [] : { id, name: facts.name, state })),
+  ...mesh().members.flatMap(({ id, facts, state }) =>
+    id === self() ? [] : { id, name: facts.name, state },
+  ),
   ...unseenMembers(mesh(), self()).map((member) => ({ ...member, state: 'dead' as const })),
 ];
 
@@ -73,7 +95,11 @@ function absenceFields(mesh: Mesh, id: NodeId): Pick<NodeView, 'stopped' | 'rest
 export function statusReport(
   mesh: Mesh,
   self: NodeId,
-  own: { readonly facts: Facts; readonly load: Load; readonly away?: ReadonlyMap<NodeId, NodeAway> },
+  own: {
+    readonly facts: Facts;
+    readonly load: Load;
+    readonly away?: ReadonlyMap<NodeId, NodeAway>;
+  },
   notices: readonly string[],
   nowMs: number,
 ): StatusReport {
@@ -83,21 +109,30 @@ export function statusReport(
   const nodes = [
     nodeReport(mesh, { id: self, name: own.facts.name, ...own }, mesh.ownPaths, linkToSelf),
     ...others.map(({ id, facts, load, state, reachable, ...member }) =>
-      nodeReport(mesh, { id, name: facts.name, facts, load }, mesh.links.get(id)?.ownPaths === true, {
-        state,
-        reachable,
-        age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
-        addresses: member.addresses.map(formatHostPort),
-        ...absenceFields(mesh, id),
-        ...optionalField('away', own.away?.get(id)),
-        ...optionalField('protocol', mesh.links.get(id)?.protocol),
-        ...speedFields(mesh.links.speedOf(id)),
-        ...sshField(mesh.links.get(id)?.remoteAddress),
-      }),
+      nodeReport(
+        mesh,
+        { id, name: facts.name, facts, load },
+        mesh.links.get(id)?.ownPaths === true,
+        {
+          state,
+          reachable,
+          age_ms: Math.max(0, Math.round(nowMs - (member.loadAtMs ?? member.heardAtMs))),
+          addresses: member.addresses.map(formatHostPort),
+          ...absenceFields(mesh, id),
+          ...optionalField('away', own.away?.get(id)),
+          ...optionalField('protocol', mesh.links.get(id)?.protocol),
+          ...speedFields(mesh.links.speedOf(id)),
+          ...sshField(mesh.links.get(id)?.remoteAddress),
+        },
+      ),
     ),
-    ...unseenMembers(mesh, self).map((one) => nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK)),
+    ...unseenMembers(mesh, self).map((one) =>
+      nodeReport(mesh, { ...one, facts: null, load: null }, false, NO_LINK),
+    ),
   ];
-  const taken = new Set(nodes.filter(({ reachable }) => reachable).flatMap((node) => node.addresses));
+  const taken = new Set(
+    nodes.filter(({ reachable }) => reachable).flatMap((node) => node.addresses),
+  );
   return {
     mesh_id: mesh.id,
     local_node: self,
@@ -119,13 +154,22 @@ export function statusReport(
 }
 
 /** On a Mac, tells the user which Local Network permission to grant if peers or mDNS fail with "no route". */
-function localNetworkNotices({ diagnostics, discovery }: Mesh, { os }: Facts, nodes: readonly NodeReport[]): string[] {
+function localNetworkNotices(
+  { diagnostics, discovery }: Mesh,
+  { os }: Facts,
+  nodes: readonly NodeReport[],
+): string[] {
   const names = nodes
-    .filter(({ id, state, reachable }) => !reachable && state !== 'left' && mayBeBlocked(diagnostics.answersOf(id)))
+    .filter(
+      ({ id, state, reachable }) =>
+        !reachable && state !== 'left' && mayBeBlocked(diagnostics.answersOf(id)),
+    )
     .map(({ name }) => name);
   if (discovery.kind === 'failed' && meansNoRoute(discovery.message)) names.push('machines nearby');
   const advice = localNetworkAdvice(os);
-  return advice === null || names.length === 0 ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`];
+  return advice === null || names.length === 0
+    ? []
+    : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`];
 }
 
 /** A link's speed as `status` and `explain` report it. */
@@ -139,14 +183,26 @@ const sshField = (remoteAddress = ''): Pick<NodeReport, 'linked_through'> =>
 
 type LinkReport = Pick<
   NodeReport,
-  'state' | 'reachable' | 'age_ms' | 'addresses' | 'linked_through' | 'stopped' | 'restarting' | 'away'
+  | 'state'
+  | 'reachable'
+  | 'age_ms'
+  | 'addresses'
+  | 'linked_through'
+  | 'stopped'
+  | 'restarting'
+  | 'away'
 >;
 /** `facts` is null if nothing was heard of the member. */
 type Described = UnseenMember & { readonly facts: Facts | null; readonly load: Load | null };
 
 const NO_LINK: LinkReport = { state: 'dead', reachable: false, age_ms: null, addresses: [] };
 
-function nodeReport({ trust }: Mesh, node: Described, ownPaths: boolean, link: LinkReport): NodeReport {
+function nodeReport(
+  { trust }: Mesh,
+  node: Described,
+  ownPaths: boolean,
+  link: LinkReport,
+): NodeReport {
   const { id, name, facts, load } = node;
   return {
     id,

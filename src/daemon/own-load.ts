@@ -73,9 +73,15 @@ export class OwnLoad {
   facts(): Facts {
     const { config, name } = this.#options;
     const detected = this.#detected;
-    if (detected === null) throw new MeshError('internal', 'facts are read before the node has started');
+    if (detected === null)
+      throw new MeshError('internal', 'facts are read before the node has started');
     // The facts are cached, because placement reads them several times for each job.
-    this.#facts ??= { ...detected, name, version: VERSION, slots: slotCount(config, detected.cores) };
+    this.#facts ??= {
+      ...detected,
+      name,
+      version: VERSION,
+      slots: slotCount(config, detected.cores),
+    };
     return this.#facts;
   }
 
@@ -94,7 +100,11 @@ export class OwnLoad {
 
   #measureLoadAndDiskSpace(): Measured {
     if (this.#measured === null || nowMs() - this.#measured.atMs >= MEASURED_MS_MAX)
-      this.#measured = { atMs: nowMs(), machine: this.#options.probe.sampleLoad(), hasCapacity: this.#hasDiskSpace() };
+      this.#measured = {
+        atMs: nowMs(),
+        machine: this.#options.probe.sampleLoad(),
+        hasCapacity: this.#hasDiskSpace(),
+      };
     return this.#measured;
   }
 

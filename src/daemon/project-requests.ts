@@ -1,11 +1,30 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { ErrorCode, JobId } from '../util/index.ts';
-import { bytesOfText, escapeControls, hasCode, MeshError, messageOf, cliCommand, textOfBytes } from '../util/index.ts';
+import {
+  bytesOfText,
+  escapeControls,
+  hasCode,
+  MeshError,
+  messageOf,
+  cliCommand,
+  textOfBytes,
+} from '../util/index.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles, whenResponsive } from '../platform/user-files.ts';
-import { describesMachine, isAgentCredential, looksSecret } from '../commands/rules/environment/variable-tables.ts';
+import {
+  describesMachine,
+  isAgentCredential,
+  looksSecret,
+} from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
-import type { ExecutorFiles, Project, ProjectFiles, ShelvedJob, Unshelved, UndoRequest } from '../sync/index.ts';
+import type {
+  ExecutorFiles,
+  Project,
+  ProjectFiles,
+  ShelvedJob,
+  Unshelved,
+  UndoRequest,
+} from '../sync/index.ts';
 import { settingsOf, variableKey } from '../sync/index.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
@@ -29,11 +48,13 @@ export interface ProjectRequestsOptions extends ThisNode {
   readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
 
-const unchangedError = (code: ErrorCode, why: string): MeshError => new MeshError(code, `${why}; nothing was changed`);
+const unchangedError = (code: ErrorCode, why: string): MeshError =>
+  new MeshError(code, `${why}; nothing was changed`);
 
 type ShelfRequest = Omit<UndoRequest, 'scan' | 'paths'>;
 
-const isNoMatch = (error: unknown): boolean => hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
+const isNoMatch = (error: unknown): boolean =>
+  hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
 
 /** Carries out `apply`, `undo`, `diff`, `workspaces`, `secrets` and `unmark` for clients. */
 export class ProjectRequests {
@@ -66,7 +87,10 @@ export class ProjectRequests {
   } satisfies Partial<ApiHandlers>;
 
   /** Applies a job's held changes to its project. First runs a round if some of its changes are still on its node. */
-  async apply({ job: name, paths, cwd }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
+  async apply(
+    { job: name, paths, cwd }: ApiParams<'apply'>,
+    signal: AbortSignal,
+  ): Promise<ApiResults['apply']> {
     const { returns } = this.#options.projects;
     if (cwd !== undefined) await this.#options.projects.followRenamed(cwd);
     const job = await this.#jobOf(name);
@@ -81,17 +105,32 @@ export class ProjectRequests {
     const followsRound = roundChanges.returned.length + roundChanges.deleted.length > 0;
     // Dangerous changes that this very round held stay held unless paths are named: the user has had no warning yet.
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
-    const taken = await this.#applyOrUndo({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths, cwd);
+    const taken = await this.#applyOrUndo(
+      { job, direction: 'apply', unwarnedSinceMs, followsRound },
+      paths,
+      cwd,
+    );
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
     // In a stored record, only the start of the error's message tells lost changes from lost output.
-    if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
+    if (
+      late === null &&
+      taken === null &&
+      error?.code === 'incomplete' &&
+      error.message.startsWith('what it changed')
+    )
       throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
     // Changes that the round above held have just been applied, or are reported as conflicts, so they are left out.
-    const changes = taken === null ? roundChanges : joinedChanges({ ...roundChanges, held_back: [] }, taken.changes);
-    if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.originJobs.noteApplied(job);
+    const changes =
+      taken === null
+        ? roundChanges
+        : joinedChanges({ ...roundChanges, held_back: [] }, taken.changes);
+    if (paths === undefined && changeCounts(changes).heldBack === 0)
+      this.#options.originJobs.noteApplied(job);
     // `advice` are the notices that ask the user to run `apply`, which is outdated once all has been applied.
     const reported =
-      late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
+      late?.notices.filter(
+        (notice) => paths !== undefined || late.advice?.includes(notice) !== true,
+      ) ?? [];
     const isNews = followsRound || roundChanges.held_back.length > 0;
     const rest = isRunning ? 'it has not finished' : 'all that was to come home is here already';
     const idle = isNews ? [] : [`no change of job ${job} waits: ${rest}`];
@@ -115,7 +154,9 @@ export class ProjectRequests {
     // `diff` must not change the project, so it runs a round only if that round would hold the job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
     const late =
-      offset > 0 || !isFinished ? null : (pendingNotice ?? (await projects.returns.catchUp(job).catch(messageOf)));
+      offset > 0 || !isFinished
+        ? null
+        : (pendingNotice ?? (await projects.returns.catchUp(job).catch(messageOf)));
     const [shelved] = await files.findShelved(job);
     const report =
       shelved === undefined
@@ -140,7 +181,11 @@ export class ProjectRequests {
    * @param named the paths that the user gave, made absolute
    * @param cwd where they were typed. If they match nothing, they are tried from the root, as notices print them
    */
-  async #applyOrUndo(request: ShelfRequest, named?: readonly string[], cwd?: string): Promise<Unshelved | null> {
+  async #applyOrUndo(
+    request: ShelfRequest,
+    named?: readonly string[],
+    cwd?: string,
+  ): Promise<Unshelved | null> {
     const [shelved] = await this.#options.files.findShelved(request.job);
     if (shelved === undefined) return null;
     try {
@@ -157,9 +202,16 @@ export class ProjectRequests {
     }
   }
 
-  async #applyOrUndoAt(shelved: ShelvedJob, request: ShelfRequest, named?: readonly string[]): Promise<Unshelved> {
+  async #applyOrUndoAt(
+    shelved: ShelvedJob,
+    request: ShelfRequest,
+    named?: readonly string[],
+  ): Promise<Unshelved> {
     const { files, projects } = this.#options;
-    const paths = named === undefined ? null : await Promise.all(named.map((path) => pathInProject(shelved, path)));
+    const paths =
+      named === undefined
+        ? null
+        : await Promise.all(named.map((path) => pathInProject(shelved, path)));
     const scan = projects.service.scanRequest(shelved.project, await settingsOf(shelved.project));
     const taken = await files.take({ ...request, scan, paths, shelf: projects.shelfTerms });
     if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
@@ -184,7 +236,10 @@ export class ProjectRequests {
     const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
     if (last !== null) return last;
     const { root } = await this.#projectAt(cwd);
-    throw unchangedError('job_unknown', `no command on another node has changed sources of ${root} lately`);
+    throw unchangedError(
+      'job_unknown',
+      `no command on another node has changed sources of ${root} lately`,
+    );
   }
 
   async #projectAt(cwd: string): Promise<Project> {
@@ -211,7 +266,9 @@ export class ProjectRequests {
     const { attempts, mesh } = this.#options;
     const ended = attempts.records.find('').filter(({ end }) => end?.acked === false);
     const unfetched = ended
-      .filter(({ from }) => kept.some(({ origin }) => origin === from) && mesh().trust.members.has(from))
+      .filter(
+        ({ from }) => kept.some(({ origin }) => origin === from) && mesh().trust.members.has(from),
+      )
       .map(({ job }) => job);
     const bytes = projects.reduce((sum, one) => sum + one.bytes, 0);
     const notices = this.#onlyCopyNotices(kept.flatMap(({ onlyCopies }) => onlyCopies));
@@ -231,13 +288,23 @@ export class ProjectRequests {
     const stores = await files.freeStores(meant, projects.shelfTerms.conflicts);
     const removed = [...trees.removed, ...stores.removed];
     const kept = names.filter((name) => !removed.includes(name));
-    const notices = kept.length === 0 ? [] : [`not removed, since a job uses it or it is unknown: ${kept.join(', ')}`];
+    const notices =
+      kept.length === 0
+        ? []
+        : [`not removed, since a job uses it or it is unknown: ${kept.join(', ')}`];
     const ofTrees = this.#onlyCopyNotices(trees.kept);
-    return { removed, bytes: trees.bytes + stores.bytes, notices: [...notices, ...ofTrees, ...stores.notices] };
+    return {
+      removed,
+      bytes: trees.bytes + stores.bytes,
+      notices: [...notices, ...ofTrees, ...stores.notices],
+    };
   }
 
   /** Shows or changes what was decided about a project's secrets. @param environment the submitter's variables */
-  async secrets(params: ApiParams<'secrets'>, environment: ClientEnvironment | null): Promise<ApiResults['secrets']> {
+  async secrets(
+    params: ApiParams<'secrets'>,
+    environment: ClientEnvironment | null,
+  ): Promise<ApiResults['secrets']> {
     const { cwd, decision, files } = params;
     const project = await this.#projectAt(cwd);
     const { secrets } = this.#options.projects;
@@ -250,38 +317,53 @@ export class ProjectRequests {
       if (decision === 'ask') decided.delete(path);
       else decided.set(path, decision);
     }
-    const { undecided, skipped, tracked, dependencies, notices } = await this.#scanSecrets(project, decided);
-    const prepared = paths.find((path) => dependencies.some((folder) => path.startsWith(`${folder}/`)));
+    const { undecided, skipped, tracked, dependencies, notices } = await this.#scanSecrets(
+      project,
+      decided,
+    );
+    const prepared = paths.find((path) =>
+      dependencies.some((folder) => path.startsWith(`${folder}/`)),
+    );
     if (decision === 'send' && prepared?.endsWith('/') === true)
       throw new MeshError('bad_argument', whyDependenciesStay(prepared));
-    const isTracked = (path: string): boolean => tracked.includes(escapeControls(textOfBytes(path)));
+    const isTracked = (path: string): boolean =>
+      tracked.includes(escapeControls(textOfBytes(path)));
     // A file that the user chose to skip before git tracked it stays skipped.
     const isSkipped = (path: string): boolean => secrets.of(project.root)[path] === 'skip';
     const wanted = paths
       .filter((path) => decision !== 'ask' && isTracked(path) && !isSkipped(path))
       .map((path) => textOfBytes(path));
-    if (decision === 'skip' && wanted.length > 0) throw new MeshError('bad_argument', whyTrackedAreSent(wanted));
+    if (decision === 'skip' && wanted.length > 0)
+      throw new MeshError('bad_argument', whyTrackedAreSent(wanted));
     const deciding = paths.filter((path) => !wanted.includes(textOfBytes(path)));
     const keys = [...deciding, ...variables.map(variableKey)];
     if (keys.length > 0) secrets.decide(project.root, keys, decision === 'ask' ? null : decision);
     const all = new Map<string, SecretDecision | null>(undecided.map((path) => [path, null]));
     for (const path of skipped) all.set(path, 'skip');
-    for (const [path, one] of decided) if (!isTracked(path) || one === 'skip') all.set(textOfBytes(path), one);
+    for (const [path, one] of decided)
+      if (!isTracked(path) || one === 'skip') all.set(textOfBytes(path), one);
     const areThere = await Promise.all(paths.map((path) => existsIn(project, path)));
-    const missing = paths.filter((_, at) => areThere[at] === false).map((path) => textOfBytes(path));
+    const missing = paths
+      .filter((_, at) => areThere[at] === false)
+      .map((path) => textOfBytes(path));
     if (missing.length > 0) notices.push(`not there now: ${missing.join(', ')}`);
     if (tracked.length > 0)
       notices.push(`tracked, so git's version is sent whatever is decided: ${tracked.join(', ')}`);
     return {
       root: project.root,
       notices,
-      files: [...all].map(([path, one]) => ({ path, decision: one })).toSorted((a, b) => (a.path < b.path ? -1 : 1)),
+      files: [...all]
+        .map(([path, one]) => ({ path, decision: one }))
+        .toSorted((a, b) => (a.path < b.path ? -1 : 1)),
       variables: this.#variablesOf(project, environment ?? {}),
     };
   }
 
   /** Lists variables with a decision, and the submitter's that look secret and differ from the login environment. */
-  #variablesOf({ root }: Project, environment: ClientEnvironment): NonNullable<SecretsReport['variables']> {
+  #variablesOf(
+    { root }: Project,
+    environment: ClientEnvironment,
+  ): NonNullable<SecretsReport['variables']> {
     const { projects, login } = this.#options;
     const decided = projects.secrets.variablesOf(root);
     const isSecret = (name: string): boolean =>
@@ -298,7 +380,12 @@ export class ProjectRequests {
   async #scanSecrets(project: Project, decided: ReadonlyMap<string, SecretDecision>) {
     const request = this.#options.projects.service.scanRequest(project, await settingsOf(project));
     const scan = { ...request, secrets: Object.fromEntries(decided) };
-    const scanned = await this.#options.files.survey({ scan, isBusy: false, budget: null, warm: [] });
+    const scanned = await this.#options.files.survey({
+      scan,
+      isBusy: false,
+      budget: null,
+      warm: [],
+    });
     if (!scanned.ok) {
       const notices = [`the project cannot be looked through: ${scanned.error.message}`];
       return { undecided: [], skipped: [], tracked: [], dependencies: [], notices };
@@ -321,33 +408,47 @@ export class ProjectRequests {
       throw unchangedError('job_unknown', `no job ${name} was submitted here: ${remedy}`);
     }
     if (more.length > 0)
-      throw new MeshError('job_ambiguous', `${more.length + 1} jobs begin with ${name}; give more of it`);
+      throw new MeshError(
+        'job_ambiguous',
+        `${more.length + 1} jobs begin with ${name}; give more of it`,
+      );
     // Rounds know only the id of a group, not those of its items.
     return records[0]?.group ?? (job as JobId);
   }
 }
 
 /** Makes an absolute path relative to the project's root, as bytes. It need not exist. @throws `bad_argument` */
-async function pathInProject({ job, project: { root } }: ShelvedJob, path: string): Promise<string> {
+async function pathInProject(
+  { job, project: { root } }: ShelvedJob,
+  path: string,
+): Promise<string> {
   const real = async (one: string): Promise<string> =>
-    (await whenThere(userFiles.realpath(one), UNREADABLE)) ?? join(await real(dirname(one)), basename(one));
+    (await whenThere(userFiles.realpath(one), UNREADABLE)) ??
+    join(await real(dirname(one)), basename(one));
   const spellings = [path, join(await real(dirname(path)), basename(path)), await real(path)];
-  const inside = spellings.map((one) => relative(root, one)).find((one) => one !== '..' && !one.startsWith('../'));
+  const inside = spellings
+    .map((one) => relative(root, one))
+    .find((one) => one !== '..' && !one.startsWith('../'));
   if (inside !== undefined) return bytesOfText(inside);
-  throw unchangedError('bad_argument', `${path} does not lie in ${root}, the project of job ${job}`);
+  throw unchangedError(
+    'bad_argument',
+    `${path} does not lie in ${root}, the project of job ${job}`,
+  );
 }
 
 /** The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else null. */
 async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
   const variable = name.startsWith('$') ? name.slice(1) : name;
   if (!ENV_NAME.test(variable) || (variable === name && name !== name.toUpperCase())) return null;
-  const isFile = (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)));
+  const isFile =
+    (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)));
   return isFile ? null : variable;
 }
 
 function whyTrackedAreSent(files: readonly string[]): string {
   const names = files.map((file) => escapeControls(file)).join(', ');
-  const remedy = 'name it in .meshworkignore, or take it out of git (`git rm --cached FILE`, and a line in .gitignore)';
+  const remedy =
+    'name it in .meshworkignore, or take it out of git (`git rm --cached FILE`, and a line in .gitignore)';
   return `${names}: in git's index, and what is tracked goes along with the repository; nothing was changed. To keep one here, ${remedy}`;
 }
 
@@ -359,10 +460,15 @@ function whyDependenciesStay(path: string): string {
 
 /** The path below the root, as bytes, of a file named relative to `cwd` or the root; a folder's ends in a slash. */
 async function pathBelow({ root }: Project, cwd: string, file: string): Promise<string> {
-  const isFromRoot = !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));
+  const isFromRoot =
+    !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));
   const absolute = resolve(isFromRoot ? root : cwd, file);
   const below = relative(root, absolute);
-  if (below === '') throw unchangedError('bad_argument', `${file} is the whole project: name files or folders in it`);
+  if (below === '')
+    throw unchangedError(
+      'bad_argument',
+      `${file} is the whole project: name files or folders in it`,
+    );
   if (below === '..' || below.startsWith('../'))
     throw unchangedError('bad_argument', `${file} does not lie in ${root}: decide there`);
   const isHere = await userFiles.exists(absolute);

@@ -7,7 +7,12 @@ import { MirrorOperations } from '../compat/executors/thread/mirror-operations.t
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
 import { setLeftoversFolder, removeLeftovers } from '../sync/repository/git-files.ts';
 import { unloadUnused } from '../sync/thread/projects-in-use.ts';
-import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
+import {
+  codeOf,
+  ThreadCalls,
+  type ThreadMessage,
+  type ThreadSettings,
+} from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
 /** Entry point of the worker thread that reads and writes projects' files. It is built as a bundle of its own. */
@@ -28,13 +33,15 @@ let executor: AllExecutorOperations | undefined;
 /** What `SyncThread` asks of the thread itself. */
 const housekeeping = {
   started: () => null,
-  unloadUnused: () => unloadUnused([...origin.loaded(), ...(executor?.loaded() ?? [])], performance.now()),
+  unloadUnused: () =>
+    unloadUnused([...origin.loaded(), ...(executor?.loaded() ?? [])], performance.now()),
 };
 
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
     const target =
-      [origin, mirrors, housekeeping].find((one) => op in one) ?? (executor ??= new AllExecutorOperations(settings));
+      [origin, mirrors, housekeeping].find((one) => op in one) ??
+      (executor ??= new AllExecutorOperations(settings));
     const operation: unknown = Reflect.get(target, op);
     assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
     return await Reflect.apply(operation, target, args);

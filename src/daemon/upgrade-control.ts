@@ -1,6 +1,13 @@
 import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
-import { isOlderVersion, MeshError, messageOf, type NodeId, parseJson, VERSION } from '../util/index.ts';
+import {
+  isOlderVersion,
+  MeshError,
+  messageOf,
+  type NodeId,
+  parseJson,
+  VERSION,
+} from '../util/index.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { programHash } from '../platform/program-hash.ts';
 import { outputOnSuccess, type ProgramEnd, runProgram } from '../platform/run-program.ts';
@@ -54,16 +61,24 @@ export class UpgradeControl {
   /** Forwards one step of an upgrade to a node. @throws MeshError if it is silent, or this node is no admin there */
   async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
     const { link, jobs, audit, self, mesh } = this.#node;
-    if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL) throw new MeshError('node_unreachable', 'it is not linked');
+    if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL)
+      throw new MeshError('node_unreachable', 'it is not linked');
     if (step.step === 'install')
-      audit.append({ event: 'upgrade', by: self(), outcome: `sent to ${mesh().nameOf(to)} (${to})` });
+      audit.append({
+        event: 'upgrade',
+        by: self(),
+        outcome: `sent to ${mesh().nameOf(to)} (${to})`,
+      });
     const answer = await jobs.questions.ask(to, { kind: 'upgrade', step }, STEP_MS_MAX);
     if (answer.kind === 'upgrade') return { outcome: answer.outcome, message: answer.message };
-    throw answer.kind === 'error' ? errorOf(answer) : new MeshError('refused', 'it answered something else');
+    throw answer.kind === 'error'
+      ? errorOf(answer)
+      : new MeshError('refused', 'it answered something else');
   }
 
   answer(by: NodeId, step: UpgradeStep): JobAnswer {
-    const record = (outcome: string): void => this.#refusals.append(by, { event: 'upgrade', by, outcome });
+    const record = (outcome: string): void =>
+      this.#refusals.append(by, { event: 'upgrade', by, outcome });
     try {
       requireAdmin(this.#node.mesh(), by, 'upgrade other nodes');
     } catch (error) {
@@ -95,14 +110,27 @@ export class UpgradeControl {
   async #requireProof(): Promise<void> {
     const args = [this.#cliPath, '--home', this.#node.home.path, '--json', 'upgrade', '--prove'];
     const timeoutMs = program.PROOF_MS_MAX + PROOF_CLEANUP_MS_MAX;
-    const end = await runProgram({ file: process.execPath, args, env: process.env, timeoutMs, isUrgent: true });
+    const end = await runProgram({
+      file: process.execPath,
+      args,
+      env: process.env,
+      timeoutMs,
+      isUrgent: true,
+    });
     if (outputOnSuccess(end) !== null) return;
-    throw new MeshError('daemon_start_failed', `it could not run a small job with files: ${whyProofFailed(end)}`);
+    throw new MeshError(
+      'daemon_start_failed',
+      `it could not run a small job with files: ${whyProofFailed(end)}`,
+    );
   }
 
   #record(end: UpgradeEnd): void {
     this.#last = end;
-    this.#node.audit.append({ event: 'upgrade', by: end.by, outcome: `${end.outcome}: ${end.message}` });
+    this.#node.audit.append({
+      event: 'upgrade',
+      by: end.by,
+      outcome: `${end.outcome}: ${end.message}`,
+    });
   }
 
   /** The lock also shows an installation that the last daemon began, or another node that runs from the same folder. */
@@ -114,7 +142,8 @@ export class UpgradeControl {
     if (step.step === 'offer') return this.#handleOffer(by, step);
     if (step.step === 'result') {
       if (this.#isBusy) return PENDING;
-      const message = 'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
+      const message =
+        'does not know how the upgrade ended: `meshwork status` shows its version. Try again';
       return this.#last?.id === step.id ? this.#last : { outcome: 'failed', message };
     }
     const transfer = this.#transfer;
@@ -123,23 +152,35 @@ export class UpgradeControl {
     if (step.step === 'install') return this.#install(transfer, step.sha256);
     transfer.expiry.refresh();
     transfer.parts.push(Buffer.from(step.bytes, 'base64'));
-    if (transfer.parts.reduce((sum, { length }) => sum + length, 0) <= program.PACKAGE_BYTES_MAX) return PENDING;
+    if (transfer.parts.reduce((sum, { length }) => sum + length, 0) <= program.PACKAGE_BYTES_MAX)
+      return PENDING;
     this.#dropTransfer();
     return refused(`takes no package of more than ${program.PACKAGE_BYTES_MAX} bytes`);
   }
 
   /** Accepts or refuses an offered version. Accepting drops any earlier transfer, so a broken one blocks nothing. */
-  #handleOffer(by: NodeId, { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>): UpgradeResult {
+  #handleOffer(
+    by: NodeId,
+    { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>,
+  ): UpgradeResult {
     if (this.#isBusy) return refused('is being upgraded already. Try again in a minute');
     // The folder may have been installed anew since this daemon started.
-    const newer = [VERSION, program.manifestOf(this.#root).version].find((own) => isOlderVersion(version, own));
-    if (newer !== undefined) return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
+    const newer = [VERSION, program.manifestOf(this.#root).version].find((own) =>
+      isOlderVersion(version, own),
+    );
+    if (newer !== undefined)
+      return { outcome: 'newer', message: `has the newer version ${newer}, and is left alone` };
     if (program.buildHashOf(this.#root) === build && programHash(this.#cliPath) === STARTED_PROGRAM)
       return { outcome: 'same', message: 'has this build already' };
     const obstacle = this.#whyRefused(by) ?? program.whyIrreplaceable(this.#root, version);
     if (obstacle !== null) return refused(obstacle);
     this.#dropTransfer();
-    this.#transfer = { id, by, parts: [], expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref() };
+    this.#transfer = {
+      id,
+      by,
+      parts: [],
+      expiry: setTimeout(() => this.#dropTransfer(), 2 * STEP_MS_MAX).unref(),
+    };
     return PENDING;
   }
 
@@ -164,17 +205,29 @@ export class UpgradeControl {
     const packed = Buffer.concat(parts);
     if (program.sha256Of(packed) !== sha256) return refused('got a damaged package. Try again');
     const { home, audit, log } = this.#node;
-    audit.append({ event: 'upgrade', by, outcome: `began: version ${VERSION} gets the package ${sha256}` });
+    audit.append({
+      event: 'upgrade',
+      by,
+      outcome: `began: version ${VERSION} gets the package ${sha256}`,
+    });
     const words = [this.#cliPath, '--home', home.path, 'upgrade', '--install', `${id}:${by}`];
-    const installer = spawn(process.execPath, words, { cwd: '/', detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+    const installer = spawn(process.execPath, words, {
+      cwd: '/',
+      detached: true,
+      stdio: ['pipe', 'ignore', 'ignore'],
+    });
     this.#isInstalling = true;
     const onGone = (how: unknown): void => {
       this.#isInstalling = false;
       const message = `could not install it: the process for that ended (${messageOf(how)})`;
       if (this.#last?.id !== id) this.#record({ id, by, outcome: 'failed', message });
     };
-    installer.once('error', onGone).once('exit', (code, signal) => onGone(signal ?? `exit ${code}`));
-    installer.stdin.on('error', (error) => log.warn('the package was not read', { error: messageOf(error) }));
+    installer
+      .once('error', onGone)
+      .once('exit', (code, signal) => onGone(signal ?? `exit ${code}`));
+    installer.stdin.on('error', (error) =>
+      log.warn('the package was not read', { error: messageOf(error) }),
+    );
     installer.stdin.end(packed);
     installer.unref();
     return PENDING;
@@ -190,7 +243,10 @@ function whyProofFailed(end: ProgramEnd): string {
   if (end.kind === 'not_started') return end.message;
   if (end.kind !== 'exited') return 'the process for that did not end';
   const answer = parseJson(end.stdout.toString()) as { error?: { message?: string } } | undefined;
-  return answer?.error?.message ?? (end.stderr.toString().trim() || `the process for that ended with ${end.code}`);
+  return (
+    answer?.error?.message ??
+    (end.stderr.toString().trim() || `the process for that ended with ${end.code}`)
+  );
 }
 
 const refused = (message: string): UpgradeResult => ({ outcome: 'refused', message });

@@ -15,11 +15,18 @@ export function limitsOn(by: NodeId, { config, user, facts, mesh, self }: ThisNo
   const defaults = configSchema.parse({}).exec;
   const { accept } = config.exec;
   const isLimit = (name: ExecSetting): boolean => {
-    if (name === 'accept' && Array.isArray(accept)) return !accept.includes('admin') && !accept.includes(by);
+    if (name === 'accept' && Array.isArray(accept))
+      return !accept.includes('admin') && !accept.includes(by);
     if (name === 'user') return user !== null;
     return !NO_LIMITS.includes(name) && !isDeepStrictEqual(config.exec[name], defaults[name]);
   };
-  const settings = (Object.keys(config.exec) as ExecSetting[]).filter(isLimit).map((name) => `exec.${name}`);
+  const settings = (Object.keys(config.exec) as ExecSetting[])
+    .filter(isLimit)
+    .map((name) => `exec.${name}`);
   const runsForOthers = mesh().trust.members.get(self())?.roles.includes('run') === true;
-  return [...settings, ...(facts().slots > 0 ? [] : ['slots = 0']), ...(runsForOthers ? [] : ['`join --submit-only`'])];
+  return [
+    ...settings,
+    ...(facts().slots > 0 ? [] : ['slots = 0']),
+    ...(runsForOthers ? [] : ['`join --submit-only`']),
+  ];
 }

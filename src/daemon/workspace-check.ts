@@ -48,10 +48,15 @@ async function projectAt({ files }: WorkspaceCheckOptions, cwd: string): Promise
   );
 }
 
-function nodesToCheck(options: WorkspaceCheckOptions, project: Project, typed: string | undefined): NamedNode[] {
+function nodesToCheck(
+  options: WorkspaceCheckOptions,
+  project: Project,
+  typed: string | undefined,
+): NamedNode[] {
   const members = nodesWithNames(options);
   const named = typed === undefined ? null : lookupNode(typed, members);
-  if (named?.ok === false) throw new MeshError(named.error.code, `${named.error.message}; nothing was checked`);
+  if (named?.ok === false)
+    throw new MeshError(named.error.code, `${named.error.message}; nothing was checked`);
   const withTree = options.projects.nodesWithTreeOf(project);
   return (named === null ? members : [named.value])
     .filter(({ id }) => withTree.includes(id))
@@ -66,7 +71,9 @@ async function auditOn(
   const link = linkTo(node);
   if (link === null) return err('it is not linked to this node now');
   if (link.protocol < AUDIT_PROTOCOL)
-    return err(`its release can't check a tree. \`${cliCommand(`upgrade ${nodeName}`)}\` brings it this one`);
+    return err(
+      `its release can't check a tree. \`${cliCommand(`upgrade ${nodeName}`)}\` brings it this one`,
+    );
   const scan = projects.service.scanRequest(project, await settingsOf(project));
   return projects.rounds.audit({ scan, node, nodeName }, link);
 }

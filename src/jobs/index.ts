@@ -17,11 +17,21 @@ export { checkJob, steeringRefusal } from './executor/job-check.ts';
 export { RunnerHost } from './executor/runner-host.ts';
 export { isForExecutor, JobLinks } from './job-links.ts';
 export type { OriginServiceOptions, ParentJob, ProjectSync } from './origin/active-job.ts';
-export { classOf, type PreparationContext, type PreparedJob, prepareJob } from './origin/job-preparation.ts';
+export {
+  classOf,
+  type PreparationContext,
+  type PreparedJob,
+  prepareJob,
+} from './origin/job-preparation.ts';
 export { CommandMarks } from './origin/command-marks.ts';
 export { HistoryStore } from './origin/history-store.ts';
 export { JobStore } from './origin/job-store.ts';
-export { newJobId, type OriginJobs, OriginService, type SubmittedJob } from './origin/origin-service.ts';
+export {
+  newJobId,
+  type OriginJobs,
+  OriginService,
+  type SubmittedJob,
+} from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';
 export { EnvironmentFilter } from './origin/sent-environment.ts';
 export { ToolSearch } from './origin/tool-search.ts';

@@ -1,6 +1,13 @@
 // Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
 import { messageOf } from '../util/index.ts';
-import { type BatchEntry, boundedRun, brief, briefChanges, briefError, RESULT_CHARS_MAX } from './run-report.ts';
+import {
+  type BatchEntry,
+  boundedRun,
+  brief,
+  briefChanges,
+  briefError,
+  RESULT_CHARS_MAX,
+} from './run-report.ts';
 import type { OutputFile } from './output-capture.ts';
 import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
 import { changeCounts } from '../client/run-reports.ts';
@@ -14,7 +21,11 @@ const BATCH_FORMS = ['full', 'compact', 'minimal'] as const;
 type BatchForm = (typeof BATCH_FORMS)[number];
 
 /** Share of the result that entries may take without outputs. If they need more, the next shorter form is used. */
-const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = { full: 0.5, compact: 0.7, minimal: 0.95 };
+const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = {
+  full: 0.5,
+  compact: 0.7,
+  minimal: 0.95,
+};
 /** An output that has to be cut gets at least this many characters, or is left out. */
 const SHARE_CHARS_MIN = 120;
 const NODES_COUNTED_MAX = 32;
@@ -58,7 +69,8 @@ function batchSummary(entries: readonly BatchEntry[], options: BatchOptions) {
   for (const { outcome } of entries) {
     if (outcome.run.executed_on === null) continue;
     const name = escaped(outcome.run.executed_on);
-    if (counts.has(name) || counts.size < NODES_COUNTED_MAX) counts.set(name, (counts.get(name) ?? 0) + 1);
+    if (counts.has(name) || counts.size < NODES_COUNTED_MAX)
+      counts.set(name, (counts.get(name) ?? 0) + 1);
   }
   return {
     notices: [...(options.notices ?? [])],
@@ -92,15 +104,22 @@ const emptyDraft = (entry: BatchEntry, bare: JsonDocument): Draft => ({
 });
 
 /** Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too long, omits some. */
-function resultsWithin(entries: readonly BatchEntry[], charsMax: number): { results: JsonDocument[]; cut: boolean } {
+function resultsWithin(
+  entries: readonly BatchEntry[],
+  charsMax: number,
+): { results: JsonDocument[]; cut: boolean } {
   for (const form of BATCH_FORMS) {
     const slots = entries.map((entry) => emptyDraft(entry, bareEntry(entry, form)));
     const bareChars = charsOf(slots);
     const charsLeft = charsMax - bareChars;
-    const fits = charsLeft >= sum(slots.map((slot) => needOf(slot, 'stdout') + needOf(slot, 'stderr')));
+    const fits =
+      charsLeft >= sum(slots.map((slot) => needOf(slot, 'stdout') + needOf(slot, 'stderr')));
     if (!fits && bareChars > charsMax * BARE_SHARE_MAX[form]) continue;
     fill(slots, charsLeft);
-    return { results: slots.map(filledEntry), cut: form !== 'full' || slots.some(({ isCut }) => isCut) };
+    return {
+      results: slots.map(filledEntry),
+      cut: form !== 'full' || slots.some(({ isCut }) => isCut),
+    };
   }
   const some = choose(entries, charsMax * BARE_SHARE_MAX.compact);
   fill(some, charsMax - charsOf(some));
@@ -120,8 +139,10 @@ function choose(entries: readonly BatchEntry[], charsMax: number): Draft[] {
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
 }
 
-const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);
-const charsOf = (slots: readonly Draft[]): number => sum(slots.map(({ bare }) => jsonChars(bare) + 1));
+const sum = (numbers: readonly number[]): number =>
+  numbers.reduce((total, number) => total + number, 0);
+const charsOf = (slots: readonly Draft[]): number =>
+  sum(slots.map(({ bare }) => jsonChars(bare) + 1));
 
 /** The characters that an output would add to its entry as JSON, if shown whole. */
 function needOf({ entry, bare }: Draft, stream: 'stdout' | 'stderr'): number {
@@ -136,7 +157,11 @@ function fill(slots: readonly Draft[], charsLeft: number): void {
     const wants = slots
       .filter(({ entry }) => isFailure(entry) === failures)
       .flatMap((slot) =>
-        (['stderr', 'stdout'] as const).map((stream) => ({ slot, stream, need: needOf(slot, stream) })),
+        (['stderr', 'stdout'] as const).map((stream) => ({
+          slot,
+          stream,
+          need: needOf(slot, stream),
+        })),
       )
       .filter(({ need }) => need > 0)
       .sort((a, b) => a.need - b.need);
@@ -144,7 +169,8 @@ function fill(slots: readonly Draft[], charsLeft: number): void {
     // If the shares are below SHARE_CHARS_MIN, the first outputs that fit are shown whole instead.
     for (const [done, { slot, stream, need }] of wants.entries()) {
       const share = Math.floor(left / (wants.length - done));
-      const useful = share >= need || share >= SHARE_CHARS_MIN ? Math.min(need, share) : need <= left ? need : 0;
+      const useful =
+        share >= need || share >= SHARE_CHARS_MIN ? Math.min(need, share) : need <= left ? need : 0;
       left -= useful;
       const { head, tail } = slot.entry.outcome[stream].text();
       const fit = useful === 0 ? { text: '', cut: true } : fitText(head, tail, CUT_MARK, useful);
@@ -160,12 +186,15 @@ function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
   try {
     const file = openFile();
     try {
-      for (const entry of entries) file.write(Buffer.from(`${JSON.stringify(wholeEntry(entry))}\n`));
+      for (const entry of entries)
+        file.write(Buffer.from(`${JSON.stringify(wholeEntry(entry))}\n`));
     } finally {
       file.close();
     }
     const all = file.truncated ? 'the first results are' : 'all results are';
-    return escaped(`${what}: ${all} in ${file.path} on this machine, one JSON object a line, in order`);
+    return escaped(
+      `${what}: ${all} in ${file.path} on this machine, one JSON object a line, in order`,
+    );
   } catch (error) {
     return escaped(`${what}, and the results could not be kept in a file: ${messageOf(error)}`);
   }
@@ -177,7 +206,10 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
     const { head, tail } = outcome[stream].text();
     if (tail === null) return { [stream]: head };
     const file = outcome.run.state === 'finished' ? outcome[stream].saveToFile() : null;
-    return { [stream]: `${head}${CUT_MARK}${tail}`, ...(file === null ? {} : { [`${stream}_file`]: file.path }) };
+    return {
+      [stream]: `${head}${CUT_MARK}${tail}`,
+      ...(file === null ? {} : { [`${stream}_file`]: file.path }),
+    };
   };
   return { index, command, ...outcome.run, ...whole('stdout'), ...whole('stderr') };
 }
@@ -197,12 +229,28 @@ export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
   const { return_code, executed_on, success } = boundedRun(run);
   const hasChanges = Object.values(changeCounts(run.changes)).some((count) => count > 0);
   const changes = hasChanges ? { changes: briefChanges(run.changes, COMPACT_CHANGES_MAX) } : {};
-  return { command, ...notices, return_code, executed_on, stdout: '', stderr: '', ...changes, success, ...outcome };
+  return {
+    command,
+    ...notices,
+    return_code,
+    executed_on,
+    stdout: '',
+    stderr: '',
+    ...changes,
+    success,
+    ...outcome,
+  };
 }
 
 /** An entry with its outputs. In the shortest form, an output without text gets no field. */
 function filledEntry({ bare, shown: outputs, isCut }: Draft): JsonDocument {
-  const included = Object.entries(outputs).filter(([stream, text]) => stream in bare || text !== '');
+  const included = Object.entries(outputs).filter(
+    ([stream, text]) => stream in bare || text !== '',
+  );
   // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice covers it.
-  return { ...bare, ...Object.fromEntries(included), ...(isCut && included.length > 0 ? { truncated: true } : {}) };
+  return {
+    ...bare,
+    ...Object.fromEntries(included),
+    ...(isCut && included.length > 0 ? { truncated: true } : {}),
+  };
 }

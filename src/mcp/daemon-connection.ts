@@ -2,7 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hasCode, MeshError, messageOf } from '../util/index.ts';
 import type { ApiClient, SettingsReport } from '../client/types.ts';
 
-export type DaemonApi = Pick<ApiClient, 'call' | 'submit' | 'logs' | 'closed' | 'whenClosed' | 'close'>;
+export type DaemonApi = Pick<
+  ApiClient,
+  'call' | 'submit' | 'logs' | 'closed' | 'whenClosed' | 'close'
+>;
 
 /** The section `[mcp]` of the daemon's settings. A `wait_s` of 0 selects a default that depends on the MCP client. */
 export type DaemonSettings = SettingsReport['mcp'];

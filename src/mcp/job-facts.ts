@@ -34,7 +34,9 @@ export function jobFacts(record: JobRecord): JsonDocument {
     command: brief(listedCommand(record.command), COMMAND_CHARS_MAX),
     submitted_at: escaped(record.origin),
     cwd: briefOrNull(record.cwd, 2 * LINE_CHARS_MAX),
-    ...(isFinished ? {} : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
+    ...(isFinished
+      ? {}
+      : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
     route: brief(withToolArgs(record.route), LINE_CHARS_MAX),
     ...(changes === null ? {} : { changes: briefChanges(changes) }),
     ...(record.late ? { late: true } : {}),
@@ -44,7 +46,8 @@ export function jobFacts(record: JobRecord): JsonDocument {
 
 export function jobNotices(record: JobRecord, own: readonly string[] = []): string[] {
   // A job such as a server may run for days. Its latest notices matter most, and earlier calls have shown the others.
-  const ofJob = record.state === 'finished' ? record.notices : record.notices.slice(own.length - NOTICES_MAX);
+  const ofJob =
+    record.state === 'finished' ? record.notices : record.notices.slice(own.length - NOTICES_MAX);
   return briefNotices([...own, ...ofJob]);
 }
 
@@ -61,7 +64,10 @@ export function listedJob(record: JobRecord): JsonDocument {
     reason: isFinished ? record.reason : null,
     ...(isFinished
       ? { duration_ms: record.duration_ms }
-      : { detail: brief(record.detail, LISTED_COMMAND_CHARS_MAX), queue_position: record.queue_position }),
+      : {
+          detail: brief(record.detail, LISTED_COMMAND_CHARS_MAX),
+          queue_position: record.queue_position,
+        }),
     ...(record.ports === undefined ? {} : { ports: escapeDeep(record.ports) }),
     ...(record.late ? { late: true } : {}),
   };

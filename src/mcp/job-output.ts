@@ -7,7 +7,14 @@ import type { JobRecord, LogStream } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { brief, RESULT_CHARS_MAX } from './run-report.ts';
-import { bytesOfText, jsonChars, type JsonDocument, prefixWithin, escaped, textSlice } from './shown-text.ts';
+import {
+  bytesOfText,
+  jsonChars,
+  type JsonDocument,
+  prefixWithin,
+  escaped,
+  textSlice,
+} from './shown-text.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 
 /** How long to wait for a job's final state after its output has ended. That state comes via the job's origin. */
@@ -16,7 +23,12 @@ const END_WAIT_MS_MAX = 2000;
 const SLACK_CHARS = 1500;
 
 /** Errors that concern the output alone: the job itself may still be known. */
-const OUTPUT_ERRORS: ReadonlySet<string> = new Set(['job_unknown', 'job_expired', 'job_unreachable', 'io']);
+const OUTPUT_ERRORS: ReadonlySet<string> = new Set([
+  'job_unknown',
+  'job_expired',
+  'job_unreachable',
+  'io',
+]);
 
 interface OutputQuery extends ReadQuery {
   /** The `wait_s` to suggest for the next call, in seconds. */
@@ -26,17 +38,28 @@ interface OutputQuery extends ReadQuery {
 }
 
 /** The result of `job_output`: output from an offset on, where to read on, and the job's present state. */
-export async function outputDocument(api: DaemonApi, query: OutputQuery, program: OwnProgram): Promise<JsonDocument> {
+export async function outputDocument(
+  api: DaemonApi,
+  query: OutputQuery,
+  program: OwnProgram,
+): Promise<JsonDocument> {
   if (query.isUntilEnd) await waitForEnd(api, query);
   const reading = await readOutput(api, query.isUntilEnd ? { ...query, waitMs: 0 } : query);
   const { job, hasEnded } = reading;
-  const record = await (hasEnded ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX }) : api.call('job', { job }));
+  const record = await (hasEnded
+    ? api.call('wait', { job, wait_ms: END_WAIT_MS_MAX })
+    : api.call('job', { job }));
   const { state, batch, command } = record;
   // The job that submits the parts of a split suite has a title with WHOLE_RUN in its command.
-  const isSplit = state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
+  const isSplit =
+    state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
   const split = isSplit ? await shortSplitFactsOf(program, batch) : null;
-  const facts = { ...(split?.tests === undefined ? {} : { tests: split.tests }), ...jobFacts(record) };
-  const charsLeft = RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
+  const facts = {
+    ...(split?.tests === undefined ? {} : { tests: split.tests }),
+    ...jobFacts(record),
+  };
+  const charsLeft =
+    RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
   const piece = reading.piece(query.bytesMax, charsLeft);
   const next = nextCall(record, piece, query);
   return {
@@ -55,12 +78,19 @@ export async function outputDocument(api: DaemonApi, query: OutputQuery, program
 async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputQuery): Promise<void> {
   const endMs = performance.now() + waitMs;
   for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = endMs - performance.now())
-    if ((await api.call('wait', { job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs)) })).state === 'finished')
+    if (
+      (await api.call('wait', { job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs)) })).state ===
+      'finished'
+    )
       return;
 }
 
 /** The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is unknown, too. */
-export async function outputErrorResult(api: DaemonApi, query: OutputQuery, why: unknown): Promise<JsonDocument> {
+export async function outputErrorResult(
+  api: DaemonApi,
+  query: OutputQuery,
+  why: unknown,
+): Promise<JsonDocument> {
   if (!(why instanceof MeshError) || !OUTPUT_ERRORS.has(why.code)) throw why;
   const record = await api.call('job', { job: query.job }).catch((error: unknown) => {
     // `why` concerns the output that the caller asked for, so it is more useful than this second error.
@@ -78,11 +108,18 @@ export async function outputErrorResult(api: DaemonApi, query: OutputQuery, why:
   };
 }
 
-function pieceNotices({ gaps, attempt }: OutputRead, { runAgain }: Piece, { stream }: OutputQuery): string[] {
+function pieceNotices(
+  { gaps, attempt }: OutputRead,
+  { runAgain }: Piece,
+  { stream }: OutputQuery,
+): string[] {
   const notices = gaps.map(({ from, to }) => gapText(stream, from, to));
   if (runAgain !== null)
-    notices.push(`the command was run again: its output starts anew at offset 0 (attempt ${runAgain})`);
-  else if (attempt > 1) notices.push(`this is the output of attempt ${attempt}; offsets count within it`);
+    notices.push(
+      `the command was run again: its output starts anew at offset 0 (attempt ${runAgain})`,
+    );
+  else if (attempt > 1)
+    notices.push(`this is the output of attempt ${attempt}; offsets count within it`);
   return notices;
 }
 
@@ -125,12 +162,16 @@ export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<Outp
   const leftMs = (): number => Math.max(0, deadlineMs - performance.now());
   let reading = await readOnce(api, query, null);
   // The first read ended at a gap without any bytes. The second one starts after the gap.
-  if (reading.isAtGap) reading = await readOnce(api, { ...query, offset: reading.offset }, null, reading.gaps);
+  if (reading.isAtGap)
+    reading = await readOnce(api, { ...query, offset: reading.offset }, null, reading.gaps);
   while (!reading.hasUpdate && !query.signal.aborted && leftMs() > 0) {
     reading = await readOnce(api, query, leftMs());
     if (reading.hasUpdate || leftMs() === 0) break;
     // The job waits for a slot or for its node, so it has no output to follow yet.
-    await api.call('wait', { job: reading.job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs())) });
+    await api.call('wait', {
+      job: reading.job,
+      wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs())),
+    });
   }
   return reading;
 }
@@ -161,7 +202,11 @@ async function readOnce(
     signal: AbortSignal.any([stop.signal, query.signal]),
   };
   const { job, stream, offset } = query;
-  reading.finish(await api.logs({ job, stream, offset, follow: followMs !== null }, io).finally(() => stop.abort()));
+  reading.finish(
+    await api
+      .logs({ job, stream, offset, follow: followMs !== null }, io)
+      .finally(() => stop.abort()),
+  );
   return reading;
 }
 
@@ -185,7 +230,9 @@ class OutputRead {
   }
 
   get isAtGap(): boolean {
-    return this.takenBytes === 0 && this.gaps.length > 0 && !this.hasEnded && this.runAgain === null;
+    return (
+      this.takenBytes === 0 && this.gaps.length > 0 && !this.hasEnded && this.runAgain === null
+    );
   }
 
   get hasUpdate(): boolean {
@@ -206,7 +253,11 @@ class OutputRead {
     else this.#behindGap = to;
   }
 
-  finish(answer: { readonly job: string; readonly ended: boolean; readonly attempt: number }): void {
+  finish(answer: {
+    readonly job: string;
+    readonly ended: boolean;
+    readonly attempt: number;
+  }): void {
     this.job = answer.job;
     this.hasEnded = answer.ended && this.runAgain === null;
     this.attempt = answer.attempt;
@@ -239,15 +290,20 @@ const MESSAGE_CHARS_MAX = 700;
 const NAME_CHARS_MAX = 200;
 
 /** Reads a split test suite's report, with shortened failures; null if the batch is no such suite, or has not ended. */
-export async function shortSplitFactsOf({ home }: OwnProgram, batch: string): Promise<SplitFacts | null> {
+export async function shortSplitFactsOf(
+  { home }: OwnProgram,
+  batch: string,
+): Promise<SplitFacts | null> {
   const report = await readSplitFacts(home, batch);
   if (report?.tests === undefined) return report;
-  const failures = report.tests.failures.slice(0, FAILURES_MAX).map(({ name, file, node, message, rerun }) => ({
-    name: brief(name, NAME_CHARS_MAX),
-    file: brief(file, NAME_CHARS_MAX),
-    node: brief(node, NAME_CHARS_MAX),
-    message: brief(message, MESSAGE_CHARS_MAX),
-    rerun: brief(rerun, 2 * NAME_CHARS_MAX),
-  }));
+  const failures = report.tests.failures
+    .slice(0, FAILURES_MAX)
+    .map(({ name, file, node, message, rerun }) => ({
+      name: brief(name, NAME_CHARS_MAX),
+      file: brief(file, NAME_CHARS_MAX),
+      node: brief(node, NAME_CHARS_MAX),
+      message: brief(message, MESSAGE_CHARS_MAX),
+      rerun: brief(rerun, 2 * NAME_CHARS_MAX),
+    }));
   return { ...report, tests: { ...report.tests, failures } };
 }

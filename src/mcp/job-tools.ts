@@ -5,7 +5,13 @@ import type { DiffFile, DiffReport, JobRecord } from '../client/types.ts';
 import { endJob } from '../client/batch/halt.ts';
 import type { Daemon, DaemonApi, DaemonConnection } from './daemon-connection.ts';
 import { outputDocument, outputErrorResult, readOutput } from './job-output.ts';
-import { jobDiffSchema, jobListSchema, jobOutputSchema, jobSchema, jobUndoSchema } from './result-schemas.ts';
+import {
+  jobDiffSchema,
+  jobListSchema,
+  jobOutputSchema,
+  jobSchema,
+  jobUndoSchema,
+} from './result-schemas.ts';
 import { asManyAsFit, brief, briefChanges, briefNotices, RESULT_CHARS_MAX } from './run-report.ts';
 import { fitText, jsonChars, type JsonDocument, escaped } from './shown-text.ts';
 import { cwdArgument, seconds, defineTool, type ToolParts, waitOf } from './tool.ts';
@@ -26,7 +32,14 @@ const jobUndoArguments = z.strictObject({
   cwd: cwdArgument,
 });
 
-const NO_JOB = { notices: [], state: null, return_code: null, success: null, reason: null, job_id: null };
+const NO_JOB = {
+  notices: [],
+  state: null,
+  return_code: null,
+  success: null,
+  reason: null,
+  job_id: null,
+};
 
 export const jobOutput = defineTool({
   name: 'job_output',
@@ -35,8 +48,14 @@ export const jobOutput = defineTool({
   arguments: z.strictObject({
     job_id: jobId,
     offset: z.int().default(0).describe('The last next_offset.'),
-    stream: z.enum(['stdout', 'stderr', 'merged']).default('merged').describe('Offsets count within it.'),
-    until: z.enum(['output', 'end']).optional().describe('"end": wait for the end, not just for new output.'),
+    stream: z
+      .enum(['stdout', 'stderr', 'merged'])
+      .default('merged')
+      .describe('Offsets count within it.'),
+    until: z
+      .enum(['output', 'end'])
+      .optional()
+      .describe('"end": wait for the end, not just for new output.'),
     wait_s: seconds.optional().describe('How long to wait for output or the end.'),
     max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
   }),
@@ -44,7 +63,10 @@ export const jobOutput = defineTool({
   readOnly: true,
   alwaysLoad: true,
   none: { ...NO_JOB, next_offset: null, output: '' },
-  answer: ({ job_id, offset, stream, wait_s, until, max_bytes }, { connection, program, signal, progress, client }) => {
+  answer: (
+    { job_id, offset, stream, wait_s, until, max_bytes },
+    { connection, program, signal, progress, client },
+  ) => {
     progress(() => `waiting for output of job ${job_id}`);
     return connection.ask(async ({ api, settings }) => {
       const { usualS } = waitOf({}, settings, client);
@@ -72,11 +94,22 @@ export const jobOutput = defineTool({
 /** Lists a batch's jobs for `job_output`, as `job_diff` and `job_undo` may name a batch. Null if `name` is no batch. */
 async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument | null> {
   const { jobs } = await api.call('jobs', { all: true });
-  const items = jobs.filter(({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true);
+  const items = jobs.filter(
+    ({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true,
+  );
   if (new Set(items.map(({ batch }) => batch)).size !== 1) return null;
   const state = items.every((item) => item.state === 'finished') ? 'finished' : 'running';
-  const notices = [`this is a batch of ${items.length} commands: call job_output with a job_id from \`jobs\``];
-  const facts = { ...NO_JOB, notices, state, job_id: items[0]?.batch, next_offset: null, output: '' };
+  const notices = [
+    `this is a batch of ${items.length} commands: call job_output with a job_id from \`jobs\``,
+  ];
+  const facts = {
+    ...NO_JOB,
+    notices,
+    state,
+    job_id: items[0]?.batch,
+    next_offset: null,
+    output: '',
+  };
   return asManyAsFit(items, (some) => ({ ...facts, jobs: some.map(listedJob) }));
 }
 
@@ -101,7 +134,8 @@ export const jobCancel = defineTool({
 });
 
 function cancelNotices(record: JobRecord): string[] {
-  if (record.state !== 'finished') return ['its end was asked for and is not confirmed yet: see job_output'];
+  if (record.state !== 'finished')
+    return ['its end was asked for and is not confirmed yet: see job_output'];
   return record.reason === 'cancelled' ? [] : ['it ended by itself before it could be cancelled'];
 }
 
@@ -169,7 +203,10 @@ export class JobResources {
 
   async read(uri: string): Promise<JsonDocument> {
     if (!uri.startsWith(JOB_URI_PREFIX)) {
-      throw new MeshError('bad_argument', `${escaped(uri)} is no address of a job: give ${JOB_URI_PREFIX}JOB_ID`);
+      throw new MeshError(
+        'bad_argument',
+        `${escaped(uri)} is no address of a job: give ${JOB_URI_PREFIX}JOB_ID`,
+      );
     }
     const { api } = await this.#connection.daemon();
     return jobWithLastOutput(api, jobNameOf(uri));
@@ -187,7 +224,13 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
   const facts = { notices: jobNotices(record), ...jobFacts(record) };
   if (record.executed_on_id === null) return { ...facts, output: '' };
   const offset = Math.max(0, record.stdout_bytes + record.stderr_bytes - TAIL_BYTES_MAX);
-  const wish = { job: record.job, stream: 'merged', offset, bytesMax: TAIL_BYTES_MAX, waitMs: 0 } as const;
+  const wish = {
+    job: record.job,
+    stream: 'merged',
+    offset,
+    bytesMax: TAIL_BYTES_MAX,
+    waitMs: 0,
+  } as const;
   const reading = await readOutput(api, { ...wish, signal: new AbortController().signal });
   const piece = reading.piece(TAIL_BYTES_MAX, RESULT_CHARS_MAX - jsonChars(facts) - SLACK_CHARS);
   return {
@@ -215,12 +258,18 @@ export const jobDiff = defineTool({
   none: { notices: [], job_id: null, git: [], files: [] },
   answer: ({ offset, ...args }, { connection, directory }) =>
     connection.ask(async (daemon) => {
-      const report = await daemon.api.call('diff', { ...(await jobInProject(args, daemon, directory)), offset });
+      const report = await daemon.api.call('diff', {
+        ...(await jobInProject(args, daemon, directory)),
+        offset,
+      });
       return { document: diffDocument(report, offset) };
     }),
 });
 
-function diffDocument({ job, notices, git, files, more }: DiffReport, offset: number): JsonDocument {
+function diffDocument(
+  { job, notices, git, files, more }: DiffReport,
+  offset: number,
+): JsonDocument {
   const mark = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
   const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
     path: brief(path, PATH_CHARS_MAX),
@@ -232,7 +281,13 @@ function diffDocument({ job, notices, git, files, more }: DiffReport, offset: nu
     const nextOffset = offset + some.length;
     const next = `Call job_diff with job_id "${job}" and offset ${nextOffset} for the other files.`;
     const rest = leftOut === 0 ? {} : { files_left_out: leftOut, next_offset: nextOffset, next };
-    return { notices: briefNotices(notices), job_id: job, git: briefNotices(git), files: some, ...rest };
+    return {
+      notices: briefNotices(notices),
+      job_id: job,
+      git: briefNotices(git),
+      files: some,
+      ...rest,
+    };
   });
 }
 
@@ -247,9 +302,17 @@ export const jobUndo = defineTool({
   answer: async (args, { connection, directory }) => {
     // A lost request is not repeated: without job_id, the second one could take back another job.
     const daemon = await connection.daemon();
-    const { job, changes, notices } = await daemon.api.call('undo', await jobInProject(args, daemon, directory));
-    const failed = changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
-    const document = { notices: briefNotices([...failed, ...notices]), job_id: job, changes: briefChanges(changes) };
+    const { job, changes, notices } = await daemon.api.call(
+      'undo',
+      await jobInProject(args, daemon, directory),
+    );
+    const failed =
+      changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
+    const document = {
+      notices: briefNotices([...failed, ...notices]),
+      job_id: job,
+      changes: briefChanges(changes),
+    };
     return { document };
   },
 });

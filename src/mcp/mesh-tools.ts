@@ -2,7 +2,13 @@
 import type { ExplainReport, NodeReport, StatusReport } from '../client/types.ts';
 import { bashArguments, noArguments, requestedJob, shellLineOf, defineTool } from './tool.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
-import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, RESULT_CHARS_MAX, briefError } from './run-report.ts';
+import {
+  asManyAsFit,
+  briefNotices,
+  ERROR_CHARS_MAX,
+  RESULT_CHARS_MAX,
+  briefError,
+} from './run-report.ts';
 import { withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
 
 /** With more nodes, their capabilities are left out: they would bury what a model looks for. */
@@ -69,7 +75,8 @@ export function statusDocument(report: StatusReport): JsonDocument {
   const whole = document(nodes.map((node) => (many ? without(node, ['capabilities']) : node)));
   if (jsonChars(whole) <= RESULT_CHARS_MAX) return whole;
   // If not all nodes fit, this one and the reachable ones come first.
-  const rank = (node: NodeReport): number => (node.id === report.local_node ? 0 : node.reachable ? 1 : 2);
+  const rank = (node: NodeReport): number =>
+    node.id === report.local_node ? 0 : node.reachable ? 1 : 2;
   const short = nodes
     .toSorted((a, b) => rank(a) - rank(b))
     .map((node) => without(node, ['capabilities', 'labels', 'addresses']));
@@ -79,8 +86,12 @@ export function statusDocument(report: StatusReport): JsonDocument {
 /** Shortens a status: capabilities that all nodes share go to `all_have`, and each node's others to `also_has`. */
 function withoutRepeats(document: JsonDocument): JsonDocument {
   const nodes = document['nodes'] as readonly Partial<NodeReport>[];
-  const lists = nodes.flatMap(({ capabilities = [] }) => (capabilities.length === 0 ? [] : [new Set(capabilities)]));
-  const common = new Set([...(lists[0] ?? [])].filter((name) => lists.every((list) => list.has(name))));
+  const lists = nodes.flatMap(({ capabilities = [] }) =>
+    capabilities.length === 0 ? [] : [new Set(capabilities)],
+  );
+  const common = new Set(
+    [...(lists[0] ?? [])].filter((name) => lists.every((list) => list.has(name))),
+  );
   return {
     ...document,
     nodes: nodes.map(({ capabilities = [], ...node }) => ({
@@ -92,7 +103,9 @@ function withoutRepeats(document: JsonDocument): JsonDocument {
 }
 
 function without(node: NodeReport, keys: readonly (keyof NodeReport)[]): Partial<NodeReport> {
-  return Object.fromEntries(Object.entries(node).filter(([key]) => !keys.some((left) => left === key)));
+  return Object.fromEntries(
+    Object.entries(node).filter(([key]) => !keys.some((left) => left === key)),
+  );
 }
 
 /** The result of `explain_route`: every reason of every node, or of as many nodes as fit. */

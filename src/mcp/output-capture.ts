@@ -18,7 +18,8 @@ export class OutputCapture {
   readonly #openFile: () => OutputFile | null;
   #file: OutputFile | null = null;
   #fileTried = false;
-  #measured: { readonly bytes: number; readonly enough: number; readonly chars: number } | null = null;
+  #measured: { readonly bytes: number; readonly enough: number; readonly chars: number } | null =
+    null;
   #last: Uint8Array = new Uint8Array(0);
 
   /** `openFile` returns null if this stream gets no file. */
@@ -58,7 +59,8 @@ export class OutputCapture {
 
   /** The length of `text` within JSON. Above `enough` the answer is only a lower bound, which saves time. */
   escapedChars(enough: number): number {
-    if (this.#measured?.bytes === this.totalBytes && this.#measured.enough >= enough) return this.#measured.chars;
+    if (this.#measured?.bytes === this.totalBytes && this.#measured.enough >= enough)
+      return this.#measured.chars;
     const { head, tail } = this.text();
     const chars = textCharsUpTo(head, enough) + (tail === null ? 0 : textCharsUpTo(tail, enough));
     this.#measured = { bytes: this.totalBytes, enough, chars };
@@ -181,7 +183,8 @@ export class OutputFiles {
     let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
     let count = files.length;
     for (const file of files) {
-      if (count < OUTPUT_FILES_MAX && bytes <= OUTPUT_FOLDER_BYTES_MAX - OUTPUT_FILE_BYTES_MAX) return;
+      if (count < OUTPUT_FILES_MAX && bytes <= OUTPUT_FOLDER_BYTES_MAX - OUTPUT_FILE_BYTES_MAX)
+        return;
       rmSync(file.path, { force: true });
       count -= 1;
       bytes -= file.bytes;

@@ -2,7 +2,13 @@
 import { z } from 'zod';
 import { REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { fieldSchema } from '../protocol/job-record.ts';
-import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS, type ResultType } from '../protocol/result-fields.ts';
+import {
+  JOB_REASONS,
+  JOB_STATES,
+  mapFields,
+  RESULT_FIELDS,
+  type ResultType,
+} from '../protocol/result-fields.ts';
 import { jsonSchemaOf } from './tool.ts';
 import type { JsonDocument } from './shown-text.ts';
 
@@ -11,7 +17,8 @@ const text = z.string();
 const texts = z.array(text);
 const errorShape = z.looseObject({ code: text, message: text });
 
-const resultSchema = (shape: z.ZodRawShape): JsonDocument => jsonSchemaOf(z.looseObject(shape), 'output');
+const resultSchema = (shape: z.ZodRawShape): JsonDocument =>
+  jsonSchemaOf(z.looseObject(shape), 'output');
 
 const changes = z
   .looseObject({
@@ -24,7 +31,10 @@ const changes = z
     left_there: z
       .array(z.looseObject({ path: text, files: count, bytes: count }))
       .describe('Files that are on that machine only; a notice says how to get them.'),
-    more: z.record(text, count).optional().describe('How many there are of each beyond what is listed.'),
+    more: z
+      .record(text, count)
+      .optional()
+      .describe('How many there are of each beyond what is listed.'),
   })
   .describe("What changed in the project's files here, paths relative to its root.");
 
@@ -39,7 +49,9 @@ const TYPES: Partial<Record<ResultType, z.ZodType>> = {
   state: z.enum(JOB_STATES),
   reason: z.enum(JOB_REASONS),
   changes,
-  ports: z.array(z.looseObject({ port: count, port_there: count, node: text, leads: z.enum(['there', 'here']) })),
+  ports: z.array(
+    z.looseObject({ port: count, port_there: count, node: text, leads: z.enum(['there', 'here']) }),
+  ),
   tools: z.record(text, z.looseObject({ here: text, there: text })),
 };
 
@@ -54,8 +66,12 @@ const runShape = {
   changes,
   success: z.boolean().nullable(),
   job_id: text.nullable(),
-  error: errorShape.optional().describe('Why meshwork did not run it, or cannot know how it ended.'),
-  next: text.optional().describe('Of a job that goes on: what to call. Do not start the command again.'),
+  error: errorShape
+    .optional()
+    .describe('Why meshwork did not run it, or cannot know how it ended.'),
+  next: text
+    .optional()
+    .describe('Of a job that goes on: what to call. Do not start the command again.'),
 };
 
 const failure = z.looseObject({ name: text, file: text, node: text, message: text, rerun: text });
@@ -71,9 +87,13 @@ const batchEntry = z
   .partial()
   .extend({
     command: text,
-    index: count.optional().describe('Place in commands, from 0; given where results are left out.'),
+    index: count
+      .optional()
+      .describe('Place in commands, from 0; given where results are left out.'),
   })
-  .describe('A run object with its command. In large batches the less telling fields are left out.');
+  .describe(
+    'A run object with its command. In large batches the less telling fields are left out.',
+  );
 
 export const batchSchema = resultSchema({
   notices: texts,
@@ -111,17 +131,30 @@ export const jobOutputSchema = resultSchema({
   tests,
   offset: count.optional().describe('Of the first byte of output.'),
   next_offset: count.nullable().describe('Read on from here.'),
-  at_end: z.boolean().optional().describe('True when all output has been read and the job has ended.'),
+  at_end: z
+    .boolean()
+    .optional()
+    .describe('True when all output has been read and the job has ended.'),
   output: text,
   next: text.optional().describe('What to call for the rest.'),
 });
 
-const shelfShape = { notices: runShape.notices, job_id: text.nullable(), error: errorShape.optional() };
+const shelfShape = {
+  notices: runShape.notices,
+  job_id: text.nullable(),
+  error: errorShape.optional(),
+};
 
 export const jobDiffSchema = resultSchema({
   ...shelfShape,
   git: texts.describe('What the job did to branches and stashes.'),
-  files: z.array(z.looseObject({ path: text, state: z.enum(['applied', 'held', 'conflict', 'undone']), patch: text })),
+  files: z.array(
+    z.looseObject({
+      path: text,
+      state: z.enum(['applied', 'held', 'conflict', 'undone']),
+      patch: text,
+    }),
+  ),
   files_left_out: count.optional(),
   next_offset: count.optional(),
   next: text.optional().describe('What to call for the rest.'),
@@ -129,7 +162,9 @@ export const jobDiffSchema = resultSchema({
 
 export const jobUndoSchema = resultSchema({
   ...shelfShape,
-  changes: changes.optional().describe('returned: put back. deleted: removed. conflicts: not taken back.'),
+  changes: changes
+    .optional()
+    .describe('returned: put back. deleted: removed. conflicts: not taken back.'),
 });
 
 export const jobListSchema = resultSchema({
@@ -189,11 +224,21 @@ export const explainSchema = resultSchema({
   would_run_on_id: text.nullable(),
   route: text,
   candidates: z.array(
-    z.looseObject({ id: text, name: text, score_s: count, terms: z.record(text, count), chosen: z.boolean() }),
+    z.looseObject({
+      id: text,
+      name: text,
+      score_s: count,
+      terms: z.record(text, count),
+      chosen: z.boolean(),
+    }),
   ),
   candidates_left_out: count.optional(),
   rejected: z.array(
-    z.looseObject({ id: text, name: text, reasons: z.array(z.looseObject({ code: text, text: text })) }),
+    z.looseObject({
+      id: text,
+      name: text,
+      reasons: z.array(z.looseObject({ code: text, text: text })),
+    }),
   ),
   rejected_left_out: count.optional(),
   error: errorShape.optional(),

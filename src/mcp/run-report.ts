@@ -4,7 +4,14 @@ import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts, isExplained, type RunReport } from '../client/run-reports.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
-import { fitText, withToolArgs, jsonChars, escaped, escapeDeep, type JsonDocument } from './shown-text.ts';
+import {
+  fitText,
+  withToolArgs,
+  jsonChars,
+  escaped,
+  escapeDeep,
+  type JsonDocument,
+} from './shown-text.ts';
 
 /** Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000 tokens). */
 export const RESULT_CHARS_MAX = 45_000;
@@ -40,14 +47,22 @@ export function meshworkFailed({ error, reason }: RunReport): boolean {
   return error !== undefined || ['refused', 'lost', 'unknown', 'cancelled'].includes(reason ?? '');
 }
 
-export const brief = (text: string, charsMax: number): string => fitText(text, null, ' … ', charsMax).text;
+export const brief = (text: string, charsMax: number): string =>
+  fitText(text, null, ' … ', charsMax).text;
 
-export const briefError = (error: RunReport['error'] | null, charsMax: number): Pick<RunReport, 'error'> =>
+export const briefError = (
+  error: RunReport['error'] | null,
+  charsMax: number,
+): Pick<RunReport, 'error'> =>
   error ? { error: { code: error.code, message: brief(error.message, charsMax) } } : {};
 
 export function briefNotices(notices: readonly string[]): string[] {
-  const texts = notices.slice(0, NOTICES_MAX).map((notice) => brief(withToolArgs(notice), NOTICE_CHARS_MAX));
-  return notices.length > texts.length ? [...texts, `${notices.length - texts.length} more notices`] : texts;
+  const texts = notices
+    .slice(0, NOTICES_MAX)
+    .map((notice) => brief(withToolArgs(notice), NOTICE_CHARS_MAX));
+  return notices.length > texts.length
+    ? [...texts, `${notices.length - texts.length} more notices`]
+    : texts;
 }
 
 /** Shortens and escapes a run object that has no outputs yet. Adds a notice on products that did not come back. */
@@ -85,7 +100,8 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
   const need = (capture: OutputCapture): number =>
     capture.text().tail === null ? capture.escapedChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
   // A short stream is shown whole; two long ones share the space.
-  const shareBeside = (other: OutputCapture): number => Math.max(Math.floor(charsLeft / 2), charsLeft - need(other));
+  const shareBeside = (other: OutputCapture): number =>
+    Math.max(Math.floor(charsLeft / 2), charsLeft - need(other));
   const shares = { stdout: shareBeside(outcome.stderr), stderr: shareBeside(outcome.stdout) };
   const notices = [...bare.notices];
   const fitted = { stdout: '', stderr: '' };
@@ -95,7 +111,12 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
     fitted[stream] = fit.text;
     if (fit.cut) notices.push(escaped(cutNotice(stream, outcome, fit.headChars)));
   }
-  return { ...bare, notices, ...fitted, truncated: bare.truncated || notices.length > bare.notices.length };
+  return {
+    ...bare,
+    notices,
+    ...fitted,
+    truncated: bare.truncated || notices.length > bare.notices.length,
+  };
 }
 
 /** Says how to follow a job that goes on; null if it has ended. */
@@ -104,7 +125,9 @@ function nextStep(outcome: JobOutcome, waitS: number): string | null {
   if (state === 'finished' || job_id === null) return null;
   const [stdout, stderr] = [outcome.stdout.totalBytes, outcome.stderr.totalBytes];
   const from =
-    stdout + stderr === 0 ? 'offset 0' : `stream "stdout", offset ${stdout} (stderr goes on at its offset ${stderr})`;
+    stdout + stderr === 0
+      ? 'offset 0'
+      : `stream "stdout", offset ${stdout} (stderr goes on at its offset ${stderr})`;
   return `The command goes on in the background; do not start it again. Call job_output with job_id "${job_id}", ${from}, until "end" and wait_s ${waitS} for what follows and for its end; job_cancel ends it.`;
 }
 
@@ -118,7 +141,8 @@ function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: 
       : `; job_output with job_id "${job_id}", stream "${stream}" and offset ${capture.offsetAt(headChars)} reads on`;
   if (state !== 'finished') return `${size}${call}`;
   const whole = capture.saveToFile();
-  if (capture.fileError !== null) return `${size}${call}; the whole could not be kept here: ${capture.fileError}`;
+  if (capture.fileError !== null)
+    return `${size}${call}; the whole could not be kept here: ${capture.fileError}`;
   if (whole === null) return `${size}${call}`;
   const what = whole.truncated ? `its first ${formatSize(whole.bytesMax)} are` : 'all of it is';
   return `${size}${call}; ${what} also in ${whole.path} on this machine, to read or search`;
@@ -164,13 +188,20 @@ function leftNotice({ changes, notices, executed_on: node }: RunReport): string[
   if (count === 0) return [];
   const named = unexplained
     .slice(0, LEFT_NAMED_MAX)
-    .map((left) => `${path(left.path)} (${countOf(left.files, 'file')}, ${formatSize(left.bytes)})`);
+    .map(
+      (left) => `${path(left.path)} (${countOf(left.files, 'file')}, ${formatSize(left.bytes)})`,
+    );
   const more = count > named.length ? ` and ${count - named.length} more` : '';
-  return [`git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`];
+  return [
+    `git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`,
+  ];
 }
 
 /** Builds the document from as many leading items as fit into RESULT_CHARS_MAX, found by binary search. */
-export function asManyAsFit<T>(items: readonly T[], document: (some: readonly T[]) => JsonDocument): JsonDocument {
+export function asManyAsFit<T>(
+  items: readonly T[],
+  document: (some: readonly T[]) => JsonDocument,
+): JsonDocument {
   const whole = document(items);
   if (jsonChars(whole) <= RESULT_CHARS_MAX) return whole;
   let fits = 0;

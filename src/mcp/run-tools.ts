@@ -50,7 +50,11 @@ Read \`notices\` first. If state is not "finished", the command goes on: follow 
   readOnly: false,
   alwaysLoad: true,
   answer: ({ command, auto_route, split, ...placement }, call) =>
-    runOne(call, command, { target: { kind: auto_route ? 'bash' : 'local' }, placement, one: { split } }),
+    runOne(call, command, {
+      target: { kind: auto_route ? 'bash' : 'local' },
+      placement,
+      one: { split },
+    }),
 });
 
 export const offloadTo = defineTool({
@@ -64,15 +68,25 @@ export const offloadTo = defineTool({
     runOne(call, command, { target: { kind: 'node', node: node_id }, placement, one: {} }),
 });
 
-function runOne(call: ToolCall, command: string, asked: Omit<RunRequest, 'commands' | 'halt'>): Promise<ToolResult> {
+function runOne(
+  call: ToolCall,
+  command: string,
+  asked: Omit<RunRequest, 'commands' | 'halt'>,
+): Promise<ToolResult> {
   // Checked first, so that a bad command is refused before any directory is looked at.
   shellLineOf(command);
-  return runCommands(call, { ...asked, commands: [command], halt: null }, ({ entries: [entry], waitS }) => {
-    assert(entry !== undefined, 'every command has an entry');
-    const { run } = entry.outcome;
-    const result = { document: runDocument(entry.outcome, waitS), isError: meshworkFailed(run) };
-    return run.state === 'finished' || run.job_id === null ? result : { ...result, job: run.job_id };
-  });
+  return runCommands(
+    call,
+    { ...asked, commands: [command], halt: null },
+    ({ entries: [entry], waitS }) => {
+      assert(entry !== undefined, 'every command has an entry');
+      const { run } = entry.outcome;
+      const result = { document: runDocument(entry.outcome, waitS), isError: meshworkFailed(run) };
+      return run.state === 'finished' || run.job_id === null
+        ? result
+        : { ...result, job: run.job_id };
+    },
+  );
 }
 
 export const parallelExecute = defineTool({
@@ -86,9 +100,15 @@ export const parallelExecute = defineTool({
   none: { notices: [], succeeded: 0, failed: 0, wall_ms: 0, ran_on: {}, results: [] },
   answer: ({ commands, halt: haltText = 'never', ...placement }, call) => {
     const halt = parseHalt(haltText);
-    const asked = { commands, target: { kind: 'any' }, placement, halt: halt.ok ? halt.value : null } as const;
+    const asked = {
+      commands,
+      target: { kind: 'any' },
+      placement,
+      halt: halt.ok ? halt.value : null,
+    } as const;
     return runCommands(call, asked, ({ entries, ...facts }) => {
-      const openFile = () => call.files.create(`batch-${Date.now().toString(36)}-${process.pid}-${++batches}.jsonl`);
+      const openFile = () =>
+        call.files.create(`batch-${Date.now().toString(36)}-${process.pid}-${++batches}.jsonl`);
       const nothingRan = entries.every(({ outcome }) => meshworkFailed(outcome.run));
       return { document: batchDocument(entries, { ...facts, openFile }), isError: nothingRan };
     });
@@ -128,18 +148,21 @@ class CommandOutput implements JobOutput {
 
   readonly onEvent = (event: JobEvent): void => {
     if (event.kind === 'accepted') this.job = event.job;
-    else if (event.away !== undefined) this.#lost = event.away && { away: event.away, sinceMs: performance.now() };
+    else if (event.away !== undefined)
+      this.#lost = event.away && { away: event.away, sinceMs: performance.now() };
     else {
       // A job that waits again is on its way to another node.
       if (event.state === 'queued') this.#lost = null;
       // For a running command, `detail` only says why it runs there. `describe` adds its last line of output.
       const where = event.node === null ? '' : ` on ${event.node}`;
-      this.#doing = event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
+      this.#doing =
+        event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
     }
   };
 
   describe(): string {
-    if (this.#lost !== null) return awayText(awayAfter(this.#lost.away, performance.now() - this.#lost.sinceMs));
+    if (this.#lost !== null)
+      return awayText(awayAfter(this.#lost.away, performance.now() - this.#lost.sinceMs));
     const line = this.#latest.lastLine();
     return line === '' ? this.#doing : `${this.#doing}: ${line}`;
   }
@@ -180,9 +203,21 @@ async function runCommands(
   const openFile = (name: string): OutputFile => call.files.create(name, settings.output_max_bytes);
   const planned =
     asked.one &&
-    (await planJob(api, call.program, { ...template, command: shellLineOf(asked.commands[0]) }, asked.one.split));
+    (await planJob(
+      api,
+      call.program,
+      { ...template, command: shellLineOf(asked.commands[0]) },
+      asked.one.split,
+    ));
   const commands = planned === undefined ? asked.commands : [lineOf(planned.spec.command)];
-  const plan = { commands, halt: asked.halt, template: planned?.spec ?? template, startedMs, waitMs, openFile };
+  const plan = {
+    commands,
+    halt: asked.halt,
+    template: planned?.spec ?? template,
+    startedMs,
+    waitMs,
+    openFile,
+  };
   const { entries, batch } = await runBatch(api, plan, call);
   const [first] = entries;
   if (planned !== undefined && first !== undefined) {
@@ -194,7 +229,8 @@ async function runCommands(
   );
   const notices: string[] = [];
   // The client cancelled the call, so nobody will learn these ids or want the jobs.
-  if (call.signal.aborted && !isOutOfTime(call.signal)) await Promise.all(jobs.map((job) => endJob(api, job)));
+  if (call.signal.aborted && !isOutOfTime(call.signal))
+    await Promise.all(jobs.map((job) => endJob(api, job)));
   else if (asked.halt !== null && jobs.length > 0) {
     enforceHalt(api, asked.halt, jobs, batch.progress).catch((error: unknown) =>
       call.warn(`the halt of a batch is given up: ${messageOf(error)}`),
@@ -205,7 +241,8 @@ async function runCommands(
     return report({ entries, notices, wallMs: performance.now() - startedMs, waitS: usualS });
   } finally {
     for (const { outcome } of entries)
-      for (const capture of [outcome.stdout, outcome.stderr]) capture.close(outcome.run.state === 'finished');
+      for (const capture of [outcome.stdout, outcome.stderr])
+        capture.close(outcome.run.state === 'finished');
   }
 }
 
@@ -239,7 +276,10 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
   let streamFiles = 0;
   let timer: NodeJS.Timeout | undefined;
   let isDetached = false;
-  let whyNotStarted = new MeshError('daemon_not_running', 'the daemon went away before this command; it was not run');
+  let whyNotStarted = new MeshError(
+    'daemon_not_running',
+    'the daemon went away before this command; it was not run',
+  );
   const leaveInBackground = (): void => {
     if (isDetached) return;
     isDetached = true;
@@ -249,16 +289,23 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
   const scheduleDetach = (): void => {
     clearTimeout(timer);
     const notBegun = Math.max(0, commands.length - begun - SUBMITTED_MAX);
-    const leftMs = startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
+    const leftMs =
+      startedMs + waitMs - Math.min(waitMs / 2, notBegun * SUBMIT_EACH_MS) - performance.now();
     // A call that waits at all gives its first command a moment, so that its first output is shown.
     if (leftMs > 0 || (waitMs > 0 && begun === 1)) timer = setTimeout(leaveInBackground, leftMs);
     else leaveInBackground();
   };
-  const keptBytesMax = Math.min(KEPT_BYTES_MAX, Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)));
+  const keptBytesMax = Math.min(
+    KEPT_BYTES_MAX,
+    Math.floor(BATCH_KEPT_BYTES_MAX / (2 * commands.length)),
+  );
   const openOne = (name: string) => (++streamFiles > STREAM_FILES_MAX ? null : openFile(name));
   const batch: Batch<Numbered, CommandOutput> = new Batch<Numbered, CommandOutput>(api, {
     items: commands.entries(),
-    commandOf: commands.length > 1 ? ([, command]) => (typeof command === 'string' ? command : '') : undefined,
+    commandOf:
+      commands.length > 1
+        ? ([, command]) => (typeof command === 'string' ? command : '')
+        : undefined,
     specOf: ([, command]) => {
       begun += 1;
       if (!isDetached) scheduleDetach();
@@ -274,10 +321,14 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
       const text = `not started: ${failed} had failed (halt ${halt?.when},fail=${halt?.failures})`;
       whyNotStarted = new MeshError('cancelled', text);
     },
-    print: async (job) => void (ended[job.item[0]] = entryOf(job.item, await job.ended, job.output)),
+    print: async (job) =>
+      void (ended[job.item[0]] = entryOf(job.item, await job.ended, job.output)),
   });
   const cancel = (): void => {
-    whyNotStarted = new MeshError('cancelled', 'cancelled before it was submitted; nothing was run');
+    whyNotStarted = new MeshError(
+      'cancelled',
+      'cancelled before it was submitted; nothing was run',
+    );
     batch.stop(true);
   };
   const leave = (): void => (isOutOfTime(signal) ? leaveInBackground() : cancel());
@@ -287,7 +338,9 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
   await batch.run();
   signal.removeEventListener('abort', leave);
   clearTimeout(timer);
-  const entries = commands.map((command, at) => ended[at] ?? notStarted([at, command], whyNotStarted, template.cwd));
+  const entries = commands.map(
+    (command, at) => ended[at] ?? notStarted([at, command], whyNotStarted, template.cwd),
+  );
   return { entries, batch };
 }
 
@@ -303,17 +356,31 @@ function notStarted(item: Numbered, why: unknown, cwd: string): BatchEntry {
   return entryOf(item, refusalReport(why, cwd), new CommandOutput(0, () => null));
 }
 
-function entryOf([index, command]: Numbered, run: RunReport, { job, stdout, stderr }: CommandOutput): BatchEntry {
+function entryOf(
+  [index, command]: Numbered,
+  run: RunReport,
+  { job, stdout, stderr }: CommandOutput,
+): BatchEntry {
   // The daemon reports sizes only for finished commands, but job_output needs them to continue.
   const sizes = { stdout_bytes: stdout.totalBytes, stderr_bytes: stderr.totalBytes };
   const isWhole = run.state === 'finished' && run.job_id !== null;
-  const outcome = { run: isWhole ? run : { ...run, job_id: run.job_id ?? job, ...sizes }, stdout, stderr };
-  return { index, command: typeof command === 'string' ? command : JSON.stringify(command), outcome };
+  const outcome = {
+    run: isWhole ? run : { ...run, job_id: run.job_id ?? job, ...sizes },
+    stdout,
+    stderr,
+  };
+  return {
+    index,
+    command: typeof command === 'string' ? command : JSON.stringify(command),
+    outcome,
+  };
 }
 
 function progressText(latest: string, all: number, { finished, failed }: Progress): string {
   if (all === 1) return latest;
-  return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest].filter(Boolean).join('; ');
+  return [`${finished} of ${all} done${failed === 0 ? '' : `, ${failed} failed`}`, latest]
+    .filter(Boolean)
+    .join('; ');
 }
 
 /** The job to submit for a single command, and a function that adds a split suite's report or notices to its result. */
@@ -323,8 +390,16 @@ interface Planned {
 }
 
 /** Decides whether a command runs as a split test suite. @param split if undefined, the project's settings decide */
-async function planJob(api: DaemonApi, program: OwnProgram, spec: JobSpec, split?: boolean): Promise<Planned> {
-  const whole = (...why: string[]): Planned => ({ spec, finish: (run) => withSplitNotices(api, spec, run, why) });
+async function planJob(
+  api: DaemonApi,
+  program: OwnProgram,
+  spec: JobSpec,
+  split?: boolean,
+): Promise<Planned> {
+  const whole = (...why: string[]): Planned => ({
+    spec,
+    finish: (run) => withSplitNotices(api, spec, run, why),
+  });
   if (!(split ?? (await askSplitOffer(api, spec, null)).auto)) return whole();
   const job = await splitJobOf(api, spec, program);
   if (typeof job === 'string') return whole(job);

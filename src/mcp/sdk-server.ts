@@ -65,11 +65,16 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: tools.map(toListedTool) }));
   server.setRequestHandler(CallToolRequestSchema, (request, extra) => {
     const { name, arguments: args } = request.params;
-    if (name === options.hook.name) return { content: [{ type: 'text', text: options.hook.answer(args) }] };
+    if (name === options.hook.name)
+      return { content: [{ type: 'text', text: options.hook.answer(args) }] };
     const tool = tools.find((one) => one.name === name);
-    if (tool === undefined) throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(name, 100)}`);
+    if (tool === undefined)
+      throw new McpError(ErrorCode.InvalidParams, `Unknown tool: ${clip(name, 100)}`);
     if (calls.size >= CALLS_MAX)
-      throw new McpError(ErrorCode.InvalidRequest, `more than ${CALLS_MAX} calls at once; nothing was run`);
+      throw new McpError(
+        ErrorCode.InvalidRequest,
+        `more than ${CALLS_MAX} calls at once; nothing was run`,
+      );
     // oxlint-disable-next-line no-underscore-dangle -- the protocol's name
     const { progressToken } = request.params._meta ?? {};
     const notify = (message: string, progress: number): Promise<void> =>
@@ -91,12 +96,19 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   if (options.onRoots !== null) askForRoots(server, options.onRoots);
   const whenClosed = new Promise<void>((resolve) => {
     // The library has these two fields instead of events.
-    Object.assign(server, { onclose: resolve, onerror: (error: Error) => options.warn(messageOf(error)) });
+    Object.assign(server, {
+      onclose: resolve,
+      onerror: (error: Error) => options.warn(messageOf(error)),
+    });
   });
-  const transport = new StdioServerTransport(process.stdin, process.stdout, { maxBufferSize: MESSAGE_BYTES_MAX });
+  const transport = new StdioServerTransport(process.stdin, process.stdout, {
+    maxBufferSize: MESSAGE_BYTES_MAX,
+  });
   // The library does not tell which protocol version was agreed on, so the client's first message is read here.
   // If it asks for a later one, the library answers with its latest, which also has structured content.
-  Object.assign(transport, { onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol) });
+  Object.assign(transport, {
+    onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol),
+  });
   await server.connect(transport);
   return {
     /** Resolves after `end`, or once a message was too long. The end of stdin does not count. */
@@ -126,7 +138,10 @@ function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>)
     const before = known;
     // The library's `listRoots` is not used: it rejects the whole list if one root is not a `file://` URI.
     known = server.request({ method: 'roots/list' }, ResultSchema, { timeout: ROOTS_MS_MAX }).then(
-      ({ roots }) => (Array.isArray(roots) ? roots.map((root: { uri?: unknown } | null) => String(root?.uri)) : before),
+      ({ roots }) =>
+        Array.isArray(roots)
+          ? roots.map((root: { uri?: unknown } | null) => String(root?.uri))
+          : before,
       () => before,
     );
     onRoots(known);
@@ -143,18 +158,28 @@ function serveResources(server: Server, resources: JobResources): void {
     } catch (error) {
       const code = errorCodeOf(error);
       const text = clip(escaped(`${code}: ${messageOf(error)}`), RESOURCE_ERROR_CHARS_MAX);
-      throw new McpError(code.startsWith('job_') ? RESOURCE_NOT_FOUND : ErrorCode.InternalError, text);
+      throw new McpError(
+        code.startsWith('job_') ? RESOURCE_NOT_FOUND : ErrorCode.InternalError,
+        text,
+      );
     }
   };
   server.setRequestHandler(ListResourcesRequestSchema, () =>
     answer(async () => ({
-      resources: (await resources.list()).map((resource) => ({ ...resource, mimeType: 'application/json' })),
+      resources: (await resources.list()).map((resource) => ({
+        ...resource,
+        mimeType: 'application/json',
+      })),
     })),
   );
-  server.setRequestHandler(ListResourceTemplatesRequestSchema, () => ({ resourceTemplates: [resources.template] }));
+  server.setRequestHandler(ListResourceTemplatesRequestSchema, () => ({
+    resourceTemplates: [resources.template],
+  }));
   server.setRequestHandler(ReadResourceRequestSchema, ({ params: { uri } }) =>
     answer(async () => ({
-      contents: [{ uri, mimeType: 'application/json', text: JSON.stringify(await resources.read(uri)) }],
+      contents: [
+        { uri, mimeType: 'application/json', text: JSON.stringify(await resources.read(uri)) },
+      ],
     })),
   );
 }
@@ -169,7 +194,13 @@ function toListedTool(tool: Tool): ListedTool {
     outputSchema: outputSchema as ListedTool['inputSchema'],
     annotations: readOnly
       ? { title, readOnlyHint: true, openWorldHint: false }
-      : { title, readOnlyHint: false, destructiveHint: true, idempotentHint: false, openWorldHint: true },
+      : {
+          title,
+          readOnlyHint: false,
+          destructiveHint: true,
+          idempotentHint: false,
+          openWorldHint: true,
+        },
     ...(tool.alwaysLoad === true ? { _meta: { 'anthropic/alwaysLoad': true } } : {}),
   };
 }
@@ -192,11 +223,15 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
     const text = `${formatDuration(elapsedMs)}, ${describe()}`.replaceAll(/\s+/g, ' ');
     const message = clip(escaped(text), PROGRESS_CHARS_MAX);
     // MCP requires that the value grows with every message, as elapsed time does.
-    notify?.(message, Math.round(elapsedMs)).catch((error: unknown) => options.warn(messageOf(error)));
+    notify?.(message, Math.round(elapsedMs)).catch((error: unknown) =>
+      options.warn(messageOf(error)),
+    );
   };
   const timer = notify === null ? undefined : setInterval(tick, PROGRESS_MS);
   const progress: ToolContext['progress'] = (given) => void (describe = given);
-  const result = await tool.run(args, { signal, progress, client }).finally(() => clearInterval(timer));
+  const result = await tool
+    .run(args, { signal, progress, client })
+    .finally(() => clearInterval(timer));
   const sinceProgressMs = performance.now() - notifiedMs;
   if (sinceProgressMs < AFTER_PROGRESS_MS) await delay(AFTER_PROGRESS_MS - sinceProgressMs);
   return toCallResult(result, options.readsStructure);
@@ -206,13 +241,20 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
  * Builds the MCP result. Its text is shortened if the client reads structured content, which has the whole document.
  * The link to the job comes last, for clients that read only the first part of the content.
  */
-function toCallResult({ document, summary, isError, job }: ToolResult, readsStructure: boolean): CallToolResult {
+function toCallResult(
+  { document, summary, isError, job }: ToolResult,
+  readsStructure: boolean,
+): CallToolResult {
   const text = readsStructure ? resultText(summary ?? document) : JSON.stringify(document);
   const links =
     job === undefined || !readsStructure
       ? []
       : [{ type: 'resource_link', ...jobResource(job), mimeType: 'application/json' } as const];
-  return { content: [{ type: 'text', text }, ...links], structuredContent: { ...document }, isError };
+  return {
+    content: [{ type: 'text', text }, ...links],
+    structuredContent: { ...document },
+    isError,
+  };
 }
 
 /** What the model reads about the server as a whole. Clients cut it off after 2,048 characters. */

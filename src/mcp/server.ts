@@ -54,13 +54,20 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
   const directory = new WorkingDirectory(projectDir ?? shownFolder());
   const files = new OutputFiles(join(program.home.jobs, 'mcp-output'));
   const parts: ToolParts = { connection, directory, files, program, env: process.env, warn };
-  const seen = process.env['CLAUDE_CODE_SESSION_ID'] ? new SeenEnds(program.home, sessionOf(process.env, '')) : null;
+  const seen = process.env['CLAUDE_CODE_SESSION_ID']
+    ? new SeenEnds(program.home, sessionOf(process.env, ''))
+    : null;
   seen?.sweep();
-  const tools = TOOLS.map((tool) => (seen === null ? tool(parts) : markingSeenEnds(tool(parts), seen)));
+  const tools = TOOLS.map((tool) =>
+    seen === null ? tool(parts) : markingSeenEnds(tool(parts), seen),
+  );
   const onUnknown = noteUnknown('Claude Code', program.home.agentsLog);
   const served = await serveTools(tools, {
     resources: new JobResources(parts),
-    hook: { name: 'claude_hook', answer: (args) => answerClaude(args, process.env, process.ppid, onUnknown) },
+    hook: {
+      name: 'claude_hook',
+      answer: (args) => answerClaude(args, process.env, process.ppid, onUnknown),
+    },
     // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the home directory.
     onRoots: projectDir === null ? (uris) => directory.setClientRoots(uris) : null,
     warn,

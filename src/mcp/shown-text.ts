@@ -32,7 +32,9 @@ export function escapeDeep<T>(value: T): T {
   if (typeof value === 'string') return escaped(value) as T;
   if (Array.isArray(value)) return value.map(escapeDeep) as T;
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [escaped(key), escapeDeep(item)])) as T;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, item]) => [escaped(key), escapeDeep(item)]),
+  ) as T;
 }
 
 export function clip(text: string, charsMax: number): string {
@@ -55,8 +57,14 @@ export function fitText(head: string, tail: string | null, mark: string, charsMa
   const first = Array.from(head.slice(0, charsLeft));
   const last = Array.from((tail ?? head).slice(-charsLeft));
   const tailNeed = textCharsUpTo(tail ?? head, charsLeft);
-  const headKept = takeFrom(first, Math.max(Math.floor(charsLeft * HEAD_SHARE), charsLeft - tailNeed));
-  const tailKept = takeFrom(last.toReversed(), charsLeft - textChars(headKept.join(''))).toReversed();
+  const headKept = takeFrom(
+    first,
+    Math.max(Math.floor(charsLeft * HEAD_SHARE), charsLeft - tailNeed),
+  );
+  const tailKept = takeFrom(
+    last.toReversed(),
+    charsLeft - textChars(headKept.join('')),
+  ).toReversed();
   const kept = headKept.join('');
   return { text: escaped(`${kept}${mark}${tailKept.join('')}`), cut: true, headChars: kept.length };
 }
@@ -100,7 +108,11 @@ export function bytesOfText(bytes: Uint8Array, chars: number): number {
 }
 
 /** Decodes up to `bytesMax` bytes, or a longer first character. An incomplete one becomes U+FFFD only at the end. */
-export function textSlice(bytes: Uint8Array, bytesMax: number, isEnd: boolean): { text: string; bytes: number } {
+export function textSlice(
+  bytes: Uint8Array,
+  bytesMax: number,
+  isEnd: boolean,
+): { text: string; bytes: number } {
   const wanted = bytes.subarray(0, bytesMax);
   const isWhole = isEnd && wanted.byteLength === bytes.byteLength;
   const text = decode(wanted, isWhole);
@@ -154,11 +166,15 @@ function condensedValue(key: string, value: unknown): unknown {
   // All commands of a call run in the same directory.
   if (key === 'results' && Array.isArray(value))
     return value.map((run: JsonDocument) => condensed({ ...run, cwd: null }));
-  return Array.isArray(value) ? value.map((item: unknown) => (isTable(item) ? condensed(item) : item)) : value;
+  return Array.isArray(value)
+    ? value.map((item: unknown) => (isTable(item) ? condensed(item) : item))
+    : value;
 }
 
 const shortIds = (value: unknown): unknown =>
-  Array.isArray(value) ? value.map(shortIds) : String(value).replaceAll(LONG_JOB_ID, (id) => id.slice(0, JOB_ID_CHARS));
+  Array.isArray(value)
+    ? value.map(shortIds)
+    : String(value).replaceAll(LONG_JOB_ID, (id) => id.slice(0, JOB_ID_CHARS));
 
 const isEmpty = (value: unknown): boolean =>
   value === null || value === '' || (typeof value === 'object' && Object.keys(value).length === 0);

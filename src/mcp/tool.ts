@@ -20,7 +20,13 @@ import type { WorkingDirectory } from './working-directory.ts';
 import type { JsonDocument } from './shown-text.ts';
 import { boundedRun } from './run-report.ts';
 import type { Command, Target } from '../client/types.ts';
-import { environmentOf, type JobTemplate, jobTemplateOf, checkedLocks, sessionOf } from '../client/job-spec.ts';
+import {
+  environmentOf,
+  type JobTemplate,
+  jobTemplateOf,
+  checkedLocks,
+  sessionOf,
+} from '../client/job-spec.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
 import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 
@@ -38,7 +44,8 @@ export interface ToolContext {
 const OUT_OF_TIME = /tim(?:ed|e)[ -]?out|deadline exceeded/i;
 
 /** Whether the client gave up a call because of time. Then nobody asked to end the commands, so they go on. */
-export const isOutOfTime = ({ aborted, reason }: AbortSignal): boolean => aborted && OUT_OF_TIME.test(String(reason));
+export const isOutOfTime = ({ aborted, reason }: AbortSignal): boolean =>
+  aborted && OUT_OF_TIME.test(String(reason));
 
 export interface ToolResult {
   readonly document: JsonDocument;
@@ -86,7 +93,12 @@ interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'r
 }
 
 /** Declares a tool that checks its arguments. Its refusals and errors are results that say what to do. */
-export function defineTool<S extends z.ZodType>({ arguments: schema, answer, none, ...facts }: ToolOptions<S>) {
+export function defineTool<S extends z.ZodType>({
+  arguments: schema,
+  answer,
+  none,
+  ...facts
+}: ToolOptions<S>) {
   return (parts: ToolParts): Tool => ({
     ...facts,
     inputSchema: jsonSchemaOf(schema, 'input'),
@@ -97,7 +109,10 @@ export function defineTool<S extends z.ZodType>({ arguments: schema, answer, non
         return { isError: false, ...(await answer(parsed.value, { ...parts, ...context })) };
       } catch (error) {
         const refusal = boundedRun(refusalReport(error, null));
-        return { document: none === undefined ? { ...refusal } : { ...none, error: refusal.error }, isError: true };
+        return {
+          document: none === undefined ? { ...refusal } : { ...none, error: refusal.error },
+          isError: true,
+        };
       }
     },
   });
@@ -108,10 +123,14 @@ export function markingSeenEnds(tool: Tool, seen: SeenEnds): Tool {
   const noted = (result: ToolResult): ToolResult => {
     const jobs = result.document['jobs'] ?? result.document['results'];
     for (const job of Array.isArray(jobs) ? jobs.filter(isTable) : [result.document])
-      if (job['state'] === 'finished' && typeof job['job_id'] === 'string') seen.mark(job['job_id']);
+      if (job['state'] === 'finished' && typeof job['job_id'] === 'string')
+        seen.mark(job['job_id']);
     return result;
   };
-  return { ...tool, run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)) };
+  return {
+    ...tool,
+    run: (args, context) => seen.whileReading(() => tool.run(args, context).then(noted)),
+  };
 }
 
 /** A call must accept at least 1,000 commands. The limit bounds the memory for one call's results. */
@@ -129,17 +148,33 @@ const aliasOf = <T extends object>(aliases: T) =>
   );
 
 const command = z.string().describe('A bash line.');
-export const cwdArgument = z.string().min(1).max(PATH_CHARS_MAX).optional().describe('Absolute, inside the project.');
+export const cwdArgument = z
+  .string()
+  .min(1)
+  .max(PATH_CHARS_MAX)
+  .optional()
+  .describe('Absolute, inside the project.');
 
 const placementShape = {
   cwd: cwdArgument,
   env: z
-    .union([z.record(z.string(), z.string()), z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE')], {
-      error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
-    })
+    .union(
+      [
+        z.record(z.string(), z.string()),
+        z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE'),
+      ],
+      {
+        error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
+      },
+    )
     .optional()
     .describe('More variables.'),
-  timeout_s: z.number().positive().max(TIMEOUT_S_MAX).optional().describe('Limit of the run itself. Default 3600.'),
+  timeout_s: z
+    .number()
+    .positive()
+    .max(TIMEOUT_S_MAX)
+    .optional()
+    .describe('Limit of the run itself. Default 3600.'),
   requires_os: aliasOf(OS_ALIASES).optional().describe('Default: as this machine.'),
   requires_arch: aliasOf(ARCH_ALIASES).optional().describe('Default: as this machine.'),
   requires: z
@@ -147,7 +182,10 @@ const placementShape = {
     .max(CAPABILITIES_MAX)
     .optional()
     .describe('Such as "tool:docker", "gpu", "label:KEY=VALUE".'),
-  lock: z.string().optional().describe('A name, such as "db", that one job per machine holds at a time. Others wait.'),
+  lock: z
+    .string()
+    .optional()
+    .describe('A name, such as "db", that one job per machine holds at a time. Others wait.'),
   outputs: z
     .array(z.string().min(1).max(GLOB_CHARS_MAX))
     .max(OUTPUT_GLOBS_MAX)
@@ -175,7 +213,12 @@ export function waitOf(
   settings: Pick<DaemonSettings, 'wait_s'>,
   client: string,
 ) {
-  const usualS = settings.wait_s > 0 ? settings.wait_s : CLAUDE_CODE.test(client) ? CLAUDE_CODE_WAIT_S : OTHER_WAIT_S;
+  const usualS =
+    settings.wait_s > 0
+      ? settings.wait_s
+      : CLAUDE_CODE.test(client)
+        ? CLAUDE_CODE_WAIT_S
+        : OTHER_WAIT_S;
   return { waitMs: background === true ? 0 : (wait_s ?? usualS) * MS_PER_SECOND, usualS };
 }
 
@@ -184,9 +227,17 @@ const autoRoute = z.boolean().default(true).describe('False: run on this machine
 const split = z
   .boolean()
   .optional()
-  .describe('true: run a test suite in parts on all capable machines; the result has `tests`. false: never split it.');
+  .describe(
+    'true: run a test suite in parts on all capable machines; the result has `tests`. false: never split it.',
+  );
 
-export const bashArguments = z.strictObject({ command, ...placementShape, ...waitShape, auto_route: autoRoute, split });
+export const bashArguments = z.strictObject({
+  command,
+  ...placementShape,
+  ...waitShape,
+  auto_route: autoRoute,
+  split,
+});
 export const offloadArguments = z.strictObject({
   command,
   node_id: z.string().min(1).max(256).describe('Name, or start of the id.'),
@@ -215,8 +266,13 @@ export const batchArguments = z.strictObject({
 export const noArguments = z.strictObject({});
 
 /** Null counts as missing, because some clients send it for arguments that they leave out. */
-export function parseArguments<S extends z.ZodType>(schema: S, args: unknown): Result<z.output<S>, MeshError> {
-  const given = isTable(args) ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null)) : args;
+export function parseArguments<S extends z.ZodType>(
+  schema: S,
+  args: unknown,
+): Result<z.output<S>, MeshError> {
+  const given = isTable(args)
+    ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null))
+    : args;
   const parsed = schema.safeParse(given ?? {});
   if (parsed.success) return ok(parsed.data);
   const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
@@ -230,7 +286,9 @@ function issueText(issue: z.core.$ZodIssue): string {
     return `unknown argument${issue.keys.length === 1 ? '' : 's'} ${issue.keys.map((key) => `\`${key}\``).join(', ')}`;
   }
   const where = issue.path.length === 0 ? 'arguments' : `\`${issue.path.join('.')}\``;
-  return issue.message.endsWith('received undefined') ? `${where} is missing` : `${where}: ${issue.message}`;
+  return issue.message.endsWith('received undefined')
+    ? `${where} is missing`
+    : `${where}: ${issue.message}`;
 }
 
 /** Makes a JSON Schema that every client understands, without naming its dialect. */
@@ -240,10 +298,12 @@ export function jsonSchemaOf(schema: z.ZodType, io: 'input' | 'output'): JsonDoc
 }
 
 export function shellLineOf(line: unknown): Command {
-  const refusal = (what: string): MeshError => new MeshError('bad_command', `${what}; nothing was run`);
+  const refusal = (what: string): MeshError =>
+    new MeshError('bad_command', `${what}; nothing was run`);
   if (typeof line !== 'string') throw refusal('the command is not a string');
   if (line.trim() === '') throw refusal('the command is empty');
-  if (line.includes('\0')) throw refusal('the command holds a NUL byte, which no shell can be given');
+  if (line.includes('\0'))
+    throw refusal('the command holds a NUL byte, which no shell can be given');
   return { kind: 'line', line };
 }
 
@@ -251,7 +311,11 @@ export function shellLineOf(line: unknown): Command {
 export async function requestedJob(
   args: PlacementArguments,
   target: Target,
-  from: { readonly directory: WorkingDirectory; readonly env: NodeJS.ProcessEnv; readonly settings: DaemonSettings },
+  from: {
+    readonly directory: WorkingDirectory;
+    readonly env: NodeJS.ProcessEnv;
+    readonly settings: DaemonSettings;
+  },
 ): Promise<JobTemplate> {
   const variables = environmentOf(args.env ?? [], from.env, 'env');
   return jobTemplateOf({

@@ -41,18 +41,24 @@ export class WorkingDirectory {
     // With several roots it is unclear which one is the project, so the server's own directory is used.
     const project = (clientRoots.length === 1 ? clientRoots[0] : undefined) ?? this.#serverDir;
     if (cwd === undefined) return defaultFolder(project);
-    if (!isAbsolute(cwd)) throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
+    if (!isAbsolute(cwd))
+      throw refusal('bad_argument', `cwd "${cwd}" is not absolute: give a path such as ${project}`);
     const path = resolve(cwd);
     const real = await folderAt(path);
-    if (real === null) throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
+    if (real === null)
+      throw refusal('cwd_missing', `cwd ${path} is not a directory of this machine`);
     const own = await folderAt(this.#serverDir);
     if (real === own) return path;
     const named = await realFolders([...clientRoots, ...roots]);
-    const projects = await Promise.all([own, ...(await realFolders(clientRoots))].map((base) => this.#project(base)));
+    const projects = await Promise.all(
+      [own, ...(await realFolders(clientRoots))].map((base) => this.#project(base)),
+    );
     const allowed = [...new Set([...projects.flat(), ...named])];
     if (allowed.some((folder) => isAtOrBelow(folder, real))) return path;
     const where =
-      allowed.length === 0 ? `${project} is no project of its own` : `commands run in ${allowed.join(', ')}`;
+      allowed.length === 0
+        ? `${project} is no project of its own`
+        : `commands run in ${allowed.join(', ')}`;
     const remedy = 'add a folder to `roots` under [mcp] in config.toml to allow it';
     throw refusal('cwd_not_allowed', `cwd ${path} lies outside the project (${where}): ${remedy}`);
   }
@@ -71,7 +77,8 @@ export class WorkingDirectory {
 /** The project's folder, or a refusal if the repository has several work trees. */
 async function defaultFolder(project: string): Promise<string> {
   const real = await folderAt(project);
-  if (real === null) throw refusal('cwd_missing', `the project directory ${project} does not exist`);
+  if (real === null)
+    throw refusal('cwd_missing', `the project directory ${project} does not exist`);
   const worktrees = (await repositoryAround(real))?.worktrees ?? [];
   if (worktrees.length <= 1) return project;
   const shown = worktrees.slice(0, WORKTREES_SHOWN_MAX).join(', ');
@@ -89,7 +96,8 @@ function pathOf(uri: string): string[] {
   }
 }
 
-const refusal = (code: ErrorCode, message: string): MeshError => new MeshError(code, `${message}; nothing was run`);
+const refusal = (code: ErrorCode, message: string): MeshError =>
+  new MeshError(code, `${message}; nothing was run`);
 
 async function realFolders(paths: readonly string[]): Promise<string[]> {
   const real = await Promise.all(paths.map(folderAt));
@@ -108,7 +116,9 @@ const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREA
  * Finds the top of a folder's repository, and the real paths of its work trees, the main one first; null outside of
  * git. It reads git's files, and does not run git (gitrepository-layout(5), git-worktree(1)).
  */
-export async function repositoryAround(folder: string): Promise<{ top: string; worktrees: string[] } | null> {
+export async function repositoryAround(
+  folder: string,
+): Promise<{ top: string; worktrees: string[] } | null> {
   for (const top of withParents(folder).slice(0, LEVELS_UP_MAX)) {
     const gitFolder = await gitFolderOf(top);
     if (gitFolder !== null) return { top, worktrees: await worktreesOf(top, gitFolder) };
@@ -141,7 +151,9 @@ async function worktreesOf(top: string, gitFolder: string): Promise<string[]> {
     });
   const found = [...main, ...(await Promise.all(linked))];
   // git lists removed work trees until `git worktree prune`.
-  const real = await Promise.all(found.map((path) => (path === null ? null : orNull(realpath(path)))));
+  const real = await Promise.all(
+    found.map((path) => (path === null ? null : orNull(realpath(path)))),
+  );
   return [...new Set(real.filter((path) => path !== null))];
 }
 

@@ -8,7 +8,13 @@
 // chained log of what other nodes have asked of this one.
 // Begin with `mesh.ts`, which joins these parts. docs/protocol.md and docs/security.md have the formats and the reasons.
 
-export { AuditedRefusals, type AuditEntry, type AuditLog, type ChainedLog, openAuditLog } from './audit/audit-log.ts';
+export {
+  AuditedRefusals,
+  type AuditEntry,
+  type AuditLog,
+  type ChainedLog,
+  openAuditLog,
+} from './audit/audit-log.ts';
 export { Discovery } from './discovery/discovery.ts';
 export { type LoadedIdentity, loadOrCreateIdentity } from './identity/identity.ts';
 export { JoinAndLeave, type MeshSeed } from './join-and-leave.ts';

@@ -32,7 +32,10 @@ const NAMES_MS_MAX = 1000;
 const FIRST_LINK_MS_MAX = 3000;
 
 /** The options of `Mesh` that change when this node joins or leaves a mesh. */
-export type MeshSeed = Pick<MeshOptions, 'identity' | 'meshId' | 'statements' | 'submitOnly' | 'onPair'> & {
+export type MeshSeed = Pick<
+  MeshOptions,
+  'identity' | 'meshId' | 'statements' | 'submitOnly' | 'onPair'
+> & {
   /** The port on which this node listened in its previous mesh, and which it keeps. Null: use the settings. */
   readonly port: number | null;
 };
@@ -75,7 +78,8 @@ export class JoinAndLeave {
   }
 
   get mesh(): Mesh {
-    if (this.#mesh === null) throw new MeshError('internal', 'the node is between two meshes: try again');
+    if (this.#mesh === null)
+      throw new MeshError('internal', 'the node is between two meshes: try again');
     return this.#mesh;
   }
 
@@ -87,12 +91,17 @@ export class JoinAndLeave {
   /** Enters the mesh that is stored, or a new one. @throws MeshError `roster_corrupt`, `port_in_use`, `io` */
   async start(): Promise<void> {
     const roster = loadRoster(this.#options.home.trust) ?? this.#meshOfOne();
-    const named = roster.statements.some(({ statement }) => statement.kind === 'grant' && statement.node === this.id);
+    const named = roster.statements.some(
+      ({ statement }) => statement.kind === 'grant' && statement.node === this.id,
+    );
     if (!named) {
       const text = `${this.#options.home.trust} is the roster of another node: its identity folder was exchanged. Nothing was changed. Put both back from one backup, or remove both to begin anew`;
       throw new MeshError('roster_corrupt', text);
     }
-    await this.#enterMesh({ ...roster, submitOnly: roster.submitOnly ?? this.#grantsOnlySubmit(roster) }, null);
+    await this.#enterMesh(
+      { ...roster, submitOnly: roster.submitOnly ?? this.#grantsOnlySubmit(roster) },
+      null,
+    );
   }
 
   async stop(why: string): Promise<void> {
@@ -101,11 +110,19 @@ export class JoinAndLeave {
 
   invite({ ttl_ms: ttlMs, admin, term_ms: termMs }: ApiParams<'invite'>): InviteReport {
     if (admin && termMs !== undefined) {
-      const why = 'the rights of an admin have no end, since those that it let in would lose theirs, too';
-      throw new MeshError('bad_argument', `--for and --admin exclude each other: ${why}; no token was made`);
+      const why =
+        'the rights of an admin have no end, since those that it let in would lose theirs, too';
+      throw new MeshError(
+        'bad_argument',
+        `--for and --admin exclude each other: ${why}; no token was made`,
+      );
     }
     const { token, expiresInMs } = this.#inviter.invite(ttlMs, admin, termMs);
-    this.#options.audit.append({ event: 'trust', by: this.id, outcome: admin ? 'invited an admin' : 'invited' });
+    this.#options.audit.append({
+      event: 'trust',
+      by: this.id,
+      outcome: admin ? 'invited an admin' : 'invited',
+    });
     const advice = secondAdminAdvice(leftWithoutAdmin(this.mesh, this.id));
     const single = `this node is the only admin of its mesh: without it nobody can invite or revoke. ${advice}`;
     const reported = admin ? 'the newcomer will be able to invite and revoke' : single;
@@ -145,7 +162,9 @@ export class JoinAndLeave {
         throw new MeshError('already_in_mesh', text);
       }
       if (jobsOpen > 0)
-        throw refused(`${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`);
+        throw refused(
+          `${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`,
+        );
       requireDiskSpace(this.#options.home);
       const { name = this.#options.name, submit_only: submitOnly } = params;
       const asked = { name, submitOnly, addresses: given };
@@ -156,10 +175,17 @@ export class JoinAndLeave {
       await old.stop('joins a mesh');
       // Invitations to the old mesh must not let anybody into the new one.
       this.#inviter = this.#newInviter();
-      await this.#enterMesh({ meshId: token.mesh, statements: joined.statements, submitOnly }, port);
+      await this.#enterMesh(
+        { meshId: token.mesh, statements: joined.statements, submitOnly },
+        port,
+      );
       this.mesh.links.want(token.inviter, [joined.address, ...given, ...token.addresses]);
       for (const peer of joined.peers) this.mesh.links.wantStatic(peer);
-      this.#options.audit.append({ event: 'trust', by: token.inviter, outcome: `joined mesh ${token.mesh}` });
+      this.#options.audit.append({
+        event: 'trust',
+        by: token.inviter,
+        outcome: `joined mesh ${token.mesh}`,
+      });
       await this.#waitForLink(token.inviter);
       if (temporary.length > 0) this.mesh.links.forget(token.inviter, temporary);
       return this.#joinReport(token.inviter, null, name);
@@ -177,7 +203,10 @@ export class JoinAndLeave {
       }
       if (!purge) requireDiskSpace(this.#options.home);
       // Waits a moment for a link, because without one no other member learns that this node leaves.
-      await waitUntil(() => old.trust.members.size <= 1 || old.links.peers.length > 0, FIRST_LINK_MS_MAX);
+      await waitUntil(
+        () => old.trust.members.size <= 1 || old.links.peers.length > 0,
+        FIRST_LINK_MS_MAX,
+      );
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
       const { port } = old;
@@ -206,7 +235,9 @@ export class JoinAndLeave {
     const { mesh } = this;
     const { id: node, name } = nodeNamed(typed, nodes);
     if (node === this.id)
-      throw refused(`that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`);
+      throw refused(
+        `that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`,
+      );
     requireAdmin(mesh, this.id, 'revoke');
     const revoke = this.#revocationOf(node);
     // `kept` lists the grants by which the revoked node let others in, and which stay valid.
@@ -214,8 +245,14 @@ export class JoinAndLeave {
     mesh.roster.add(revoke);
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `revoked ${node}` });
     const letIn =
-      kept.length === 1 ? 'the node that it had let in stays' : `the ${kept.length} nodes that it had let in stay`;
-    return { node, name, notices: kept.length === 0 ? [] : [`${letIn}: revoke what is not yours, too`] };
+      kept.length === 1
+        ? 'the node that it had let in stays'
+        : `the ${kept.length} nodes that it had let in stay`;
+    return {
+      node,
+      name,
+      notices: kept.length === 0 ? [] : [`${letIn}: revoke what is not yours, too`],
+    };
   }
 
   /** Makes a member an admin by signing a further grant, which never expires. @param typed as for `revoke` */
@@ -229,17 +266,32 @@ export class JoinAndLeave {
     requireDiskSpace(this.#options.home);
     const roles: Role[] = [...member.roles, 'admin'];
     const by = { mesh: mesh.id, by: this.id, at: Date.now() };
-    mesh.roster.add(signGrant(this.#identity.identity, { kind: 'grant', ...by, node, spki: member.spki, name, roles }));
+    mesh.roster.add(
+      signGrant(this.#identity.identity, {
+        kind: 'grant',
+        ...by,
+        node,
+        spki: member.spki,
+        name,
+        roles,
+      }),
+    );
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: `promoted ${node}` });
-    const notices = member.expiresWallMs === null ? [] : ['its membership has no end any more, as that of every admin'];
+    const notices =
+      member.expiresWallMs === null
+        ? []
+        : ['its membership has no end any more, as that of every admin'];
     if (mesh.links.get(node) === null)
-      notices.push(`${name} is unreachable, and learns of it once it is linked: keep this node in the mesh until then`);
+      notices.push(
+        `${name} is unreachable, and learns of it once it is linked: keep this node in the mesh until then`,
+      );
     return { node, name, changed: true, notices };
   }
 
   /** Reconnects to a member at these addresses. @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable` */
   async reach(node: NodeId, peers: readonly string[]): Promise<{ readonly address: string }> {
-    if (!this.mesh.trust.members.has(node)) throw new MeshError('unknown_node', `${node} is no member of this mesh`);
+    if (!this.mesh.trust.members.has(node))
+      throw new MeshError('unknown_node', `${node} is no member of this mesh`);
     const addresses = peers.map(readPeerOption);
     // A user asks for this, so ssh addresses that refused the login lately are tried, too.
     this.mesh.transport.forgetRefusedLogins();
@@ -251,7 +303,14 @@ export class JoinAndLeave {
   #revocationOf(node: NodeId): VerifiedStatement<Revoke> {
     const { id: mesh, roster } = this.mesh;
     const kept = roster.machine.keptGrants(node);
-    return signRevoke(this.#identity.identity, { kind: 'revoke', mesh, node, by: this.id, at: Date.now(), kept });
+    return signRevoke(this.#identity.identity, {
+      kind: 'revoke',
+      mesh,
+      node,
+      by: this.id,
+      at: Date.now(),
+      kept,
+    });
   }
 
   #leaveNotices(old: Mesh): string[] {
@@ -259,7 +318,10 @@ export class JoinAndLeave {
     const unreported = 'no other node could be told: they will see this one as unreachable';
     const orphaned = 'this node was the only admin: the others can no longer invite or revoke';
     const wasOnlyAdmin = leftWithoutAdmin(old, this.id).length > 0;
-    return [...(old.links.peers.length === 0 ? [unreported] : []), ...(wasOnlyAdmin ? [orphaned] : [])];
+    return [
+      ...(old.links.peers.length === 0 ? [unreported] : []),
+      ...(wasOnlyAdmin ? [orphaned] : []),
+    ];
   }
 
   #newInviter(): Inviter {
@@ -268,20 +330,32 @@ export class JoinAndLeave {
 
   /** Makes a mesh of this node alone, and stores it so that its id stays. */
   #meshOfOne(): MeshToEnter {
-    const { meshId, genesis } = createGenesis(this.#identity.identity, this.#options.name, Date.now());
+    const { meshId, genesis } = createGenesis(
+      this.#identity.identity,
+      this.#options.name,
+      Date.now(),
+    );
     saveRoster(this.#options.home.trust, meshId, [genesis.statement], false);
     return { meshId, statements: [genesis], submitOnly: false };
   }
 
   /** Whether the node joined with `--submit-only`, which the first release kept only as a grant without `run`. */
   #grantsOnlySubmit({ meshId, statements }: Pick<MeshToEnter, 'meshId' | 'statements'>): boolean {
-    return evaluateTrust(statements, meshId, Date.now()).members.get(this.id)?.roles.includes('run') === false;
+    return (
+      evaluateTrust(statements, meshId, Date.now()).members.get(this.id)?.roles.includes('run') ===
+      false
+    );
   }
 
   async #enterMesh(entered: MeshToEnter, lastPort: number | null): Promise<void> {
     const inviter = this.#inviter;
     const onPair: MeshSeed['onPair'] = async (request, context) => inviter.answer(request, context);
-    this.#mesh = await this.#options.startMesh({ identity: this.#identity, ...entered, port: lastPort, onPair });
+    this.#mesh = await this.#options.startMesh({
+      identity: this.#identity,
+      ...entered,
+      port: lastPort,
+      onPair,
+    });
     if (this.#facts !== null) this.#mesh.factsChanged(this.#facts);
   }
 
@@ -294,7 +368,11 @@ export class JoinAndLeave {
     await waitUntil(() => this.mesh.member(inviter) !== null, NAMES_MS_MAX);
   }
 
-  #joinReport(inviter: NodeId, alreadyNotice: string | null, ownName = this.#options.name): JoinReport {
+  #joinReport(
+    inviter: NodeId,
+    alreadyNotice: string | null,
+    ownName = this.#options.name,
+  ): JoinReport {
     const { mesh } = this;
     const { members } = mesh.trust;
     const { roles = [], expiresWallMs: endsMs = null } = members.get(this.id) ?? {};
@@ -302,18 +380,32 @@ export class JoinAndLeave {
       .filter(({ node }) => node !== this.id)
       .map(({ node, roles: theirs }) => ({ node, name: mesh.nameOf(node), roles: theirs }));
     const { config, login } = this.#options;
-    const sameName = [...members.keys()].filter((node) => node === this.id || mesh.nameOf(node) === ownName);
+    const sameName = [...members.keys()].filter(
+      (node) => node === this.id || mesh.nameOf(node) === ownName,
+    );
     const accepted = roles.filter((role) => role !== 'run' || !mesh.submitOnly);
-    const who = joinNotice({ roles: accepted, others, exec: config.exec, slots: config.slots, account: login.user });
+    const who = joinNotice({
+      roles: accepted,
+      others,
+      exec: config.exec,
+      slots: config.slots,
+      account: login.user,
+    });
     const namesakes = sameNameNotices(sameName.map((id) => ({ id, name: ownName })));
-    const notices = [alreadyNotice ?? who, ...(endsMs === null ? [] : [expiryText(endsMs)]), ...namesakes];
+    const notices = [
+      alreadyNotice ?? who,
+      ...(endsMs === null ? [] : [expiryText(endsMs)]),
+      ...namesakes,
+    ];
     return { mesh_id: mesh.id, inviter: mesh.nameOf(inviter), inviter_id: inviter, roles, notices };
   }
 
   /** @throws MeshError `refused` if another change is under way */
   async #oneAtATime<T>(change: () => Promise<T>): Promise<T> {
     if (this.#busy)
-      throw refused('this node is joining or leaving a mesh right now; nothing was changed. Try again in a moment');
+      throw refused(
+        'this node is joining or leaving a mesh right now; nothing was changed. Try again in a moment',
+      );
     this.#busy = true;
     return change().finally(() => (this.#busy = false));
   }
@@ -325,7 +417,8 @@ type Nodes = Parameters<typeof lookupNode>[1];
 
 function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
   const found = lookupNode(typed, nodes);
-  if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
+  if (!found.ok)
+    throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
   return found.value;
 }
 
@@ -336,7 +429,9 @@ const waitUntil = async (holds: () => boolean, msMax: number): Promise<boolean> 
 function leftWithoutAdmin(mesh: Mesh, self: NodeId): string[] {
   const admins = adminsOf(mesh.trust);
   if (admins.length !== 1 || admins[0] !== self) return [];
-  return [...mesh.trust.members.keys()].filter((node) => node !== self).map((node) => mesh.nameOf(node));
+  return [...mesh.trust.members.keys()]
+    .filter((node) => node !== self)
+    .map((node) => mesh.nameOf(node));
 }
 
 function readPeerOption(text: string): Address {
@@ -361,15 +456,22 @@ const ONLY_SUBMITS = 'nobody may run commands here; this node only submits';
 /** Tells people who may run what here now that this node has joined a mesh, and how to limit that. */
 export function joinNotice({ roles, others, exec, slots, account }: JoinNoticeOptions): string {
   const { accept, mode, allow } = exec;
-  if (!roles.includes('run') || accept === 'none' || mode === 'off' || slots === 0) return ONLY_SUBMITS;
+  if (!roles.includes('run') || accept === 'none' || mode === 'off' || slots === 0)
+    return ONLY_SUBMITS;
   if (mode === 'commands' && allow.length === 0) {
     return 'nobody may run commands here yet: exec.mode is "commands" and exec.allow names none';
   }
   const listed = (member: NoticeMember): boolean =>
-    accept === 'members' || accept.includes(member.node) || member.roles.some((role) => accept.includes(role));
-  const names = others.filter((member) => member.roles.includes('submit') && listed(member)).map(({ name }) => name);
+    accept === 'members' ||
+    accept.includes(member.node) ||
+    member.roles.some((role) => accept.includes(role));
+  const names = others
+    .filter((member) => member.roles.includes('submit') && listed(member))
+    .map(({ name }) => name);
   const later =
-    accept === 'members' ? 'every later member' : `later members that exec.accept names (${accept.join(', ')})`;
+    accept === 'members'
+      ? 'every later member'
+      : `later members that exec.accept names (${accept.join(', ')})`;
   const who = [...names, later].join(', ').replace(/, (?=(every )?later )/, ' and ');
   const what = mode === 'commands' ? 'the commands that exec.allow names' : 'anything';
   return `${who} can now run ${what} here as user ${account}. To limit that, see docs/security.md`;

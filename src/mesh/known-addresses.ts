@@ -1,6 +1,11 @@
 import { networkInterfaces } from 'node:os';
 import type { NodeId } from '../util/index.ts';
-import { isSameAddress, orderAddresses, type AddressCandidate, type LocalSubnet } from './rules/membership/dialling.ts';
+import {
+  isSameAddress,
+  orderAddresses,
+  type AddressCandidate,
+  type LocalSubnet,
+} from './rules/membership/dialling.ts';
 import type { Address } from './transport/link-interface.ts';
 import { parseHostPort } from '../settings/config-schema.ts';
 
@@ -42,7 +47,9 @@ export class KnownAddresses {
       const added = hints
         .filter((hint) => !isGood(hint))
         .map((hint): AddressCandidate => ({ ...plain(hint), source: 'hint' }));
-      const others = known.candidates.filter((one) => !added.some((hint) => isSameAddress(one, hint)));
+      const others = known.candidates.filter(
+        (one) => !added.some((hint) => isSameAddress(one, hint)),
+      );
       this.#put(id, { ...known, candidates: [...added, ...others] });
     }
     return this.addressesOf(id);
@@ -111,7 +118,8 @@ export class KnownAddresses {
   }
 }
 
-const plain = ({ host, port, ssh }: Address): Address => (ssh === true ? { host, port, ssh } : { host, port });
+const plain = ({ host, port, ssh }: Address): Address =>
+  ssh === true ? { host, port, ssh } : { host, port };
 
 /** The addresses of all interfaces of this machine, each with whether its interface is virtual. */
 const localAddresses = () =>
@@ -121,7 +129,9 @@ const localAddresses = () =>
 
 const localIpv4Subnets = (): LocalSubnet[] =>
   localAddresses().flatMap(({ address, cidr, family }) =>
-    family === 'IPv4' && cidr !== null ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) } : [],
+    family === 'IPv4' && cidr !== null
+      ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) }
+      : [],
   );
 
 /**
@@ -129,7 +139,9 @@ const localIpv4Subnets = (): LocalSubnet[] =>
  * temporary IPv6 addresses, come and go without a change of network.
  */
 function physicalAddresses(): string {
-  const physical = localAddresses().filter(({ isVirtual, family }) => !isVirtual && family === 'IPv4');
+  const physical = localAddresses().filter(
+    ({ isVirtual, family }) => !isVirtual && family === 'IPv4',
+  );
   return physical.map(({ address }) => address).join();
 }
 
@@ -140,7 +152,9 @@ const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|
 export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
 
 export const isOwnHost = (host: string): boolean =>
-  host.startsWith('127.') || host === '::1' || localAddresses().some(({ address }) => address === host);
+  host.startsWith('127.') ||
+  host === '::1' ||
+  localAddresses().some(({ address }) => address === host);
 
 /** The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a network, loopback. */
 export function advertisedAddresses(listenHost: string, port: number): Address[] {
@@ -151,5 +165,7 @@ export function advertisedAddresses(listenHost: string, port: number): Address[]
     .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
     .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))
     .map(({ address }) => address);
-  return (hosts.length > 0 ? hosts : ['127.0.0.1']).slice(0, ADDRESSES_MAX).map((host) => ({ host, port }));
+  return (hosts.length > 0 ? hosts : ['127.0.0.1'])
+    .slice(0, ADDRESSES_MAX)
+    .map((host) => ({ host, port }));
 }

@@ -35,7 +35,11 @@ export interface LinkTableOptions {
   readonly self: NodeId;
   readonly random: Random;
   readonly log: Logger;
-  readonly dial: (to: Address, expected: NodeId | null, signal: AbortSignal) => Promise<Result<PeerLink, DialFailure>>;
+  readonly dial: (
+    to: Address,
+    expected: NodeId | null,
+    signal: AbortSignal,
+  ) => Promise<Result<PeerLink, DialFailure>>;
   readonly onUp: (peer: Peer) => void;
   readonly onDown: (peer: Peer, reason: string) => void;
   readonly onControl: (peer: Peer, json: string) => void;
@@ -65,7 +69,10 @@ export class LinkTable {
   readonly #schedule: DialSchedule;
   readonly #knownAddresses = new KnownAddresses();
   /** `--peer` addresses, each with the node that answered there: from then on that node is dialled by its id. */
-  readonly #static = new Map<string, { readonly address: Address; readonly owner: NodeId | null }>();
+  readonly #static = new Map<
+    string,
+    { readonly address: Address; readonly owner: NodeId | null }
+  >();
   readonly #stop = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #lastNumber = 0;
@@ -115,7 +122,8 @@ export class LinkTable {
   /** Stops dialling the node. A `--peer` address at which it answered is dialled again: another member may be there. */
   unwant(id: NodeId): void {
     this.#schedule.unwant(id);
-    for (const [key, { address, owner }] of this.#static) if (owner === id) this.#dialStatic(key, address);
+    for (const [key, { address, owner }] of this.#static)
+      if (owner === id) this.#dialStatic(key, address);
     this.#setDialTimer();
   }
 
@@ -162,7 +170,13 @@ export class LinkTable {
     if (link.peer === this.#options.self) return link.close('this is the same node');
     const existing = this.#links.get(link.peer);
     if (existing !== undefined) {
-      const choice = chooseLink(this.#options.self, link.peer, existing.link, nowMs() - existing.heardAtMs, link);
+      const choice = chooseLink(
+        this.#options.self,
+        link.peer,
+        existing.link,
+        nowMs() - existing.heardAtMs,
+        link,
+      );
       if (choice === 'existing') return link.close('another link of the same nodes stays');
       this.#drop(existing, 'replaced by another link of the same node');
     }
@@ -195,17 +209,35 @@ export class LinkTable {
     const number = ++this.#lastNumber;
     const side = link.dialledByUs ? 'first' : 'second';
     const mux = new StreamMux((header, payload) => link.sendBulk(header, payload), side);
-    const send = (message: object): boolean => link.sendControl(JSON.stringify(messageFor(protocol, message)));
+    const send = (message: object): boolean =>
+      link.sendControl(JSON.stringify(messageFor(protocol, message)));
     const heardAtMs = (): number => link.heardAtMs;
     const remote = parseHostPort(remoteAddress);
     const isHere = remote.ok && isOwnHost(remote.value.host);
     const speed = (): LinkSpeed => link.speed;
-    const peer: Peer = { id, number, mux, protocol, ownPaths, instance, isHere, remoteAddress, heardAtMs, speed, send };
+    const peer: Peer = {
+      id,
+      number,
+      mux,
+      protocol,
+      ownPaths,
+      instance,
+      isHere,
+      remoteAddress,
+      heardAtMs,
+      speed,
+      send,
+    };
     const entry: Entry = { peer, link, heardAtMs: nowMs() };
     this.#links.set(id, entry);
     this.#knownAddresses.linked(id, remoteAddress, link.dialledByUs);
     this.#schedule.linked(id);
-    this.#options.log.info('link up', { peer: id, address: remoteAddress, dialled: link.dialledByUs, protocol });
+    this.#options.log.info('link up', {
+      peer: id,
+      address: remoteAddress,
+      dialled: link.dialledByUs,
+      protocol,
+    });
     this.#options.onUp(peer);
     link.attach({
       onControl: (json) => {
@@ -255,7 +287,11 @@ export class LinkTable {
    * @param key the peer's id, or `targetOf` a `--peer` address
    * @param expected the peer that must answer; null accepts every member
    */
-  async #dialTarget(key: string, expected: NodeId | null, addresses: readonly Address[]): Promise<DialResult> {
+  async #dialTarget(
+    key: string,
+    expected: NodeId | null,
+    addresses: readonly Address[],
+  ): Promise<DialResult> {
     const race = new AbortController();
     const { signal } = race;
     // No `AbortSignal.any`: in Node.js 20, `#stop` would keep an entry for each such signal until it is aborted itself.
@@ -270,7 +306,8 @@ export class LinkTable {
       if (signal.aborted) return;
       const dialled = await this.#options.dial(address, expected, signal);
       if (dialled.ok) {
-        if (linked !== null || signal.aborted) return dialled.value.close('another address answered first');
+        if (linked !== null || signal.aborted)
+          return dialled.value.close('another address answered first');
         linked = address;
         race.abort();
         this.#options.onDialled(key, address, null);
@@ -285,7 +322,9 @@ export class LinkTable {
       this.#options.log.debug('dial failed', { target: key, kind, message });
       failed.set(address, kind);
       if (expected === null) return;
-      const kinds = this.#knownAddresses.atLastLinkedHost(expected, addresses).map((one) => failed.get(one));
+      const kinds = this.#knownAddresses
+        .atLastLinkedHost(expected, addresses)
+        .map((one) => failed.get(one));
       if (isRefusal(kinds)) this.#options.onRefused(expected);
     };
     try {

@@ -1,8 +1,20 @@
-import { DAY_MS, type Logger, type MeshId, messageOf, type NodeId, cliCommand, type Random } from '../util/index.ts';
+import {
+  DAY_MS,
+  type Logger,
+  type MeshId,
+  messageOf,
+  type NodeId,
+  cliCommand,
+  type Random,
+} from '../util/index.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
 import { isValidSignature, nodeIdOf } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
-import type { Member, MembershipEffect, MembershipInput } from './rules/membership/membership-types.ts';
+import type {
+  Member,
+  MembershipEffect,
+  MembershipInput,
+} from './rules/membership/membership-types.ts';
 import { Membership } from './rules/membership/membership.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 import type { DiscoveryState, PeerHint } from './discovery/discovery-interface.ts';
@@ -128,25 +140,33 @@ export class Mesh {
       nodeId: self,
       nodeIdOf,
       authorize: (peer) =>
-        this.trust.members.has(peer) ? 'trusted' : this.trust.revoked.has(peer) ? 'revoked' : 'unknown',
+        this.trust.members.has(peer)
+          ? 'trusted'
+          : this.trust.revoked.has(peer)
+            ? 'revoked'
+            : 'unknown',
       hello: () => ({ mesh: this.id, incarnation, name: options.name, ownPaths: this.ownPaths }),
       sshKey: home.sshKey,
       log,
     });
     const addressesByNode = () =>
-      new Map([...this.trust.members.keys()].map((id) => [id, this.links.addressesOf(id)] as const));
+      new Map(
+        [...this.trust.members.keys()].map((id) => [id, this.links.addressesOf(id)] as const),
+      );
     this.#addresses = new AddressSaver(home.members, addressesByNode, log);
     this.links = new LinkTable({
       self,
       random,
       log,
-      dial: (address, expectedPeer, signal) => this.transport.dial({ ...address, expectedPeer, signal }),
+      dial: (address, expectedPeer, signal) =>
+        this.transport.dial({ ...address, expectedPeer, signal }),
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer, reason) => this.#linkDown(peer, reason),
       onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => {
-        if (this.links.get(peer) === null && !this.#refusedSinceMs.has(peer)) this.#refusedSinceMs.set(peer, nowMs());
+        if (this.links.get(peer) === null && !this.#refusedSinceMs.has(peer))
+          this.#refusedSinceMs.set(peer, nowMs());
         this.#membershipLoop.post({ kind: 'dial_refused', peer });
       },
       onDialled: (target, address, failure) => this.diagnostics.dialled(target, address, failure),
@@ -168,7 +188,8 @@ export class Mesh {
         onRefused: ({ peer, fault }) => {
           if (fault.kind === 'protocol_mismatch')
             mesh.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
-          else if (mesh.#refusals.size < REFUSALS_SHOWN_MAX) mesh.#refusals.set(peer, REFUSAL_TEXTS[fault.kind]);
+          else if (mesh.#refusals.size < REFUSALS_SHOWN_MAX)
+            mesh.#refusals.set(peer, REFUSAL_TEXTS[fault.kind]);
         },
       });
       mesh.#port = listening.port;
@@ -251,7 +272,9 @@ export class Mesh {
   /** The name of a member that refuses this node's links because this node was revoked; null if there is none. */
   get revocationReporter(): string | null {
     for (const { node } of this.trust.members.values()) {
-      const reportsRevoked = this.diagnostics.answersOf(node).some(({ kind }) => kind === 'revoked');
+      const reportsRevoked = this.diagnostics
+        .answersOf(node)
+        .some(({ kind }) => kind === 'revoked');
       if (reportsRevoked && this.links.get(node) === null) return this.nameOf(node);
     }
     return null;
@@ -266,7 +289,8 @@ export class Mesh {
 
   /** If the addresses of this machine have changed, tells the members and dials those that are not linked. */
   checkAddresses(): void {
-    if (this.#facts === null || this.addresses.map(formatHostPort).join() === this.#announced) return;
+    if (this.#facts === null || this.addresses.map(formatHostPort).join() === this.#announced)
+      return;
     this.#networkChanged();
   }
 
@@ -303,7 +327,10 @@ export class Mesh {
 
   #begin(facts: Facts, load: Load): void {
     const { home, log, peers, discovery, listen, identity, name, productVersion } = this.#options;
-    this.#membershipLoop.post({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
+    this.#membershipLoop.post({
+      kind: 'trust_changed',
+      trusted: new Set(this.trust.members.keys()),
+    });
     this.factsChanged(facts);
     // The load is set before the first link, so that the first heartbeat has it and the peer can send jobs at once.
     this.loadSampled(load);
@@ -312,7 +339,13 @@ export class Mesh {
     }
     for (const peer of peers) this.links.wantStatic(peer);
     discovery?.start(
-      { nodeId: identity.identity.nodeId, name, port: this.port, productVersion, onlyHost: listen.host },
+      {
+        nodeId: identity.identity.nodeId,
+        name,
+        port: this.port,
+        productVersion,
+        onlyHost: listen.host,
+      },
       {
         onHint: (hint) => this.#onHint(hint),
         onGone: (id) => this.nearby.forget(id),
@@ -351,7 +384,12 @@ export class Mesh {
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
     this.diagnostics.linkUp(peer.id);
-    this.#membershipLoop.post({ kind: 'link_up', peer: peer.id, link: peer.number, instance: peer.instance });
+    this.#membershipLoop.post({
+      kind: 'link_up',
+      peer: peer.id,
+      link: peer.number,
+      instance: peer.instance,
+    });
     this.#options.onPeerUp(peer.id);
     this.#options.onChanged();
   }
@@ -419,13 +457,19 @@ export class Mesh {
         for (const peer of this.links.peers) peer.send(withClock(effect.msg));
         return;
       case 'sign': {
-        const sig = Buffer.from(this.#options.identity.identity.sign(Buffer.from(effect.text))).toString('base64');
+        const sig = Buffer.from(
+          this.#options.identity.identity.sign(Buffer.from(effect.text)),
+        ).toString('base64');
         return this.#membershipLoop.post({ kind: 'signed', token: effect.token, sig });
       }
       case 'verify': {
         // A node that is no member has no key here, so nothing counts as signed by it.
         const spki = Buffer.from(this.trust.members.get(effect.id)?.spki ?? '', 'base64');
-        const genuine = isValidSignature(spki, Buffer.from(effect.text), Buffer.from(effect.sig, 'base64'));
+        const genuine = isValidSignature(
+          spki,
+          Buffer.from(effect.text),
+          Buffer.from(effect.sig, 'base64'),
+        );
         return this.#membershipLoop.post({ kind: 'verified', token: effect.token, ok: genuine });
       }
       case 'persist_incarnation':
@@ -462,7 +506,12 @@ export class Mesh {
 const EXPIRY_WARNING_MS = 3 * DAY_MS;
 
 /** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */
-export function expiryNotice(trust: TrustSet, self: NodeId, nowWallMs: number, reportedBy: string | null = null) {
+export function expiryNotice(
+  trust: TrustSet,
+  self: NodeId,
+  nowWallMs: number,
+  reportedBy: string | null = null,
+) {
   const member = trust.members.get(self);
   if (trust.revoked.has(self) || reportedBy !== null) {
     const who = reportedBy === null ? '' : `, says ${reportedBy}`;
@@ -480,10 +529,18 @@ export const expiryText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
 /** Tells people of refused peers, of discovery that does not work, and of a mesh without an admin. */
-export function meshNotices(trust: TrustSet, refusals: ReadonlyMap<NodeId, string>, mdns: DiscoveryState): string[] {
-  const notices = [...refusals].map(([id, what]) => `the node ${id.slice(0, 8)} of this mesh was refused: it ${what}`);
+export function meshNotices(
+  trust: TrustSet,
+  refusals: ReadonlyMap<NodeId, string>,
+  mdns: DiscoveryState,
+): string[] {
+  const notices = [...refusals].map(
+    ([id, what]) => `the node ${id.slice(0, 8)} of this mesh was refused: it ${what}`,
+  );
   if (mdns.kind === 'failed')
-    notices.push(`mDNS does not work here (${mdns.message}); nodes are found by --peer and known addresses instead`);
+    notices.push(
+      `mDNS does not work here (${mdns.message}); nodes are found by --peer and known addresses instead`,
+    );
   if (adminsOf(trust).length === 0) {
     const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;
     notices.push(`this mesh has no admin any more: nobody can invite or revoke. ${remedy}`);

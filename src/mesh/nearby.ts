@@ -32,7 +32,10 @@ export class NearbyMachines {
   }
 
   /** Lists recently announced machines. @param taken members' addresses, omitted since a member may have a new key */
-  list(nowMs: number, taken: ReadonlySet<string> = new Set()): { readonly name: string; readonly address: string }[] {
+  list(
+    nowMs: number,
+    taken: ReadonlySet<string> = new Set(),
+  ): { readonly name: string; readonly address: string }[] {
     return [...this.#seen.values()]
       .filter(({ address, atMs }) => nowMs - atMs <= NEARBY_MS && !taken.has(address))
       .map(({ name, address }) => ({ name, address }));

@@ -40,7 +40,11 @@ export class Inviter {
   }
 
   /** Makes a token for a grant of `termMs`, or for ever. @throws MeshError `not_permitted`, `limit`, `bad_argument` */
-  invite(ttlMs: number, admin: boolean, termMs?: number): { readonly token: string; readonly expiresInMs: number } {
+  invite(
+    ttlMs: number,
+    admin: boolean,
+    termMs?: number,
+  ): { readonly token: string; readonly expiresInMs: number } {
     const mesh = this.#mesh();
     const inviter = this.#identity.nodeId;
     requireAdmin(mesh, inviter, 'invite');
@@ -48,7 +52,13 @@ export class Inviter {
     const roles = admin ? ROLES : PLAIN_ROLES;
     const created = this.#invites.create({ id, secret, roles, ttlMs, termMs }, nowMs());
     if (!created.ok) throw new MeshError(created.error.code, created.error.message);
-    const token = encodeToken({ mesh: mesh.id, inviter, invite: id, secret, addresses: mesh.addresses });
+    const token = encodeToken({
+      mesh: mesh.id,
+      inviter,
+      invite: id,
+      secret,
+      addresses: mesh.addresses,
+    });
     return { token, expiresInMs: created.value.expiresInMs };
   }
 
@@ -70,11 +80,19 @@ export class Inviter {
   #redeem(request: PairRequest, context: PairContext): PairReply {
     const mesh = this.#mesh();
     const inviter = this.#identity.nodeId;
-    const proof = { exporter: context.exporter, inviter, joiner: context.peer, invite: request.invite };
+    const proof = {
+      exporter: context.exporter,
+      inviter,
+      joiner: context.peer,
+      invite: request.invite,
+    };
     const proofOk = checkPairProof(this.#invites.secretOf(request.invite), proof, request.mac);
     const redeemed = this.#invites.redeem(request.invite, context.peer, proofOk, nowMs());
     if (!redeemed.ok) {
-      this.#log.warn('a join was refused', { code: redeemed.error.code, address: context.remoteAddress });
+      this.#log.warn('a join was refused', {
+        code: redeemed.error.code,
+        address: context.remoteAddress,
+      });
       const { code, message } = redeemed.error;
       return code === 'bad_argument' ? refusal('internal', message) : refusal(code, message);
     }
@@ -94,15 +112,28 @@ export class Inviter {
       }
       this.#invites.granted(request.invite, grant.statement);
       mesh.roster.add(grant);
-      this.#log.info('a node joined', { peer: context.peer, name: request.name, address: context.remoteAddress });
+      this.#log.info('a node joined', {
+        peer: context.peer,
+        name: request.name,
+        address: context.remoteAddress,
+      });
     }
     const statements = mesh.roster.machine.statementsFor([inviter, context.peer]);
-    const others = mesh.members.filter(({ id, state }) => id !== context.peer && id !== inviter && state === 'alive');
-    const peers = others.flatMap(({ addresses }) => addresses.map(({ host, port }) => ({ host, port })));
+    const others = mesh.members.filter(
+      ({ id, state }) => id !== context.peer && id !== inviter && state === 'alive',
+    );
+    const peers = others.flatMap(({ addresses }) =>
+      addresses.map(({ host, port }) => ({ host, port })),
+    );
     return { t: 'pair.granted', statements, peers: peers.slice(0, PAIR_PEERS_MAX) };
   }
 
-  #makeGrant(mesh: Mesh, request: PairRequest, context: PairContext, { roles: offered, termMs }: Redemption) {
+  #makeGrant(
+    mesh: Mesh,
+    request: PairRequest,
+    context: PairContext,
+    { roles: offered, termMs }: Redemption,
+  ) {
     const at = Date.now();
     return signGrant(this.#identity, {
       kind: 'grant',
@@ -118,7 +149,10 @@ export class Inviter {
   }
 }
 
-function refusal(code: Extract<PairReply, { t: 'pair.refused' }>['code'], message: string): PairReply {
+function refusal(
+  code: Extract<PairReply, { t: 'pair.refused' }>['code'],
+  message: string,
+): PairReply {
   return { t: 'pair.refused', code, message: message.slice(0, 490) };
 }
 
@@ -136,7 +170,11 @@ export async function joinMesh(
   transport: Pick<Mesh['transport'], 'pair'>,
   identity: Identity,
   token: InviteToken,
-  options: { readonly name: string; readonly submitOnly: boolean; readonly addresses: readonly Address[] },
+  options: {
+    readonly name: string;
+    readonly submitOnly: boolean;
+    readonly addresses: readonly Address[];
+  },
 ) {
   const addresses = [...options.addresses, ...token.addresses];
   const failures: string[] = [];
@@ -166,7 +204,8 @@ export async function joinMesh(
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
   const tried = failures.length > 0 ? failures.join('; ') : 'the token names no address';
-  const remedy = 'Is it up, and is its port open? Another address can be given with --peer HOST:PORT';
+  const remedy =
+    'Is it up, and is its port open? Another address can be given with --peer HOST:PORT';
   const text = `the inviting node could not be reached (${tried}); nothing was changed. ${remedy}`;
   throw new MeshError('node_unreachable', text);
 }
@@ -177,13 +216,18 @@ const withAddress = ({ message }: DialFailure, at: string): string =>
 /** Checks that the grant makes this node a member, and gives it no role that it did not ask for. */
 function checkReply(raw: unknown, self: Identity, token: InviteToken, wants: readonly Role[]) {
   const reply = pairReplySchema.safeParse(raw);
-  if (!reply.success) throw new MeshError('bad_token', 'the inviting node answered with nonsense; nothing was changed');
+  if (!reply.success)
+    throw new MeshError(
+      'bad_token',
+      'the inviting node answered with nonsense; nothing was changed',
+    );
   if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);
   const statements = verifySet(reply.data.statements);
   const trust = evaluateTrust(statements, token.mesh, Date.now());
   const own = trust.members.get(self.nodeId);
   if (own === undefined || !trust.members.has(token.inviter)) {
-    const text = 'what the inviting node sent does not make this node a member of the mesh that the token names';
+    const text =
+      'what the inviting node sent does not make this node a member of the mesh that the token names';
     throw new MeshError('bad_token', `${text}; nothing was changed`);
   }
   const unasked = own.roles.filter((role) => !wants.includes(role));

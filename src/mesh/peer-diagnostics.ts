@@ -39,7 +39,8 @@ export class PeerDiagnostics {
       this.#clocks.set(peer, samples.slice(-CLOCK_SAMPLES_MAX));
     }
     if (load?.overloaded === false) this.#overloadedSince.delete(peer);
-    else if (load !== null && !this.#overloadedSince.has(peer)) this.#overloadedSince.set(peer, nowMs);
+    else if (load !== null && !this.#overloadedSince.has(peer))
+      this.#overloadedSince.set(peer, nowMs);
   }
 
   linkUp(peer: NodeId): void {

@@ -1,11 +1,25 @@
 // What a node stores about its mesh between starts: its incarnation number, its peers' last addresses, and the roster
 // (`trust.json`) with the signed statements that say who belongs to the mesh.
 import { z } from 'zod';
-import { type Logger, MeshError, type MeshId, messageOf, MIB, type NodeId, tryOrWarn } from '../util/index.ts';
+import {
+  type Logger,
+  MeshError,
+  type MeshId,
+  messageOf,
+  MIB,
+  type NodeId,
+  tryOrWarn,
+} from '../util/index.ts';
 import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { Address } from './transport/link-interface.ts';
 import { INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
-import { meshIdSchema, nodeIdSchema, type Statement, STATEMENTS_MAX, statementSchema } from '../protocol/trust.ts';
+import {
+  meshIdSchema,
+  nodeIdSchema,
+  type Statement,
+  STATEMENTS_MAX,
+  statementSchema,
+} from '../protocol/trust.ts';
 import { readJsonFile, writeJsonFile } from '../platform/json-file.ts';
 import { ADDRESSES_MAX } from './known-addresses.ts';
 import { verifySet } from './identity/signatures.ts';
@@ -21,11 +35,16 @@ const addressSchema = z.union([
     .refine((address) => parseSshDestination(formatSshUrl(address)).ok),
   memberAddressSchema,
 ]);
-const stateSchema = z.strictObject({ version: z.literal(1), incarnation: z.int().min(0).max(INCARNATION_MAX) });
+const stateSchema = z.strictObject({
+  version: z.literal(1),
+  incarnation: z.int().min(0).max(INCARNATION_MAX),
+});
 const membersSchema = z.strictObject({
   version: z.literal(1),
   peers: z
-    .array(z.strictObject({ id: nodeIdSchema, addresses: z.array(addressSchema).max(ADDRESSES_MAX) }))
+    .array(
+      z.strictObject({ id: nodeIdSchema, addresses: z.array(addressSchema).max(ADDRESSES_MAX) }),
+    )
     .max(PEERS_KEPT_MAX),
 });
 
@@ -33,7 +52,11 @@ const membersSchema = z.strictObject({
 export function nextIncarnation(path: string, log: Logger): number {
   const stored = readOrLog(path, stateSchema, log);
   const incarnation =
-    stored === 'absent' ? 1 : stored === 'damaged' ? Math.floor(Date.now() / 1000) : stored.incarnation + 1;
+    stored === 'absent'
+      ? 1
+      : stored === 'damaged'
+        ? Math.floor(Date.now() / 1000)
+        : stored.incarnation + 1;
   saveIncarnation(path, incarnation);
   return incarnation;
 }
@@ -50,7 +73,11 @@ export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, re
   return new Map(stored.peers.map(({ id, addresses }) => [id, addresses]));
 }
 
-export function saveAddresses(path: string, byNode: ReadonlyMap<NodeId, readonly Address[]>, log: Logger): void {
+export function saveAddresses(
+  path: string,
+  byNode: ReadonlyMap<NodeId, readonly Address[]>,
+  log: Logger,
+): void {
   const peers = [...byNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
   const write = (): void => writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });
   tryOrWarn(log, 'the last addresses of peers were not saved', { path }, write);
@@ -123,14 +150,20 @@ export function loadRoster(path: string): Roster | null {
   if (roster === null) return null;
   const statements = verifySet(roster.statements);
   const invalid = roster.statements.length - statements.length;
-  if (invalid > 0) throw corrupt(path, `holds ${invalid} statements that are not signed as they say`);
+  if (invalid > 0)
+    throw corrupt(path, `holds ${invalid} statements that are not signed as they say`);
   if (!statements.some(({ hash }) => hash === roster.mesh_id))
     throw corrupt(path, 'lacks the first statement of its mesh');
   return { meshId: roster.mesh_id, statements, submitOnly: roster.submit_only ?? null };
 }
 
 /** Replaces the whole file or nothing. Then it is on the disk, readable by its owner alone. @throws MeshError `io` */
-export function saveRoster(path: string, meshId: MeshId, statements: readonly Statement[], submitOnly: boolean): void {
+export function saveRoster(
+  path: string,
+  meshId: MeshId,
+  statements: readonly Statement[],
+  submitOnly: boolean,
+): void {
   try {
     // The field is written only if true: the first release rejects a file that has it, and the user may downgrade.
     const later = submitOnly ? { submit_only: true } : {};
@@ -138,7 +171,11 @@ export function saveRoster(path: string, meshId: MeshId, statements: readonly St
     writeJsonFile(path, roster, { indent: 1, flush: true });
   } catch (error) {
     const what = `cannot write ${path} (${messageOf(error)})`;
-    throw new MeshError('io', `${what}. The old file is unchanged. Check its folder's owner and free space`, error);
+    throw new MeshError(
+      'io',
+      `${what}. The old file is unchanged. Check its folder's owner and free space`,
+      error,
+    );
   }
 }
 

@@ -1,7 +1,14 @@
 import type { LoadedIdentity } from './identity/identity.ts';
 import { saveRoster } from './stored-state.ts';
 import { signGrant, verifyItems } from './identity/signatures.ts';
-import { type Logger, type MeshId, messageOf, type NodeId, pick, type Random } from '../util/index.ts';
+import {
+  type Logger,
+  type MeshId,
+  messageOf,
+  type NodeId,
+  pick,
+  type Random,
+} from '../util/index.ts';
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { Statement, TrustMessage } from '../protocol/trust.ts';
@@ -39,8 +46,10 @@ export class TrustService {
   constructor(options: TrustServiceOptions) {
     this.#options = options;
     const machine = new TrustMachine(options.self, options.meshId, options.statements, Date.now());
-    const { post, remove } = options.loop.add(onMonotonicClock(machine), { kind: 'tick' }, (effect) =>
-      this.#carryOut(effect),
+    const { post, remove } = options.loop.add(
+      onMonotonicClock(machine),
+      { kind: 'tick' },
+      (effect) => this.#carryOut(effect),
     );
     this.machine = machine;
     this.post = post;
@@ -73,7 +82,10 @@ export class TrustService {
       case 'changed':
         return this.#options.onChanged(effect.trust, effect.removed);
       case 'misbehaved':
-        return this.#options.log.warn('a peer misbehaved', { peer: effect.peer, what: effect.what });
+        return this.#options.log.warn('a peer misbehaved', {
+          peer: effect.peer,
+          what: effect.what,
+        });
     }
   }
 
@@ -116,7 +128,10 @@ export function onMonotonicClock(trust: TrustMachine): Machine<TrustInput, Trust
       const { nextExpiryWallMs } = trust.trust;
       if (nextExpiryWallMs === null) return null;
       if (deadline?.expiryWallMs !== nextExpiryWallMs) {
-        const waitMs = Math.max(EXPIRY_CHECK_MS_MIN, Math.min(EXPIRY_CHECK_MS_MAX, nextExpiryWallMs - Date.now()));
+        const waitMs = Math.max(
+          EXPIRY_CHECK_MS_MIN,
+          Math.min(EXPIRY_CHECK_MS_MAX, nextExpiryWallMs - Date.now()),
+        );
         deadline = { expiryWallMs: nextExpiryWallMs, atMs: nowMs() + waitMs };
       }
       return deadline.atMs;

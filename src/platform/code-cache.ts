@@ -1,4 +1,12 @@
-import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
 
@@ -40,7 +48,9 @@ function write(folder: string, name: string, code: Buffer): void {
   const checksum = Buffer.alloc(CHECKSUM_BYTES);
   checksum.writeUInt32BE(crc32(code));
   const files = readdirSync(folder).map((each) => `${folder}/${each}`);
-  const newestFirst = files.map((file) => ({ file, ms: lstatSync(file).mtimeMs })).sort((a, b) => b.ms - a.ms);
+  const newestFirst = files
+    .map((file) => ({ file, ms: lstatSync(file).mtimeMs }))
+    .sort((a, b) => b.ms - a.ms);
   for (const { file } of newestFirst.slice(FILES_MAX - 1)) rmSync(file, { force: true });
   const part = `${folder}/${name}.${process.pid}`;
   writeFileSync(part, Buffer.concat([checksum, code]), { mode: 0o600 });
@@ -56,7 +66,8 @@ export function loadBundle<T>(bundle: string, use = ''): T {
   const { version, platform, arch, execPath, execArgv } = process;
   const name = `${bundle}-${version}-${platform}-${arch}-${crc32([use, execPath, ...execArgv].join(' '))}`;
   const folder = orNull(codeCacheFolder);
-  const cachedData = orNull(() => (folder === null ? null : read(`${folder}/${name}`))) ?? undefined;
+  const cachedData =
+    orNull(() => (folder === null ? null : read(`${folder}/${name}`))) ?? undefined;
   const filename = `${__dirname}/${bundle}`;
   const text = `(function (require, module, __filename) {${readFileSync(filename, 'utf8')}\n})`;
   const script = new Script(text, { filename, cachedData });

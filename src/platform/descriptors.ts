@@ -2,9 +2,15 @@
 import { closeSync, readSync, writeSync } from 'node:fs';
 
 /** Reads `size` bytes at `offset`, or fewer if the file ends. @param into the buffer to fill; the result shares it */
-export function readAt(fd: number, offset: number, size: number, into: Buffer = Buffer.allocUnsafeSlow(size)): Buffer {
+export function readAt(
+  fd: number,
+  offset: number,
+  size: number,
+  into: Buffer = Buffer.allocUnsafeSlow(size),
+): Buffer {
   let at = 0;
-  for (let got = -1; at < size && got !== 0; at += got) got = readSync(fd, into, at, size - at, offset + at);
+  for (let got = -1; at < size && got !== 0; at += got)
+    got = readSync(fd, into, at, size - at, offset + at);
   return into.subarray(0, at);
 }
 
@@ -34,7 +40,10 @@ export function closing<R extends Resource, T>(resource: R, use: (resource: R) =
 }
 
 /** Like `closing`, but closes the resource once the promise of `use` has settled. */
-export async function closingAsync<R extends Resource, T>(resource: R, use: (open: R) => Promise<T> | T): Promise<T> {
+export async function closingAsync<R extends Resource, T>(
+  resource: R,
+  use: (open: R) => Promise<T> | T,
+): Promise<T> {
   try {
     return await use(resource);
   } finally {

@@ -16,7 +16,9 @@ export function mayHaveChangedSince(changedMs: number, momentMs: number): boolea
 
 /** False if the file changed just before it was read at `startedMs`: another change in the same tick would not show. */
 export function isSettled(stat: Pick<Stats, 'mtimeMs' | 'ctimeMs'>, startedMs: number): boolean {
-  return !mayHaveChangedSince(stat.ctimeMs, startedMs) && !mayHaveChangedSince(stat.mtimeMs, startedMs);
+  return (
+    !mayHaveChangedSince(stat.ctimeMs, startedMs) && !mayHaveChangedSince(stat.mtimeMs, startedMs)
+  );
 }
 
 /**

@@ -11,7 +11,11 @@ interface JsonFault {
 }
 
 /** Reads a small JSON file of meshwork's own. The value is null if there is no such file. Never throws. */
-export function readJsonFile<T>(path: string, schema: z.ZodType<T>, bytesMax = Infinity): Result<T | null, JsonFault> {
+export function readJsonFile<T>(
+  path: string,
+  schema: z.ZodType<T>,
+  bytesMax = Infinity,
+): Result<T | null, JsonFault> {
   try {
     if (statSync(path).size > bytesMax) return err({ what: `is larger than ${bytesMax} bytes` });
     const parsed = schema.safeParse(JSON.parse(readFileSync(path, 'utf8')));

@@ -56,7 +56,11 @@ export class MachineLoop {
   }
 
   /** Adds a state machine. @param timerInput the input that the machine gets when its deadline is reached */
-  add<I, E>(machine: Machine<I, E>, timerInput: NoInfer<I>, carryOut: (effect: E) => void): RunningMachine<I> {
+  add<I, E>(
+    machine: Machine<I, E>,
+    timerInput: NoInfer<I>,
+    carryOut: (effect: E) => void,
+  ): RunningMachine<I> {
     // After a fault, the machine's timer is off until this time. Otherwise a deadline that stays due would loop.
     let restUntilMs = 0;
     const post = (input: I): void =>
@@ -102,7 +106,10 @@ export class MachineLoop {
     this.#timerAtMs = next;
     if (next === Infinity) return;
     const now = nowMs();
-    const waitMs = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(Math.max(next, this.#catchUpUntilMs) - now)));
+    const waitMs = Math.min(
+      TIMER_MS_MAX,
+      Math.max(0, Math.ceil(Math.max(next, this.#catchUpUntilMs) - now)),
+    );
     this.#timer = setTimeout(() => this.#onTimeout(now + waitMs), waitMs);
   }
 

@@ -13,7 +13,11 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Calls `find` with a pause of `everyMs` until it has found something. @returns null if it has not after `msMax` */
-export async function pollFor<T>(find: () => T | null | Promise<T | null>, everyMs: number, msMax: number) {
+export async function pollFor<T>(
+  find: () => T | null | Promise<T | null>,
+  everyMs: number,
+  msMax: number,
+) {
   for (const untilMs = performance.now() + msMax; ; await pause(everyMs)) {
     const found = await find();
     if (found !== null || performance.now() > untilMs) return found;

@@ -13,7 +13,10 @@ interface WaitOptions<Answer> {
  * `settleAll`, which the owner calls when the other side is gone. `About` is the owner's data for each request.
  */
 export class Pending<Key, Answer, About = null> {
-  readonly #open = new Map<Key, { readonly about: About; readonly resolve: (answer: Answer) => void }>();
+  readonly #open = new Map<
+    Key,
+    { readonly about: About; readonly resolve: (answer: Answer) => void }
+  >();
 
   get size(): number {
     return this.#open.size;
@@ -36,7 +39,8 @@ export class Pending<Key, Answer, About = null> {
     return new Promise((resolve) => {
       if (patience === undefined) return this.add(key, about, resolve);
       const { waitMs, signal, giveUp } = patience;
-      const timer = waitMs === null ? undefined : deadline(() => this.settle(key, giveUp('timeout')), waitMs);
+      const timer =
+        waitMs === null ? undefined : deadline(() => this.settle(key, giveUp('timeout')), waitMs);
       const onAbort = (): void => this.settle(key, giveUp('abort'));
       this.add(key, about, (answer) => {
         clearTimeout(timer);

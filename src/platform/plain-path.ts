@@ -33,7 +33,8 @@ export function moveToPlainPath(folder: string, home: string): void {
   const plain = isTaken ? join(top, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
   mkdirSync(plain, { recursive: true, mode: 0o700 });
   // A rename can't move trees to another file system, so they stay.
-  const isMoved = found === undefined || ifThere(() => renameSync(folder, plain) ?? true, ['EXDEV']) === true;
+  const isMoved =
+    found === undefined || ifThere(() => renameSync(folder, plain) ?? true, ['EXDEV']) === true;
   if (isMoved) symlinkSync(plain, folder);
   else removeWithFolder(plain);
 }
@@ -47,7 +48,8 @@ export function restorePlainPath(folder: string): void {
 /** Removes the moved trees and the link to them. A link that the user has made stays, with all that it leads to. */
 export function removePlainPath(folder: string): void {
   const plain = targetOf(folder);
-  if (plain === null || basename(dirname(plain)) !== PLAIN_FOLDER || !NAME.test(basename(plain))) return;
+  if (plain === null || basename(dirname(plain)) !== PLAIN_FOLDER || !NAME.test(basename(plain)))
+    return;
   removeWithFolder(plain);
   unlinkSync(folder);
 }

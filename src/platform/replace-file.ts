@@ -16,7 +16,11 @@ interface ReplaceOptions {
 export const temporaryOf = (path: string): string => `${path}.tmp`;
 
 /** Replaces a file atomically, even if this process dies or the disk is full. Only the owner may read the new file. */
-export function replaceFile(path: string, content: Content, { flush = false }: ReplaceOptions = {}): void {
+export function replaceFile(
+  path: string,
+  content: Content,
+  { flush = false }: ReplaceOptions = {},
+): void {
   writeTemporary(path, content, { flush });
   try {
     renameSync(temporaryOf(path), path);
@@ -28,7 +32,11 @@ export function replaceFile(path: string, content: Content, { flush = false }: R
 }
 
 /** Writes `temporaryOf(path)`, for callers that rename it to `path` themselves. @throws as `replaceFile` does */
-export function writeTemporary(path: string, content: Content, { flush = false }: ReplaceOptions = {}): void {
+export function writeTemporary(
+  path: string,
+  content: Content,
+  { flush = false }: ReplaceOptions = {},
+): void {
   const temporary = temporaryOf(path);
   try {
     closing(openSync(temporary, 'w', PRIVATE_FILE_MODE), (fd) => {

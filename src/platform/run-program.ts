@@ -25,7 +25,12 @@ export interface Program {
 }
 
 export type ProgramEnd =
-  | { readonly kind: 'exited'; readonly code: number | null; readonly stdout: Buffer; readonly stderr: Buffer }
+  | {
+      readonly kind: 'exited';
+      readonly code: number | null;
+      readonly stdout: Buffer;
+      readonly stderr: Buffer;
+    }
   | { readonly kind: 'timeout' | 'too_much_output' }
   | { readonly kind: 'not_started'; readonly message: string };
 
@@ -55,7 +60,10 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
     const [error]: unknown[] = await once(child, 'error');
     // The system reports ENOENT both for a missing program and for a missing folder.
     const isCwdMissing = systemCodeOf(error) === 'ENOENT' && !existsSync(cwd);
-    return { kind: 'not_started', message: isCwdMissing ? `there is no folder ${cwd}` : messageOf(error) };
+    return {
+      kind: 'not_started',
+      message: isCwdMissing ? `there is no folder ${cwd}` : messageOf(error),
+    };
   }
   if (program.isUrgent !== true) lowerPriority(pid);
   const closePipes = (): void => {
@@ -81,7 +89,9 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
     timer = deadline(closePipes, DRAIN_MS);
   });
   const bytesMax = program.outputBytesMax ?? OUTPUT_BYTES_MAX;
-  const outputs = [stdout, stderr].map((pipe) => collectOutput(pipe, bytesMax, () => stop('too_much_output')));
+  const outputs = [stdout, stderr].map((pipe) =>
+    collectOutput(pipe, bytesMax, () => stop('too_much_output')),
+  );
   program.signal?.addEventListener('abort', giveUp);
   await ended;
   program.signal?.removeEventListener('abort', giveUp);
@@ -95,7 +105,11 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
 }
 
 /** Reads a pipe, and closes it beyond `bytesMax`. @returns a function that gives the bytes, or null if too many */
-function collectOutput(pipe: Readable, bytesMax: number, onOverflow: () => void): () => Buffer | null {
+function collectOutput(
+  pipe: Readable,
+  bytesMax: number,
+  onOverflow: () => void,
+): () => Buffer | null {
   const chunks: Buffer[] = [];
   let size = 0;
   pipe.on('data', (chunk: Buffer) => {
@@ -113,7 +127,8 @@ function collectOutput(pipe: Readable, bytesMax: number, onOverflow: () => void)
 export const outputOnSuccess = (end: ProgramEnd): string | null =>
   end.kind === 'exited' && end.code === 0 ? end.stdout.toString('utf8') : null;
 
-export const outputOf = (program: Program): Promise<string | null> => runProgram(program).then(outputOnSuccess);
+export const outputOf = (program: Program): Promise<string | null> =>
+  runProgram(program).then(outputOnSuccess);
 
 /** Lowers a program's scheduling priority. Does nothing if the program has ended, or if the system forbids it. */
 function lowerPriority(pid: number): void {

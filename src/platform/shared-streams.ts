@@ -25,7 +25,8 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
     const ofNode = Object.getOwnPropertyDescriptor(process, name);
     const open = (): Readable | Writable => {
       const stats = fs.fstatSync(fd);
-      if (!stats.isFIFO() && !stats.isSocket()) return ofNode?.get?.call(process) as Readable | Writable;
+      if (!stats.isFIFO() && !stats.isSocket())
+        return ofNode?.get?.call(process) as Readable | Writable;
       return Object.assign(fd === 0 ? inputOf(fd) : outputOf(fd, mayWait && fd === 2), { fd });
     };
     let stream: Readable | Writable | undefined;
@@ -38,7 +39,10 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
 /** Whether stdin is /dev/null, which Node.js also puts in place of a closed stdin. Opening a stream would take 2 ms. */
 export function isStdinNull(): boolean {
   const stats = orNull(() => fs.fstatSync(0));
-  return stats === null || (stats.isCharacterDevice() && stats.rdev === orNull(() => fs.statSync('/dev/null'))?.rdev);
+  return (
+    stats === null ||
+    (stats.isCharacterDevice() && stats.rdev === orNull(() => fs.statSync('/dev/null'))?.rdev)
+  );
 }
 
 /**
@@ -49,7 +53,9 @@ function openAgain(fd: number, access: number): number | null {
   if ((flagsOf(fd) & ACCESS_MODE) !== access) return null;
   const path = `/proc/self/fd/${fd}`;
   return orNull(() =>
-    fs.readlinkSync(path).startsWith('pipe:') ? fs.openSync(path, access | fs.constants.O_NONBLOCK) : null,
+    fs.readlinkSync(path).startsWith('pipe:')
+      ? fs.openSync(path, access | fs.constants.O_NONBLOCK)
+      : null,
   );
 }
 
@@ -93,8 +99,16 @@ function readWhenReady(fd: number): Readable {
     input.push(Buffer.from(buffer.subarray(0, count)));
     return false;
   };
-  const options = { fd: own ?? fd, readable: true, writable: false, manualStart: true, onread: { buffer, callback } };
-  const socket = new (net().Socket)(options) as Net.Socket & { _handle: { setBlocking(blocks: boolean): void } };
+  const options = {
+    fd: own ?? fd,
+    readable: true,
+    writable: false,
+    manualStart: true,
+    onread: { buffer, callback },
+  };
+  const socket = new (net().Socket)(options) as Net.Socket & {
+    _handle: { setBlocking(blocks: boolean): void };
+  };
   // Node.js makes every descriptor that it watches non-blocking, so that flag is cleared again at once.
   if (mustBlock) socket['_handle'].setBlocking(true);
   // Within the callback of a read, Node.js would read again without asking whether there is more.
@@ -125,7 +139,10 @@ function readWhenReady(fd: number): Readable {
  */
 function outputOf(fd: number, isTextSync: boolean): Writable {
   const own = openAgain(fd, fs.constants.O_WRONLY);
-  const stream = own === null ? writtenByThread(fd, isTextSync) : new (net().Socket)({ fd: own, readable: false });
+  const stream =
+    own === null
+      ? writtenByThread(fd, isTextSync)
+      : new (net().Socket)({ fd: own, readable: false });
   // As with the stdout of Node.js, a failed write does not close the stream: each later write fails by itself.
   const lasting = stream as Writable & { _undestroy(): void };
   lasting['_destroy'] = (error, done) => {
@@ -150,7 +167,10 @@ function writtenByThread(fd: number, isTextSync: boolean): Writable {
       if (typeof chunk !== 'string') return writeRest(chunk, done);
       const bytes = Buffer.from(chunk, encoding);
       // If this write fails, the next one does, too, and reports it.
-      writeRest(bytes.subarray(isTextSync ? (orNull(() => fs.writeSync(fd, bytes)) ?? 0) : 0), done);
+      writeRest(
+        bytes.subarray(isTextSync ? (orNull(() => fs.writeSync(fd, bytes)) ?? 0) : 0),
+        done,
+      );
     },
   });
   // At its exit Node.js would wait for the thread that writes to a stalled reader, so the process ends by a signal.

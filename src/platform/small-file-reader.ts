@@ -11,8 +11,12 @@ const FILES_KEPT_MAX = 512;
 const FOLDERS_KEPT_MAX = 1024;
 
 /** Per folder, the names known to be absent until its `stamp` changes. Jobs ask for dozens of files; few exist. */
-const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(FOLDERS_KEPT_MAX);
-const textCache = new RecentMap<string, { readonly stamp: string; readonly text: string }>(FILES_KEPT_MAX);
+const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(
+  FOLDERS_KEPT_MAX,
+);
+const textCache = new RecentMap<string, { readonly stamp: string; readonly text: string }>(
+  FILES_KEPT_MAX,
+);
 
 /** Reads a user's small files, such as manifests and settings. Each instance reads each path at most once. */
 export class SmallFileReader {
@@ -37,7 +41,9 @@ export class SmallFileReader {
 
   /** Empty if there is no such folder. */
   async names(folder: string): Promise<string[]> {
-    return (await this.exists(folder)) ? ((await whenThere(userFiles.readdir(folder), UNREADABLE)) ?? []) : [];
+    return (await this.exists(folder))
+      ? ((await whenThere(userFiles.readdir(folder), UNREADABLE)) ?? [])
+      : [];
   }
 
   async #read(path: string, bytesMax: number): Promise<string | null> {
@@ -48,7 +54,9 @@ export class SmallFileReader {
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
     // Only \n is left as a line end: patterns with both `^` and `[^\n]` are very slow on \r, U+2028 and U+2029.
     const text =
-      file?.bytes.toString().replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' ')) ?? null;
+      file?.bytes
+        .toString()
+        .replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' ')) ?? null;
     if (text !== null && text.length <= KEPT_CHARS_MAX && found.isSettled)
       textCache.set(path, { stamp: found.stamp, text });
     return text;
@@ -62,7 +70,8 @@ export class SmallFileReader {
     if (absent === null || absent.has(name)) return null;
     const found = await stampOf(path);
     // A dangling symlink is not cached as absent, since its target may appear without a change to this folder.
-    if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null) absent.add(name);
+    if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null)
+      absent.add(name);
     return found;
   }
 }
@@ -88,5 +97,10 @@ async function stampOf(path: string) {
   const stats = path.includes('\0') ? null : await whenThere(userFiles.stat(path), UNREADABLE);
   if (stats === null) return null;
   const stamp = `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
-  return { stamp, size: stats.size, isFile: stats.isFile(), isSettled: isSettled(stats, startedMs) };
+  return {
+    stamp,
+    size: stats.size,
+    isFile: stats.isFile(),
+    isSettled: isSettled(stats, startedMs),
+  };
 }

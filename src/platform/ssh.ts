@@ -26,10 +26,22 @@ export const isSshUrl = (text: string): boolean => text.startsWith(SCHEME);
 
 /** Reads `[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`. The error says what is accepted. */
 export function parseSshDestination(text: string): Result<SshDestination, string> {
-  const { user, ipv6, host = ipv6, port: digits = '0' } = (isSshUrl(text) ? URL : PLAIN).exec(text)?.groups ?? {};
+  const {
+    user,
+    ipv6,
+    host = ipv6,
+    port: digits = '0',
+  } = (isSshUrl(text) ? URL : PLAIN).exec(text)?.groups ?? {};
   const port = Number(digits);
-  if (host === undefined || text.length > CHARS_MAX || port > 65_535 || (ipv6 !== undefined && !isIPv6(ipv6))) {
-    return err(`${JSON.stringify(text)} names no machine for ssh: give [USER@]HOST or ${SCHEME}[USER@]HOST[:PORT]`);
+  if (
+    host === undefined ||
+    text.length > CHARS_MAX ||
+    port > 65_535 ||
+    (ipv6 !== undefined && !isIPv6(ipv6))
+  ) {
+    return err(
+      `${JSON.stringify(text)} names no machine for ssh: give [USER@]HOST or ${SCHEME}[USER@]HOST[:PORT]`,
+    );
   }
   return ok({ host: user === undefined ? host : `${user}@${host}`, port });
 }
@@ -46,14 +58,17 @@ export const destinationWords = ({ host, port }: SshDestination): string[] =>
 
 const CONNECT_S_MAX = 10;
 
-export const sshOptions = (words: string): string[] => words.split(' ').flatMap((word) => ['-o', word]);
+export const sshOptions = (words: string): string[] =>
+  words.split(' ').flatMap((word) => ['-o', word]);
 
 /** Options for every non-interactive call of ssh. They override the user's ssh settings. */
 export const BASE_SSH_OPTIONS: readonly string[] = [
   '-T',
   '-a',
   '-x',
-  ...sshOptions(`LogLevel=ERROR ConnectTimeout=${CONNECT_S_MAX} ServerAliveInterval=5 ServerAliveCountMax=3`),
+  ...sshOptions(
+    `LogLevel=ERROR ConnectTimeout=${CONNECT_S_MAX} ServerAliveInterval=5 ServerAliveCountMax=3`,
+  ),
   ...sshOptions('ClearAllForwardings=yes PermitLocalCommand=no RemoteCommand=none EscapeChar=none'),
 ];
 
@@ -74,10 +89,18 @@ export type SshFault = 'host_unknown' | 'refused_login' | 'unreachable' | 'other
 
 /** Finds out why ssh failed, by its error messages, which are the same in all languages. */
 export function sshFaultOf(stderr: string): SshFault {
-  if (/Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|host key is known/i.test(stderr)) {
+  if (
+    /Host key verification failed|REMOTE HOST IDENTIFICATION HAS CHANGED|host key is known/i.test(
+      stderr,
+    )
+  ) {
     return 'host_unknown';
   }
-  if (/Permission denied|Too many authentication failures|no more authentication methods/i.test(stderr)) {
+  if (
+    /Permission denied|Too many authentication failures|no more authentication methods/i.test(
+      stderr,
+    )
+  ) {
     return 'refused_login';
   }
   const isAway =

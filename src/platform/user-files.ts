@@ -5,7 +5,16 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { err, escapeControls, isAtOrBelow, KeyedQueue, messageOf, ok, type Result, shortened } from '../util/index.ts';
+import {
+  err,
+  escapeControls,
+  isAtOrBelow,
+  KeyedQueue,
+  messageOf,
+  ok,
+  type Result,
+  shortened,
+} from '../util/index.ts';
 import { Pending } from './pending-requests.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { syncThreadPosition } from './thread-position.ts';
@@ -40,14 +49,23 @@ interface UserFiles extends Pick<typeof fs.promises, Plain> {
 type Operation = Plain | 'readdir' | 'readStart';
 
 /** Makes one call. The spare process gets this function as text, so it uses nothing but its parameters and globals. */
-async function perform({ promises, constants }: typeof fs, operation: Operation, args: unknown[]): Promise<unknown> {
+async function perform(
+  { promises, constants }: typeof fs,
+  operation: Operation,
+  args: unknown[],
+): Promise<unknown> {
   if (operation !== 'readStart') return Reflect.apply(promises[operation], promises, args);
   const [path, bytesMax] = args as [Path, number];
-  const file = await promises.open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+  const file = await promises.open(
+    path,
+    constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY,
+  );
   try {
     const stats = await file.stat();
     if (!stats.isFile()) return null;
-    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(Math.min(stats.size, bytesMax)) });
+    const { buffer, bytesRead } = await file.read({
+      buffer: Buffer.alloc(Math.min(stats.size, bytesMax)),
+    });
     return { bytes: buffer.subarray(0, bytesRead), isWhole: stats.size <= bytesMax };
   } finally {
     await file.close();
@@ -87,7 +105,10 @@ class SpareProcess {
     const id = (this.#lastId += 1);
     this.#calls.add(id, null, (answer) => {
       if (!answer.ok) call.reject(answer.error);
-      else call.resolve(call.operation.endsWith('stat') ? withMethods(answer.value as Stats) : answer.value);
+      else
+        call.resolve(
+          call.operation.endsWith('stat') ? withMethods(answer.value as Stats) : answer.value,
+        );
     });
     try {
       const child = (this.#child ??= this.#start());
@@ -106,14 +127,18 @@ class SpareProcess {
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       serialization: 'advanced',
     });
-    const onLost = (why: unknown): void => void (child === this.#child && this.#end(messageOf(why ?? 'it was killed')));
+    const onLost = (why: unknown): void =>
+      void (child === this.#child && this.#end(messageOf(why ?? 'it was killed')));
     child.on('message', (answer: SpareAnswer) => this.#onAnswer(answer));
     child.on('error', onLost).on('exit', onLost).unref();
     return child;
   }
 
   #onAnswer({ id, value, fault }: SpareAnswer): void {
-    this.#calls.settle(id, fault === undefined ? ok(value) : err(Object.assign(new Error(fault.message), fault)));
+    this.#calls.settle(
+      id,
+      fault === undefined ? ok(value) : err(Object.assign(new Error(fault.message), fault)),
+    );
     if (this.#calls.size > 0) return;
     this.#child?.channel?.unref();
     this.#idle = setTimeout(() => this.#end('it was idle'), SPARE_IDLE_MS).unref();
@@ -128,7 +153,10 @@ class SpareProcess {
 
 /** Restores the prototype that stats lose in IPC. It comes from a sample, as Node.js does not export BigIntStats. */
 const withMethods = (stats: Stats): unknown =>
-  Object.setPrototypeOf(stats, Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })));
+  Object.setPrototypeOf(
+    stats,
+    Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })),
+  );
 
 /** Lets IN_POOL_MAX calls run in this process at once, and gives the others to the spare process while those hang. */
 class CallDispatcher {
@@ -171,14 +199,17 @@ const lastAsked = new Map<string, number>();
 let openCount = 0;
 
 async function enqueue(operation: Operation, path: string, args: unknown[]): Promise<unknown> {
-  if (openCount >= OPEN_MAX) throw new Error(`${OPEN_MAX} calls wait for folders that do not answer`);
+  if (openCount >= OPEN_MAX)
+    throw new Error(`${OPEN_MAX} calls wait for folders that do not answer`);
   openCount += 1;
   const askedMs = performance.now();
   lastAsked.set(path, askedMs);
   return queue.run(path, async () => {
     underWay.set(path, performance.now());
     try {
-      return await new Promise((resolve, reject) => dispatcher.submit({ operation, args, resolve, reject }));
+      return await new Promise((resolve, reject) =>
+        dispatcher.submit({ operation, args, resolve, reject }),
+      );
     } finally {
       underWay.delete(path);
       if (lastAsked.get(path) === askedMs) lastAsked.delete(path);
@@ -244,12 +275,16 @@ const watched = new Set<{ readonly near: string }>();
 /** The hanging path that the work on the folder `near` waits for; undefined if all such paths belong to other work. */
 function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
   const paths = blockedPaths(afterMs);
-  const isAlong = (path: string, folder: string): boolean => isAtOrBelow(folder, path) || isAtOrBelow(path, folder);
+  const isAlong = (path: string, folder: string): boolean =>
+    isAtOrBelow(folder, path) || isAtOrBelow(path, folder);
   // The work may also touch programs and paths that a command names, which may lie anywhere.
   const mayHaveAsked = (path: string): boolean =>
-    (lastAsked.get(path) ?? -1) >= startMs && [...watched].every((other) => !isAlong(path, other.near));
+    (lastAsked.get(path) ?? -1) >= startMs &&
+    [...watched].every((other) => !isAlong(path, other.near));
   return (
-    paths.find((path) => isAlong(path, near)) ?? paths.find(mayHaveAsked) ?? syncThreadPosition.blockedFor(afterMs)[0]
+    paths.find((path) => isAlong(path, near)) ??
+    paths.find(mayHaveAsked) ??
+    syncThreadPosition.blockedFor(afterMs)[0]
   );
 }
 
@@ -291,7 +326,9 @@ export function holdingThread<T>(work: Promise<T>): Promise<T> {
 
 /** Kills this process if one of its threads is blocked, since a normal exit would hang. Call it as the last step. */
 export function dieIfBlocked(): void {
-  const isBlocked = [...heldThreads.values()].some((sinceMs) => performance.now() - sinceMs >= BLOCKED_MS);
+  const isBlocked = [...heldThreads.values()].some(
+    (sinceMs) => performance.now() - sinceMs >= BLOCKED_MS,
+  );
   if (isBlocked) process.kill(process.pid, 'SIGKILL');
 }
 

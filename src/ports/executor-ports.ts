@@ -1,6 +1,13 @@
 import type { Socket } from 'node:net';
 import type { JobTree } from '../processes/index.ts';
-import { type AttemptKey, type JobId, KeyedQueue, type Logger, messageOf, type NodeId } from '../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  KeyedQueue,
+  type Logger,
+  messageOf,
+  type NodeId,
+} from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import { PORTS_MAX } from '../protocol/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
@@ -67,7 +74,8 @@ export class ExecutorPorts {
       const taken = new Set(others.filter((port) => listening.has(port)));
       const failed: number[] = [];
       for (const port of ports) {
-        const back = this.#back.get(port) ?? (taken.has(port) ? null : await this.#open(origin, port));
+        const back =
+          this.#back.get(port) ?? (taken.has(port) ? null : await this.#open(origin, port));
         if (back?.origin !== origin) failed.push(port);
         else if (job !== null && this.#served.has(job)) back.jobs.add(job);
       }
@@ -79,8 +87,12 @@ export class ExecutorPorts {
   /** Where settings restrict commands, the daemon forwards no port, as that could bypass the rules. Null if it may. */
   #whyNoForwarding(origin: NodeId): string | null {
     const { config, user, accessRefusal } = this.#options;
-    const isRestricted = user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
-    return accessRefusal(origin) ?? (isRestricted ? 'restricts commands (exec.user, exec.mode, exec.deny)' : null);
+    const isRestricted =
+      user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
+    return (
+      accessRefusal(origin) ??
+      (isRestricted ? 'restricts commands (exec.user, exec.mode, exec.deny)' : null)
+    );
   }
 
   /** Logs the port that is really opened, whatever the job's command says. A job can't change it afterwards. */
@@ -103,7 +115,9 @@ export class ExecutorPorts {
     this.#closeUnused();
     for (const [port, { origin }] of used) {
       const cut = (): void =>
-        void (this.#back.get(port)?.origin === origin || this.#tunnels.resetPort(origin, port, true));
+        void (
+          this.#back.get(port)?.origin === origin || this.#tunnels.resetPort(origin, port, true)
+        );
       if (!this.#back.has(port)) setTimeout(cut, LAST_BYTES_MS).unref();
     }
   }
@@ -119,7 +133,9 @@ export class ExecutorPorts {
   admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
     const tree = this.#options.running().find((one) => one.job === job && one.from === node);
     if (tree === undefined || this.#options.accessRefusal(node) !== null) return null;
-    return this.#forwardOf(node, job) === port ? LOCALHOST : (this.#listeners.of(tree).get(port) ?? null);
+    return this.#forwardOf(node, job) === port
+      ? LOCALHOST
+      : (this.#listeners.of(tree).get(port) ?? null);
   }
 
   /** Tells an origin the ports of its jobs. Never rejects: the origin asks again if it gets no answer. */
@@ -129,17 +145,26 @@ export class ExecutorPorts {
       const isRefused = this.#options.accessRefusal(origin) !== null;
       const jobs: TunnelMessageOf<'port.list'>['jobs'] = [];
       for (const { job, attempt, back: named, forward } of asked) {
-        if (!this.#options.running().some((one) => one.job === job && one.from === origin)) continue;
+        if (!this.#options.running().some((one) => one.job === job && one.from === origin))
+          continue;
         if (forward !== undefined) this.#noteForward(origin, { job, attempt }, forward);
         const wanted = isRefused ? [] : named;
         // An earlier daemon has started this job, and its ports were closed with that daemon.
-        if (wanted.length > 0 && !this.#served.has(job)) await this.openBackPorts(origin, job, wanted);
-        for (const [port, { jobs: users }] of this.#back) if (!wanted.includes(port)) users.delete(job);
+        if (wanted.length > 0 && !this.#served.has(job))
+          await this.openBackPorts(origin, job, wanted);
+        for (const [port, { jobs: users }] of this.#back)
+          if (!wanted.includes(port)) users.delete(job);
         const back = wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
         const forwarded = this.#forwardOf(origin, job);
         const listening = isRefused ? [] : [...this.#listeners.of({ job, attempt }).keys()];
         const all = forwarded === undefined ? listening : [forwarded];
-        jobs.push({ job, attempt, back, listens: all.slice(0, PORTS_MAX), unlisted: all[PORTS_MAX] });
+        jobs.push({
+          job,
+          attempt,
+          back,
+          listens: all.slice(0, PORTS_MAX),
+          unlisted: all[PORTS_MAX],
+        });
       }
       this.#closeUnused();
       this.#tunnels.linkTo(origin)?.send({ t: 'port.list', jobs });
@@ -160,13 +185,21 @@ export class ExecutorPorts {
       await this.#listeners.refresh();
     } finally {
       clearTimeout(this.#nextScan);
-      if (!this.#isStopped && this.#options.running().some((tree) => this.#listeners.of(tree).size > 0))
-        this.#nextScan = setTimeout(() => void this.#scan().catch(this.#warn), UNASKED_MS_MAX).unref();
+      if (
+        !this.#isStopped &&
+        this.#options.running().some((tree) => this.#listeners.of(tree).size > 0)
+      )
+        this.#nextScan = setTimeout(
+          () => void this.#scan().catch(this.#warn),
+          UNASKED_MS_MAX,
+        ).unref();
     }
   }
 
   readonly #warn = (error: unknown): void =>
-    this.#options.log.warn('the ports of commands cannot be found out', { error: messageOf(error) });
+    this.#options.log.warn('the ports of commands cannot be found out', {
+      error: messageOf(error),
+    });
 
   async #open(origin: NodeId, port: number): Promise<BackPort | null> {
     const jobs = new Set<JobId>();
@@ -179,14 +212,24 @@ export class ExecutorPorts {
   }
 
   /** Ports are forwarded only for commands that run as the daemon's account, so no other account may connect. */
-  async #forwardIfOwn(socket: Socket, node: NodeId, port: number, jobs: ReadonlySet<JobId>): Promise<void> {
-    const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(this.#warn);
+  async #forwardIfOwn(
+    socket: Socket,
+    node: NodeId,
+    port: number,
+    jobs: ReadonlySet<JobId>,
+  ): Promise<void> {
+    const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(
+      this.#warn,
+    );
     // Origins of earlier releases refuse a job that has ended, as one may have during the wait above.
     const job = [...jobs].at(-1);
     if (isOwn === true && job !== undefined && !socket.destroyed)
       return this.#tunnels.forward(socket, { node, job, port });
     socket.resetAndDestroy();
-    if (isOwn === false) this.#options.log.warn("a connection was reset: the job's account does not hold it", { port });
+    if (isOwn === false)
+      this.#options.log.warn("a connection was reset: the job's account does not hold it", {
+        port,
+      });
   }
 
   #closeUnused(): void {

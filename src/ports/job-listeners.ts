@@ -54,7 +54,10 @@ export class JobListeners {
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (mark !== '' && mark === this.#last.mark && !hasNewJob && ageMs < AGE_MS_MAX) return;
     const startMs = nowMs();
-    const [{ rows }, environmentOf] = await Promise.all([system.processes(), system.environments()]);
+    const [{ rows }, environmentOf] = await Promise.all([
+      system.processes(),
+      system.environments(),
+    ]);
     const environments = new Map(rows.map(({ pid }) => [pid, environmentOf(pid)]));
     const trees = this.#running().map((tree) => {
       const members = membersOf(rows, tree.leaderPid, new Map(), ({ pid }) =>
@@ -63,10 +66,14 @@ export class JobListeners {
       return { name: attemptName(tree), pids: members.map(({ pid }) => pid) };
     });
     const listeners = (await system.listenersOf(trees.flatMap(({ pids }) => pids))).filter(
-      ({ pid, port }) => !NEVER_OPENED.includes(port) && !isServerOfView(pid, environments.get(pid) ?? ''),
+      ({ pid, port }) =>
+        !NEVER_OPENED.includes(port) && !isServerOfView(pid, environments.get(pid) ?? ''),
     );
     this.#found = new Map(
-      trees.map(({ name, pids }) => [name, portsOf(listeners.filter(({ pid }) => pids.includes(pid)))]),
+      trees.map(({ name, pids }) => [
+        name,
+        portsOf(listeners.filter(({ pid }) => pids.includes(pid))),
+      ]),
     );
     this.#servers = [...new Set(listeners.map(({ pid }) => pid))];
     this.#last = { mark, endMs: nowMs(), tookMs: nowMs() - startMs };

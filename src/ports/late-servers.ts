@@ -36,7 +36,10 @@ export class LateServers {
   /** Looks again and again until `stop`, since a command may wait for its server for ever. */
   watch(): void {
     if (!this.isAwaiting) return;
-    this.#timer = setTimeout(() => void this.#look().then(() => this.watch()), LOOK_EVERY_MS).unref();
+    this.#timer = setTimeout(
+      () => void this.#look().then(() => this.watch()),
+      LOOK_EVERY_MS,
+    ).unref();
   }
 
   /** Looks once more, for a command that has failed, and stops. Never rejects. */
@@ -57,7 +60,9 @@ export class LateServers {
       this.#dropServedThere();
       const listening = await system.listeningPorts();
       this.#dropServedThere();
-      const late = new Map(this.#awaited.filter(({ port }) => listening.has(port)).map((one) => [one.port, one]));
+      const late = new Map(
+        this.#awaited.filter(({ port }) => listening.has(port)).map((one) => [one.port, one]),
+      );
       this.#awaited = this.#awaited.filter(({ port }) => !late.has(port));
       for (const one of late.values()) notify(lateNotice(one, node));
     } catch (error) {

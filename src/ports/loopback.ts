@@ -1,5 +1,12 @@
 import { once } from 'node:events';
-import { connect, createServer, isIP, type LookupFunction, type Server, type Socket } from 'node:net';
+import {
+  connect,
+  createServer,
+  isIP,
+  type LookupFunction,
+  type Server,
+  type Socket,
+} from 'node:net';
 import { type Logger, messageOf, sharedRuns, systemCodeOf } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 
@@ -18,7 +25,8 @@ const NO_SUCH_ADDRESS = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 /** Connects to the first of the addresses at which something listens. */
 export function dialLoopback(hosts: readonly LoopbackHost[], port: number): Socket {
   const addresses = hosts.map((address) => ({ address, family: isIP(address) }));
-  const lookup: LookupFunction = (_name, _options, answer) => process.nextTick(answer, null, addresses);
+  const lookup: LookupFunction = (_name, _options, answer) =>
+    process.nextTick(answer, null, addresses);
   const inTurn = { autoSelectFamily: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS_MAX };
   return connect({ host: 'localhost', port, allowHalfOpen: true, lookup, ...inTurn });
 }
@@ -39,12 +47,15 @@ export async function listenOnLoopback(
     const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, onSocket).unref();
     try {
       await once(server.listen({ host, port }), 'listening');
-      server.on('error', (error) => log.warn('a port of a job took no connection', { port, error: messageOf(error) }));
+      server.on('error', (error) =>
+        log.warn('a port of a job took no connection', { port, error: messageOf(error) }),
+      );
       servers.push(server);
     } catch (error) {
       const code = systemCodeOf(error);
       if (host === '::1' && NO_SUCH_ADDRESS.includes(code)) continue;
-      if (!NOT_FREE.includes(code)) log.warn('a port of a job cannot be opened', { port, error: messageOf(error) });
+      if (!NOT_FREE.includes(code))
+        log.warn('a port of a job cannot be opened', { port, error: messageOf(error) });
       close();
       return null;
     }
@@ -57,11 +68,13 @@ const CHECKS_MAX = 3;
 
 const freshList = sharedRuns(() => system.ownConnections());
 
-const addressText = (host = '', port = 0): string => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+const addressText = (host = '', port = 0): string =>
+  host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 
 /** Whether a process of this account holds the other end of a connection that was accepted on localhost. */
 export async function isOfOwnAccount(socket: Socket): Promise<boolean> {
   const name = `${addressText(socket.remoteAddress, socket.remotePort)}->${addressText(socket.localAddress, socket.localPort)}`;
-  for (let checks = 0; checks < CHECKS_MAX; checks++) if ((await freshList()).has(name)) return true;
+  for (let checks = 0; checks < CHECKS_MAX; checks++)
+    if ((await freshList()).has(name)) return true;
   return false;
 }

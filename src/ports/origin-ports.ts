@@ -1,5 +1,12 @@
 import type { AttemptKey, JobId, Logger, NodeId } from '../util/index.ts';
-import { attemptKey, KeyedQueue, MeshError, messageOf, cliCommand, PORT_MAX } from '../util/index.ts';
+import {
+  attemptKey,
+  KeyedQueue,
+  MeshError,
+  messageOf,
+  cliCommand,
+  PORT_MAX,
+} from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
 import type { JobPort } from '../protocol/job-record.ts';
@@ -73,7 +80,13 @@ export class OriginPorts {
     if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
     this.forget(there.job);
     if (!there.comeHere && there.back.length === 0 && there.forward === undefined) return;
-    const fresh = { opened: new Map(), closed: new Set<number>(), reported: new Map(), backPorts: [], withheld: null };
+    const fresh = {
+      opened: new Map(),
+      closed: new Set<number>(),
+      reported: new Map(),
+      backPorts: [],
+      withheld: null,
+    };
     this.#jobs.set(there.job, { ...there, ...fresh, sinceMs: nowMs() });
     if (this.#timer === null) this.#timer = setTimeout(this.#poll, POLL_MS_MIN).unref();
   }
@@ -84,12 +97,14 @@ export class OriginPorts {
     if (watched === undefined) return;
     for (const opened of watched.opened.values()) opened?.close();
     this.#jobs.delete(job);
-    if (watched.back.length > 0) setTimeout(() => this.#resetBackTunnels(watched), LAST_BYTES_MS).unref();
+    if (watched.back.length > 0)
+      setTimeout(() => this.#resetBackTunnels(watched), LAST_BYTES_MS).unref();
   }
 
   /** Resets an ended job's connections to servers here, without relying on the executor to do so. */
   #resetBackTunnels({ node, back }: RemoteJob): void {
-    for (const port of back) if (this.admit({ node, port }) === null) this.#tunnels.resetPort(node, port, false);
+    for (const port of back)
+      if (this.admit({ node, port }) === null) this.#tunnels.resetPort(node, port, false);
   }
 
   stop(): void {
@@ -101,20 +116,27 @@ export class OriginPorts {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
     const { name: node, opened, backPorts, reported, withheld } = watched;
-    const here = [...opened].flatMap(([there, one]) => (one === null ? [] : { port: one.port, port_there: there }));
+    const here = [...opened].flatMap(([there, one]) =>
+      one === null ? [] : { port: one.port, port_there: there },
+    );
     const lines = [...opened].map(([there, one]) => portNotice(watched, there, one));
     return {
       ports: [
         ...here.map((one) => ({ ...one, node, leads: 'there' as const })),
         ...backPorts.map((port) => ({ port, port_there: port, node, leads: 'here' as const })),
       ],
-      notices: [...lines.filter((line) => reported.has(line)), ...(withheld === null ? [] : [withheld])],
+      notices: [
+        ...lines.filter((line) => reported.has(line)),
+        ...(withheld === null ? [] : [withheld]),
+      ],
     };
   }
 
   /** Whether this port is forwarded to a job's same port on `node`, or is that job's own if `node` is this machine. */
   isForwardedTo(node: NodeId, port: number): boolean {
-    const ports = [...this.#jobs.values()].flatMap((one) => (one.node === node && one.opened.get(port)) || []);
+    const ports = [...this.#jobs.values()].flatMap(
+      (one) => (one.node === node && one.opened.get(port)) || [],
+    );
     return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
   }
 
@@ -127,7 +149,9 @@ export class OriginPorts {
   /** The ports that are open here for jobs on other nodes. */
   heldHere(): HeldPort[] {
     return [...this.#jobs.values()].flatMap(({ job, name, opened }) =>
-      [...opened.values()].flatMap((one) => (one === null ? [] : { port: one.port, job, leadsTo: name, isOwn: true })),
+      [...opened.values()].flatMap((one) =>
+        one === null ? [] : { port: one.port, job, leadsTo: name, isOwn: true },
+      ),
     );
   }
 
@@ -144,8 +168,14 @@ export class OriginPorts {
     const list = (): (ListedPort & { readonly job: JobId })[] =>
       [...this.#jobs.keys()]
         .flatMap((job) => {
-          const byHand = this.#jobs.get(job)?.forward === undefined ? {} : { by_hand: true as const };
-          return this.of(job).ports.map((port) => ({ ...port, job, command: commandOf(job), ...byHand }));
+          const byHand =
+            this.#jobs.get(job)?.forward === undefined ? {} : { by_hand: true as const };
+          return this.of(job).ports.map((port) => ({
+            ...port,
+            job,
+            command: commandOf(job),
+            ...byHand,
+          }));
         })
         .toSorted((one, other) => one.port - other.port);
     if (close === undefined) return { ports: list() };
@@ -158,7 +188,10 @@ export class OriginPorts {
   #close(port: number, found: readonly (JobPort & { readonly job: JobId })[]): void {
     if (found.length === 0) {
       const remedy = `\`${cliCommand('ports')}\` lists those that are`;
-      throw new MeshError('bad_argument', `port ${port} is not open for a job; nothing was closed. ${remedy}`);
+      throw new MeshError(
+        'bad_argument',
+        `port ${port} is not open for a job; nothing was closed. ${remedy}`,
+      );
     }
     for (const { job, port_there: there, leads } of found) {
       const watched = this.#jobs.get(job);
@@ -173,7 +206,9 @@ export class OriginPorts {
 
   /** An executor may reach the ports named for any of its jobs, since it can't tell which job connects. */
   admit({ node, port }: Pick<Destination, 'node' | 'port'>): readonly LoopbackHost[] | null {
-    return [...this.#jobs.values()].some((one) => one.node === node && backOf(one).includes(port)) ? LOCALHOST : null;
+    return [...this.#jobs.values()].some((one) => one.node === node && backOf(one).includes(port))
+      ? LOCALHOST
+      : null;
   }
 
   /** Opens and closes ports here to match an executor's `port.list`. A job that is missing from that list has none. */
@@ -182,9 +217,12 @@ export class OriginPorts {
     this.#busy.add(node);
     try {
       for (const watched of [...this.#jobs.values()].filter((one) => one.node === node)) {
-        const reported = jobs.find(({ job, attempt }) => job === watched.job && attempt === watched.attempt);
+        const reported = jobs.find(
+          ({ job, attempt }) => job === watched.job && attempt === watched.attempt,
+        );
         watched.backPorts = backOf(watched).filter((port) => reported?.back.includes(port));
-        const isWanted = (port: number): boolean => watched.comeHere || port === watched.forward?.port_there;
+        const isWanted = (port: number): boolean =>
+          watched.comeHere || port === watched.forward?.port_there;
         await this.#updatePorts(watched, reported?.listens.filter(isWanted) ?? []);
         const withheld = reported === undefined ? null : withheldNotice(watched, reported);
         if (withheld !== null && watched.withheld === null) watched.notify(withheld);
@@ -211,7 +249,8 @@ export class OriginPorts {
       opened.set(there, one);
       const line = portNotice(watched, there, one);
       // Test suites open many ephemeral ports, so the user is notified only of the first one of each job.
-      const isOneOfMany = there >= EPHEMERAL_PORT_MIN && Math.max(...reported.values()) >= EPHEMERAL_PORT_MIN;
+      const isOneOfMany =
+        there >= EPHEMERAL_PORT_MIN && Math.max(...reported.values()) >= EPHEMERAL_PORT_MIN;
       if (reported.has(line) || reported.size >= NOTICES_MAX || isOneOfMany) continue;
       reported.set(line, there);
       watched.notify(line);
@@ -219,7 +258,11 @@ export class OriginPorts {
   }
 
   /** Opens the same port here, or else the next free port that the job does not listen on itself. */
-  async #open({ node, job, forward }: Watched, there: number, others: readonly number[]): Promise<OpenPort | null> {
+  async #open(
+    { node, job, forward }: Watched,
+    there: number,
+    others: readonly number[],
+  ): Promise<OpenPort | null> {
     const taken = await system.listeningPorts();
     const first = there > ROOT_PORT_MAX ? there + 1 : there + ROOT_PORT_SHIFT;
     const next = Array.from({ length: PORTS_TRIED_MAX }, (_, at) => first + at);
@@ -228,7 +271,11 @@ export class OriginPorts {
     for (const port of forward?.port === undefined ? [...same, ...free] : [forward.port]) {
       if (taken.has(port)) continue;
       const to = { node, job, port: there };
-      const close = await listenOnLoopback(port, (socket) => this.#tunnels.forward(socket, to), this.#log);
+      const close = await listenOnLoopback(
+        port,
+        (socket) => this.#tunnels.forward(socket, to),
+        this.#log,
+      );
       if (close !== null) return { port, close };
     }
     return null;
@@ -240,26 +287,44 @@ export class OriginPorts {
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= POLL_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node))) {
       const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);
-      const jobs = asked.map((one) => ({ ...attemptKey(one), back: backOf(one), forward: one.forward?.port_there }));
+      const jobs = asked.map((one) => ({
+        ...attemptKey(one),
+        back: backOf(one),
+        forward: one.forward?.port_there,
+      }));
       if (!this.#busy.has(node)) this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
     }
     const youngest = all.at(-1);
-    const pauseMs = Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (nowMs() - (youngest?.sinceMs ?? 0)) / AGE_PER_POLL));
+    const pauseMs = Math.min(
+      POLL_MS_MAX,
+      Math.max(POLL_MS_MIN, (nowMs() - (youngest?.sinceMs ?? 0)) / AGE_PER_POLL),
+    );
     this.#timer = youngest === undefined ? null : setTimeout(this.#poll, pauseMs).unref();
   };
 }
 
 const backOf = ({ back, closed }: Watched): number[] => back.filter((port) => !closed.has(port));
 
-function portNotice({ name: node, forward }: RemoteJob, there: number, here: OpenPort | null): string {
-  const taken = (port: number): string => `${port} is taken here${port > ROOT_PORT_MAX ? '' : ', or only for root'}`;
+function portNotice(
+  { name: node, forward }: RemoteJob,
+  there: number,
+  here: OpenPort | null,
+): string {
+  const taken = (port: number): string =>
+    `${port} is taken here${port > ROOT_PORT_MAX ? '' : ', or only for root'}`;
   if (here === null) {
-    const why = forward?.port === undefined ? `none of ${PORTS_TRIED_MAX} ports is free` : taken(forward.port);
+    const why =
+      forward?.port === undefined
+        ? `none of ${PORTS_TRIED_MAX} ports is free`
+        : taken(forward.port);
     return `port ${there} of ${node} is not open here: ${why}`;
   }
   const isLow = there <= ROOT_PORT_MAX && forward === undefined;
   const why = isLow ? `no port below ${ROOT_PORT_MAX + 1} is taken unasked` : taken(there);
-  const other = here.port === there ? '' : `, port ${there}${forward?.port === undefined ? `, since ${why}` : ''}`;
+  const other =
+    here.port === there
+      ? ''
+      : `, port ${there}${forward?.port === undefined ? `, since ${why}` : ''}`;
   return `localhost:${here.port} leads to ${node}${other}; \`${cliCommand(`ports close ${here.port}`)}\` frees it`;
 }
 

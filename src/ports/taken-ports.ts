@@ -75,19 +75,26 @@ export class TakenPorts {
       ...atComplaint.filter(({ port }) => this.#complainedOf.has(port)),
     ];
     const possible = [
-      ...held.filter(({ job }) => !this.#attempt.isOutputRead || this.#attempt.commandOf(job) === command),
+      ...held.filter(
+        ({ job }) => !this.#attempt.isOutputRead || this.#attempt.commandOf(job) === command,
+      ),
       ...atComplaint,
     ];
     // Nobody asks for an ephemeral port by default, and a test suite may hold dozens.
-    const guessed = this.#hasComplaintNamedPort ? [] : possible.filter(({ port }) => port < EPHEMERAL_PORT_MIN);
+    const guessed = this.#hasComplaintNamedPort
+      ? []
+      : possible.filter(({ port }) => port < EPHEMERAL_PORT_MIN);
     const suspects = named.length > 0 ? named : guessed;
     return [...new Set(suspects.map((one) => this.#noticeOf(one)))].slice(0, NOTICES_MAX);
   }
 
   #noticeOf({ port, job, leadsTo, isOwn }: HeldPort): string {
     const command = this.#attempt.commandOf(job);
-    const what = command === null ? '' : ` (\`${escapeControls(shortened(command, COMMAND_CHARS_MAX))}\`)`;
-    const remedy = isOwn ? `\`${cliCommand(`ports close ${port}`)}\` frees it` : 'it is free when that job has ended';
+    const what =
+      command === null ? '' : ` (\`${escapeControls(shortened(command, COMMAND_CHARS_MAX))}\`)`;
+    const remedy = isOwn
+      ? `\`${cliCommand(`ports close ${port}`)}\` frees it`
+      : 'it is free when that job has ended';
     const holder = `job ${job.slice(0, JOB_ID_CHARS)}${what}`;
     return `port ${port} is taken ${this.#attempt.where}: it leads to ${escapeControls(leadsTo)} for ${holder}; ${remedy}`;
   }

@@ -70,7 +70,11 @@ export class Tunnel {
   }
 
   /** Called at the node that accepted the TCP connection: opens both streams. @returns the fields for `port.connect` */
-  offer(mux: StreamMux): { readonly forth: number; readonly back: number; readonly received: number | null } {
+  offer(mux: StreamMux): {
+    readonly forth: number;
+    readonly back: number;
+    readonly received: number | null;
+  } {
     const [forth, back] = [mux.nextId(), mux.nextId()];
     this.#open(mux, forth, back);
     return { forth, back, received: this.#wasAnswered ? this.#receivedBytes : null };
@@ -126,7 +130,8 @@ export class Tunnel {
   #sendFrom(offset: number): void {
     const out = this.#streams?.out;
     if (out === undefined) return;
-    if (!Number.isInteger(offset) || offset < this.#keptFrom || offset > this.#readBytes) return this.reset();
+    if (!Number.isInteger(offset) || offset < this.#keptFrom || offset > this.#readBytes)
+      return this.reset();
     out.write(Buffer.concat(this.#kept).subarray(offset - this.#keptFrom));
     this.#isSending = true;
     this.#wasAnswered = true;

@@ -3,7 +3,11 @@ import type { Socket } from 'node:net';
 import type { JobId, Logger, NodeId } from '../util/index.ts';
 import { STREAMS_MAX } from '../protocol/stream-mux.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
-import { TUNNEL_WINDOW_BYTES, TUNNELS_PROTOCOL, WIDE_TUNNEL_WINDOW_BYTES } from '../protocol/ports.ts';
+import {
+  TUNNEL_WINDOW_BYTES,
+  TUNNELS_PROTOCOL,
+  WIDE_TUNNEL_WINDOW_BYTES,
+} from '../protocol/ports.ts';
 import { isBeforeProtocol4 } from '../protocol/version.ts';
 import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
@@ -59,7 +63,10 @@ export class Tunnels {
   forward(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
     const [id, link] = [randomUUID(), this.linkTo(node)];
-    const wide = link !== null && !isBeforeProtocol4(link) && (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
+    const wide =
+      link !== null &&
+      !isBeforeProtocol4(link) &&
+      (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
     this.#offer(node, id, this.#add(node, id, socket, { port, wide, offeredFor: job }));
   }
 
@@ -74,7 +81,9 @@ export class Tunnels {
     const isNew = isPossible && known === undefined && received === null && this.#makeRoom(node);
     const hosts = isNew ? this.#options.admit({ node, job, port }) : null;
     const entry =
-      hosts === null ? known : this.#add(node, id, dialLoopback(hosts, port), { port, wide, offeredFor: null });
+      hosts === null
+        ? known
+        : this.#add(node, id, dialLoopback(hosts, port), { port, wide, offeredFor: null });
     if (entry === undefined) link.send({ t: 'port.done', id, is_whole: false });
     else if (isPossible) entry.tunnel.answer(link.mux, back, forth, received ?? 0);
     else entry.tunnel.reset();
@@ -112,15 +121,22 @@ export class Tunnels {
   #makeRoom(node: NodeId): boolean {
     const entries = this.#byNode.get(node);
     if (entries === undefined || entries.size < TUNNELS_MAX) return true;
-    const halfClosed = [...entries.values()].filter(({ tunnel }) => tunnel.halfClosedQuietSinceMs !== null);
+    const halfClosed = [...entries.values()].filter(
+      ({ tunnel }) => tunnel.halfClosedQuietSinceMs !== null,
+    );
     const counts = new Map<number, number>();
     for (const { port } of halfClosed) counts.set(port, (counts.get(port) ?? 0) + 1);
     const countAt = ({ port }: Entry): number => counts.get(port) ?? 0;
     const sinceMs = ({ tunnel }: Entry): number => tunnel.halfClosedQuietSinceMs ?? 0;
-    const [first] = halfClosed.toSorted((a, b) => countAt(b) - countAt(a) || sinceMs(a) - sinceMs(b));
+    const [first] = halfClosed.toSorted(
+      (a, b) => countAt(b) - countAt(a) || sinceMs(a) - sinceMs(b),
+    );
     first?.tunnel.reset();
     if (first === undefined)
-      this.#options.log.warn('a connection through a port was reset: too many', { node, most: TUNNELS_MAX });
+      this.#options.log.warn('a connection through a port was reset: too many', {
+        node,
+        most: TUNNELS_MAX,
+      });
     return first !== undefined;
   }
 

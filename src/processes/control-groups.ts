@@ -1,5 +1,14 @@
 import { createHash } from 'node:crypto';
-import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { type Logger, messageOf, systemCodeOf, tryOrWarn } from '../util/index.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
@@ -36,7 +45,12 @@ export class ControlGroups {
   groupOf(name: string): ControlGroup | null {
     // If there are too few descriptors now, the next command tries again.
     if (this.#state.kind === 'unopened')
-      tryOrWarn(this.#log, 'no control group can be made now', {}, () => (this.#state = this.#probe()));
+      tryOrWarn(
+        this.#log,
+        'no control group can be made now',
+        {},
+        () => (this.#state = this.#probe()),
+      );
     const state = this.#state;
     return state.kind === 'open' ? new ControlGroup(path.join(state.base, name), this.#log) : null;
   }
@@ -113,7 +127,10 @@ export class ControlGroups {
       enterGroup(own);
       return true;
     } catch (error) {
-      this.#log.error('cannot leave a control group', { group: group.name, error: messageOf(error) });
+      this.#log.error('cannot leave a control group', {
+        group: group.name,
+        error: messageOf(error),
+      });
       this.#state = { kind: 'off' };
       return false;
     }
@@ -142,14 +159,18 @@ export function leftoverGroups(home: string, log: Logger): ReadonlyMap<string, C
 /** The folder of an earlier runner's cgroups. Null if its name is unexpected, since its processes will be killed. */
 function readBasePath(home: string): string | null {
   const place = ifThere(() => readFileSync(path.join(home, BASE_PATH_FILE), 'utf8'));
-  return place !== null && path.isAbsolute(place) && path.basename(place) === baseGroupName(home) ? place : null;
+  return place !== null && path.isAbsolute(place) && path.basename(place) === baseGroupName(home)
+    ? place
+    : null;
 }
 
 /** If a job has started this daemon, moves the daemon out of the job's cgroup, so that it outlives the job. */
 export function leaveJobGroup(log: Logger): void {
   const outside = outsideJobs(ownGroup() ?? '');
   if (outside === null) return;
-  tryOrWarn(log, 'this daemon was started by a job, and will end with it', {}, () => enterGroup(outside));
+  tryOrWarn(log, 'this daemon was started by a job, and will end with it', {}, () =>
+    enterGroup(outside),
+  );
 }
 
 const NESTED_MAX = 1000;
@@ -180,7 +201,10 @@ export class ControlGroup {
   pids(): number[] {
     return this.#folders().flatMap((folder) =>
       // A threaded group lists no processes (EOPNOTSUPP): they are listed in the group above.
-      (ifThere(() => readFileSync(path.join(folder, PROCS), 'latin1'), [...GONE, 'EOPNOTSUPP']) ?? '')
+      (
+        ifThere(() => readFileSync(path.join(folder, PROCS), 'latin1'), [...GONE, 'EOPNOTSUPP']) ??
+        ''
+      )
         .split('\n')
         .map(Number)
         // 0 stands for a process in another PID namespace.
@@ -190,7 +214,10 @@ export class ControlGroup {
 
   /** Whether the group has no processes. Returns false if the group does not exist. */
   isEmpty(): boolean {
-    const events = ifThere(() => readFileSync(path.join(this.folder, 'cgroup.events'), 'utf8'), GONE);
+    const events = ifThere(
+      () => readFileSync(path.join(this.folder, 'cgroup.events'), 'utf8'),
+      GONE,
+    );
     return events?.includes('populated 0') ?? false;
   }
 
@@ -198,7 +225,8 @@ export class ControlGroup {
   kill(): void {
     this.#unlessGone('cannot kill a control group', () => {
       // This process is in the group only if moving out has failed. Then the others are killed one by one.
-      if (!this.pids().includes(process.pid)) writeFileSync(path.join(this.folder, 'cgroup.kill'), '1', { flag: 'r+' });
+      if (!this.pids().includes(process.pid))
+        writeFileSync(path.join(this.folder, 'cgroup.kill'), '1', { flag: 'r+' });
     });
   }
 
@@ -214,7 +242,12 @@ export class ControlGroup {
     const removeAll = (): void => {
       for (const folder of this.#folders().toReversed()) rmdirSync(folder);
     };
-    return this.#unlessGone('cannot remove a control group', () => ifThere(removeAll, ['EBUSY']) !== null) ?? true;
+    return (
+      this.#unlessGone(
+        'cannot remove a control group',
+        () => ifThere(removeAll, ['EBUSY']) !== null,
+      ) ?? true
+    );
   }
 
   /** Logs a failure, unless it only means that the group or the process is gone. */
@@ -234,14 +267,17 @@ export class ControlGroup {
   /** This group and all below it, outer ones first. */
   #folders(): string[] {
     const folders = [this.folder];
-    for (const folder of folders) if (folders.length < NESTED_MAX) folders.push(...foldersIn(folder));
+    for (const folder of folders)
+      if (folders.length < NESTED_MAX) folders.push(...foldersIn(folder));
     return folders;
   }
 }
 
 function foldersIn(folder: string): string[] {
   const entries = ifThere(() => readdirSync(folder, { withFileTypes: true }), GONE) ?? [];
-  return entries.filter((entry) => entry.isDirectory()).map((entry) => path.join(folder, entry.name));
+  return entries
+    .filter((entry) => entry.isDirectory())
+    .map((entry) => path.join(folder, entry.name));
 }
 
 const HASH_CHARS = 12;
@@ -254,7 +290,11 @@ export const baseGroupName = (home: string): string =>
 /** Folder of this process's own cgroup v2 group; null if it can't be found. */
 export const ownGroup = (): string | null =>
   ifThere(
-    () => groupFolder(readFileSync('/proc/self/mountinfo', 'utf8'), readFileSync('/proc/self/cgroup', 'utf8')),
+    () =>
+      groupFolder(
+        readFileSync('/proc/self/mountinfo', 'utf8'),
+        readFileSync('/proc/self/cgroup', 'utf8'),
+      ),
     NO_ACCESS,
   );
 
@@ -269,7 +309,8 @@ export function groupFolder(mountinfo: string, groups: string): string | null {
     if (!after.startsWith('cgroup2 ') || mount === '') continue;
     // In a container that shares the host's cgroup namespace, only a part of the tree is mounted.
     const prefix = root === '/' ? '' : root;
-    if (own === prefix || own.startsWith(`${prefix}/`)) return path.join(mount, own.slice(prefix.length));
+    if (own === prefix || own.startsWith(`${prefix}/`))
+      return path.join(mount, own.slice(prefix.length));
   }
   return null;
 }
@@ -291,4 +332,6 @@ export function cgroupsProblem(): string | null {
 export const outsideJobs = (folder: string): string | null => OF_A_JOB.exec(folder)?.[1] ?? null;
 
 const unescaped = (field: string): string =>
-  field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCodePoint(Number.parseInt(octal, 8)));
+  field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
+    String.fromCodePoint(Number.parseInt(octal, 8)),
+  );

@@ -31,7 +31,8 @@ export class FrameSocket {
     this.#socket = socket;
     this.#handlers = handlers;
     this.mux = new StreamMux(
-      (header, payload) => this.#write(CHANNEL_DATA, payload === null ? [header] : [header, payload]),
+      (header, payload) =>
+        this.#write(CHANNEL_DATA, payload === null ? [header] : [header, payload]),
       side,
     );
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
@@ -78,14 +79,18 @@ export class FrameSocket {
 
   #receive(chunk: Uint8Array): void {
     const frames: SocketFrame[] = [];
-    const malformed = this.#reader.push(chunk, ({ channel }, body) => frames.push({ channel, body }));
+    const malformed = this.#reader.push(chunk, ({ channel }, body) =>
+      frames.push({ channel, body }),
+    );
     if (malformed !== null) return this.close(`it sent ${malformed}`);
     for (const { channel, body } of frames) {
       if (this.#socket.destroyed) return;
-      const problem = channel === CHANNEL_DATA ? this.mux.receive(body) : this.#handlers.onControl(textOf(body));
+      const problem =
+        channel === CHANNEL_DATA ? this.mux.receive(body) : this.#handlers.onControl(textOf(body));
       if (problem !== null) return this.close(problem);
     }
   }
 }
 
-const textOf = (body: Uint8Array): string => Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString();
+const textOf = (body: Uint8Array): string =>
+  Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString();

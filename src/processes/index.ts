@@ -10,8 +10,19 @@
 
 export { leftoverGroups, cgroupsProblem, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';
-export { LOCAL_LAUNCHER, type Launchable, type Launcher, type OtherMachines } from './launcher-interface.ts';
-export { carriesCookie, isServerOfView, type JobTree, killTrees, membersOf } from './process-tree.ts';
+export {
+  LOCAL_LAUNCHER,
+  type Launchable,
+  type Launcher,
+  type OtherMachines,
+} from './launcher-interface.ts';
+export {
+  carriesCookie,
+  isServerOfView,
+  type JobTree,
+  killTrees,
+  membersOf,
+} from './process-tree.ts';
 export { lookUpCommand } from './program-search.ts';
 export type { RunHandlers, Runner, RunnerClient, RunRequest } from './runner-client.ts';
 export { startRunner } from './runner-start.ts';

@@ -40,12 +40,17 @@ interface ProcessOption {
 
 /** The options that reach the process. A new one is a field of `executionSchema`, and an entry here with its line. */
 const OPTIONS: readonly ProcessOption[] = [
-  { line: ({ umask }) => `umask ${umask.toString(8)}`, builtInto: ['pipes', 'sockets', 'terminal'] },
+  {
+    line: ({ umask }) => `umask ${umask.toString(8)}`,
+    builtInto: ['pipes', 'sockets', 'terminal'],
+  },
   { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
 ];
 
 export const optionLines = (order: RunnerRun, way: StartMode): string[] =>
-  OPTIONS.flatMap(({ line, builtInto = [] }) => (builtInto.includes(way) ? [] : (line(order) ?? [])));
+  OPTIONS.flatMap(({ line, builtInto = [] }) =>
+    builtInto.includes(way) ? [] : (line(order) ?? []),
+  );
 
 /** Describes the start of a child of this process, which must be forked inside `around`; or says why none can start. */
 export async function describeLaunch(
@@ -53,7 +58,11 @@ export async function describeLaunch(
   way: Exclude<StartMode, 'script'>,
 ): Promise<(Executable & { readonly around: ForkWrapper }) | NotStarted> {
   // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use setpriv.
-  const executable = await asUser(behindShell(program, optionLines(order, way), order.env), order, way === 'terminal');
+  const executable = await asUser(
+    behindShell(program, optionLines(order, way), order.env),
+    order,
+    way === 'terminal',
+  );
   if ('kind' in executable) return executable;
   const cookie = { ...cookieOf(order), [COOKIE_NAME]: order.item ?? order.job };
   const env = { ...executable.env, ...shellLevelOf(order, way === 'sockets'), ...cookie };
@@ -83,7 +92,10 @@ function withUmask<T>(umask: number, fork: () => T): T {
  * a remote login. Setting SHLVL tells bash that it has a parent shell. Unlike `--norc`, the variable also reaches a
  * bash that the command starts, as make and npm do.
  */
-function shellLevelOf({ env, stdin_stream: stdin }: RunnerRun, hasSockets: boolean): RunnerRun['env'] {
+function shellLevelOf(
+  { env, stdin_stream: stdin }: RunnerRun,
+  hasSockets: boolean,
+): RunnerRun['env'] {
   const seemsRemote = (hasSockets && stdin !== null) || 'SSH_CLIENT' in env || 'SSH2_CLIENT' in env;
   return seemsRemote && !/^[1-9]\d?$/.test(env['SHLVL'] ?? '') ? { SHLVL: '1' } : {};
 }
@@ -96,15 +108,22 @@ const LOADER_VARIABLE =
  * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all supplementary groups,
  * or through setpriv(1) if the user has some. setpriv runs as root, so env(1) adds LOADER_VARIABLEs after it.
  */
-async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): Promise<Executable | NotStarted> {
+async function asUser(
+  program: Program,
+  order: RunnerRun,
+  idsBySetpriv: boolean,
+): Promise<Executable | NotStarted> {
   const { user, env } = order;
   const ownUid = process.geteuid?.() ?? 0;
   if (user === null || (user.uid === ownUid && ownUid !== 0)) return { ...program, env, ids: null };
   if (ownUid !== 0) {
-    return failed(`this daemon is not root, so it cannot run commands as user ${user.uid}. Nothing was run.`);
+    return failed(
+      `this daemon is not root, so it cannot run commands as user ${user.uid}. Nothing was run.`,
+    );
   }
   const groups = [...new Set(user.groups)].filter((group) => group !== user.gid);
-  if (groups.length === 0 && !idsBySetpriv) return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
+  if (groups.length === 0 && !idsBySetpriv)
+    return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
   const setpriv = await lookUpCommand('setpriv', process.env['PATH'], '/');
   if (setpriv.kind !== 'found') {
     const what = `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}`;
@@ -114,13 +133,22 @@ async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean)
   const name = program.argv0.includes('/') ? program.file : program.argv0;
   const envCall = await envCallFor(env, name);
   if (envCall === null) {
-    return failed(`"${name}" cannot be run with loader variables such as LD_PRELOAD as another user. Nothing was run.`);
+    return failed(
+      `"${name}" cannot be run with loader variables such as LD_PRELOAD as another user. Nothing was run.`,
+    );
   }
   const held = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
   const ids = ['--reuid', String(user.uid), '--regid', String(user.gid), ...held];
   const args = [...ids, '--', ...envCall, name, ...program.args];
   const harmless = Object.entries(env).filter(([variable]) => !LOADER_VARIABLE.test(variable));
-  return { cwd: program.cwd, file: setpriv.file, argv0: 'setpriv', args, env: Object.fromEntries(harmless), ids: null };
+  return {
+    cwd: program.cwd,
+    file: setpriv.file,
+    argv0: 'setpriv',
+    args,
+    env: Object.fromEntries(harmless),
+    ids: null,
+  };
 }
 
 /** Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread `name`. */

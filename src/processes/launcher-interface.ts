@@ -4,7 +4,10 @@ import type { JobMessageOf, Outcome, Reason } from '../protocol/jobs.ts';
 import type { RunRequest } from './runner-client.ts';
 
 type Reserve = JobMessageOf<'job.reserve'>;
-export type Launchable = Pick<RunRequest, 'job' | 'attempt' | 'command' | 'env' | 'timeout_ms' | 'terminal' | 'launch'>;
+export type Launchable = Pick<
+  RunRequest,
+  'job' | 'attempt' | 'command' | 'env' | 'timeout_ms' | 'terminal' | 'launch'
+>;
 
 /** The machines on which a launcher runs commands. */
 export interface OtherMachines {

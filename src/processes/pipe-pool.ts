@@ -23,7 +23,8 @@ interface Recipe {
   readonly fds: readonly number[];
 }
 
-const fdsFrom = (first: number, count: number): number[] => Array.from({ length: count }, (_, index) => first + index);
+const fdsFrom = (first: number, count: number): number[] =>
+  Array.from({ length: count }, (_, index) => first + index);
 
 /** A short here-document is a pipe in bash since 5.1 (earlier ones use files), and in dash and BusyBox. */
 const RECIPES: readonly Recipe[] = [
@@ -89,7 +90,13 @@ export class PipePool {
 }
 
 async function makeBatch(recipe: Recipe): Promise<Pipe[]> {
-  const args = [...(recipe.file === 'bash' ? ['--norc'] : []), '-c', fillScript(MAKE_PIPES), 'sh', recipe.way];
+  const args = [
+    ...(recipe.file === 'bash' ? ['--norc'] : []),
+    '-c',
+    fillScript(MAKE_PIPES),
+    'sh',
+    recipe.way,
+  ];
   const shell = spawn(recipe.file, [...args, ...recipe.fds.map(String)], {
     stdio: ['pipe', 'pipe', 'ignore'],
     timeout: BATCH_TIMEOUT_MS,

@@ -1,6 +1,13 @@
 // Finds and ends all processes that a command has started. "Tree" here means a process tree, not a project's copy.
 import { groupIdOf } from '../protocol/groups.ts';
-import { append, type AttemptKey, attemptName, isJobId, type Logger, tryOrWarn } from '../util/index.ts';
+import {
+  append,
+  type AttemptKey,
+  attemptName,
+  isJobId,
+  type Logger,
+  tryOrWarn,
+} from '../util/index.ts';
 import { SERVER_MARKERS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
 import { pause } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS } from '../protocol/timings.ts';
@@ -48,7 +55,8 @@ export function cookieOf({ job, attempt }: AttemptKey): Readonly<Record<string, 
 }
 
 export function carriesCookie(environment: string, { job, attempt }: AttemptKey): boolean {
-  if (attempt > 1) return environment.includes(`\0${ATTEMPT_VARIABLE}=${attemptName({ job, attempt })}\0`);
+  if (attempt > 1)
+    return environment.includes(`\0${ATTEMPT_VARIABLE}=${attemptName({ job, attempt })}\0`);
   // In a group (batch items that travel as one job), each item has its own id in the cookie.
   const [, own = ''] = COOKIE.exec(environment) ?? [];
   const isOfJob = own === job || (isJobId(own) && groupIdOf(own) === job);
@@ -68,14 +76,17 @@ export function membersOf(
   const members = new Map<number, ProcessRow>();
   for (const row of table) {
     if (row.pid === process.pid || row.pid === 1) continue;
-    const led = leaderPid !== null && (row.pid === leaderPid || row.pgid === leaderPid || row.sid === leaderPid);
+    const led =
+      leaderPid !== null &&
+      (row.pid === leaderPid || row.pgid === leaderPid || row.sid === leaderPid);
     if (led || known.get(row.pid) === row.startTag || isOurs(row)) members.set(row.pid, row);
   }
   const children = new Map<number, ProcessRow[]>();
   for (const row of table) append(children, row.ppid, row);
   // The loop also visits the members that it adds.
   for (const pid of members.keys()) {
-    for (const child of children.get(pid) ?? []) if (child.pid !== process.pid) members.set(child.pid, child);
+    for (const child of children.get(pid) ?? [])
+      if (child.pid !== process.pid) members.set(child.pid, child);
   }
   return [...members.values()];
 }
@@ -105,7 +116,10 @@ export class ProcessTree {
   async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const grouped = new Set(this.#group?.pids());
     // The process table is read last, so that it is fresh when its processes get signals.
-    const [environmentOf, marks] = await Promise.all([system.environments(), system.filesAt(MARK_DESCRIPTOR)]);
+    const [environmentOf, marks] = await Promise.all([
+      system.environments(),
+      system.filesAt(MARK_DESCRIPTOR),
+    ]);
     this.#lastTable = withRowsOf((await system.processes(fromPid, toPid)).rows, grouped);
     const isOurs = (row: ProcessRow): boolean =>
       grouped.has(row.pid) ||
@@ -124,7 +138,9 @@ export class ProcessTree {
   /** Signals what the last `scan` found. A process group of only this job is signalled whole, so no fork escapes. */
   signal(members: readonly ProcessRow[], signal: 'SIGTERM' | 'SIGCONT' | 'SIGKILL'): void {
     const ours = new Set(members.map((row) => row.pid));
-    const foreign = new Set(this.#lastTable.filter((row) => !ours.has(row.pid)).map((row) => row.pgid));
+    const foreign = new Set(
+      this.#lastTable.filter((row) => !ours.has(row.pid)).map((row) => row.pgid),
+    );
     const groups = new Set<number>();
     for (const row of members) {
       if (foreign.has(row.pgid) || row.pgid <= 1) this.#kill(row.pid, signal);
@@ -176,7 +192,10 @@ export class ProcessTree {
     }
     if (members.length > 0) {
       const pids = members.slice(0, 20).map((row) => row.pid);
-      this.#log.error('processes of a job survive KILL', { job: this.#tree.job, pids: pids.join(' ') });
+      this.#log.error('processes of a job survive KILL', {
+        job: this.#tree.job,
+        pids: pids.join(' '),
+      });
     }
     return members.length;
   }
@@ -221,7 +240,10 @@ export async function findLeftovers(
 const wrapMs = (): number => (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
 
 /** Adds the rows of those `pids` that the table lacks, because it was read only for a range of pids. */
-function withRowsOf(table: readonly ProcessRow[], pids: ReadonlySet<number>): readonly ProcessRow[] {
+function withRowsOf(
+  table: readonly ProcessRow[],
+  pids: ReadonlySet<number>,
+): readonly ProcessRow[] {
   const there = new Set(table.map((row) => row.pid));
   const more = [...pids].filter((pid) => !there.has(pid)).map((pid) => system.process(pid));
   return [...table, ...more.filter((row) => row !== null)];

@@ -23,9 +23,13 @@ export const failed = (message: string): NotStarted => ({ kind: 'failed', messag
  * Finds the program that a run request names, and checks its links and that its directory can be entered.
  * @param known the files that were found for earlier items of a group, by name. They are not searched for again
  */
-export async function findProgram(order: RunnerRun, known: Map<string, Lookup>): Promise<Program | NotStarted> {
+export async function findProgram(
+  order: RunnerRun,
+  known: Map<string, Lookup>,
+): Promise<Program | NotStarted> {
   const { command, cwd } = order;
-  const problem = (await whyNotLinked(order.links ?? [])) ?? (known.size > 0 ? null : await cwdProblem(cwd));
+  const problem =
+    (await whyNotLinked(order.links ?? [])) ?? (known.size > 0 ? null : await cwdProblem(cwd));
   if (problem !== null) return failed(problem);
   const find = async (name: string): Promise<Lookup> => {
     const lookup = known.get(name) ?? (await lookUpCommand(name, order.env['PATH'], cwd));
@@ -42,20 +46,24 @@ export async function findProgram(order: RunnerRun, known: Map<string, Lookup>):
     const lookup = await find(shell);
     // `--` is only added if the line looks like an option, so that process lists show the usual `bash -c LINE`.
     const guard = /^[-+]/.test(command.line) ? ['--'] : [];
-    if (lookup.kind === 'found') return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line], cwd };
+    if (lookup.kind === 'found')
+      return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line], cwd };
   }
   return failed('there is no bash and no sh on that node. Nothing was run.');
 }
 
 async function cwdProblem(cwd: string): Promise<string | null> {
   try {
-    if (!(await userFiles.stat(cwd)).isDirectory()) return `${cwd} is not a directory on that node. Nothing was run.`;
+    if (!(await userFiles.stat(cwd)).isDirectory())
+      return `${cwd} is not a directory on that node. Nothing was run.`;
     await userFiles.access(cwd, constants.X_OK);
     return null;
   } catch (error) {
     const code = systemCodeOf(error);
-    if (code === 'ENOENT') return `the directory ${cwd} does not exist on that node. Nothing was run.`;
-    if (code === 'EACCES') return `the directory ${cwd} may not be entered by this user. Nothing was run.`;
+    if (code === 'ENOENT')
+      return `the directory ${cwd} does not exist on that node. Nothing was run.`;
+    if (code === 'EACCES')
+      return `the directory ${cwd} may not be entered by this user. Nothing was run.`;
     return `the directory ${cwd} cannot be used: ${messageOf(error)}. Nothing was run.`;
   }
 }
@@ -70,8 +78,16 @@ export type Lookup =
   | { readonly kind: 'missing'; readonly code: 126 | 127; readonly message: string };
 
 /** Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH refer to `cwd`. */
-export async function lookUpCommand(name: string, searchPath: string | undefined, cwd: string): Promise<Lookup> {
-  const missing = (code: 126 | 127, why: string): Lookup => ({ kind: 'missing', code, message: `${name}: ${why}` });
+export async function lookUpCommand(
+  name: string,
+  searchPath: string | undefined,
+  cwd: string,
+): Promise<Lookup> {
+  const missing = (code: 126 | 127, why: string): Lookup => ({
+    kind: 'missing',
+    code,
+    message: `${name}: ${why}`,
+  });
   if (name.includes('/')) {
     const file = path.resolve(cwd, name);
     const state = await inspect(file);

@@ -4,7 +4,13 @@ import type { AttemptKey, JobId, Logger } from '../util/index.ts';
 import { attemptKey, attemptName, messageOf, parseJson } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
-import { emptyResult, type ItemEnd, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';
+import {
+  emptyResult,
+  type ItemEnd,
+  type RunResult,
+  runResultSchema,
+  type StopSignal,
+} from '../protocol/jobs.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import {
   type FromRunner,
@@ -34,7 +40,8 @@ const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 
 const NO_RUNNER_READ = readFailed('the runner is not running');
 
 /** A request to run an attempt. `RunnerClient` adds the settings that are the same for all attempts. */
-export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> & Partial<Pick<RunnerRun, 'log_bytes_max'>>;
+export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> &
+  Partial<Pick<RunnerRun, 'log_bytes_max'>>;
 export type ReadRequest = Omit<RunnerRead, 't'>;
 /** The result of `steer`. `ended`: the attempt is over. `older`: the runner's release does not know this request. */
 type SteerEnd = Steered | 'ended' | 'older';
@@ -50,11 +57,18 @@ export interface RunHandlers {
 
 /** An attempt that an earlier daemon started and the runner still has. `durable`: it runs in the background. */
 export type KeptAttempt =
-  | (AttemptKey & { readonly kind: 'running'; readonly durable: boolean; readonly stdinBytes: number })
+  | (AttemptKey & {
+      readonly kind: 'running';
+      readonly durable: boolean;
+      readonly stdinBytes: number;
+    })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
 
 /** The methods that job code may call. The omitted ones are for the code that starts and stops the runner. */
-export type Runner = Omit<RunnerClient, 'pid' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'>;
+export type Runner = Omit<
+  RunnerClient,
+  'pid' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
+>;
 
 export interface ClientOptions {
   /** Absolute, in MESHWORK_HOME. The runner's lock, key, journal and output logs lie beside it. */
@@ -100,7 +114,12 @@ export class RunnerClient {
   #onIdle: (() => void) | null = null;
 
   /** @param onReady called once, with null or the reason why the runner can't be used */
-  constructor(socket: Socket, runner: WatchedProcess, options: ClientOptions, onReady: (why: string | null) => void) {
+  constructor(
+    socket: Socket,
+    runner: WatchedProcess,
+    options: ClientOptions,
+    onReady: (why: string | null) => void,
+  ) {
     this.#process = runner;
     this.#options = options;
     this.#onReady = onReady;
@@ -160,7 +179,8 @@ export class RunnerClient {
 
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
   cancel(job: JobId, attempt: number, signal: StopSignal = 'SIGTERM'): void {
-    if (this.#open.has(attemptName({ job, attempt }))) this.#send({ t: 'runner.cancel', job, attempt, signal });
+    if (this.#open.has(attemptName({ job, attempt })))
+      this.#send({ t: 'runner.cancel', job, attempt, signal });
   }
 
   /**
@@ -251,7 +271,8 @@ export class RunnerClient {
 
   /** Cancels all attempts, then ends the runner, by SIGKILL if it does not end by itself. This may take about 15 s. */
   async close(): Promise<void> {
-    if (this.#state !== 'alive') return this.#state === 'closed' ? undefined : this.#process.whenExited();
+    if (this.#state !== 'alive')
+      return this.#state === 'closed' ? undefined : this.#process.whenExited();
     this.#state = 'closing';
     // A stopped runner could end neither its jobs nor itself.
     this.#process.kill('SIGCONT');
@@ -279,7 +300,8 @@ export class RunnerClient {
   #onControl(json: string): string | null {
     this.receivedAtMs = performance.now();
     const parsed = fromRunnerSchema.safeParse(parseJson(json));
-    if (!parsed.success) return `it sent a malformed message: ${parsed.error.issues[0]?.message ?? ''}`;
+    if (!parsed.success)
+      return `it sent a malformed message: ${parsed.error.issues[0]?.message ?? ''}`;
     const message = parsed.data;
     if (message.t === 'runner.hello') return this.#onHello(message);
     if (this.#hello === null) return 'it did not greet';
@@ -288,7 +310,8 @@ export class RunnerClient {
 
   #onHello(hello: FromRunnerOf<'runner.hello'>): string | null {
     if (this.#hello !== null) return 'it greeted twice';
-    if (hello.protocol !== PROTOCOL_VERSION) return `it speaks protocol ${hello.protocol}, not ${PROTOCOL_VERSION}`;
+    if (hello.protocol !== PROTOCOL_VERSION)
+      return `it speaks protocol ${hello.protocol}, not ${PROTOCOL_VERSION}`;
     if (hello.pid !== this.#process.pid) return 'another process answers in its place';
     this.#hello = hello;
     return null;
@@ -301,7 +324,8 @@ export class RunnerClient {
       this.#onReady(null);
       return null;
     }
-    if (message.t !== 'runner.kept' && message.t !== 'runner.ended') return `it sent ${message.t} before it was ready`;
+    if (message.t !== 'runner.kept' && message.t !== 'runner.ended')
+      return `it sent ${message.t} before it was ready`;
     const name = attemptKey(message);
     const kept: KeptAttempt =
       message.t === 'runner.kept'
@@ -333,7 +357,9 @@ export class RunnerClient {
   #onAttemptEnded(message: FromRunnerOf<'runner.ended'>): string | null {
     const open = this.#open.get(attemptName(message));
     if (open === undefined)
-      return this.#state === 'alive' ? `it spoke of ${attemptName(message)}, which it was not given` : null;
+      return this.#state === 'alive'
+        ? `it spoke of ${attemptName(message)}, which it was not given`
+        : null;
     open.result = runResultSchema.parse(message);
     if (open.handlers !== null) {
       this.#open.delete(attemptName(message));
@@ -347,7 +373,10 @@ export class RunnerClient {
   #onRefused({ order, job, attempt, stream_id: id }: RunnerRefused): null {
     if (!this.#refused.has(order) && this.#refused.size < REFUSED_KNOWN_MAX) {
       this.#refused.add(order);
-      this.#options.log.warn('the runner, of another version, does not understand an order', { order, pid: this.pid });
+      this.#options.log.warn('the runner, of another version, does not understand an order', {
+        order,
+        pid: this.pid,
+      });
     }
     if (order === 'runner.run' && job !== null && attempt !== null) {
       const open = this.#open.get(attemptName({ job, attempt }));
@@ -356,7 +385,8 @@ export class RunnerClient {
     }
     if (order === 'runner.steer') this.#steers.settleAll('older');
     if (id === null) return null;
-    if (this.#reads.contextOf(id) !== undefined) this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
+    if (this.#reads.contextOf(id) !== undefined)
+      this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
     this.#reads.settle(id, readFailed(NOT_UNDERSTOOD));
     this.#stdins.settle(id, null);
     return null;
@@ -364,7 +394,8 @@ export class RunnerClient {
 
   /** If the connection was lost, ends the runner and all its attempts. */
   async #onClose(reason: string | null): Promise<void> {
-    if (!this.#isReady) return this.#onReady(reason ?? this.#process.exitMessage() ?? 'it closed the connection');
+    if (!this.#isReady)
+      return this.#onReady(reason ?? this.#process.exitMessage() ?? 'it closed the connection');
     if (this.#state === 'closed') return;
     const meant = this.#state === 'closing';
     this.#state = meant ? 'closed' : 'dying';
@@ -375,7 +406,9 @@ export class RunnerClient {
       this.#deathMessage = `the runner died: ${reason ?? this.#process.exitMessage() ?? 'no reason known'}`;
       this.#options.log.error(this.#deathMessage, { pid: this.pid, attempts: this.#open.size });
     }
-    await this.#endAttempts(meant ? 'the runner was closed before it could tell how this ended' : this.#deathMessage);
+    await this.#endAttempts(
+      meant ? 'the runner was closed before it could tell how this ended' : this.#deathMessage,
+    );
     if (meant) return;
     this.#state = 'dead';
     for (const callback of this.#onDied.splice(0)) callback(this.#deathMessage);
@@ -393,18 +426,25 @@ export class RunnerClient {
     } catch (error) {
       log.error('cannot end the trees of a lost runner', { error: messageOf(error) });
     }
-    for (const { handlers } of running) handlers?.onEnded(emptyResult({ kind: 'unknown', message }));
+    for (const { handlers } of running)
+      handlers?.onEnded(emptyResult({ kind: 'unknown', message }));
     this.#onIdle?.();
   }
 }
 
 /** Reports an attempt that was not run, and ends its streams. Both happen asynchronously. */
-function endUnstarted(mux: StreamMux, request: RunRequest, handlers: RunHandlers, message: string): void {
+function endUnstarted(
+  mux: StreamMux,
+  request: RunRequest,
+  handlers: RunHandlers,
+  message: string,
+): void {
   setImmediate(() => {
     for (const stream of [request.stdout_stream, request.stderr_stream]) {
       if (stream !== null) mux.receive(encodeStreamHeader(FRAME_END, stream));
     }
-    if (request.stdin_stream !== null) mux.receive(encodeStreamHeader(FRAME_ABORT, request.stdin_stream));
+    if (request.stdin_stream !== null)
+      mux.receive(encodeStreamHeader(FRAME_ABORT, request.stdin_stream));
     handlers.onEnded(emptyResult({ kind: 'spawn_failed', message }));
   });
 }

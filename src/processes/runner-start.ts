@@ -23,7 +23,13 @@ const LOG_BYTES_MAX = 1024 * 1024;
 /** The runner's memory is mostly short-lived. A small young generation saves 12 MB under load (measured). */
 const YOUNG_SPACE = '--max-semi-space-size=1';
 /** The only variables that the runner inherits: no secrets and no MESHWORK_*, since commands might see them. */
-const INHERITED_NAMES = ['PATH', 'LD_LIBRARY_PATH', 'DYLD_LIBRARY_PATH', 'NIX_LD', 'NIX_LD_LIBRARY_PATH'];
+const INHERITED_NAMES = [
+  'PATH',
+  'LD_LIBRARY_PATH',
+  'DYLD_LIBRARY_PATH',
+  'NIX_LD',
+  'NIX_LD_LIBRARY_PATH',
+];
 
 export interface RunnerOptions extends ClientOptions {
   readonly runnerPath: string;
@@ -50,7 +56,10 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
     try {
       return await handshake(options, found, ANSWER_DEADLINE_MS);
     } catch (error) {
-      log.warn('the runner of an earlier daemon is of no use: ending it', { pid: found.pid, error: messageOf(error) });
+      log.warn('the runner of an earlier daemon is of no use: ending it', {
+        pid: found.pid,
+        error: messageOf(error),
+      });
       await end(found);
     }
   }
@@ -69,8 +78,19 @@ async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   const { runnerPath, socketPath, logPath, patience = DEFAULT_TIMEOUTS } = options;
   const logFd = openLog(logPath);
   const env = Object.fromEntries(INHERITED_NAMES.map((name) => [name, process.env[name]]));
-  const args = [YOUNG_SPACE, runnerPath, socketPath, String(patience.reconnectMs), String(patience.stopGraceMs)];
-  const child = spawn(process.execPath, args, { cwd: '/', detached: true, env, stdio: ['ignore', 'ignore', logFd] });
+  const args = [
+    YOUNG_SPACE,
+    runnerPath,
+    socketPath,
+    String(patience.reconnectMs),
+    String(patience.stopGraceMs),
+  ];
+  const child = spawn(process.execPath, args, {
+    cwd: '/',
+    detached: true,
+    env,
+    stdio: ['ignore', 'ignore', logFd],
+  });
   closeSync(logFd);
   child.unref();
   try {
@@ -88,12 +108,19 @@ function openLog(logPath: string): number {
 }
 
 /** Connects, sends the key, and waits until the runner has listed its attempts. */
-async function handshake(options: RunnerOptions, runner: WatchedProcess, withinMs: number): Promise<RunnerClient> {
+async function handshake(
+  options: RunnerOptions,
+  runner: WatchedProcess,
+  withinMs: number,
+): Promise<RunnerClient> {
   const socket = await connectOnceReady(options.socketPath, runner, withinMs);
   // The runner writes the key before it opens the socket.
   const key = readFileSync(path.join(path.dirname(options.socketPath), 'runner.key'), 'utf8');
   return new Promise((resolve, reject) => {
-    const late = deadline(() => client.refuse(`${withinMs / 1000} s passed without an answer`), withinMs);
+    const late = deadline(
+      () => client.refuse(`${withinMs / 1000} s passed without an answer`),
+      withinMs,
+    );
     const client = new RunnerClient(socket, runner, options, (problem) => {
       clearTimeout(late);
       if (problem === null) resolve(client);
@@ -103,7 +130,11 @@ async function handshake(options: RunnerOptions, runner: WatchedProcess, withinM
   });
 }
 
-async function connectOnceReady(socketPath: string, runner: WatchedProcess, withinMs: number): Promise<Socket> {
+async function connectOnceReady(
+  socketPath: string,
+  runner: WatchedProcess,
+  withinMs: number,
+): Promise<Socket> {
   // Only the pauses count towards the limit, so that a stall of this process does not use it up.
   for (let waitedMs = 0; waitedMs < withinMs; waitedMs += CONNECT_RETRY_MS) {
     const socket = connect(socketPath);

@@ -38,7 +38,11 @@ export type Spawned =
  * Starts a command as the leader of its own session and process group.
  * @param pipes as many as `pipesNeeded` says, now owned by this call; null: Node's socket pairs
  */
-export async function spawnCommand(start: StartRequest, pipes: readonly Pipe[] | null, log: Logger): Promise<Spawned> {
+export async function spawnCommand(
+  start: StartRequest,
+  pipes: readonly Pipe[] | null,
+  log: Logger,
+): Promise<Spawned> {
   const { order } = start;
   const [stdout, ...more] = pipes ?? [];
   const stderr = order.merge ? undefined : more.shift();
@@ -52,28 +56,40 @@ export async function spawnCommand(start: StartRequest, pipes: readonly Pipe[] |
     const { file, args, argv0, cwd, env, ids } = launch;
     const { user, mark } = order;
     // `> /dev/stderr` opens the pipe again, so it must belong to the job's user.
-    if (user !== null && process.geteuid?.() === 0) for (const fd of theirs) fchownSync(fd, user.uid, user.gid);
+    if (user !== null && process.geteuid?.() === 0)
+      for (const fd of theirs) fchownSync(fd, user.uid, user.gid);
     const stdio: (number | 'ignore' | 'pipe')[] =
       stdout === undefined
         ? [hasStdin(order) ? 'pipe' : 'ignore', 'pipe', order.merge ? 'ignore' : 'pipe']
         : [stdin?.readFd ?? 'ignore', stdout.writeFd, (stderr ?? stdout).writeFd];
     // macOS hides the environment of Apple's programs, so the command's processes are recognised by an inherited
     // descriptor of the file `mark`. That file is missing if the disk was full, which the runner has logged.
-    const markFd = system.protectsOwnPrograms && mark !== undefined ? ifThere(() => openSync(mark, 'r')) : null;
+    const markFd =
+      system.protectsOwnPrograms && mark !== undefined ? ifThere(() => openSync(mark, 'r')) : null;
     if (markFd !== null) {
       unneeded.push(markFd);
       stdio.push(...Array<'ignore'>(MARK_DESCRIPTOR - stdio.length).fill('ignore'), markFd);
     }
     // execa is not used here: it takes 60 % longer (measured) and ends processes by itself.
-    const child = launch.around(() => spawn(file, args, { argv0, cwd, env, detached: true, stdio, ...ids }));
+    const child = launch.around(() =>
+      spawn(file, args, { argv0, cwd, env, detached: true, stdio, ...ids }),
+    );
     if (child.pid === undefined) return startFailure((await once(child, 'error'))[0], order);
     unneeded = unneeded.filter((fd) => !ours.includes(fd));
     const output = readerOf(stdout) ?? child.stdout;
     assert(output !== null, 'a child without output');
     const input =
-      stdin === undefined ? child.stdin : new Socket({ fd: stdin.writeFd, readable: false, writable: true });
+      stdin === undefined
+        ? child.stdin
+        : new Socket({ fd: stdin.writeFd, readable: false, writable: true });
     const streams = { stdin: input, stdout: output, stderr: readerOf(stderr) ?? child.stderr };
-    return { kind: 'spawned', pid: child.pid, exited: exitOf(child, log), ...streams, resize: null };
+    return {
+      kind: 'spawned',
+      pid: child.pid,
+      exited: exitOf(child, log),
+      ...streams,
+      resize: null,
+    };
   } catch (error) {
     return startFailure(error, order);
   } finally {
@@ -83,13 +99,16 @@ export async function spawnCommand(start: StartRequest, pipes: readonly Pipe[] |
 
 const hasStdin = (order: RunnerRun): boolean => order.stdin_stream !== null;
 
-export const pipesNeeded = (order: RunnerRun): number => 1 + (order.merge ? 0 : 1) + (hasStdin(order) ? 1 : 0);
+export const pipesNeeded = (order: RunnerRun): number =>
+  1 + (order.merge ? 0 : 1) + (hasStdin(order) ? 1 : 0);
 
 const readerOf = (pipe: Pipe | undefined): Socket | undefined =>
   pipe && new Socket({ fd: pipe.readFd, readable: true, writable: false });
 
 function exitOf(child: ChildProcess, log: Logger): Promise<Exit> {
-  child.on('error', (error) => log.warn('a child reports an error', { pid: child.pid, error: messageOf(error) }));
+  child.on('error', (error) =>
+    log.warn('a child reports an error', { pid: child.pid, error: messageOf(error) }),
+  );
   return new Promise((resolve) => child.once('exit', (code, signal) => resolve({ code, signal })));
 }
 
@@ -111,6 +130,9 @@ const NOT_EXECUTABLE: Readonly<Record<string, string>> = {
 export function startFailure(error: unknown, { command }: Pick<RunnerRun, 'command'>): Spawned {
   const name = command.kind === 'argv' ? (command.argv[0] ?? '') : 'bash';
   const code = systemCodeOf(error);
-  if (code in NOT_EXECUTABLE) return { kind: 'not_executable', code: 126, message: `${name}: ${NOT_EXECUTABLE[code]}` };
-  return failed(`${SHORTAGES[code] ?? `cannot start a process: ${messageOf(error)}`}. Nothing was run.`);
+  if (code in NOT_EXECUTABLE)
+    return { kind: 'not_executable', code: 126, message: `${name}: ${NOT_EXECUTABLE[code]}` };
+  return failed(
+    `${SHORTAGES[code] ?? `cannot start a process: ${messageOf(error)}`}. Nothing was run.`,
+  );
 }

@@ -12,7 +12,13 @@ type Wait = 'read' | 'select' | 'poll' | 'epoll' | 'unknown';
 
 /** The numbers of the system calls that wait for input, from unistd.h. What io_uring waits for is not shown. */
 const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>> = {
-  x64: { read: [0, 19, 275], select: [23, 270], poll: [7, 271], epoll: [232, 281, 441], unknown: [426] },
+  x64: {
+    read: [0, 19, 275],
+    select: [23, 270],
+    poll: [7, 271],
+    epoll: [232, 281, 441],
+    unknown: [426],
+  },
   arm64: { read: [63, 65, 76], select: [72], poll: [73], epoll: [22, 441], unknown: [426] },
 };
 /** At most this many of the descriptors that one call waits for are examined. A terminal is usually among them. */
@@ -30,11 +36,17 @@ const CHANGED_MODE = /\s-(?:icanon|echo|isig|opost|onlcr)\s/;
 export async function isTerminalRead(device: string, pids: readonly number[]): Promise<boolean> {
   const calls = CALLS[process.arch];
   if (calls === undefined) return true;
-  const waits = await Promise.all(pids.map((pid) => unlessGone(waitsFor(device, `/proc/${pid}`, calls))));
+  const waits = await Promise.all(
+    pids.map((pid) => unlessGone(waitsFor(device, `/proc/${pid}`, calls))),
+  );
   return waits.includes(true) || CHANGED_MODE.test(await settingsOf(device));
 }
 
-async function waitsFor(device: string, folder: string, calls: (typeof CALLS)[string]): Promise<boolean> {
+async function waitsFor(
+  device: string,
+  folder: string,
+  calls: (typeof CALLS)[string],
+): Promise<boolean> {
   for (const thread of await readdir(`${folder}/task`)) {
     const line = await unlessGone(readFile(`${folder}/task/${thread}/syscall`, 'latin1'));
     const [call = -1, first = 0, second = 0] = (line ?? 'running').split(' ').map(Number);
@@ -50,25 +62,39 @@ async function waitsFor(device: string, folder: string, calls: (typeof CALLS)[st
 }
 
 /** The descriptors from which a system call with these first two arguments waits for input. */
-async function descriptorsOf(folder: string, wait: Wait, first: number, second: number): Promise<number[]> {
+async function descriptorsOf(
+  folder: string,
+  wait: Wait,
+  first: number,
+  second: number,
+): Promise<number[]> {
   if (wait === 'read') return [first];
   if (wait === 'epoll') {
-    const watched = (await readFile(`${folder}/fdinfo/${first}`, 'latin1')).matchAll(/^tfd: +(\d+) events: +(\w+)/gm);
-    return [...watched].flatMap(([, fd, events = '']) => (Number.parseInt(events, 16) & POLLIN ? Number(fd) : []));
+    const watched = (await readFile(`${folder}/fdinfo/${first}`, 'latin1')).matchAll(
+      /^tfd: +(\d+) events: +(\w+)/gm,
+    );
+    return [...watched].flatMap(([, fd, events = '']) =>
+      Number.parseInt(events, 16) & POLLIN ? Number(fd) : [],
+    );
   }
   const [address, count] = wait === 'poll' ? [first, second] : [second, first];
   if (address === 0) return [];
   const indexes = Array.from({ length: Math.min(count, DESCRIPTORS_MAX) }, (_, at) => at);
-  const list = Buffer.alloc(wait === 'poll' ? indexes.length * POLLFD_BYTES : Math.ceil(indexes.length / 8));
+  const list = Buffer.alloc(
+    wait === 'poll' ? indexes.length * POLLFD_BYTES : Math.ceil(indexes.length / 8),
+  );
   const memory = await open(`${folder}/mem`);
   await memory.read(list, 0, list.length, address).finally(() => memory.close());
   if (wait === 'select') return indexes.filter((fd) => (list.readUInt8(fd >> 3) >> (fd % 8)) & 1);
   const entries = indexes.map((at) => list.subarray(at * POLLFD_BYTES));
-  return entries.filter((entry) => entry.readInt16LE(4) & POLLIN).map((entry) => entry.readInt32LE(0));
+  return entries
+    .filter((entry) => entry.readInt16LE(4) & POLLIN)
+    .map((entry) => entry.readInt32LE(0));
 }
 
 /** Processes, threads and descriptors of a build come and go while they are examined. */
-const unlessGone = <T>(reading: Promise<T>): Promise<T | null> => whenThere(reading, ['ENOENT', 'ESRCH', 'EIO']);
+const unlessGone = <T>(reading: Promise<T>): Promise<T | null> =>
+  whenThere(reading, ['ENOENT', 'ESRCH', 'EIO']);
 
 const ASK_MS_MAX = 2000;
 const SYSTEM_PATH = '/usr/bin:/bin';
@@ -88,7 +114,9 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
   if (!system.hasProc) {
     // Without /proc, a process's signal handling is unknown. A shell at its prompt reads single keys, not lines.
     const foreground = Number(await outputOf('ps', ['-o', 'tpgid=', '-p', String(leaderPid)]));
-    return foreground === leaderPid && isSignal && /\sicanon\s/.test(settings) ? 'stops' : 'is_its_own';
+    return foreground === leaderPid && isSignal && /\sicanon\s/.test(settings)
+      ? 'stops'
+      : 'is_its_own';
   }
   const [stat, status] = await Promise.all([
     readFile(`/proc/${leaderPid}/stat`, 'latin1'),
@@ -100,7 +128,8 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
   return hasSignal(status, 'SigCgt', 'SIGTSTP') ? 'is_read' : 'is_its_own';
 }
 
-const settingsOf = (device: string): Promise<string> => outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
+const settingsOf = (device: string): Promise<string> =>
+  outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
 
 /** @throws if the process has ended, or there is no /proc */
 export const ignoresInterrupt = async (pid: number): Promise<boolean> =>

@@ -25,7 +25,9 @@ interface Terminal {
   readonly fd?: number;
   readonly _socket?: Readable;
   onData(listener: (chunk: string | Uint8Array) => void): unknown;
-  onExit(listener: (exit: { readonly exitCode: number; readonly signal?: number }) => void): unknown;
+  onExit(
+    listener: (exit: { readonly exitCode: number; readonly signal?: number }) => void,
+  ): unknown;
   resize(columns: number, rows: number): void;
   pause(): void;
   resume(): void;
@@ -35,7 +37,8 @@ interface Terminal {
 /** If a signal has two names, as SIGABRT and SIGIOT, the first is the usual one. */
 const signalName = (number: number): string =>
   Object.entries(osConstants.signals).find(([, each]) => each === number)?.[0] ?? `SIG${number}`;
-const NO_TERMINALS = 'this node has no pseudo-terminals: the library node-pty does not load here. Nothing was run.';
+const NO_TERMINALS =
+  'this node has no pseudo-terminals: the library node-pty does not load here. Nothing was run.';
 /** At this much unread output, reading pauses. The limit is high because output is lost on an exit while paused. */
 const READ_AHEAD_BYTES = 1024 * 1024;
 /** The library reports an exit only once no process holds the terminal. So this code polls, ever less often. */
@@ -52,7 +55,11 @@ const END_OF_INPUT = Buffer.from([4]);
 const FULL_RETRY_MS = 2;
 
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
-export async function spawnTerminal(start: StartRequest, size: TerminalSize, log: Logger): Promise<Spawned> {
+export async function spawnTerminal(
+  start: StartRequest,
+  size: TerminalSize,
+  log: Logger,
+): Promise<Spawned> {
   const { order } = start;
   const library = loadLibrary(log);
   if (library === null) return failed(NO_TERMINALS);
@@ -68,7 +75,9 @@ export async function spawnTerminal(start: StartRequest, size: TerminalSize, log
     const { user } = order;
     // The job's user must be able to open the terminal by its name, which is known only a moment after the start.
     if (user !== null && process.geteuid?.() === 0 && ptsName !== undefined)
-      tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () => chownSync(ptsName, user.uid, user.gid));
+      tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () =>
+        chownSync(ptsName, user.uid, user.gid),
+      );
     return wrapTerminal(terminal, held, log);
   } catch (error) {
     return startFailure(error, order);
@@ -111,7 +120,10 @@ function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () =>
       terminal.resume();
     }
     const shareMs = (performance.now() - startMs) * POLL_SHARE_OF_AGE;
-    timer = setTimeout(poll, hasExited ? SILENT_MS : Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, shareMs)));
+    timer = setTimeout(
+      poll,
+      hasExited ? SILENT_MS : Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, shareMs)),
+    );
   };
   let timer = setTimeout(poll, POLL_MS_MIN);
   return { hasExited: () => hasExited, stop: () => clearTimeout(timer) };
@@ -128,7 +140,8 @@ function writeInput(terminal: Terminal, bytes: Uint8Array, done: (error?: Error)
   try {
     while (rest.length > 0) rest = rest.subarray(writeSync(fd, rest));
   } catch (error) {
-    if (systemCodeOf(error) === 'EAGAIN') return void setTimeout(() => writeInput(terminal, rest, done), FULL_RETRY_MS);
+    if (systemCodeOf(error) === 'EAGAIN')
+      return void setTimeout(() => writeInput(terminal, rest, done), FULL_RETRY_MS);
     // EIO says that no process has the terminal any more.
     if (systemCodeOf(error) !== 'EIO') return done(error as Error);
   }
@@ -158,14 +171,17 @@ function wrapTerminal(terminal: Terminal, heldFd: number | null, log: Logger): S
   const exited = new Promise<Exit>((resolve) => {
     terminal.onData((chunk) => {
       chunks += 1;
-      if (!stdout.destroyed && !stdout.push(Buffer.from(chunk)) && !watch.hasExited()) terminal.pause();
+      if (!stdout.destroyed && !stdout.push(Buffer.from(chunk)) && !watch.hasExited())
+        terminal.pause();
     });
     // Called after the last output, up to 200 ms late if other processes hold the terminal.
     terminal.onExit(({ exitCode, signal }) => {
       isOver = true;
       release();
       if (!stdout.destroyed) stdout.push(null);
-      resolve(signal ? { code: null, signal: signalName(signal) } : { code: exitCode, signal: null });
+      resolve(
+        signal ? { code: null, signal: signalName(signal) } : { code: exitCode, signal: null },
+      );
     });
   });
   let isClosed = false;
@@ -182,7 +198,18 @@ function wrapTerminal(terminal: Terminal, heldFd: number | null, log: Logger): S
   });
   const resize = ({ columns, rows }: TerminalSize): void => {
     if (!isOver)
-      tryOrWarn(log, 'cannot resize a terminal', { pid: terminal.pid }, () => terminal.resize(columns, rows));
+      tryOrWarn(log, 'cannot resize a terminal', { pid: terminal.pid }, () =>
+        terminal.resize(columns, rows),
+      );
   };
-  return { kind: 'spawned', pid: terminal.pid, exited, stdin, stdout, stderr: null, resize, device: terminal.ptsName };
+  return {
+    kind: 'spawned',
+    pid: terminal.pid,
+    exited,
+    stdin,
+    stdout,
+    stderr: null,
+    resize,
+    device: terminal.ptsName,
+  };
 }

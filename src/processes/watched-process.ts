@@ -23,10 +23,17 @@ export function watchChild(child: ChildProcess): WatchedProcess {
       resolve();
     };
     child.once('error', (error) => end(messageOf(error)));
-    child.once('exit', (code, signal) => end(signal === null ? `it exited with ${code}` : `it was ended by ${signal}`));
+    child.once('exit', (code, signal) =>
+      end(signal === null ? `it exited with ${code}` : `it was ended by ${signal}`),
+    );
   });
   const { pid = 0 } = child;
-  return { pid, exitMessage: () => message, whenExited: () => done, kill: (signal) => child.kill(signal) };
+  return {
+    pid,
+    exitMessage: () => message,
+    whenExited: () => done,
+    kill: (signal) => child.kill(signal),
+  };
 }
 
 /** Watches a process that is not a child of this one. Null if there is no such process. */
@@ -42,7 +49,8 @@ export function watchPid(pid: number): WatchedProcess | null {
     },
     kill: (signal) => {
       // The process may end between the two calls.
-      if (system.isStillRunning(pid, row.startTag)) ifThere(() => process.kill(pid, signal), ['ESRCH']);
+      if (system.isStillRunning(pid, row.startTag))
+        ifThere(() => process.kill(pid, signal), ['ESRCH']);
     },
   };
 }

@@ -10,8 +10,20 @@ import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
 import { type LoadHistoryReport, LOG_STREAMS, type LogRead, watchShape } from './job-query.ts';
 import type { NodeAway, JobPort, JobRecord } from './job-record.ts';
-import { jobIdSchema, type Reason, stopSignalSchema, streamIdSchema, streamsSchema } from './jobs.ts';
-import { clientEnvironmentSchema, jobSpecSchema, PATH_CHARS_MAX, portSchema, terminalSizeSchema } from './job-spec.ts';
+import {
+  jobIdSchema,
+  type Reason,
+  stopSignalSchema,
+  streamIdSchema,
+  streamsSchema,
+} from './jobs.ts';
+import {
+  clientEnvironmentSchema,
+  jobSpecSchema,
+  PATH_CHARS_MAX,
+  portSchema,
+  terminalSizeSchema,
+} from './job-spec.ts';
 import type { Load, ReportedLoadName } from './load-fields.ts';
 import { type Steered, steeringSchema } from './steering.ts';
 import { nodeIdSchema } from './trust.ts';
@@ -45,7 +57,12 @@ const shelfPaths = z.array(absolutePath).min(1).max(SHELF_PATHS_MAX).optional();
 const jobInProject = { job: jobName.optional(), cwd: absolutePath };
 
 const request = <M extends string, Shape extends z.ZodRawShape>(method: M, params: Shape) =>
-  z.object({ t: z.literal('request'), id: z.int().positive(), method: z.literal(method), params: z.object(params) });
+  z.object({
+    t: z.literal('request'),
+    id: z.int().positive(),
+    method: z.literal(method),
+    params: z.object(params),
+  });
 
 export const apiRequestSchema = z.discriminatedUnion('method', [
   request('status', {}),
@@ -99,7 +116,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     stream_id: streamIdSchema,
     window_bytes: z.int().positive(),
   }),
-  request('estimate', { cwd: z.string().max(4096), commands: z.array(z.string().max(4096)).max(ESTIMATES_MAX) }),
+  request('estimate', {
+    cwd: z.string().max(4096),
+    commands: z.array(z.string().max(4096)).max(ESTIMATES_MAX),
+  }),
   /** The daemon ends. Its runner and jobs go on for the daemon that starts next. */
   request('restart', {}),
   /** If the job's project was renamed, the daemon finds it by `cwd`. */
@@ -119,7 +139,11 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   /** Where that node keeps the tree that the commands of the project around `cwd` share. */
   request('tree_root', { cwd: absolutePath, node: nodeIdSchema }),
   /** The temporary project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
-  request('passing_project', { root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
+  request('passing_project', {
+    root: z.string().max(PATH_CHARS_MAX),
+    node: nodeIdSchema,
+    is_over: z.boolean(),
+  }),
   /** Sets whether a project's secret files (absolute or relative to `cwd`) and variables are sent, or lists them. */
   request('secrets', {
     cwd: z.string().max(4096),
@@ -189,7 +213,12 @@ export type ApiDaemonMessage =
     }
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent | GroupEvent }
   | { readonly t: 'response'; readonly id: number; readonly ok: true; readonly result: unknown }
-  | { readonly t: 'response'; readonly id: number; readonly ok: false; readonly error: ApiErrorBody }
+  | {
+      readonly t: 'response';
+      readonly id: number;
+      readonly ok: false;
+      readonly error: ApiErrorBody;
+    }
   /**
    * The last message of a daemon that shuts down cleanly. `comes_back`: another daemon takes over its jobs at once.
    * `last_request`: it has acted on no request with a higher id, and will not. Earlier releases leave this out.
@@ -223,7 +252,9 @@ export type GroupEvent =
   | { readonly kind: 'item'; readonly index: number; readonly run: RunObject };
 
 /** A job's result (docs/cli.md): the fields of result-fields.ts, and these. The client fills in `stdout`, `stderr`. */
-export interface RunObject extends Readonly<Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>> {
+export interface RunObject extends Readonly<
+  Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>
+> {
   readonly notices: readonly string[];
   readonly stdout: string;
   readonly stderr: string;
@@ -240,7 +271,11 @@ export interface RunObject extends Readonly<Pick<JobRecord, Exclude<ResultName, 
 }
 
 /** `by_hand`: `ports open` has opened the port, and its job does nothing else. */
-export type ListedPort = JobPort & { readonly job: string; readonly command: string; readonly by_hand?: true };
+export type ListedPort = JobPort & {
+  readonly job: string;
+  readonly command: string;
+  readonly by_hand?: true;
+};
 
 /** `waits_for`: the jobs that must end, or start, before a waiting one gets a slot. */
 export type ListedJob = JobRecord & { readonly waits_for?: readonly string[] };
@@ -335,7 +370,11 @@ export interface ExplainReport {
     readonly memory_peak_bytes?: number;
   } | null;
   readonly candidates: readonly ExplainCandidate[];
-  readonly rejected: readonly { readonly id: string; readonly name: string; readonly reasons: readonly Reason[] }[];
+  readonly rejected: readonly {
+    readonly id: string;
+    readonly name: string;
+    readonly reasons: readonly Reason[];
+  }[];
   readonly error?: ApiErrorBody;
 }
 
@@ -446,7 +485,10 @@ export interface SecretsReport {
   readonly notices: readonly string[];
   readonly files: readonly { readonly path: string; readonly decision: 'send' | 'skip' | null }[];
   /** Absent if the daemon is of an earlier release. */
-  readonly variables?: readonly { readonly name: string; readonly decision: 'send' | 'skip' | null }[];
+  readonly variables?: readonly {
+    readonly name: string;
+    readonly decision: 'send' | 'skip' | null;
+  }[];
 }
 
 export interface ApplyReport {
@@ -503,7 +545,10 @@ export interface ApiResults {
   readonly resize: { readonly resized: boolean };
   readonly steer: Steered;
   readonly jobs: JobsReport;
-  readonly ports: { readonly ports: readonly ListedPort[]; readonly closed?: readonly ListedPort[] };
+  readonly ports: {
+    readonly ports: readonly ListedPort[];
+    readonly closed?: readonly ListedPort[];
+  };
   /** `now_ms` is the time on that node's clock. */
   readonly watch: {
     readonly records: readonly JobRecord[];
@@ -514,7 +559,11 @@ export interface ApiResults {
   readonly job: JobRecord;
   readonly wait: JobRecord;
   /** `job` is the whole id. `run_again`: a new attempt began while this one was followed. Read that one from 0. */
-  readonly logs: LogRead & { readonly job: string; readonly attempt: number; readonly run_again: number | null };
+  readonly logs: LogRead & {
+    readonly job: string;
+    readonly attempt: number;
+    readonly run_again: number | null;
+  };
   readonly estimate: { readonly seconds: readonly (number | null)[] };
   /** `flags`: the options of `up` that the daemon had. If not `detached`, its caller must start the next one. */
   readonly restart: {

@@ -50,7 +50,10 @@ export interface DoctorReport {
   /** Hash of the program that the daemon was started from. */
   readonly program: string;
   readonly listen: { readonly host: string; readonly port: number };
-  readonly mdns: { readonly state: 'off' | 'starting' | 'running' | 'failed'; readonly message: string };
+  readonly mdns: {
+    readonly state: 'off' | 'starting' | 'running' | 'failed';
+    readonly message: string;
+  };
   /** Why projects of other nodes can't be shown at their own paths; null if they can. */
   readonly own_paths: string | null;
   readonly control_groups: string | null;

@@ -28,12 +28,14 @@ export const factsSchema = z.object({
    * Executables on the PATH of jobs, with their versions. An unknown version is '' and fits any other.
    * Further versions that a version manager has installed are named like `node@22.1.0`.
    */
-  tools: z
-    .record(toolName, version)
-    .refine((tools) => Object.keys(tools).length <= TOOLS_MAX, { message: `more than ${TOOLS_MAX} tools` }),
+  tools: z.record(toolName, version).refine((tools) => Object.keys(tools).length <= TOOLS_MAX, {
+    message: `more than ${TOOLS_MAX} tools`,
+  }),
   labels: z
     .record(z.string().regex(LABEL_KEY), z.string().max(128))
-    .refine((labels) => Object.keys(labels).length <= LABELS_MAX, { message: `more than ${LABELS_MAX} labels` }),
+    .refine((labels) => Object.keys(labels).length <= LABELS_MAX, {
+      message: `more than ${LABELS_MAX} labels`,
+    }),
   gpus: z.array(z.string().max(128)).max(GPUS_MAX),
   on_battery: z.boolean(),
   /** MESHWORK_FACTS_FILE overrides detected or measured values. */

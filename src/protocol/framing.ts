@@ -74,7 +74,8 @@ export const SOCKET_FRAMES: FrameFormat<{ readonly channel: Channel }> = {
   readHead(head) {
     const [length, channel] = [head.getUint32(0), head.getUint8(4)];
     if (length < 1 || length > FRAME_BYTES_MAX) return `a frame of ${length} bytes`;
-    if (channel !== CHANNEL_CONTROL && channel !== CHANNEL_DATA) return `a frame on channel ${channel}`;
+    if (channel !== CHANNEL_CONTROL && channel !== CHANNEL_DATA)
+      return `a frame on channel ${channel}`;
     return { channel, bodyBytes: length - 1 };
   },
 };

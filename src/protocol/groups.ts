@@ -13,7 +13,10 @@ const SLOW_ITEM_MS_MIN = 250;
  * A group ends early if its items take much longer than its batch expected, and the rest go back to the batch. An item
  * that runs for `slowMs` is the last one, so that the others need not wait for it. None begins after `groupMs`.
  */
-export const groupLimits = (items: number, itemMs = 0): { readonly slowMs: number; readonly groupMs: number } => ({
+export const groupLimits = (
+  items: number,
+  itemMs = 0,
+): { readonly slowMs: number; readonly groupMs: number } => ({
   slowMs: Math.max(SLOW_ITEM_MS_MIN, 4 * itemMs),
   groupMs: Math.max(GROUP_MS_MIN, 1.5 * items * itemMs),
 });
@@ -30,7 +33,10 @@ export const groupIdOf = (job: JobId): JobId => withIndex(job, GROUP_MARKER);
 
 export function itemIdOf(group: JobId, index: number): JobId {
   const { length } = ULID_ALPHABET;
-  return withIndex(group, ULID_ALPHABET.charAt(Math.floor(index / length)) + ULID_ALPHABET.charAt(index % length));
+  return withIndex(
+    group,
+    ULID_ALPHABET.charAt(Math.floor(index / length)) + ULID_ALPHABET.charAt(index % length),
+  );
 }
 
 export const itemIndexOf = (item: JobId): number =>

@@ -62,11 +62,15 @@ export function readHello(text: string, mesh: MeshId, protocol: number): Result<
   const version = versionSchema.safeParse(json);
   if (!version.success) return err({ code: 'bad_hello', detail: 'not a hello' });
   const { protocol: claimed } = version.data;
-  if (claimed !== protocol) return err({ code: 'protocol_mismatch', theirs: { oldest: claimed, newest: claimed } });
+  if (claimed !== protocol)
+    return err({ code: 'protocol_mismatch', theirs: { oldest: claimed, newest: claimed } });
   const hello = helloSchema.safeParse(json);
   if (!hello.success) {
     const issue = hello.error.issues[0];
-    return err({ code: 'bad_hello', detail: `${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'invalid'}` });
+    return err({
+      code: 'bad_hello',
+      detail: `${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'invalid'}`,
+    });
   }
   if (hello.data.mesh !== mesh) return err({ code: 'wrong_mesh', theirs: hello.data.mesh });
   return ok(hello.data);
@@ -82,4 +86,5 @@ export function readHelloAnswer(
   return readHello(text, mesh, protocol);
 }
 
-const boundedJson = (text: string): unknown => (text.length > HELLO_CHARS_MAX ? undefined : parseJson(text));
+const boundedJson = (text: string): unknown =>
+  text.length > HELLO_CHARS_MAX ? undefined : parseJson(text);

@@ -17,7 +17,9 @@ export function inheritedVariables(from: Variables): Record<string, string> {
 /** Why `--env` can't pass on a variable of this name; null if it can. */
 export function variableNameFault(name: string): string | null {
   if (!VARIABLE_NAME.test(name)) return `"${name}" is not a variable name`;
-  return name.startsWith('MESHWORK_') ? `${name}: MESHWORK_ variables are meshwork's own and are not passed on` : null;
+  return name.startsWith('MESHWORK_')
+    ? `${name}: MESHWORK_ variables are meshwork's own and are not passed on`
+    : null;
 }
 
 /** Exported bash functions by name. A body is as bash exports it: `() { … }`. */
@@ -74,7 +76,12 @@ export function withoutJobServer<T extends Variables>(variables: T, cpus: () => 
     const [flags = '', ...assigned] = variables[name]?.split(' -- ') ?? [];
     const rest = flags.replaceAll(JOB_SERVER, '');
     if (rest === flags) return [];
-    return [[name, [rest.replace(/(?<=^| )-j(?= [^\d]|$)/, () => `-j${cpus()}`), ...assigned].join(' -- ')]];
+    return [
+      [
+        name,
+        [rest.replace(/(?<=^| )-j(?= [^\d]|$)/, () => `-j${cpus()}`), ...assigned].join(' -- '),
+      ],
+    ];
   });
   return changed.length === 0 ? variables : { ...variables, ...Object.fromEntries(changed) };
 }

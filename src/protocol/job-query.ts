@@ -7,7 +7,13 @@ import { PATH_CHARS_MAX } from './job-spec.ts';
 import { countOf } from '../util/index.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { factsSchema } from './facts.ts';
-import { attemptShape, jobIdSchema, streamIdSchema, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from './jobs.ts';
+import {
+  attemptShape,
+  jobIdSchema,
+  streamIdSchema,
+  TOOL_CHARS_MAX,
+  TOOLS_WANTED_MAX,
+} from './jobs.ts';
 import { steeredSchema, steeringSchema } from './steering.ts';
 import { STREAM_CREDIT_BYTES_MAX } from './stream-mux.ts';
 import { nodeIdSchema } from './trust.ts';
@@ -78,7 +84,10 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
   /** Since version 5: where the shared tree of this project of the asker lies there. Answered by `tree_root`. */
   z.object({ kind: z.literal('tree_root'), project: projectKeySchema }),
   /** Since version 5: look afresh for these programs, which a command needs. Answered by `tools`, as in the facts. */
-  z.object({ kind: z.literal('tools'), names: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX) }),
+  z.object({
+    kind: z.literal('tools'),
+    names: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
+  }),
   /** Sent by an admin, since version 2: take no new jobs of others (`drain`), or take them again. Answered by `drain`. */
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
   /** Since version 2: how many jobs that wait there could only run on this node. Answered by `stranded`. */
@@ -94,7 +103,8 @@ export type DrainQuestion = Extract<JobQuestion, { kind: 'drain' | 'stranded' }>
 /** Questions that are answered with records alone. */
 export type PlainQuestion = Exclude<
   JobQuestion,
-  DrainQuestion | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'tools' | 'tree_root' | 'upgrade' }
+  | DrainQuestion
+  | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'tools' | 'tree_root' | 'upgrade' }
 >;
 
 /** How a read ended. It stops at a gap of dropped output. If it starts in a gap, both offsets lie after that gap. */
@@ -121,9 +131,15 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
   /** `changed`: false if the node was in the requested state already. */
   z.object({ kind: z.literal('drain'), changed: z.boolean() }),
   z.object({ kind: z.literal('stranded'), jobs: z.int().nonnegative() }),
-  z.object({ kind: z.literal('only_copies'), trees: z.array(onlyCopiesSchema).max(TREES_REPORTED_MAX).readonly() }),
+  z.object({
+    kind: z.literal('only_copies'),
+    trees: z.array(onlyCopiesSchema).max(TREES_REPORTED_MAX).readonly(),
+  }),
   /** `root` is the tree's real path; null if there is no tree. */
-  z.object({ kind: z.literal('tree_root'), root: z.string().max(PATH_CHARS_MAX).startsWith('/').nullable() }),
+  z.object({
+    kind: z.literal('tree_root'),
+    root: z.string().max(PATH_CHARS_MAX).startsWith('/').nullable(),
+  }),
   z.object({ kind: z.literal('tools'), tools: factsSchema.shape.tools }),
   upgradeAnswerSchema,
   z.object({ kind: z.literal('error'), code: z.string().max(64), message: z.string().max(2000) }),

@@ -95,8 +95,13 @@ const TYPES = {
   changes: changesSchema,
   ports: z.array(jobPortSchema).max(2 * PORTS_MAX),
   tools: z
-    .record(z.string().max(255), z.object({ here: z.string().max(200), there: z.string().max(200) }))
-    .refine((tools) => Object.keys(tools).length <= TOOLS_MAX, { message: `more than ${TOOLS_MAX} tools` }),
+    .record(
+      z.string().max(255),
+      z.object({ here: z.string().max(200), there: z.string().max(200) }),
+    )
+    .refine((tools) => Object.keys(tools).length <= TOOLS_MAX, {
+      message: `more than ${TOOLS_MAX} tools`,
+    }),
 };
 
 type SchemaOf<Field, Schema extends z.ZodType> = Field extends { initial: infer Initial }
@@ -128,7 +133,9 @@ export const jobRecordSchema = z.object({
   queue_position: z.int().positive().nullable(),
   /** The outcome was first reported as unknown, and came later. */
   late: z.boolean(),
-  error: z.object({ code: z.string().max(64), message: z.string().max(ERROR_CHARS_MAX) }).nullable(),
+  error: z
+    .object({ code: z.string().max(64), message: z.string().max(ERROR_CHARS_MAX) })
+    .nullable(),
   attempt: z.int().min(0).max(ATTEMPTS_MAX),
   /** Who submitted it: a coding agent's session, a terminal or a process. */
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
@@ -155,7 +162,9 @@ export const jobRecordSchema = z.object({
       node: z.string().max(256).nullable(),
       timeout_ms: ms.nullable(),
       /** The virtual environment that was active: the variable that named it, and its folder. */
-      activated: z.object({ variable: z.enum(VENV_VARIABLES), folder: z.string().max(PATH_CHARS_MAX) }).optional(),
+      activated: z
+        .object({ variable: z.enum(VENV_VARIABLES), folder: z.string().max(PATH_CHARS_MAX) })
+        .optional(),
     })
     .optional(),
   /** Ctrl-Z has stopped its command. Only its executor knows that. */

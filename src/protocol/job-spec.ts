@@ -30,7 +30,10 @@ const path = z.string().min(1).max(PATH_CHARS_MAX).refine(noNul, NO_NUL);
 
 /** One argument is a shell line (`bash -c`, else `sh -c`). Several are an argv that no shell sees. */
 export const commandSchema = z.discriminatedUnion('kind', [
-  z.object({ kind: z.literal('line'), line: z.string().min(1).max(COMMAND_CHARS_MAX).refine(noNul, NO_NUL) }),
+  z.object({
+    kind: z.literal('line'),
+    line: z.string().min(1).max(COMMAND_CHARS_MAX).refine(noNul, NO_NUL),
+  }),
   z.object({
     kind: z.literal('argv'),
     argv: z.array(z.string().max(COMMAND_CHARS_MAX).refine(noNul, NO_NUL)).min(1).max(ARGV_MAX),
@@ -74,11 +77,16 @@ export type Target = z.infer<typeof targetSchema>;
 const variablesSchema = (name: RegExp) =>
   z
     .record(z.string().regex(name), z.string().max(ENV_VALUE_CHARS_MAX).refine(noNul, NO_NUL))
-    .refine((env) => Object.keys(env).length <= ENV_NAMES_MAX, { message: `more than ${ENV_NAMES_MAX} variables` });
+    .refine((env) => Object.keys(env).length <= ENV_NAMES_MAX, {
+      message: `more than ${ENV_NAMES_MAX} variables`,
+    });
 export const envSchema = variablesSchema(ENV_NAME);
 
 /** A client's whole environment without meshwork's own variables. Bash may export functions, whose names are odd. */
-export const clientEnvironmentSchema = z.record(z.string().min(1), z.string().refine(noNul, NO_NUL));
+export const clientEnvironmentSchema = z.record(
+  z.string().min(1),
+  z.string().refine(noNul, NO_NUL),
+);
 export type ClientEnvironment = Readonly<z.infer<typeof clientEnvironmentSchema>>;
 
 const cells = z.int().min(1).max(TERMINAL_CELLS_MAX);
@@ -99,7 +107,10 @@ const NICENESS_MAX = 20;
 
 const amount = z.int().nonnegative();
 const identityText = z.string().max(IDENTITY_CHARS_MAX).regex(NO_CONTROLS);
-export const identitySchema = z.object({ name: identityText.optional(), email: identityText.optional() });
+export const identitySchema = z.object({
+  name: identityText.optional(),
+  email: identityText.optional(),
+});
 
 /** How many ports of one job are open in each direction. */
 export const PORTS_MAX = 32;
@@ -109,14 +120,22 @@ export const portSchema = z.int().min(1).max(PORT_MAX);
 const contextSchema = z
   .object({
     /** Resource limits, keyed by the option letter of `ulimit`, in the units of getrlimit(2). */
-    limits: z.record(z.string().regex(/^[A-Za-z]$/), z.object({ soft: amount, hard: amount.optional() })),
+    limits: z.record(
+      z.string().regex(/^[A-Za-z]$/),
+      z.object({ soft: amount, hard: amount.optional() }),
+    ),
     /** As nice(1) counts it. Only a lowered priority goes along, since it takes root to raise one. */
     niceness: z.int().min(1).max(NICENESS_MAX),
     functions: z
       .record(z.string().regex(FUNCTION_NAME), z.string().startsWith('() {').refine(noNul, NO_NUL))
-      .refine((functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX),
+      .refine(
+        (functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX,
+      ),
     /** The time zone. `rule` is a TZ value that needs no zone database. `name` is null if the zone's file has none. */
-    zone: z.object({ name: z.string().regex(ZONE_NAME).nullable(), rule: z.string().regex(ZONE_RULE) }),
+    zone: z.object({
+      name: z.string().regex(ZONE_NAME).nullable(),
+      rule: z.string().regex(ZONE_RULE),
+    }),
     /** The value of TERM, if the node may replace it by a type that it knows. */
     terminal_type: z.string().regex(TERMINAL_TYPE),
     /** Arguments of stty(1) that make a new terminal like the submitter's. */

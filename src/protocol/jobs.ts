@@ -69,7 +69,10 @@ const REASON_CODES = [
   'other',
 ] as const;
 /** Why a node can't or won't take a job. All reasons are reported, not just the first. */
-const reasonSchema = z.object({ code: z.enum(REASON_CODES), text: z.string().max(REASON_CHARS_MAX) });
+const reasonSchema = z.object({
+  code: z.enum(REASON_CODES),
+  text: z.string().max(REASON_CHARS_MAX),
+});
 export type Reason = z.infer<typeof reasonSchema>;
 
 /** The ids of a job's streams on the link's bulk socket, chosen by the origin. Null if unread (background job). */
@@ -95,7 +98,8 @@ export const outcomeSchema = z.discriminatedUnion('kind', [
 export type Outcome = z.infer<typeof outcomeSchema>;
 
 /** Whether the command ended on its own. If not, the origin holds its changes for `apply`, except ignored files. */
-export const endedByItself = ({ kind }: Outcome): boolean => kind === 'exited' || kind === 'signaled';
+export const endedByItself = ({ kind }: Outcome): boolean =>
+  kind === 'exited' || kind === 'signaled';
 
 const itemEndSchema = z.object({
   outcome: outcomeSchema,
@@ -155,7 +159,9 @@ const settingText = z.string().max(SETTING_CHARS_MAX);
 const toolSettingsSchema = z.object({
   file: settingText,
   words: z.array(settingText).max(SETTINGS_MAX),
-  hashes: z.record(settingText, settingText).refine((hashes) => Object.keys(hashes).length <= SETTINGS_MAX),
+  hashes: z
+    .record(settingText, settingText)
+    .refine((hashes) => Object.keys(hashes).length <= SETTINGS_MAX),
 });
 export type ToolSettings = z.infer<typeof toolSettingsSchema>;
 

@@ -2,8 +2,21 @@
 // `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
 import { z } from 'zod';
 import { jobRecordSchema, SHOWN_COMMAND_CHARS_MAX } from './job-record.ts';
-import { clientEnvironmentSchema, jobSpecSchema, locksField, NESTING_MAX, PATH_CHARS_MAX } from './job-spec.ts';
-import { ancestorsField, attemptResultSchema, ATTEMPTS_MAX, attemptShape, jobIdSchema, leaseIdSchema } from './jobs.ts';
+import {
+  clientEnvironmentSchema,
+  jobSpecSchema,
+  locksField,
+  NESTING_MAX,
+  PATH_CHARS_MAX,
+} from './job-spec.ts';
+import {
+  ancestorsField,
+  attemptResultSchema,
+  ATTEMPTS_MAX,
+  attemptShape,
+  jobIdSchema,
+  leaseIdSchema,
+} from './jobs.ts';
 import { meshIdSchema, nodeIdSchema } from './trust.ts';
 
 const texts = z.array(z.string().max(4096)).max(ATTEMPTS_MAX);
@@ -63,7 +76,12 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   /** The executor did not start the attempt, so the job waits again. */
   ofAttempt('requeued', {}),
   /** The outcome is unknown and another attempt follows. `over`: the executor said that no outcome will come. */
-  ofAttempt('rerun', { over: z.boolean(), text: z.string().max(4096), stdout_before: count, stderr_before: count }),
+  ofAttempt('rerun', {
+    over: z.boolean(),
+    text: z.string().max(4096),
+    stdout_before: count,
+    stderr_before: count,
+  }),
   z.strictObject({ e: z.literal('cancel'), job: jobIdSchema }),
   z.strictObject({
     e: z.literal('detached'),
@@ -73,7 +91,11 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   }),
   z.strictObject({ e: z.literal('stdin_ended'), job: jobIdSchema, bytes: count }),
   /** `parent` is written only when the journal is rewritten, which drops the job's `open`. */
-  z.strictObject({ e: z.literal('finished'), record: jobRecordSchema, parent: jobIdSchema.optional() }),
+  z.strictObject({
+    e: z.literal('finished'),
+    record: jobRecordSchema,
+    parent: jobIdSchema.optional(),
+  }),
   /** Replaces an earlier `finished`, because the outcome or a notice came late. */
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
   /** The outcome is unknown, so the executor is asked once it is back. `unwanted`: it is told to end the attempt. */
@@ -117,6 +139,9 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
   ofAttempt('dropped', { at_ms, mesh }),
 ]);
 /** The journal lacks entries for the runner process `instance`, so attempts not listed here may have run in it. */
-export const gapEntrySchema = z.strictObject({ e: z.literal('lacking'), instance: z.string().max(64) });
+export const gapEntrySchema = z.strictObject({
+  e: z.literal('lacking'),
+  instance: z.string().max(64),
+});
 export type GapEntry = z.infer<typeof gapEntrySchema>;
 export type AttemptEntry = z.infer<typeof attemptEntrySchema>;

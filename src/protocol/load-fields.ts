@@ -45,12 +45,16 @@ type ValueOf<F extends LoadField> = F extends { kind: 'flag' }
       ? number | null
       : number;
 
-type LaterName = { [K in keyof Fields]: Fields[K] extends { later: true } ? K : never }[keyof Fields];
+type LaterName = {
+  [K in keyof Fields]: Fields[K] extends { later: true } ? K : never;
+}[keyof Fields];
 
 export type Load = { [K in Exclude<keyof Fields, LaterName>]: ValueOf<Fields[K]> } & {
   [K in LaterName]?: ValueOf<Fields[K]> | undefined;
 };
-export type ReportedLoadName = { [K in keyof Fields]: Fields[K] extends { reported: true } ? K : never }[keyof Fields];
+export type ReportedLoadName = {
+  [K in keyof Fields]: Fields[K] extends { reported: true } ? K : never;
+}[keyof Fields];
 
 export const LOAD_NAMES = Object.keys(LOAD_FIELDS) as (keyof Load)[];
 export const REPORTED_LOAD_NAMES = LOAD_NAMES.filter(

@@ -41,7 +41,9 @@ export interface TokenError {
  */
 export function encodeToken(token: InviteToken): string {
   const addresses = token.addresses
-    .filter(({ host, port }) => isHost(host) && Number.isInteger(port) && port > 0 && port <= 0xffff)
+    .filter(
+      ({ host, port }) => isHost(host) && Number.isInteger(port) && port > 0 && port <= 0xffff,
+    )
     .slice(0, TOKEN_ADDRESSES_MAX);
   const bytes = [TOKEN_VERSION];
   for (const id of [token.mesh, token.inviter, token.invite]) {
@@ -52,7 +54,12 @@ export function encodeToken(token: InviteToken): string {
   assert(token.secret.length === INVITE_SECRET_BYTES, `a secret of ${token.secret.length} bytes`);
   bytes.push(...token.secret, addresses.length);
   for (const { host, port } of addresses) {
-    bytes.push(host.length, ...Array.from(host, (char) => char.charCodeAt(0)), port >>> 8, port & 0xff);
+    bytes.push(
+      host.length,
+      ...Array.from(host, (char) => char.charCodeAt(0)),
+      port >>> 8,
+      port & 0xff,
+    );
   }
   const checksum = crc32(bytes);
   for (const shift of [24, 16, 8, 0]) bytes.push((checksum >>> shift) & 0xff);
@@ -68,7 +75,8 @@ export function decodeToken(text: string): Result<InviteToken, TokenError> {
   if (version === undefined) return garbled(`it does not begin with ${TOKEN_PREFIX}`);
   if (version !== String(TOKEN_VERSION)) return otherVersion(version);
   const bytes = decodeBits(compact.slice(TOKEN_PREFIX.length), BASE64URL, 6);
-  if (bytes === null) return garbled('it holds a character that no token has, or part of it is missing');
+  if (bytes === null)
+    return garbled('it holds a character that no token has, or part of it is missing');
   const bodyBytes = bytes.length - CHECKSUM_BYTES;
   if (bodyBytes < 1 || crc32(bytes.subarray(0, bodyBytes)) !== readU32(bytes, bodyBytes)) {
     return garbled('its checksum is wrong: part of it is missing or mistyped');
@@ -96,7 +104,8 @@ function decodeBody(body: Uint8Array): Result<InviteToken, TokenError> {
     addresses.push({ host, port: high * 256 + low });
   }
   if (at !== body.length || count > TOKEN_ADDRESSES_MAX) return garbled('its length is wrong');
-  if (!isMeshId(mesh) || !isNodeId(inviter) || !isInviteId(invite)) return garbled('its length is wrong');
+  if (!isMeshId(mesh) || !isNodeId(inviter) || !isInviteId(invite))
+    return garbled('its length is wrong');
   return ok({ mesh, inviter, invite, secret, addresses });
 }
 
@@ -114,7 +123,10 @@ const otherVersion = (version: string): Result<never, TokenError> =>
 
 const isHost = (host: string): boolean => host.length <= HOST_BYTES_MAX && HOST.test(host);
 
-const peerSchema = z.object({ host: z.string().regex(HOST).max(HOST_BYTES_MAX), port: z.int().min(1).max(0xffff) });
+const peerSchema = z.object({
+  host: z.string().regex(HOST).max(HOST_BYTES_MAX),
+  port: z.int().min(1).max(0xffff),
+});
 const protocolSchema = z.int().min(0).max(0xffff);
 
 /** Read first, so that a joiner of another version is told about that, not about a malformed message. */
@@ -152,7 +164,11 @@ export const pairReplySchema = z.discriminatedUnion('t', [
     statements: z.array(statementSchema).min(1).max(PAIR_STATEMENTS_MAX),
     peers: z.array(peerSchema).max(PAIR_PEERS_MAX),
   }),
-  z.object({ t: z.literal('pair.refused'), code: z.enum(PAIR_REFUSALS), message: z.string().max(500) }),
+  z.object({
+    t: z.literal('pair.refused'),
+    code: z.enum(PAIR_REFUSALS),
+    message: z.string().max(500),
+  }),
 ]);
 export type PairReply = z.infer<typeof pairReplySchema>;
 
@@ -193,7 +209,8 @@ function decodeBits(text: string, alphabet: string, bitsPerChar: number): Uint8A
   return bits < bitsPerChar && value === 0 ? bytes : null;
 }
 
-const readU32 = (bytes: Uint8Array, at: number): number => new DataView(bytes.buffer, bytes.byteOffset).getUint32(at);
+const readU32 = (bytes: Uint8Array, at: number): number =>
+  new DataView(bytes.buffer, bytes.byteOffset).getUint32(at);
 
 function crc32(bytes: Iterable<number>): number {
   let crc = 0xffff_ffff;

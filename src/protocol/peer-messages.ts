@@ -17,7 +17,9 @@ const FAMILIES = {
   ws: treeMessageSchema,
 };
 type Family = keyof typeof FAMILIES;
-export type PeerMessage = { [F in Family]: { family: F; message: z.infer<(typeof FAMILIES)[F]> } }[Family];
+export type PeerMessage = {
+  [F in Family]: { family: F; message: z.infer<(typeof FAMILIES)[F]> };
+}[Family];
 
 const isFamily = (name: string): name is Family => Object.hasOwn(FAMILIES, name);
 
@@ -29,14 +31,19 @@ export function parsePeerMessage(json: string): Result<PeerMessage, string> {
   try {
     raw = JSON.parse(json);
   } catch (error) {
-    return err(`not JSON: ${error instanceof Error ? error.message.slice(0, ISSUE_CHARS_MAX) : ''}`);
+    return err(
+      `not JSON: ${error instanceof Error ? error.message.slice(0, ISSUE_CHARS_MAX) : ''}`,
+    );
   }
   // `raw.t` is used only if it is a string: converting other values could throw or exhaust the stack.
-  const type = typeof raw === 'object' && raw !== null && 't' in raw && typeof raw.t === 'string' ? raw.t : '';
+  const type =
+    typeof raw === 'object' && raw !== null && 't' in raw && typeof raw.t === 'string' ? raw.t : '';
   const family = type.slice(0, type.indexOf('.'));
   if (!isFamily(family)) return err(`an unknown message "${type.slice(0, 40)}"`);
   const result = FAMILIES[family].safeParse(raw);
   if (result.success) return ok({ family, message: result.data } as PeerMessage);
   const issue = result.error.issues[0];
-  return err(`${type} at ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`.slice(0, ISSUE_CHARS_MAX));
+  return err(
+    `${type} at ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`.slice(0, ISSUE_CHARS_MAX),
+  );
 }

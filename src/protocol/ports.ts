@@ -22,7 +22,9 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
    */
   z.object({
     t: z.literal('port.ask'),
-    jobs: z.array(z.object({ ...attemptShape, back: ports, forward: portSchema.optional() })).max(JOBS_ASKED_MAX),
+    jobs: z
+      .array(z.object({ ...attemptShape, back: ports, forward: portSchema.optional() }))
+      .max(JOBS_ASKED_MAX),
   }),
   /**
    * Executor → origin: the ports on which each attempt listens, and those that lead back to the origin. `listens`
@@ -31,7 +33,9 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
   z.object({
     t: z.literal('port.list'),
     jobs: z
-      .array(z.object({ ...attemptShape, listens: ports, back: ports, unlisted: portSchema.optional() }))
+      .array(
+        z.object({ ...attemptShape, listens: ports, back: ports, unlisted: portSchema.optional() }),
+      )
       .max(JOBS_ASKED_MAX),
   }),
   /** Sent by the node that has accepted a connection, and again over each later link. The other node dials the port. */

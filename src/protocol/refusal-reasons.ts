@@ -14,7 +14,10 @@ export function boundedReasons(reasons: readonly Reason[]): Reason[] {
 
 /** Why a drained node refuses a job. @param undrain the node's name if the user may undrain it, else null */
 export function drainedReason(undrain: string | null): Reason {
-  const end = undrain === null ? 'its owner or an admin undrains it' : `\`${cliCommand(`undrain ${undrain}`)}\``;
+  const end =
+    undrain === null
+      ? 'its owner or an admin undrains it'
+      : `\`${cliCommand(`undrain ${undrain}`)}\``;
   return reasonOf('draining', `is drained: it takes no new jobs of others until ${end}`);
 }
 
@@ -22,7 +25,8 @@ export function drainedReason(undrain: string | null): Reason {
 export const isKnownReason = ({ code, text }: Reason, known: readonly Reason[]): boolean =>
   known.some((one) => one.text === text || (code === 'draining' && one.code === code));
 
-export const reasonsText = (reasons: readonly Reason[]): string => reasons.map((reason) => reason.text).join('; ');
+export const reasonsText = (reasons: readonly Reason[]): string =>
+  reasons.map((reason) => reason.text).join('; ');
 
 /** A node that refuses for a permanent reason is not asked again for that job. These codes are temporary. */
 export const isPermanent = ({ code }: Reason): boolean =>

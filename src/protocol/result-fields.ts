@@ -7,7 +7,15 @@
  */
 
 export const JOB_STATES = ['queued', 'preparing', 'syncing', 'running', 'finished'] as const;
-export const JOB_REASONS = ['exited', 'signaled', 'timeout', 'cancelled', 'refused', 'lost', 'unknown'] as const;
+export const JOB_REASONS = [
+  'exited',
+  'signaled',
+  'timeout',
+  'cancelled',
+  'refused',
+  'lost',
+  'unknown',
+] as const;
 export type JobReason = (typeof JOB_REASONS)[number];
 
 export interface ResultField {
@@ -32,7 +40,11 @@ export const MEASURED_FIELDS = {
 
 /** In the order of the run object, which docs/cli.md promises up to `duration_ms`. */
 export const RESULT_FIELDS = {
-  notices: { type: 'notices', initial: [] as string[], about: 'What could mislead: read these first.' },
+  notices: {
+    type: 'notices',
+    initial: [] as string[],
+    about: 'What could mislead: read these first.',
+  },
   state: { type: 'state', initial: 'queued' },
   return_code: {
     type: 'integer',
@@ -78,7 +90,10 @@ export function mapFields<Name extends string, Field, Value>(
 ): Record<Name, Value> {
   const rows = Object.entries(table) as [Name, Field & ResultField][];
   const values = rows.map(([name, field]) => [name, valueOf(field, name)]);
-  return Object.fromEntries(values.filter(([, value]) => value !== undefined)) as Record<Name, Value>;
+  return Object.fromEntries(values.filter(([, value]) => value !== undefined)) as Record<
+    Name,
+    Value
+  >;
 }
 
 export const pickFields = <Source, Name extends keyof Source & string>(

@@ -4,7 +4,13 @@
 // checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './job-query.ts';
-import { commandSchema, executionSchema, groupField, PATH_CHARS_MAX, terminalSizeSchema } from './job-spec.ts';
+import {
+  commandSchema,
+  executionSchema,
+  groupField,
+  PATH_CHARS_MAX,
+  terminalSizeSchema,
+} from './job-spec.ts';
 import {
   attemptMessage,
   attemptShape,
@@ -51,7 +57,11 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     items: groupField.group,
     /** If set, `command` and `env` above start a launcher. It runs a script in `folder` that becomes the command. */
     launch: z
-      .object({ folder: z.string().min(1), command: commandSchema, env: z.record(z.string(), z.string()) })
+      .object({
+        folder: z.string().min(1),
+        command: commandSchema,
+        env: z.record(z.string(), z.string()),
+      })
       .optional(),
   }),
   /** Daemons of earlier releases send this before a job. It has no effect. */
@@ -111,7 +121,11 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
     bytes: z.int().nonnegative().nullable(),
   }),
   /** Answers `runner.steer`; null if the attempt does not run. */
-  z.object({ t: z.literal('runner.steered'), id: z.int().positive(), steered: steeredSchema.nullable() }),
+  z.object({
+    t: z.literal('runner.steered'),
+    id: z.int().positive(),
+    steered: steeredSchema.nullable(),
+  }),
   /** A read is over. Its stream was ended before this or, if the read failed, aborted. */
   z.object({
     t: z.literal('runner.read_end'),

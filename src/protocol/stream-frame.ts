@@ -14,7 +14,11 @@ export const FRAME_END = 3;
 /** The stream ended early. No payload; a control message has the reason. Either side may send it. */
 export const FRAME_ABORT = 4;
 
-export type StreamFrameKind = typeof FRAME_DATA | typeof FRAME_CREDIT | typeof FRAME_END | typeof FRAME_ABORT;
+export type StreamFrameKind =
+  | typeof FRAME_DATA
+  | typeof FRAME_CREDIT
+  | typeof FRAME_END
+  | typeof FRAME_ABORT;
 
 export interface StreamFrame {
   readonly kind: StreamFrameKind;
@@ -46,9 +50,11 @@ export function decodeStreamFrame(bytes: Uint8Array): StreamFrame | string {
   if (streamId < 1 || streamId > STREAM_ID_MAX) return `a stream id of ${streamId}`;
   const payload = bytes.subarray(STREAM_HEADER_BYTES);
   const size = payload.byteLength;
-  if (kind === FRAME_DATA && (size < 1 || size > STREAM_LARGE_CHUNK_BYTES_MAX)) return `a data frame of ${size} bytes`;
+  if (kind === FRAME_DATA && (size < 1 || size > STREAM_LARGE_CHUNK_BYTES_MAX))
+    return `a data frame of ${size} bytes`;
   if (kind === FRAME_CREDIT && size !== 4) return `a credit frame of ${size} bytes`;
-  if ((kind === FRAME_END || kind === FRAME_ABORT) && size !== 0) return `an end frame of ${size} bytes`;
+  if ((kind === FRAME_END || kind === FRAME_ABORT) && size !== 0)
+    return `an end frame of ${size} bytes`;
   return { kind, streamId, payload };
 }
 

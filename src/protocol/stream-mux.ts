@@ -56,7 +56,13 @@ abstract class StreamEnd<Handlers extends { readonly onAbort?: () => void }> {
   readonly #onClosed: () => void;
   #closed = false;
 
-  constructor(id: number, credit: number, send: SendFrame, handlers: Handlers, onClosed: () => void) {
+  constructor(
+    id: number,
+    credit: number,
+    send: SendFrame,
+    handlers: Handlers,
+    onClosed: () => void,
+  ) {
     this.id = id;
     this.credit = credit;
     this.handlers = handlers;
@@ -236,7 +242,8 @@ export class StreamMux {
 
   nextId(): number {
     do {
-      this.#lastId = this.#lastId + 2 > STREAM_ID_MAX ? (this.#lastId % 2 === 0 ? 2 : 1) : this.#lastId + 2;
+      this.#lastId =
+        this.#lastId + 2 > STREAM_ID_MAX ? (this.#lastId % 2 === 0 ? 2 : 1) : this.#lastId + 2;
     } while (this.#outgoing.has(this.#lastId) || this.#incoming.has(this.#lastId));
     return this.#lastId;
   }
@@ -244,7 +251,9 @@ export class StreamMux {
   /** @param creditBytes credit that the receiver gave in advance; with 0 the stream waits for a grant */
   openOutgoing(id: number, creditBytes: number, handlers: OutgoingHandlers): OutgoingStream {
     this.#assertFree(id);
-    const stream = new OutgoingStream(id, creditBytes, this.#send, handlers, () => this.#outgoing.delete(id));
+    const stream = new OutgoingStream(id, creditBytes, this.#send, handlers, () =>
+      this.#outgoing.delete(id),
+    );
     this.#outgoing.set(id, stream);
     if (this.#dead) stream.aborted();
     return stream;
@@ -253,7 +262,9 @@ export class StreamMux {
   /** @param grantedBytes credit that the sender got in a control message */
   openIncoming(id: number, grantedBytes: number, handlers: IncomingHandlers): IncomingStream {
     this.#assertFree(id);
-    const stream = new IncomingStream(id, grantedBytes, this.#send, handlers, () => this.#incoming.delete(id));
+    const stream = new IncomingStream(id, grantedBytes, this.#send, handlers, () =>
+      this.#incoming.delete(id),
+    );
     this.#incoming.set(id, stream);
     if (this.#dead) stream.aborted();
     return stream;
@@ -273,7 +284,8 @@ export class StreamMux {
     switch (kind) {
       case FRAME_DATA: {
         const stream = this.#incoming.get(streamId);
-        if (stream !== undefined && !stream.receive(payload)) return `stream ${streamId} sent more than its credit`;
+        if (stream !== undefined && !stream.receive(payload))
+          return `stream ${streamId} sent more than its credit`;
         return null;
       }
       case FRAME_END:
@@ -281,7 +293,9 @@ export class StreamMux {
         return null;
       case FRAME_CREDIT: {
         const granted = this.#outgoing.get(streamId)?.addCredit(creditOf(payload)) ?? true;
-        return granted ? null : `stream ${streamId} was granted more than ${STREAM_CREDIT_BYTES_MAX} bytes`;
+        return granted
+          ? null
+          : `stream ${streamId} was granted more than ${STREAM_CREDIT_BYTES_MAX} bytes`;
       }
       case FRAME_ABORT:
         this.#incoming.get(streamId)?.aborted();
@@ -303,8 +317,16 @@ export class StreamMux {
   }
 }
 
-export type JoinSource = { readonly mux: StreamMux; readonly id: number; readonly grantedBytes: number };
-export type JoinSink = { readonly mux: StreamMux; readonly id: number; readonly creditBytes: number };
+export type JoinSource = {
+  readonly mux: StreamMux;
+  readonly id: number;
+  readonly grantedBytes: number;
+};
+export type JoinSink = {
+  readonly mux: StreamMux;
+  readonly id: number;
+  readonly creditBytes: number;
+};
 export type JoinOutcome = 'ended' | 'source_lost' | 'sink_lost';
 
 /**

@@ -36,7 +36,10 @@ export interface BaseTimeouts {
   readonly stopGraceMs: number;
 }
 
-export const DEFAULT_TIMEOUTS: BaseTimeouts = { reconnectMs: 60 * MS_PER_SECOND, stopGraceMs: 5 * MS_PER_SECOND };
+export const DEFAULT_TIMEOUTS: BaseTimeouts = {
+  reconnectMs: 60 * MS_PER_SECOND,
+  stopGraceMs: 5 * MS_PER_SECOND,
+};
 
 export interface Timings extends BaseTimeouts {
   /** A node that refuses connections has gone down, and may be restarting: its jobs are lost after this. */

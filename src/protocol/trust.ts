@@ -108,5 +108,8 @@ const trustStatementsSchema = z.object({
 });
 export type TrustStatements = z.infer<typeof trustStatementsSchema>;
 
-export const trustMessageSchema = z.discriminatedUnion('t', [trustDigestSchema, trustStatementsSchema]);
+export const trustMessageSchema = z.discriminatedUnion('t', [
+  trustDigestSchema,
+  trustStatementsSchema,
+]);
 export type TrustMessage = z.infer<typeof trustMessageSchema>;

@@ -22,8 +22,17 @@ export type UpgradeResult = Omit<z.infer<typeof upgradeAnswerSchema>, 'kind'>;
 
 export const upgradeStepSchema = z.discriminatedUnion('step', [
   /** `build` is the hash of the package's folder `dist`. */
-  z.object({ step: z.literal('offer'), id, version: z.string().regex(/^[\w.+-]{1,64}$/), build: sha256 }),
-  z.object({ step: z.literal('part'), id, bytes: z.base64().max((UPGRADE_PART_BYTES_MAX / 3) * 4) }),
+  z.object({
+    step: z.literal('offer'),
+    id,
+    version: z.string().regex(/^[\w.+-]{1,64}$/),
+    build: sha256,
+  }),
+  z.object({
+    step: z.literal('part'),
+    id,
+    bytes: z.base64().max((UPGRADE_PART_BYTES_MAX / 3) * 4),
+  }),
   /** `sha256` covers all parts. The node restarts after its answer. */
   z.object({ step: z.literal('install'), id, sha256 }),
   z.object({ step: z.literal('result'), id }),
@@ -31,5 +40,7 @@ export const upgradeStepSchema = z.discriminatedUnion('step', [
 export type UpgradeStep = z.infer<typeof upgradeStepSchema>;
 
 /** The result that the installing process reports to its node's daemon. `by` is the admin's node. */
-export const upgradeEndSchema = upgradeAnswerSchema.omit({ kind: true }).extend({ id, by: z.string().max(64) });
+export const upgradeEndSchema = upgradeAnswerSchema
+  .omit({ kind: true })
+  .extend({ id, by: z.string().max(64) });
 export type UpgradeEnd = z.infer<typeof upgradeEndSchema>;

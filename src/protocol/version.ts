@@ -19,7 +19,8 @@ export interface ProtocolRange {
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 5 };
 /** Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has no version. */
-export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean => (link?.protocol ?? 4) < 4;
+export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
+  (link?.protocol ?? 4) < 4;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -47,7 +48,10 @@ export function mismatchText(theirs: ProtocolRange): string {
   return `speaks protocol ${protocolsText(theirs)}, this node ${protocolsText(PROTOCOLS)}; ${older}`;
 }
 
-const updateAdvice = (place: string, command = (words: string): string => `meshwork ${words}`): string =>
+const updateAdvice = (
+  place: string,
+  command = (words: string): string => `meshwork ${words}`,
+): string =>
   `install the newest meshwork ${place}, then run \`${command('restart')}\`; jobs run on`;
 
 /** For nodes that claim version 1 but refuse its messages, because they were built before the first release. */
@@ -121,7 +125,11 @@ export const LATER_FIELDS: LaterFields = {
 };
 
 /** The message without fields that a node of that version does not know. */
-export function messageFor(protocol: number, message: object, later: LaterFields = LATER_FIELDS): object {
+export function messageFor(
+  protocol: number,
+  message: object,
+  later: LaterFields = LATER_FIELDS,
+): object {
   if (protocol >= PROTOCOLS.newest) return message;
   const type = 't' in message ? String(message.t) : '';
   const unknown = Object.entries(later).flatMap(([version, fields]) =>
@@ -136,5 +144,7 @@ function withoutField(value: object, path: readonly string[]): object {
   if (!Object.hasOwn(value, name)) return value;
   const { [name]: field, ...rest } = value as Record<string, unknown>;
   if (inner.length === 0) return rest;
-  return typeof field === 'object' && field !== null ? { ...rest, [name]: withoutField(field, inner) } : value;
+  return typeof field === 'object' && field !== null
+    ? { ...rest, [name]: withoutField(field, inner) }
+    : value;
 }

@@ -60,7 +60,9 @@ function asTable(text: string): unknown {
 }
 
 /** Units that people may write in a setting. The first word of a setting's description selects the entry. */
-const UNITS: Readonly<Record<string, { readonly example: string; readonly read: (text: string) => number | null }>> = {
+const UNITS: Readonly<
+  Record<string, { readonly example: string; readonly read: (text: string) => number | null }>
+> = {
   bytes: {
     example: '"2GB"',
     read: (text) => {
@@ -91,7 +93,10 @@ function numberNote(kind: string, min: number, max: number, what: string): Setti
 
 /** The schema of a whole number. If `what` begins with a key of UNITS, a text such as `"10min"` is accepted, too. */
 const integer = (min: number, max: number, fallback: number, what: string) =>
-  withNote(z.int().min(min).max(max).default(fallback), numberNote('a whole number', min, max, what));
+  withNote(
+    z.int().min(min).max(max).default(fallback),
+    numberNote('a whole number', min, max, what),
+  );
 const decimal = (min: number, max: number, fallback: number, what: string) =>
   withNote(z.number().min(min).max(max).default(fallback), numberNote('a number', min, max, what));
 const flag = (fallback: boolean) =>
@@ -100,7 +105,10 @@ const optionalText = (schema: z.ZodString, accepts: string) =>
   withNote(schema.default(''), { accepts, fromText: asText });
 
 const list = <T>(item: z.ZodType<T, string>, max: number, what: string, fallback: T[] = []) =>
-  withNote(z.array(item).max(max).default(fallback), { accepts: `a list of at most ${max} ${what}`, fromText: asList });
+  withNote(z.array(item).max(max).default(fallback), {
+    accepts: `a list of at most ${max} ${what}`,
+    fromText: asList,
+  });
 
 function choice<const T extends readonly [string, ...string[]]>(values: T, fallback: T[number]) {
   const accepts = `one of ${values.map((value) => `"${value}"`).join(', ')}`;
@@ -159,7 +167,8 @@ const topLevel = {
 };
 
 /** A table of config.toml. It may be absent, since each of its settings has a default. */
-const section = <Shape extends z.ZodRawShape>(shape: Shape) => z.strictObject(shape).prefault({} as never);
+const section = <Shape extends z.ZodRawShape>(shape: Shape) =>
+  z.strictObject(shape).prefault({} as never);
 
 const sections = {
   overloaded: section({
@@ -172,30 +181,47 @@ const sections = {
     allow: patterns('words that a command may begin with'),
     deny: patterns('words that no command may begin with'),
     accept: withNote(
-      z.union([z.enum(['members', 'none']), z.array(roleOrNode).max(CONFIG_LIST_MAX)]).default('members'),
+      z
+        .union([z.enum(['members', 'none']), z.array(roleOrNode).max(CONFIG_LIST_MAX)])
+        .default('members'),
       {
         accepts: `"members", "none", or a list of roles (${ROLES.join(', ')}) and whole node ids`,
         fromText: (text) => (text === 'members' || text === 'none' ? text : asList(text)),
       },
     ),
-    user: optionalText(z.string().max(256), '"" (the user of the daemon) or the name of an account'),
+    user: optionalText(
+      z.string().max(256),
+      '"" (the user of the daemon) or the name of an account',
+    ),
     cwd_root: optionalText(
       pathText.refine((text) => text === '' || isAbsolutePath(text)),
       '"" or the folder that commands must run in or below, an absolute path',
     ),
-    env_allow: list(variablePattern, CONFIG_LIST_MAX, 'names of variables, each possibly with a * at its end', ['*']),
+    env_allow: list(
+      variablePattern,
+      CONFIG_LIST_MAX,
+      'names of variables, each possibly with a * at its end',
+      ['*'],
+    ),
     timeout_max_s: integer(0, SECONDS_MAX, 0, 'seconds, 0 = no limit'),
     output_max_bytes: integer(0, 1024 * GIB, 0, 'bytes of stdout and of stderr, 0 = no limit'),
     stop_grace_s: decimal(0, STOP_GRACE_S_MAX, STOP_GRACE_S_MAX, 'seconds'),
     contain: choice(['auto', 'off'], 'auto'),
     launcher: withNote(
-      z.union([z.enum(['', 'slurm']), z.array(launcherWord).min(1).max(LAUNCHER_WORDS_MAX)]).default(''),
+      z
+        .union([z.enum(['', 'slurm']), z.array(launcherWord).min(1).max(LAUNCHER_WORDS_MAX)])
+        .default(''),
       {
-        accepts: '"" (commands run on this machine), "slurm", or a list of a program and its options, such as ["qrsh"]',
+        accepts:
+          '"" (commands run on this machine), "slurm", or a list of a program and its options, such as ["qrsh"]',
         fromText: (text) => (text.includes(',') ? asList(text) : text),
       },
     ),
-    launcher_options: list(launcherWord, LAUNCHER_WORDS_MAX, 'words for the launcher, such as "--partition=short"'),
+    launcher_options: list(
+      launcherWord,
+      LAUNCHER_WORDS_MAX,
+      'words for the launcher, such as "--partition=short"',
+    ),
   }),
   classes: section({
     bound: patterns('words that a command begins with'),
@@ -213,7 +239,12 @@ const sections = {
     reconnect_s: decimal(1, 86_400, DEFAULT_TIMEOUTS.reconnectMs / MS_PER_SECOND, 'seconds'),
     terminal_reconnect_s: decimal(1, 604_800, 43_200, 'seconds'),
     output_max_bytes: integer(MIB, 1024 * GIB, 512 * MIB, 'bytes of output kept of one job'),
-    keep_max_bytes: integer(MIB, 1024 * GIB, 4 * GIB, 'bytes of output kept of all jobs that have ended'),
+    keep_max_bytes: integer(
+      MIB,
+      1024 * GIB,
+      4 * GIB,
+      'bytes of output kept of all jobs that have ended',
+    ),
     keep_days: integer(1, 3650, 7, 'days'),
     keep_max: integer(10, 100_000, 10_000, 'jobs that have ended'),
   }),
@@ -249,7 +280,10 @@ export const configSchema = z.strictObject({ ...topLevel, ...sections });
 export type Config = z.infer<typeof configSchema>;
 
 export const timingsOfConfig = ({ jobs, exec }: Config): Timings =>
-  timingsOf({ reconnectMs: jobs.reconnect_s * MS_PER_SECOND, stopGraceMs: exec.stop_grace_s * MS_PER_SECOND });
+  timingsOf({
+    reconnectMs: jobs.reconnect_s * MS_PER_SECOND,
+    stopGraceMs: exec.stop_grace_s * MS_PER_SECOND,
+  });
 
 export interface Setting extends SettingNote {
   readonly path: readonly [string] | readonly [string, string];

@@ -23,12 +23,25 @@ export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
 
 /** What Node.js is given to run a daemon, by `up` or by the system's service manager. */
 export function daemonArguments(cliPath: string, home: Home, flags: readonly string[]): string[] {
-  return [YOUNG_SPACE, OLD_SPACE, GROWTH, SWEEPING, cliPath, '--home', home.path, 'up', '--foreground', ...flags];
+  return [
+    YOUNG_SPACE,
+    OLD_SPACE,
+    GROWTH,
+    SWEEPING,
+    cliPath,
+    '--home',
+    home.path,
+    'up',
+    '--foreground',
+    ...flags,
+  ];
 }
 
 export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
   const ours = Object.entries(env).filter(([name]) => name.startsWith('MESHWORK_'));
-  return Object.fromEntries(ours.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
+  return Object.fromEntries(
+    ours.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])),
+  );
 }
 
 /** Options of which only the last occurrence counts. For `--label`, the last occurrence of each key counts. */

@@ -3,7 +3,14 @@ import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync }
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { MeshError, messageOf, nullOn, cliCommand, parseJson, systemCodeOf } from '../util/index.ts';
+import {
+  MeshError,
+  messageOf,
+  nullOn,
+  cliCommand,
+  parseJson,
+  systemCodeOf,
+} from '../util/index.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNREADABLE } from '../platform/if-there.ts';
@@ -50,7 +57,10 @@ const DEPTH_MAX = 4;
 /** The pid of the process of this machine that holds the lock; null if there is none. @throws MeshError `io` */
 export function holderOf(path: string): number | null {
   const holder = readHolder(path);
-  const isHere = holder !== null && holder.boot === system.bootId() && holder.pid_namespace === readPidNamespace();
+  const isHere =
+    holder !== null &&
+    holder.boot === system.bootId() &&
+    holder.pid_namespace === readPidNamespace();
   return isHere && system.isStillRunning(holder.pid, holder.start) ? holder.pid : null;
 }
 
@@ -58,7 +68,11 @@ export function holderOf(path: string): number | null {
  * Takes the lock, also from a holder that no longer runs. Does not wait for a living one.
  * @param depth above 0 for locks that protect the removal of locks @throws MeshError `already_running`, `io`
  */
-export async function acquireLock(path: string, options: LockOptions = {}, depth = 0): Promise<Lock> {
+export async function acquireLock(
+  path: string,
+  options: LockOptions = {},
+  depth = 0,
+): Promise<Lock> {
   const self = describeSelf(path);
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     if (createLockFile(path, self)) return { release: () => release(path, self) };
@@ -68,12 +82,22 @@ export async function acquireLock(path: string, options: LockOptions = {}, depth
     if (depth >= DEPTH_MAX) break;
     await takeOver(path, holder, options, depth);
   }
-  throw new MeshError('already_running', `The lock ${path} keeps changing hands: another daemon is starting there.`);
+  throw new MeshError(
+    'already_running',
+    `The lock ${path} keeps changing hands: another daemon is starting there.`,
+  );
 }
 
 /** Removes the lock file of a dead holder, see L2. The caller still has to take the lock. */
-async function takeOver(path: string, dead: Holder, options: LockOptions, depth: number): Promise<void> {
-  const removalLock = await acquireLock(`${path}.${dead.nonce}`, options, depth + 1).catch(nullOn('already_running'));
+async function takeOver(
+  path: string,
+  dead: Holder,
+  options: LockOptions,
+  depth: number,
+): Promise<void> {
+  const removalLock = await acquireLock(`${path}.${dead.nonce}`, options, depth + 1).catch(
+    nullOn('already_running'),
+  );
   // Another process is removing the dead holder's file right now.
   if (removalLock === null) return new Promise((resolve) => setImmediate(resolve));
   try {
@@ -131,10 +155,16 @@ async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promi
     // After a reboot the holder is dead. A Mac changes its host name with the network, so another name means another
     // machine only if the disk may be shared.
     if (holder.host === self.host) return false;
-    return holder.is_shared === true || self.is_shared === true || ((await options.holderAnswers?.()) ?? false);
+    return (
+      holder.is_shared === true ||
+      self.is_shared === true ||
+      ((await options.holderAnswers?.()) ?? false)
+    );
   }
   if (holder.pid_namespace !== self.pid_namespace) return (await options.holderAnswers?.()) ?? true;
-  return holder.start === '' ? system.process(holder.pid) !== null : system.isStillRunning(holder.pid, holder.start);
+  return holder.start === ''
+    ? system.process(holder.pid) !== null
+    : system.isStillRunning(holder.pid, holder.start);
 }
 
 function release(path: string, holder: Holder): void {
@@ -143,9 +173,12 @@ function release(path: string, holder: Holder): void {
 
 function alreadyRunning(path: string, holder: Holder, self: Holder): MeshError {
   const isHere =
-    holder.host === self.host || (holder.boot === self.boot && holder.pid_namespace === self.pid_namespace);
+    holder.host === self.host ||
+    (holder.boot === self.boot && holder.pid_namespace === self.pid_namespace);
   const elsewhere = isHere ? '' : ` on ${holder.host}, as far as can be told from here`;
-  const remedy = isHere ? `Use it, or end it with \`${cliCommand('down')}\`.` : `If none does, remove ${path}.`;
+  const remedy = isHere
+    ? `Use it, or end it with \`${cliCommand('down')}\`.`
+    : `If none does, remove ${path}.`;
   const text = `A daemon (pid ${holder.pid}) already runs on this MESHWORK_HOME${elsewhere}: ${path}. ${remedy}`;
   return new MeshError('already_running', text);
 }

@@ -91,9 +91,11 @@ const NAMED_BY_ID = [
 ];
 
 /** These are there before a node's first start has ended. Their readers refuse a file that somebody else has written. */
-const OF_A_START = /^(service\.json(\.tmp)?|daemon\.lock(\.[0-9a-f]{16})*|daemon\.lock(\.[0-9a-f]{16})+\.new)$/;
+const OF_A_START =
+  /^(service\.json(\.tmp)?|daemon\.lock(\.[0-9a-f]{16})*|daemon\.lock(\.[0-9a-f]{16})+\.new)$/;
 /** Clients write these without a node: the report of a start that failed, the record of folders, and the shims. */
-const OF_CLIENTS = /^((daemon\.start|made-folders)(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
+const OF_CLIENTS =
+  /^((daemon\.start|made-folders)(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
 /** `audit.segments` allows a thousand. */
 const AUDIT_SEGMENT = /^audit\.log\.([1-9]\d{0,2}|1000)$/;
 /** All that `saveName` writes into a new file. Any other line of the settings is the user's. */
@@ -101,7 +103,8 @@ const ONLY_A_NAME = /^name = "[\w.-]+"\n$/;
 
 const MISSING = ['ENOENT', 'ENOTDIR'];
 const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), MISSING) ?? [];
-const isFolder = (path: string): boolean => ifThere(() => lstatSync(path).isDirectory(), MISSING) === true;
+const isFolder = (path: string): boolean =>
+  ifThere(() => lstatSync(path).isDirectory(), MISSING) === true;
 const isNodeFile = (path: string): boolean => NODE_FILES.has(path.replace(DRAFT_ENDING, ''));
 const isNamedById = (path: string): boolean => NAMED_BY_ID.some((form) => form.test(path));
 
@@ -115,14 +118,20 @@ export const isTreeOrShelf = (path: string): boolean => /^workspaces\/(for|proje
 /** The names at the top of the home that a node has to read and write. */
 export const topNamesInUse = (home: string): string[] =>
   namesIn(home).filter(
-    (name) => isNodePath(name) || SHARED_FOLDERS.includes(name) || OF_A_START.test(name) || OF_CLIENTS.test(name),
+    (name) =>
+      isNodePath(name) ||
+      SHARED_FOLDERS.includes(name) ||
+      OF_A_START.test(name) ||
+      OF_CLIENTS.test(name),
   );
 
 /** Lists the entries of the home, with those of each shared folder in its place. All are relative to the home. */
 function entriesOf(home: string, folder = ''): string[] {
   return namesIn(join(home, folder))
     .map((name) => join(folder, name))
-    .flatMap((path) => (SHARED_FOLDERS.includes(path) && canList(join(home, path)) ? entriesOf(home, path) : [path]));
+    .flatMap((path) =>
+      SHARED_FOLDERS.includes(path) && canList(join(home, path)) ? entriesOf(home, path) : [path],
+    );
 }
 
 const canList = (folder: string): boolean => ifThere(() => readdirSync(folder), MISSING) !== null;
@@ -142,7 +151,8 @@ export function takenPaths(home: string): string[] {
 /** Rotation numbers the segments from 1 and leaves no gap, so a file behind a gap is none of them. */
 function auditSegments(entries: readonly string[]): string[] {
   const segments: string[] = [];
-  while (entries.includes(`audit.log.${segments.length + 1}`)) segments.push(`audit.log.${segments.length + 1}`);
+  while (entries.includes(`audit.log.${segments.length + 1}`))
+    segments.push(`audit.log.${segments.length + 1}`);
   return segments;
 }
 
@@ -156,20 +166,25 @@ export function writtenPaths(home: string, isOfNode: boolean): string[] {
   const segments = auditSegments(entries);
   const isWritten = (path: string): boolean => {
     if (OF_CLIENTS.test(path)) return true;
-    if (path === 'shims/rules' || path === 'shims/locks') return entries.includes('shims/meshwork-shim');
+    if (path === 'shims/rules' || path === 'shims/locks')
+      return entries.includes('shims/meshwork-shim');
     if (!isOfNode) return false;
     if (isFolder(join(home, path))) return NODE_FOLDERS.has(path) || isNamedById(path);
-    return isNodeFile(path) || isNamedById(path) || OF_A_START.test(path) || segments.includes(path);
+    return (
+      isNodeFile(path) || isNamedById(path) || OF_A_START.test(path) || segments.includes(path)
+    );
   };
   const written = entries.filter(isWritten);
   // Beside other files of the user, even such a line may be theirs.
-  const isConfigLast = isOfNode && entries.includes(CONFIG) && written.length === entries.length - 1;
+  const isConfigLast =
+    isOfNode && entries.includes(CONFIG) && written.length === entries.length - 1;
   if (isConfigLast && holdsOnlyAName(join(home, CONFIG))) written.push(CONFIG);
   return written.toSorted((a, b) => turnOf(a) - turnOf(b));
 }
 
 const holdsOnlyAName = (file: string): boolean =>
-  lstatSync(file).isFile() && ONLY_A_NAME.test(ifThere(() => readFileSync(file, 'utf8'), ['EACCES']) ?? '');
+  lstatSync(file).isFile() &&
+  ONLY_A_NAME.test(ifThere(() => readFileSync(file, 'utf8'), ['EACCES']) ?? '');
 
 function turnOf(path: string): number {
   if (path.startsWith('identity')) return 0;

@@ -99,12 +99,20 @@ export function homeAt(path: string): Home {
 }
 
 /** `--home`, else MESHWORK_HOME, else the platform's folder for data, such as `~/.local/share/meshwork`. */
-export function resolveHome(flag: string | undefined, env: Readonly<Record<string, string | undefined>>): Home {
-  if (flag === '') throw new MeshError('bad_argument', '--home is empty: give the folder that the node shall own.');
+export function resolveHome(
+  flag: string | undefined,
+  env: Readonly<Record<string, string | undefined>>,
+): Home {
+  if (flag === '')
+    throw new MeshError(
+      'bad_argument',
+      '--home is empty: give the folder that the node shall own.',
+    );
   return homeAt(flag || env['MESHWORK_HOME'] || envPaths('meshwork', { suffix: '' }).data);
 }
 
-export const isDefaultHome = ({ path }: Pick<Home, 'path'>): boolean => path === resolveHome(undefined, {}).path;
+export const isDefaultHome = ({ path }: Pick<Home, 'path'>): boolean =>
+  path === resolveHome(undefined, {}).path;
 
 const WRITABLE_BY_OTHERS = 0o002;
 
@@ -124,7 +132,10 @@ export function ensureHome(home: Home): void {
     const stats = statSync(home.path);
     if (!stats.isDirectory()) throw notWritable(home, 'is not a folder');
     if ((stats.mode & WRITABLE_BY_OTHERS) !== 0) {
-      throw notWritable(home, `can be written by everybody (mode ${(stats.mode & 0o7777).toString(8)})`);
+      throw notWritable(
+        home,
+        `can be written by everybody (mode ${(stats.mode & 0o7777).toString(8)})`,
+      );
     }
     accessSync(home.path, constants.R_OK | constants.W_OK | constants.X_OK);
     // config.toml is not among them. It may belong to somebody else, for example where an administrator provides it.
@@ -133,7 +144,11 @@ export function ensureHome(home: Home): void {
     noteMadeFolders(home, missingAbove);
   } catch (error) {
     if (error instanceof MeshError) throw error;
-    throw notWritable(home, `cannot be made or written (${systemCodeOf(error) || messageOf(error)})`, error);
+    throw notWritable(
+      home,
+      `cannot be made or written (${systemCodeOf(error) || messageOf(error)})`,
+      error,
+    );
   }
 }
 
@@ -159,7 +174,10 @@ const isOfNode = (home: Home): boolean => isDefaultHome(home) || hasRunIn(home.p
 export function requireFreeNames(home: Home): void {
   const taken = hasNode(home) || isOfNode(home) ? [] : takenPaths(home.path);
   if (taken.length > 0)
-    throw notWritable(home, `has no node, but has ${namesOf(taken)}, where a node keeps its own files`);
+    throw notWritable(
+      home,
+      `has no node, but has ${namesOf(taken)}, where a node keeps its own files`,
+    );
 }
 
 /** The paths that meshwork has written, relative to MESHWORK_HOME, which may be a folder of the user's. */
@@ -172,7 +190,8 @@ export function uncheckedWork(home: Home): string | null {
   return `${what}, and the node has no key: \`${cliCommand('up')}\` starts a new node that can check them`;
 }
 
-const isUsersHome = ({ path }: Home): boolean => ifThere(() => realpathSync(path) === realpathSync(homedir())) === true;
+const isUsersHome = ({ path }: Home): boolean =>
+  ifThere(() => realpathSync(path) === realpathSync(homedir())) === true;
 
 /** Removes what meshwork has written, the key first. @returns why the folder itself stays; null if it is gone, too */
 export function removeHome(home: Home): string | null {
@@ -190,12 +209,18 @@ export function removeHome(home: Home): string | null {
   const paths = nodeOwnedPaths(home);
   for (const path of paths) {
     // After a fault the journals stay, by which the next try knows that a node has run here.
-    if (faults.length === 0 || !JOURNALS.includes(path)) remove(() => removeTree(join(home.path, path)));
+    if (faults.length === 0 || !JOURNALS.includes(path))
+      remove(() => removeTree(join(home.path, path)));
   }
   if (wasOfNode) remove(() => removePlainPath(home.trees));
-  const used = SHARED_FOLDERS.filter((folder) => wasOfNode || paths.some((path) => dirname(path) === folder));
+  const used = SHARED_FOLDERS.filter(
+    (folder) => wasOfNode || paths.some((path) => dirname(path) === folder),
+  );
   for (const folder of used)
-    ifThere(() => rmdirSync(join(home.path, folder)), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EACCES', 'EPERM']);
+    ifThere(
+      () => rmdirSync(join(home.path, folder)),
+      ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EACCES', 'EPERM'],
+    );
   const [fault] = faults;
   if (fault !== undefined)
     throw new MeshError('io', `not all of ${home.path} could be removed: ${fault.message}`, fault);
@@ -252,7 +277,10 @@ export function socketAddress(path: string): string {
   if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
   const remedy = 'Give a shorter folder with --home or MESHWORK_HOME.';
   if (!system.hasProc) {
-    throw new MeshError('limit', `The socket path ${path} is longer than ${SOCKET_PATH_BYTES_MAX} bytes. ${remedy}`);
+    throw new MeshError(
+      'limit',
+      `The socket path ${path} is longer than ${SOCKET_PATH_BYTES_MAX} bytes. ${remedy}`,
+    );
   }
   const address = `/proc/self/fd/${folderDescriptor(dirname(path))}/${basename(path)}`;
   if (Buffer.byteLength(address) > SOCKET_PATH_BYTES_MAX) {
@@ -273,14 +301,21 @@ function folderDescriptor(folder: string): number {
       closeSync(open);
     }
     if (openFolders.size >= OPEN_FOLDERS_MAX) {
-      throw new MeshError('limit', `More than ${OPEN_FOLDERS_MAX} folders with long socket paths are in use.`);
+      throw new MeshError(
+        'limit',
+        `More than ${OPEN_FOLDERS_MAX} folders with long socket paths are in use.`,
+      );
     }
     const descriptor = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
     openFolders.set(folder, descriptor);
     return descriptor;
   } catch (error) {
     if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) throw error;
-    throw new MeshError('daemon_not_running', `The folder ${folder} does not exist: no daemon runs there.`, error);
+    throw new MeshError(
+      'daemon_not_running',
+      `The folder ${folder} does not exist: no daemon runs there.`,
+      error,
+    );
   }
 }
 
@@ -331,9 +366,15 @@ export function homeRisk(path: string): HomeRisk | null {
     if ((stats.mode & STICKY) !== 0 && !isHome) continue;
     const sudo = stats.uid === uid ? '' : 'sudo ';
     if ((stats.mode & BY_ALL) !== 0)
-      return { what: `every account may write to ${folder}`, remedy: `${sudo}chmod o-w '${folder}'` };
+      return {
+        what: `every account may write to ${folder}`,
+        remedy: `${sudo}chmod o-w '${folder}'`,
+      };
     if ((stats.mode & BY_GROUP) !== 0 && isSharedGroup(stats.gid, uid))
-      return { what: `group ${stats.gid} may write to ${folder}`, remedy: `${sudo}chmod g-w '${folder}'` };
+      return {
+        what: `group ${stats.gid} may write to ${folder}`,
+        remedy: `${sudo}chmod g-w '${folder}'`,
+      };
   }
   return null;
 }
@@ -342,7 +383,8 @@ export function homeRisk(path: string): HomeRisk | null {
 function realPath(path: string): string {
   const above = dirname(path);
   return (
-    ifThere(() => realpathSync(path), NO_ACCESS) ?? (above === path ? path : join(realPath(above), basename(path)))
+    ifThere(() => realpathSync(path), NO_ACCESS) ??
+    (above === path ? path : join(realPath(above), basename(path)))
   );
 }
 
@@ -351,9 +393,13 @@ function isSharedGroup(gid: number, uid: number): boolean {
   // macOS keeps its accounts elsewhere, and has them all in one group.
   if (!system.hasAccountFiles) return true;
   const lines = (file: string): string[][] =>
-    (ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '').split('\n').map((line) => line.split(':'));
+    (ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '')
+      .split('\n')
+      .map((line) => line.split(':'));
   const accounts = lines('/etc/passwd');
-  const trusted = new Set(accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name));
+  const trusted = new Set(
+    accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name),
+  );
   const group = lines('/etc/group').find(([, , id]) => id === String(gid));
   // The group may come from a directory service such as LDAP. There, a user's private group has the user's number.
   if (group === undefined) return gid !== uid;

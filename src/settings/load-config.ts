@@ -7,12 +7,22 @@
 // The settings of a project, in .meshwork.toml, are read by `src/sync/origin/project-settings.ts`.
 
 import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
-import { type Config, configSchema, SECTION_NAMES, type Setting, SETTINGS } from './config-schema.ts';
+import {
+  type Config,
+  configSchema,
+  SECTION_NAMES,
+  type Setting,
+  SETTINGS,
+} from './config-schema.ts';
 import type { KnownSettings, Table } from './toml-file.ts';
 import { didYouMean, describeFault, readSettingsFile, tableOf, valueAt } from './toml-file.ts';
 
 /** Variables with the prefix `MESHWORK_` that are not settings. */
-const OTHER_VARIABLES: ReadonlySet<string> = new Set(['MESHWORK_HOME', 'MESHWORK_FACTS_FILE', 'MESHWORK_JOB_ID']);
+const OTHER_VARIABLES: ReadonlySet<string> = new Set([
+  'MESHWORK_HOME',
+  'MESHWORK_FACTS_FILE',
+  'MESHWORK_JOB_ID',
+]);
 const PREFIX = 'MESHWORK_';
 /** The most jobs that a cluster is given at once, unless `slots` says otherwise. */
 const CLUSTER_SLOTS_MAX = 64;
@@ -47,13 +57,18 @@ export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFl
 /** The node's name: the setting, else the host name without its domain, with other characters replaced. */
 export function nodeName(config: Config, host: string): string {
   if (config.name !== '') return config.name;
-  const fit = (host.split('.')[0] ?? '').replace(/[^A-Za-z0-9._-]+/g, '-').slice(0, NODE_NAME_CHARS_MAX);
+  const fit = (host.split('.')[0] ?? '')
+    .replace(/[^A-Za-z0-9._-]+/g, '-')
+    .slice(0, NODE_NAME_CHARS_MAX);
   return isNodeName(fit) && /[A-Za-z0-9]/.test(fit) ? fit : 'node';
 }
 
 export function slotCount(config: Config, cores: number): number {
   if (config.slots !== 'auto') return config.slots;
-  return Math.min(config.exec.launcher === '' ? Infinity : CLUSTER_SLOTS_MAX, Math.max(1, Math.ceil(cores)));
+  return Math.min(
+    config.exec.launcher === '' ? Infinity : CLUSTER_SLOTS_MAX,
+    Math.max(1, Math.ceil(cores)),
+  );
 }
 
 const KNOWN: KnownSettings = {
@@ -71,21 +86,32 @@ const FLAG_NAMES: Readonly<Record<string, string>> = {
   labels: '--label',
 };
 
-function readVariables(env: Readonly<Record<string, string | undefined>>): { values: Table; warnings: string[] } {
+function readVariables(env: Readonly<Record<string, string | undefined>>): {
+  values: Table;
+  warnings: string[];
+} {
   const byVariable = new Map([...SETTINGS].map(([key, setting]) => [variableOf(key), setting]));
   const variables = [...byVariable.keys()];
   const values: Record<string, unknown> = {};
   const warnings: string[] = [];
   for (const [variable, text] of Object.entries(env)) {
-    if (!variable.startsWith(PREFIX) || text === undefined || OTHER_VARIABLES.has(variable)) continue;
+    if (!variable.startsWith(PREFIX) || text === undefined || OTHER_VARIABLES.has(variable))
+      continue;
     const setting = byVariable.get(variable);
     if (setting !== undefined) put(values, setting.path, text);
-    else warnings.push(`the variable ${variable} is no setting and is ignored${didYouMean(variable, variables)}`);
+    else
+      warnings.push(
+        `the variable ${variable} is no setting and is ignored${didYouMean(variable, variables)}`,
+      );
   }
   return { values: parseTexts(values), warnings };
 }
 
-function put(values: Record<string, unknown>, [first, second]: Setting['path'], value: unknown): void {
+function put(
+  values: Record<string, unknown>,
+  [first, second]: Setting['path'],
+  value: unknown,
+): void {
   values[first] = second === undefined ? value : { ...tableOf(values[first]), [second]: value };
 }
 
@@ -104,7 +130,8 @@ const variableOf = (key: string): string => `${PREFIX}${key.toUpperCase().replac
 function merge(base: Table, overrides: Table): Table {
   const merged: Record<string, unknown> = { ...base, ...overrides };
   for (const section of SECTION_NAMES) {
-    if (section in overrides) merged[section] = { ...tableOf(base[section]), ...tableOf(overrides[section]) };
+    if (section in overrides)
+      merged[section] = { ...tableOf(base[section]), ...tableOf(overrides[section]) };
   }
   return merged;
 }
@@ -115,9 +142,12 @@ function mergeFlags(values: Table, flags: ConfigFlags): Table {
     if (flags[key] !== undefined) merged[key] = flags[key];
   }
   if (flags.peers !== undefined && flags.peers.length > 0) {
-    merged['peers'] = [...new Set([...(Array.isArray(values['peers']) ? values['peers'] : []), ...flags.peers])];
+    merged['peers'] = [
+      ...new Set([...(Array.isArray(values['peers']) ? values['peers'] : []), ...flags.peers]),
+    ];
   }
-  if (flags.labels !== undefined) merged['labels'] = { ...tableOf(values['labels']), ...flags.labels };
+  if (flags.labels !== undefined)
+    merged['labels'] = { ...tableOf(values['labels']), ...flags.labels };
   return merged;
 }
 
@@ -129,6 +159,7 @@ function check(values: Table, placeOf: (key: string) => string): Config {
 }
 
 function badConfig(what: string): MeshError {
-  const remedy = 'Correct it and try again: config/meshwork.example.toml of the package shows every setting';
+  const remedy =
+    'Correct it and try again: config/meshwork.example.toml of the package shows every setting';
   return new MeshError('bad_config', `${what}${what.endsWith('?') ? '' : '.'} ${remedy}`);
 }

@@ -12,10 +12,12 @@ type WithRecord = { readonly madeFolders: string };
 
 const STAYS = [...UNREADABLE, 'ENOTEMPTY', 'EEXIST', 'EBUSY', 'EROFS'];
 
-const textOf = (folders: readonly string[]): string => folders.map((folder) => `${folder}\n`).join('');
+const textOf = (folders: readonly string[]): string =>
+  folders.map((folder) => `${folder}\n`).join('');
 
 /** The folder and those above it, as far as they don't exist. Ask this before making it. */
-export const missingFolders = (folder: string): string[] => withParents(folder).filter((path) => !existsSync(path));
+export const missingFolders = (folder: string): string[] =>
+  withParents(folder).filter((path) => !existsSync(path));
 
 /** Records those of `missingFolders` that exist now. MESHWORK_HOME must exist. */
 export function noteMadeFolders({ madeFolders }: WithRecord, wereMissing: readonly string[]): void {
@@ -30,7 +32,8 @@ export function readMadeFolders({ madeFolders }: WithRecord): string[] {
 
 /** Removes those that are empty, the deepest first. @returns those that stay */
 export function removeEmptyFolders(folders: readonly string[]): string[] {
-  for (const folder of folders.toSorted((a, b) => b.length - a.length)) ifThere(() => rmdirSync(folder), STAYS);
+  for (const folder of folders.toSorted((a, b) => b.length - a.length))
+    ifThere(() => rmdirSync(folder), STAYS);
   return folders.filter((folder) => existsSync(folder));
 }
 
@@ -40,7 +43,8 @@ export function tidyMadeFolders(home: WithRecord): void {
   if (made.length === 0) return;
   const left = removeEmptyFolders(made);
   const folder = dirname(home.madeFolders);
-  const isOnlyForRecord = readdirSync(folder).length === 1 && left.every((one) => isAtOrBelow(one, folder));
+  const isOnlyForRecord =
+    readdirSync(folder).length === 1 && left.every((one) => isAtOrBelow(one, folder));
   if (left.length > 0 && !isOnlyForRecord) return replaceFile(home.madeFolders, textOf(left));
   rmSync(home.madeFolders);
   removeEmptyFolders(left);

@@ -21,7 +21,10 @@ export function saveName(file: string, name: string): void {
   for (const edited of editsOf(normalisedText(bytes), `name = "${name}"`)) {
     const after = parseSettingsBytes(file, edited);
     if (!after.ok || !isDeepStrictEqual({ ...after.value }, wanted)) continue;
-    return replaceFile(file, Buffer.from(bytes.startsWith(UTF8_MARK) ? UTF8_MARK + edited : edited, 'latin1'));
+    return replaceFile(
+      file,
+      Buffer.from(bytes.startsWith(UTF8_MARK) ? UTF8_MARK + edited : edited, 'latin1'),
+    );
   }
   throw notSaved(`${file} sets the name on several lines`, name);
 }
@@ -32,9 +35,13 @@ function* editsOf(text: string, setting: string): Generator<string> {
   yield `${line}\n${text}`;
   const lines = text.split('\n');
   for (const [at, old] of lines.entries()) {
-    if (old.includes('name') && !old.trimStart().startsWith('#')) yield lines.with(at, line).join('\n');
+    if (old.includes('name') && !old.trimStart().startsWith('#'))
+      yield lines.with(at, line).join('\n');
   }
 }
 
 const notSaved = (fault: string, name: string): MeshError =>
-  new MeshError('bad_config', `${fault}. The file was not changed: write name = "${name}" into it to keep that name`);
+  new MeshError(
+    'bad_config',
+    `${fault}. The file was not changed: write name = "${name}" into it to keep that name`,
+  );

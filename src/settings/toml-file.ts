@@ -34,7 +34,9 @@ export function readSettingsFile(file: string): ReadResult {
     start = closing(openSync(file, constants.O_RDONLY | constants.O_NONBLOCK), (fd) => {
       const stats = fstatSync(fd);
       const isWhole = stats.size <= SETTINGS_FILE_BYTES_MAX;
-      return stats.isFile() ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole } : null;
+      return stats.isFile()
+        ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole }
+        : null;
     });
   } catch (error) {
     return readFailure(file, error);
@@ -150,9 +152,11 @@ export function describeFault(
   const [first = ''] = path;
   const name = [path.slice(0, 2).join('.'), first].find((candidate) => accepts.has(candidate));
   const given = shownValue(valueAt(values, name?.split('.') ?? path));
-  if (name === undefined) return `${placeOf(first)} = ${given}: must be a table, written as [${first}]`;
+  if (name === undefined)
+    return `${placeOf(first)} = ${given}: must be a table, written as [${first}]`;
   // The check of a single list entry has a more exact message than the whole list.
-  const detail = issue?.code === 'custom' && issue.message !== 'Invalid input' ? ` (${issue.message})` : '';
+  const detail =
+    issue?.code === 'custom' && issue.message !== 'Invalid input' ? ` (${issue.message})` : '';
   return `${placeOf(name)} = ${given}: must be ${accepts.get(name)}${detail}`;
 }
 
@@ -169,7 +173,10 @@ export function nearestOf(given: string, valid: readonly string[]): string | nul
   for (const name of valid) {
     // If at least half of the last part matches, the key may be in the wrong section, which counts as one edit.
     const inKey = editDistance(lastPart(given), lastPart(name));
-    const score = Math.min(editDistance(given, name), 2 * inKey <= lastPart(given).length ? inKey + 1 : Infinity);
+    const score = Math.min(
+      editDistance(given, name),
+      2 * inKey <= lastPart(given).length ? inKey + 1 : Infinity,
+    );
     if (score < bestScore) [best, bestScore] = [name, score];
   }
   return best;

@@ -6,7 +6,9 @@ export const textOfBytes = (bytes: string): string => decoded(bytes, () => '\uFF
 
 /** Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's `surrogateescape`. */
 export const losslessText = (bytes: string): string =>
-  decoded(bytes, (broken) => String.fromCharCode(...[...broken].map((byte) => 0xdc00 + byte.charCodeAt(0))));
+  decoded(bytes, (broken) =>
+    String.fromCharCode(...[...broken].map((byte) => 0xdc00 + byte.charCodeAt(0))),
+  );
 
 function decoded(bytes: string, textOfBroken: (sequence: string) => string): string {
   if (ASCII.test(bytes)) return bytes;
@@ -27,14 +29,18 @@ export function isUtf8(bytes: string): boolean {
 export function bytesOfText(text: string): string {
   if (ASCII.test(text)) return text;
   const encoded = encodeURI(text.replaceAll(/\p{Surrogate}/gu, '\uFFFD'));
-  return encoded.replaceAll(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  return encoded.replaceAll(/%(..)/g, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
 }
 
 /** Converts a text file to UTF-8 without a byte-order mark. If its lines end with CR alone, they get LF instead. */
 export function normalisedText(bytes: string): string {
   const isLittleEndian = bytes.startsWith('\xff\xfe');
   const isUtf16 = isLittleEndian || bytes.startsWith('\xfe\xff');
-  const text = isUtf16 ? bytesOfText(textOfUtf16(bytes.slice(2), isLittleEndian)) : bytes.replace(/^\xef\xbb\xbf/, '');
+  const text = isUtf16
+    ? bytesOfText(textOfUtf16(bytes.slice(2), isLittleEndian))
+    : bytes.replace(/^\xef\xbb\xbf/, '');
   // If there are LFs, a CR may belong to a name, such as macOS's `Icon\r`.
   return text.includes('\n') ? text : text.replaceAll('\r', '\n');
 }
@@ -49,11 +55,20 @@ function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
 }
 
 /** Decodes the code point at `at`. If it is invalid, `size` covers its valid start (Unicode 15, table 3-7). */
-function sequenceAt(bytes: string, at: number): { readonly code: number | null; readonly size: number } {
+function sequenceAt(
+  bytes: string,
+  at: number,
+): { readonly code: number | null; readonly size: number } {
   const first = bytes.charCodeAt(at);
   if (first < 0x80) return { code: first, size: 1 };
   const length =
-    first >= 0xc2 && first < 0xe0 ? 2 : first >= 0xe0 && first < 0xf0 ? 3 : first >= 0xf0 && first < 0xf5 ? 4 : 0;
+    first >= 0xc2 && first < 0xe0
+      ? 2
+      : first >= 0xe0 && first < 0xf0
+        ? 3
+        : first >= 0xf0 && first < 0xf5
+          ? 4
+          : 0;
   if (length === 0) return { code: null, size: 1 };
   let code = first & (0x7f >> length);
   for (let next = 1; next < length; next++) {

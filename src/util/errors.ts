@@ -73,9 +73,11 @@ export class MeshError extends Error {
 export const hasCode = <Code extends ErrorCode>(
   error: unknown,
   ...codes: Code[]
-): error is MeshError & { code: Code } => error instanceof MeshError && codes.some((code) => code === error.code);
+): error is MeshError & { code: Code } =>
+  error instanceof MeshError && codes.some((code) => code === error.code);
 
-export const errorCodeOf = (error: unknown): ErrorCode => (error instanceof MeshError ? error.code : 'internal');
+export const errorCodeOf = (error: unknown): ErrorCode =>
+  error instanceof MeshError ? error.code : 'internal';
 
 /** For the `catch` of a promise: turns an error with this code into null, and throws all others. */
 export const nullOn =

@@ -18,7 +18,12 @@ export const silentLogger: Logger = {
 };
 
 /** Does something that may fail without harm to the caller. A failure is logged as a warning, and gives undefined. */
-export function tryOrWarn<T>(log: Logger, message: string, fields: LogFields, act: () => T): T | undefined {
+export function tryOrWarn<T>(
+  log: Logger,
+  message: string,
+  fields: LogFields,
+  act: () => T,
+): T | undefined {
   try {
     return act();
   } catch (error) {

@@ -26,13 +26,18 @@ const PLUGINS: ReadonlyMap<string, string> = new Map([
   ['openjdk', 'java'],
 ]);
 
-const FAMILIES = new Map([...MANAGED_TOOLS].flatMap(([family, tools]) => tools.map((tool) => [tool, family])));
+const FAMILIES = new Map(
+  [...MANAGED_TOOLS].flatMap(([family, tools]) => tools.map((tool) => [tool, family])),
+);
 
 export const familyOf = (tool: string): string => FAMILIES.get(tool) ?? tool;
 export const companionsOf = (family: string): readonly string[] => COMPANIONS.get(family) ?? [];
 export const installedName = (family: string, version: string): string => `${family}@${version}`;
 
-export const managedVersions = (tools: Readonly<Record<string, string>>, family: string): string[] =>
+export const managedVersions = (
+  tools: Readonly<Record<string, string>>,
+  family: string,
+): string[] =>
   Object.values(tools).filter((version) => tools[installedName(family, version)] === version);
 
 /** Turns the name of an asdf or mise plugin, such as `nodejs`, into the name of its family. */

@@ -6,7 +6,11 @@ import { isOlderVersion, VERSION } from './version.ts';
 const EARLIER_RELEASES = [
   { protocol: 1, commit: '7c0b640', lacks: '`drain`, ignored files' },
   { protocol: 2, commit: 'c745746f', lacks: 'merged edits, `--live`, ports, `attach`' },
-  { protocol: 3, commit: '4b0980ad', lacks: '`--lock`, renames, shells that outlast a lost link, `upgrade`' },
+  {
+    protocol: 3,
+    commit: '4b0980ad',
+    lacks: '`--lock`, renames, shells that outlast a lost link, `upgrade`',
+  },
 ];
 
 export const INSTALL_LINE = `npm install -g --prefix ~/.local ./meshwork-${VERSION}.tgz && meshwork restart`;
@@ -14,7 +18,9 @@ export const INSTALL_LINE = `npm install -g --prefix ~/.local ./meshwork-${VERSI
 /** The name of the release whose newest protocol this is; null from 1.0.0 on. */
 export function earlierRelease(protocol: number | null | undefined): string | null {
   const release = EARLIER_RELEASES.find((one) => one.protocol === protocol);
-  return release === undefined ? null : `0.1.0 (commit ${release.commit}, protocol ${release.protocol})`;
+  return release === undefined
+    ? null
+    : `0.1.0 (commit ${release.commit}, protocol ${release.protocol})`;
 }
 
 interface LinkedNode {
@@ -24,11 +30,15 @@ interface LinkedNode {
 }
 
 /** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command in `advice`. */
-export function olderNodeReport(node: LinkedNode): Record<'found' | 'advice' | 'remedy', string> | null {
+export function olderNodeReport(
+  node: LinkedNode,
+): Record<'found' | 'advice' | 'remedy', string> | null {
   const { name, version, protocol } = node;
   const release = earlierRelease(protocol);
   if (release !== null) {
-    const lacks = EARLIER_RELEASES.filter((one) => one.protocol >= (protocol ?? 0)).map((one) => one.lacks);
+    const lacks = EARLIER_RELEASES.filter((one) => one.protocol >= (protocol ?? 0)).map(
+      (one) => one.lacks,
+    );
     const found = `has the older version ${release}, and lacks ${lacks.join(', ')}`;
     const advice = `Install ${VERSION} there and run \`meshwork restart\``;
     return { found, advice, remedy: `on ${name}: meshwork restart` };

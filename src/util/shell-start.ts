@@ -26,10 +26,15 @@ interface ShellSteps {
 }
 
 /** The argv of a /bin/sh that runs some lines and then becomes the command, under the same pid. */
-export function wrapInShell(command: Command, { first = [], last = [], carried = [] }: ShellSteps): string[] {
+export function wrapInShell(
+  command: Command,
+  { first = [], last = [], carried = [] }: ShellSteps,
+): string[] {
   const isLine = command.kind === 'line';
   // The shell that runs a line would lose the loader's variables again, so the line itself sets them.
-  const exports = carried.flatMap((one) => (isDyldVariable(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : []));
+  const exports = carried.flatMap((one) =>
+    isDyldVariable(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : [],
+  );
   const words = isLine
     ? [...(/^[-+]/.test(command.line) ? ['--'] : []), exports.join('') + command.line]
     : command.argv;
@@ -38,7 +43,15 @@ export function wrapInShell(command: Command, { first = [], last = [], carried =
   // Each variable is an argument of its own, since one argument may have only 128 KiB.
   const take = carried.map((_, at) => `mw_${at}=$1; shift`);
   const setter =
-    carried.length === 0 ? '' : `/usr/bin/env -- ${carried.map((_, at) => `"$mw_${at}" `).join('')}${guard}`;
-  const script = [...take, ...first, fillScript(isLine ? FIND_SHELL : FIND_PROGRAM), ...last, `exec ${setter}"$@"`];
+    carried.length === 0
+      ? ''
+      : `/usr/bin/env -- ${carried.map((_, at) => `"$mw_${at}" `).join('')}${guard}`;
+  const script = [
+    ...take,
+    ...first,
+    fillScript(isLine ? FIND_SHELL : FIND_PROGRAM),
+    ...last,
+    `exec ${setter}"$@"`,
+  ];
   return ['/bin/sh', '-c', script.join('\n'), 'sh', ...carried, ...words];
 }

@@ -4,7 +4,8 @@ export type Variables = Readonly<Record<string, string>>;
 export const quoted = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
 
 /** Quotes a word only if a shell would not take it as it is. */
-export const quoteWord = (text: string): string => (/^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text));
+export const quoteWord = (text: string): string =>
+  /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
 
 /** Quotes an argument for a POSIX shell (XCU 2.2.2), or for bash if lone surrogates stand for bytes that are not UTF-8. */
 export function quoteArgument(text: string): string {
@@ -18,7 +19,10 @@ export function quoteArgument(text: string): string {
  * Fills in a shell script template: each `@name@` becomes its value, which the caller must have quoted if it is a
  * word. Lines of comment are dropped, since scripts are given on command lines and show in lists of processes.
  */
-export const fillScript = (script: string, values: Readonly<Record<string, string | number>> = {}): string =>
+export const fillScript = (
+  script: string,
+  values: Readonly<Record<string, string | number>> = {},
+): string =>
   script
     .replaceAll(/^ *#( .*)?\n/gm, '')
     .trimEnd()

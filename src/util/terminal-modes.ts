@@ -3,7 +3,10 @@ const ESC = '\u001B';
 /** The escape sequences that set and reset a mode. */
 type Mode = readonly [set: string, reset: string];
 
-const privateMode = (number: number): [string, Mode] => [String(number), [`${ESC}[?${number}h`, `${ESC}[?${number}l`]];
+const privateMode = (number: number): [string, Mode] => [
+  String(number),
+  [`${ESC}[?${number}h`, `${ESC}[?${number}l`],
+];
 
 const SCREENS: readonly number[] = [47, 1047, 1049];
 /** Cursor keys, reports of mouse and focus, and bracketed paste, as xterm's ctlseqs numbers them. */
@@ -54,7 +57,8 @@ export class TerminalModes {
     for (const [, numbers, letter, keypad] of text.matchAll(SEQUENCE)) {
       if (keypad !== undefined) this.#change('keypad', keypad === '=');
       // The cursor is the one mode that is on unless a program changes it.
-      for (const name of numbers?.split(';') ?? []) this.#change(name, (letter === 'h') !== (name === CURSOR));
+      for (const name of numbers?.split(';') ?? [])
+        this.#change(name, (letter === 'h') !== (name === CURSOR));
     }
     this.#unfinished = UNFINISHED.exec(text.slice(-UNFINISHED_CHARS_MAX))?.[0] ?? '';
   }

@@ -6,7 +6,11 @@ const NAMES_SHOWN_MAX = 8;
 const NAME_CHARS_MAX = 160;
 
 /** Names for one line of text, such as `a.c, b.c and 3 more`, with control characters escaped. */
-export function namesOf(names: readonly string[], count = names.length, shownMax = NAMES_SHOWN_MAX): string {
+export function namesOf(
+  names: readonly string[],
+  count = names.length,
+  shownMax = NAMES_SHOWN_MAX,
+): string {
   const shown = names.slice(0, shownMax).map(shownName);
   const rest = count - shown.length;
   return rest > 0 ? `${shown.join(', ')} and ${rest} more` : shown.join(', ');

@@ -44,17 +44,23 @@ export type CarriedLimits = Record<string, { soft: number; hard?: number | undef
  * @param parent the parent's limits. They have the soft limit of open files, which Node.js has raised in `own`
  * @param session the limits with which the session began. If null, a limit counts as set if soft and hard are equal
  */
-export function limitsToCarry(own: Limits, parent: Limits | null, session: Limits | null): CarriedLimits {
+export function limitsToCarry(
+  own: Limits,
+  parent: Limits | null,
+  session: Limits | null,
+): CarriedLimits {
   const carried: CarriedLimits = {};
   for (const [option, { soft: ownSoft, hard }] of Object.entries(own)) {
     const soft = option === 'n' && parent?.['n']?.hard === hard ? parent['n'].soft : ownSoft;
     const before = session?.[option];
-    const isHardSet = before === undefined ? soft === hard && hard !== UNLIMITED : hard !== before.hard;
+    const isHardSet =
+      before === undefined ? soft === hard && hard !== UNLIMITED : hard !== before.hard;
     // Programs such as npm raise the limit of open files as far as they can, as the runner does. No user chose that.
     const isRaised = option === 'n' && soft === hard;
     const isSoftSet = before !== undefined && soft !== before.soft && !isRaised;
     if (isHardSet) carried[option] = { soft, hard };
-    else if (isSoftSet || ULIMITS[option]?.usual?.includes(soft) === false) carried[option] = { soft };
+    else if (isSoftSet || ULIMITS[option]?.usual?.includes(soft) === false)
+      carried[option] = { soft };
   }
   return carried;
 }
@@ -63,7 +69,10 @@ export function limitsToCarry(own: Limits, parent: Limits | null, session: Limit
  * Fits a command's limits under the hard limits of the node that runs it. `lines` for sh(1) set those that differ from
  * the node's. `unmet` has a text for each that the node can't give, to be shown after the node's name.
  */
-export function fitLimits(wanted: Readonly<CarriedLimits>, node: Limits): Record<'lines' | 'unmet', string[]> {
+export function fitLimits(
+  wanted: Readonly<CarriedLimits>,
+  node: Limits,
+): Record<'lines' | 'unmet', string[]> {
   const [lines, unmet]: [string[], string[]] = [[], []];
   for (const [option, { name, unit }] of Object.entries(ULIMITS)) {
     const [limit, own] = [wanted[option], node[option]];
@@ -83,8 +92,11 @@ export function fitLimits(wanted: Readonly<CarriedLimits>, node: Limits): Record
     const given = (amount: number): string =>
       unit === BLOCK && amount < UNLIMITED ? `$((${amount} / mw_block))` : text(amount);
     const set = (flag: string): string =>
-      hard === own.hard ? `ulimit -S -${flag} ${given(soft)}` : `ulimit -${flag} ${given(hard)}${thenSoft(flag)}`;
-    const thenSoft = (flag: string): string => (soft === hard ? '' : ` && ulimit -S -${flag} ${given(soft)}`);
+      hard === own.hard
+        ? `ulimit -S -${flag} ${given(soft)}`
+        : `ulimit -${flag} ${given(hard)}${thenSoft(flag)}`;
+    const thenSoft = (flag: string): string =>
+      soft === hard ? '' : ` && ulimit -S -${flag} ${given(soft)}`;
     // In dash the option for processes is -p.
     const sets = option === 'u' ? `{ ${set('u')}; } 2>/dev/null || { ${set('p')}; }` : set(option);
     lines.push(

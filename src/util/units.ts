@@ -22,10 +22,15 @@ export const DURATION_MS_MAX = 2 ** 31 - 1;
 /** Reads `90`, `250ms`, `1h30m` or `10 min` as milliseconds. A bare number is seconds, as in timeout(1). */
 export function parseDuration(text: string): Result<number, string> {
   const ms = durationMs(text);
-  if (ms === null) return err(`"${text}" is not a duration: give a number with ms, s, m, h or d, such as 90s or 1h30m`);
+  if (ms === null)
+    return err(
+      `"${text}" is not a duration: give a number with ms, s, m, h or d, such as 90s or 1h30m`,
+    );
   if (ms > 0 && ms <= DURATION_MS_MAX) return ok(Math.ceil(ms));
   const fault =
-    ms > 0 ? `too long: give ${Math.floor(DURATION_MS_MAX / DAY_MS)}d at most` : 'too short: give more than 0';
+    ms > 0
+      ? `too long: give ${Math.floor(DURATION_MS_MAX / DAY_MS)}d at most`
+      : 'too short: give more than 0';
   return err(`"${text}" is ${fault}, such as 1h30m`);
 }
 
@@ -36,18 +41,29 @@ export function durationMs(text: string): number | null {
   if (!/^(\d+(\.\d+)?\s*[a-z]+\s*)+$/i.test(trimmed)) return null;
   let totalMs = 0;
   for (const [, count, unit = ''] of trimmed.matchAll(/([\d.]+)\s*([a-z]+)/gi))
-    totalMs += Number(count) * (DURATION_UNITS.find(([name]) => name.test(unit))?.[1] ?? Number.NaN);
+    totalMs +=
+      Number(count) * (DURATION_UNITS.find(([name]) => name.test(unit))?.[1] ?? Number.NaN);
   return Number.isNaN(totalMs) ? null : totalMs;
 }
 
-const SIZE_UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: KIB, m: MIB, g: GIB, t: 1024 * GIB };
+const SIZE_UNITS: Readonly<Record<string, number>> = {
+  '': 1,
+  b: 1,
+  k: KIB,
+  m: MIB,
+  g: GIB,
+  t: 1024 * GIB,
+};
 
 /** Reads `512M`, `1.5GiB` or `1000` as bytes. Units are powers of 1024, as in docker run --memory. */
 export function parseSize(text: string): Result<number, string> {
   const [, count, unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgt]?)(?:i?b)?$/i.exec(text.trim()) ?? [];
   const bytes = Number(count) * (SIZE_UNITS[unit.toLowerCase()] ?? Number.NaN);
   if (bytes >= 1 && bytes <= Number.MAX_SAFE_INTEGER) return ok(Math.floor(bytes));
-  if (bytes > 0) return err(`"${text}" is too ${bytes < 1 ? 'small' : 'large'} a size: give one such as 512M or 2G`);
+  if (bytes > 0)
+    return err(
+      `"${text}" is too ${bytes < 1 ? 'small' : 'large'} a size: give one such as 512M or 2G`,
+    );
   return err(`"${text}" is not a size: give a number with K, M, G or T, such as 512M or 2G`);
 }
 
@@ -68,7 +84,8 @@ export function formatSize(bytes: number): string {
   if (bytes < KIB) return `${bytes} B`;
   for (const [unit, size] of Object.entries({ GiB: GIB, MiB: MIB, KiB: KIB })) {
     // What would be shown as 1024.0 of a unit counts as 1.0 of the next.
-    if (Math.round((bytes / size) * KIB * 10) >= KIB * 10) return `${(bytes / size).toFixed(1)} ${unit}`;
+    if (Math.round((bytes / size) * KIB * 10) >= KIB * 10)
+      return `${(bytes / size).toFixed(1)} ${unit}`;
   }
   return `${bytes} B`;
 }

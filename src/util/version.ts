@@ -8,7 +8,8 @@ export const COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown
 
 /** Compares versions by their numbers. A prerelease, such as 1.1.0-rc.1, is older than its release. */
 export function isOlderVersion(one: string, other: string): boolean {
-  const sortable = (version: string): string => (version.includes('-') ? version.replace('-', '.0.') : `${version}.1`);
+  const sortable = (version: string): string =>
+    version.includes('-') ? version.replace('-', '.0.') : `${version}.1`;
   return sortable(one).localeCompare(sortable(other), 'en', { numeric: true }) < 0;
 }
 

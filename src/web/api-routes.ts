@@ -35,15 +35,24 @@ const digestOf = ({ command, again }: JobRecord): string =>
     .digest('hex');
 
 const checked =
-  <Question>(schema: z.ZodType<Question>, answer: (question: Question) => Promise<object>): Handler =>
+  <Question>(
+    schema: z.ZodType<Question>,
+    answer: (question: Question) => Promise<object>,
+  ): Handler =>
   async (question) => {
     const parsed = schema.safeParse(question);
     if (parsed.success) return answer(parsed.data);
-    throw new MeshError('bad_argument', 'the page has asked something that is not understood; nothing was done');
+    throw new MeshError(
+      'bad_argument',
+      'the page has asked something that is not understood; nothing was done',
+    );
   };
 
 /** Answers the requests of the page. @param api gives the connection to the daemon */
-export function createHandlers(api: Connect, examine: Examine): Readonly<Record<keyof Requests, Handler>> {
+export function createHandlers(
+  api: Connect,
+  examine: Examine,
+): Readonly<Record<keyof Requests, Handler>> {
   const feed = new Feed(api);
   // The page asks when a node comes or goes, so checks that began before would be out of date.
   const freshChecks = sharedRuns(examine);
@@ -52,7 +61,11 @@ export function createHandlers(api: Connect, examine: Examine): Readonly<Record<
     job: checked(z.object({ job }), async (question) => {
       const record = await (await api()).call('job', question);
       if (record.state === 'finished') feed.note(record);
-      return { record: escapeDeep(record), row: rowOf(record, Date.now()), digest: digestOf(record) };
+      return {
+        record: escapeDeep(record),
+        row: rowOf(record, Date.now()),
+        digest: digestOf(record),
+      };
     }),
     output: checked(z.object({ job, offset: z.int().nonnegative().optional() }), async (question) =>
       readOutput(await api(), question.job, question.offset),
@@ -75,21 +88,33 @@ async function readOutput(api: ApiClient, id: string, asked: number | undefined)
   const size = known?.attempts === 1 ? known.stdout_bytes + known.stderr_bytes : 0;
   const offset = asked ?? Math.max(0, size - OUTPUT_BYTES_MAX);
   let kept = Buffer.alloc(0);
-  const onBytes = (bytes: Uint8Array): void => void (kept = Buffer.concat([kept, bytes]).subarray(-OUTPUT_BYTES_MAX));
+  const onBytes = (bytes: Uint8Array): void =>
+    void (kept = Buffer.concat([kept, bytes]).subarray(-OUTPUT_BYTES_MAX));
   const read = await api.logs({ job: id, stream: 'merged', offset, follow: false }, { onBytes });
   const { attempt, next_offset: nextOffset, ended: hasEnded } = read;
   const isCut = nextOffset - kept.length > (asked ?? 0);
   return { base64: kept.toString('base64'), attempt, nextOffset, hasEnded, isCut };
 }
 
-async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promise<Requests['act'][1]> {
+async function act(
+  api: ApiClient,
+  { job: id, action, seen, path }: Act,
+): Promise<Requests['act'][1]> {
   if (action === 'again') return { job: await runAgain(api, id, seen), lines: [] };
   if (action === 'cancel')
-    return api.call('cancel', { job: id }).then(() => ({ job: id, lines: ['The job is being ended.'] }));
+    return api
+      .call('cancel', { job: id })
+      .then(() => ({ job: id, lines: ['The job is being ended.'] }));
   if (action === 'undo')
-    return { job: id, lines: linesOf(await api.call('undo', { job: id, cwd: '/' }), 'Taken back', 'Not taken back') };
+    return {
+      job: id,
+      lines: linesOf(await api.call('undo', { job: id, cwd: '/' }), 'Taken back', 'Not taken back'),
+    };
   const paths = path === undefined ? {} : { paths: [path] };
-  return { job: id, lines: linesOf(await api.call('apply', { job: id, ...paths }), 'Applied', 'In conflict') };
+  return {
+    job: id,
+    lines: linesOf(await api.call('apply', { job: id, ...paths }), 'Applied', 'In conflict'),
+  };
 }
 
 function linesOf({ changes, notices }: ApplyReport, done: string, failed: string): string[] {
@@ -101,10 +126,15 @@ function linesOf({ changes, notices }: ApplyReport, done: string, failed: string
 }
 
 /** The variables that activating a virtual environment sets. */
-function variablesOf(activated: NonNullable<JobRecord['again']>['activated']): Record<string, string> {
+function variablesOf(
+  activated: NonNullable<JobRecord['again']>['activated'],
+): Record<string, string> {
   if (activated === undefined) return {};
   const { variable, folder } = activated;
-  return { [variable]: folder, PATH: `${folder}/bin:${withoutShims(process.env)['PATH'] ?? '/usr/bin:/bin'}` };
+  return {
+    [variable]: folder,
+    PATH: `${folder}/bin:${withoutShims(process.env)['PATH'] ?? '/usr/bin:/bin'}`,
+  };
 }
 
 /**
@@ -117,17 +147,36 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
   const own = records.find(({ origin_id: origin }) => origin === self);
   if (own?.again === undefined) {
     const why = 'it was submitted at another node, or with input or options that are not kept';
-    throw new MeshError('refused', `job ${id} can't be run again from here: ${why}; nothing was run`);
+    throw new MeshError(
+      'refused',
+      `job ${id} can't be run again from here: ${why}; nothing was run`,
+    );
   }
   if (digestOf(own) !== seen)
-    throw new MeshError('refused', `job ${id} is not what this page shows: reload the page; nothing was run`);
+    throw new MeshError(
+      'refused',
+      `job ${id} is not what this page shows: reload the page; nothing was run`,
+    );
   const { command, again, executed_on_id: ranOn } = own;
   // The record does not say which rules placed the job. Unless it ran elsewhere, the kind `bash` is taken, which keeps
   // commands that are not heavy here, while `any` sends them. A `durable` job goes on without this process.
   const kind = ranOn === null || ranOn === self ? 'bash' : 'any';
-  const target = again.node === null ? ({ kind } as const) : ({ kind: 'node', node: again.node } as const);
-  const asked = { cwd: again.cwd, submitter: 'page', target, timeout_ms: again.timeout_ms, durable: true };
-  const template = jobTemplateOf({ ...asked, ...environmentOf([], process.env, ''), requires: {}, sync: {} });
+  const target =
+    again.node === null ? ({ kind } as const) : ({ kind: 'node', node: again.node } as const);
+  const asked = {
+    cwd: again.cwd,
+    submitter: 'page',
+    target,
+    timeout_ms: again.timeout_ms,
+    durable: true,
+  };
+  const template = jobTemplateOf({
+    ...asked,
+    ...environmentOf([], process.env, ''),
+    requires: {},
+    sync: {},
+  });
   const io = { ...NO_IO, variables: variablesOf(again.activated) };
-  return (await api.submit({ ...template, command: { kind: 'line', line: command } }, io).result).job_id;
+  return (await api.submit({ ...template, command: { kind: 'line', line: command } }, io).result)
+    .job_id;
 }

@@ -77,11 +77,17 @@ export interface Act {
 /** The requests of the page by name, each as a pair of its parameters and its response. */
 export interface Requests {
   readonly changes: [{ readonly version: number }, MeshUpdate];
-  readonly job: [{ readonly job: string }, { readonly record: JobRecord; readonly row: Row; readonly digest: string }];
+  readonly job: [
+    { readonly job: string },
+    { readonly record: JobRecord; readonly row: Row; readonly digest: string },
+  ];
   /** Without `offset`, the response has only the end of the output so far. */
   readonly output: [{ readonly job: string; readonly offset?: number }, Output];
   readonly diff: [{ readonly job: string }, DiffReport];
   readonly act: [Act, { readonly lines: readonly string[]; readonly job: string }];
-  readonly invite: [object, { readonly token: string; readonly seconds: number; readonly notices: readonly string[] }];
+  readonly invite: [
+    object,
+    { readonly token: string; readonly seconds: number; readonly notices: readonly string[] },
+  ];
   readonly health: [object, { readonly checks: readonly Check[] }];
 }

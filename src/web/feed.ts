@@ -1,4 +1,12 @@
-import { append, escapeControls, MeshError, messageOf, MS_PER_SECOND, namesOf, shortened } from '../util/index.ts';
+import {
+  append,
+  escapeControls,
+  MeshError,
+  messageOf,
+  MS_PER_SECOND,
+  namesOf,
+  shortened,
+} from '../util/index.ts';
 import { isListed } from '../protocol/groups.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import type { ApiClient, JobRecord, LoadSample, StatusReport } from '../client/types.ts';
@@ -83,7 +91,13 @@ export class Feed {
       samples: Object.fromEntries(
         watched.flatMap(([id, one]) => (one.samplesVersion > since ? [[id, one.samples]] : [])),
       ),
-      ...escapeDeep({ self, machines, nearby, notices: [...notices, ...this.#faultNotices()], fault }),
+      ...escapeDeep({
+        self,
+        machines,
+        nearby,
+        notices: [...notices, ...this.#faultNotices()],
+        fault,
+      }),
     };
   }
 
@@ -100,7 +114,8 @@ export class Feed {
       if (reachable && why !== null) append(names, why, name);
     }
     return [...names].map(
-      ([why, all]) => `jobs of ${namesOf(all, all.length, NAMES_SHOWN_MAX)} may be missing here: ${why}`,
+      ([why, all]) =>
+        `jobs of ${namesOf(all, all.length, NAMES_SHOWN_MAX)} may be missing here: ${why}`,
     );
   }
 
@@ -110,7 +125,9 @@ export class Feed {
       const api = await this.#api();
       const status = await api.call('status', {});
       this.#applyStatus(status);
-      const asked = status.nodes.filter(({ reachable }) => reachable).map(({ id }) => this.#poll(api, id));
+      const asked = status.nodes
+        .filter(({ reachable }) => reachable)
+        .map(({ id }) => this.#poll(api, id));
       await waitUpTo(Promise.all(asked), NODES_MS_MAX);
       return null;
     } catch (error) {
@@ -131,7 +148,9 @@ export class Feed {
       if (members.has(id)) continue;
       this.#nodes.delete(id);
       // Nobody will ever report the end of a job whose origin has left.
-      const open = [...this.#rows].filter(([, { row }]) => row?.origin === id && row.endMs === null);
+      const open = [...this.#rows].filter(
+        ([, { row }]) => row?.origin === id && row.endMs === null,
+      );
       for (const [job] of open) this.#set(job, null, false);
     }
   }
@@ -139,9 +158,15 @@ export class Feed {
   #poll(api: FeedApi, node: string): Promise<void> {
     const never = Number.NEGATIVE_INFINITY;
     const unseen = { sinceMs: 0, askedMs: never, sampledMs: never, samples: [], samplesVersion: 0 };
-    const watched = this.#nodes.get(node) ?? { ...unseen, asking: null, isOnBattery: false, fault: null };
+    const watched = this.#nodes.get(node) ?? {
+      ...unseen,
+      asking: null,
+      isOnBattery: false,
+      fault: null,
+    };
     this.#nodes.set(node, watched);
-    if (watched.asking !== null || performance.now() - watched.askedMs < POLL_MS_MIN) return Promise.resolve();
+    if (watched.asking !== null || performance.now() - watched.askedMs < POLL_MS_MIN)
+      return Promise.resolve();
     watched.askedMs = performance.now();
     watched.asking = this.#readPages(api, node, watched)
       .then(() => null, messageOf)
@@ -153,14 +178,23 @@ export class Feed {
     let before: string | undefined;
     let firstMs: number | undefined;
     for (let page = 0; page < ANSWERS_MAX; page++) {
-      const samples = performance.now() - watched.sampledMs >= SAMPLES_MS ? { samples_s: SAMPLED_S } : {};
-      const reported = await api.call('watch', { node, since_ms: watched.sinceMs, before, ...samples });
+      const samples =
+        performance.now() - watched.sampledMs >= SAMPLES_MS ? { samples_s: SAMPLED_S } : {};
+      const reported = await api.call('watch', {
+        node,
+        since_ms: watched.sinceMs,
+        before,
+        ...samples,
+      });
       if (this.#nodes.get(node) !== watched) return;
       firstMs ??= reported.now_ms;
       for (const record of reported.records) this.#store(record, node, reported.now_ms);
       if (reported.load !== undefined) {
         const aheadS = Math.round((reported.now_ms - Date.now()) / MS_PER_SECOND);
-        watched.samples = reported.load.samples.map(([atS, ...values]) => [atS - aheadS, ...values]);
+        watched.samples = reported.load.samples.map(([atS, ...values]) => [
+          atS - aheadS,
+          ...values,
+        ]);
         watched.samplesVersion = ++this.#version;
         watched.sampledMs = performance.now();
         watched.isOnBattery = reported.load.on_battery;
@@ -179,15 +213,24 @@ export class Feed {
     const isOwn = by === this.#status?.local_node && by === record.origin_id;
     if (!isOwn && (known?.row?.origin ?? record.origin_id) !== record.origin_id) return;
     const isOfOrigin = by === record.origin_id;
-    const isOriginAway = this.#status?.nodes.find(({ id }) => id === record.origin_id)?.reachable !== true;
-    if (known?.isOfOrigin === true && !isOfOrigin && !(isOriginAway && known.row?.endMs === null)) return;
+    const isOriginAway =
+      this.#status?.nodes.find(({ id }) => id === record.origin_id)?.reachable !== true;
+    if (known?.isOfOrigin === true && !isOfOrigin && !(isOriginAway && known.row?.endMs === null))
+      return;
     // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items are known.
-    if (!isListed(record)) return known?.row == null ? undefined : this.#set(record.job, null, isOfOrigin);
+    if (!isListed(record))
+      return known?.row == null ? undefined : this.#set(record.job, null, isOfOrigin);
     // A queued job has no position while it asks for a slot. Its row is kept then, so that the page does not flicker.
-    if (record.state === 'queued' && record.queue_position === null && known?.row?.queue !== undefined) return;
+    if (
+      record.state === 'queued' &&
+      record.queue_position === null &&
+      known?.row?.queue !== undefined
+    )
+      return;
     const fresh = rowOf(record, nowMs);
     const startMs = known?.row?.startMs ?? null;
-    const isSameStart = fresh.endMs === null && Math.abs((fresh.startMs ?? 0) - (startMs ?? 0)) < START_JITTER_MS;
+    const isSameStart =
+      fresh.endMs === null && Math.abs((fresh.startMs ?? 0) - (startMs ?? 0)) < START_JITTER_MS;
     const row = isSameStart ? { ...fresh, startMs } : fresh;
     if (known?.isOfOrigin !== isOfOrigin || JSON.stringify(row) !== JSON.stringify(known.row))
       this.#set(row.id, row, isOfOrigin);
@@ -214,15 +257,23 @@ const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHAR
 const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
 /** The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped path. */
 const MISTYPED = 127;
-const NO_SUCH_NAME: ReadonlySet<string> = new Set(['unknown_node', 'ambiguous_node', 'no_capable_node', 'cwd_missing']);
+const NO_SUCH_NAME: ReadonlySet<string> = new Set([
+  'unknown_node',
+  'ambiguous_node',
+  'no_capable_node',
+  'cwd_missing',
+]);
 
 /** Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has already seen. */
 const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
   error === null ? code === MISTYPED || command === 'shell' : NO_SUCH_NAME.has(error.code);
 
 function resultOf(record: JobRecord): Result {
-  if (record.state !== 'finished') return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';
-  const isCancelled = record.reason === 'cancelled' || (record.error === null && ENDED_BY_USER.has(record.return_code));
+  if (record.state !== 'finished')
+    return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';
+  const isCancelled =
+    record.reason === 'cancelled' ||
+    (record.error === null && ENDED_BY_USER.has(record.return_code));
   return hasSucceeded(record) ? 'ok' : isCancelled ? 'cancelled' : 'failed';
 }
 
@@ -236,17 +287,28 @@ function textOf({ reason, return_code: code, signal, error, detail, state }: Job
 
 /** Makes the page's row for a job. @param nowMs the time on the clock of the node that reported the record */
 export function rowOf(record: JobRecord, nowMs: number): Row {
-  const { finished_ms: finishedMs, duration_ms: durationMs, queue_position: position, changes, batch: run } = record;
+  const {
+    finished_ms: finishedMs,
+    duration_ms: durationMs,
+    queue_position: position,
+    changes,
+    batch: run,
+  } = record;
   const result = resultOf(record);
   const submittedMs = record.submitted_ms;
   // A clock may be set back while a job runs. Still no job ends before it began.
-  const endMs = finishedMs === null ? null : Math.max(submittedMs, finishedMs - (record.trace?.returning_ms ?? 0));
+  const endMs =
+    finishedMs === null
+      ? null
+      : Math.max(submittedMs, finishedMs - (record.trace?.returning_ms ?? 0));
   const hasRun = result === 'running' || (endMs !== null && record.executed_on_id !== null);
   const title = readPartTitle(record.command);
   return {
     id: record.job,
     command: brief(listedCommand(record.command)),
-    ...(title === null || run === undefined ? {} : { split: { run, command: brief(title.command) } }),
+    ...(title === null || run === undefined
+      ? {}
+      : { split: { run, command: brief(title.command) } }),
     origin: record.origin_id,
     node: record.executed_on_id,
     nodeName: brief(record.executed_on ?? ''),
@@ -259,7 +321,9 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
     ...(result === 'failed' && !isHarmless(record) ? { isFailure: true } : {}),
     ...(record.slotless === true ? { slotless: true } : {}),
     ...(position === null ? {} : { queue: { position, nodes: record.waits_at ?? [] } }),
-    ...(changes !== null && changes.conflicts.length + changes.held_back.length > 0 ? { needsLook: true } : {}),
+    ...(changes !== null && changes.conflicts.length + changes.held_back.length > 0
+      ? { needsLook: true }
+      : {}),
   };
 }
 

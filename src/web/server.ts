@@ -29,7 +29,8 @@ const FILES: Readonly<Record<string, string>> = {
   'page.css': 'text/css; charset=utf-8',
   'icon.svg': 'image/svg+xml',
 };
-const ACCESS_DENIED = 'An address of `meshwork ui` lets one browser in, once. Run `meshwork ui` for a new one.\n';
+const ACCESS_DENIED =
+  'An address of `meshwork ui` lets one browser in, once. Run `meshwork ui` for a new one.\n';
 
 const pageWith = (key: string): string => `<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
@@ -40,7 +41,8 @@ const pageWith = (key: string): string => `<!doctype html>
 const newSecret = (): string => randomBytes(SECRET_BYTES).toString('base64url');
 
 function isSecret(given: unknown, secret: string | null): boolean {
-  if (typeof given !== 'string' || secret === null || Buffer.byteLength(given) !== secret.length) return false;
+  if (typeof given !== 'string' || secret === null || Buffer.byteLength(given) !== secret.length)
+    return false;
   return timingSafeEqual(Buffer.from(given), Buffer.from(secret));
 }
 
@@ -61,9 +63,14 @@ export class PageServer {
 
   /** @param folder the folder with the built files of the page */
   constructor(folder: string, answers: Readonly<Record<string, Handler>>) {
-    this.#answers = new Map(Object.entries(answers).map(([name, answer]) => [`/api/${name}`, answer]));
+    this.#answers = new Map(
+      Object.entries(answers).map(([name, answer]) => [`/api/${name}`, answer]),
+    );
     this.#files = new Map(
-      Object.entries(FILES).map(([name, type]) => [`/${name}`, { type, bytes: readFileSync(join(folder, name)) }]),
+      Object.entries(FILES).map(([name, type]) => [
+        `/${name}`,
+        { type, bytes: readFileSync(join(folder, name)) },
+      ]),
     );
     this.#server = createServer((request, response) => void this.#serve(request, response));
     this.#server.maxConnections = CONNECTIONS_MAX;
@@ -81,7 +88,10 @@ export class PageServer {
       await once(this.#server.listen(port, HOST), 'listening');
     } catch (error) {
       const remedy = 'leave --port out to take a free one';
-      throw new MeshError('port_in_use', `the page can't be served on port ${port} (${messageOf(error)}): ${remedy}`);
+      throw new MeshError(
+        'port_in_use',
+        `the page can't be served on port ${port} (${messageOf(error)}): ${remedy}`,
+      );
     }
     return `http://${HOST}:${this.#port}/?token=${this.#token}`;
   }
@@ -98,16 +108,22 @@ export class PageServer {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const send = (status: number, type: string, body: string | Buffer, more: object = {}): void =>
       void response.writeHead(status, { ...HEADERS, 'content-type': type, ...more }).end(body);
-    const refuse = (status: number, text: string): void => send(status, 'text/plain; charset=utf-8', text);
+    const refuse = (status: number, text: string): void =>
+      send(status, 'text/plain; charset=utf-8', text);
     const { method, url = '', headers } = request;
     const { host = '', origin } = headers;
     // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L` may change it.
     if (!/^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/.test(host))
       return refuse(403, 'This page is only for localhost.\n');
-    if (origin !== undefined && origin !== `http://${host}`) return refuse(403, 'This page answers no other page.\n');
+    if (origin !== undefined && origin !== `http://${host}`)
+      return refuse(403, 'This page answers no other page.\n');
     const [path = '', query = ''] = url.split('?', 2);
     const name = `meshwork-${this.#port}`;
-    if (method === 'GET' && path === '/' && isSecret(new URLSearchParams(query).get('token'), this.#token)) {
+    if (
+      method === 'GET' &&
+      path === '/' &&
+      isSecret(new URLSearchParams(query).get('token'), this.#token)
+    ) {
       this.#token = null;
       this.#server.emit('entered');
       // With SameSite=Strict, Firefox would omit the cookie on a reload, as the visit began at a file. Lax gives the
@@ -116,18 +132,24 @@ export class PageServer {
       return send(200, 'text/html; charset=utf-8', pageWith(this.#key), cookie);
     }
     const cookies = headers.cookie?.split(/; */).filter((one) => one.startsWith(`${name}=`)) ?? [];
-    if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie))) return refuse(403, ACCESS_DENIED);
+    if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie)))
+      return refuse(403, ACCESS_DENIED);
     this.#anonymous.delete(request.socket);
     const [file, answer] = [this.#files.get(path), this.#answers.get(path)];
-    if (method === 'GET' && path === '/') return send(200, 'text/html; charset=utf-8', pageWith(''));
+    if (method === 'GET' && path === '/')
+      return send(200, 'text/html; charset=utf-8', pageWith(''));
     if (method === 'GET' && file !== undefined) return send(200, file.type, file.bytes);
     if (method !== 'POST' || answer === undefined) return refuse(404, 'There is no such page.\n');
     if (!isSecret(headers['x-key'], this.#key)) return refuse(403, ACCESS_DENIED);
-    if (!(Number(headers['content-length']) <= REQUEST_BYTES_MAX)) return refuse(413, 'The request is too long.\n');
+    if (!(Number(headers['content-length']) <= REQUEST_BYTES_MAX))
+      return refuse(413, 'The request is too long.\n');
     try {
       send(200, 'application/json', JSON.stringify(await answer(await json(request))));
     } catch (error) {
-      refuse(error instanceof MeshError || error instanceof SyntaxError ? 400 : 500, messageOf(error));
+      refuse(
+        error instanceof MeshError || error instanceof SyntaxError ? 400 : 500,
+        messageOf(error),
+      );
     }
   }
 }

@@ -40,7 +40,8 @@ export async function startUi(options: UiOptions) {
   const server = new PageServer(options.folder, createHandlers(api, options.examine));
   const address = await server.listen(options.port);
   let folder: string | null = null;
-  const removeFolder = (): void => void (folder !== null && rmSync(folder, { recursive: true, force: true }));
+  const removeFolder = (): void =>
+    void (folder !== null && rmSync(folder, { recursive: true, force: true }));
   void server.whenTokenUsed.then(removeFolder);
   return {
     address,
@@ -51,7 +52,11 @@ export async function startUi(options: UiOptions) {
       const made = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
       folder = ifThere(() => made(homedir()), NOT_WRITABLE) ?? made(tmpdir());
       const file = join(folder, 'open.html');
-      writeFileSync(file, `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`, { mode: 0o600 });
+      writeFileSync(
+        file,
+        `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`,
+        { mode: 0o600 },
+      );
       const program = process.env['BROWSER']?.split(':')[0] || system.opensFiles;
       spawn(program, [file], { stdio: 'ignore', detached: true })
         .on('error', () => onFailure(`${program} can't be started`))

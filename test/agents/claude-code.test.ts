@@ -40,9 +40,15 @@ beforeAll(async () => {
   for (const name of Object.keys(programs)) chmodSync(join(project, name), 0o755);
   const cwd = join(machine.home, 'copy');
   cpSync(project, cwd, { recursive: true });
-  const plain = await outcomeOf(Object.keys(LINES), { permissions: { allow: ['Bash'] }, isPluginGiven: false, cwd });
+  const plain = await outcomeOf(Object.keys(LINES), {
+    permissions: { allow: ['Bash'] },
+    isPluginGiven: false,
+    cwd,
+  });
   expect(JSON.stringify(plain)).not.toContain('tower');
-  withoutMeshwork = JSON.parse(JSON.stringify(plain).replaceAll(' on desk', ' on tower')) as Outcome;
+  withoutMeshwork = JSON.parse(
+    JSON.stringify(plain).replaceAll(' on desk', ' on tower'),
+  ) as Outcome;
 });
 afterAll(() => machine.stop());
 
@@ -62,15 +68,36 @@ interface Session {
 }
 
 /** Has Claude Code run commands or other tools, one after the other, in one session. */
-async function call(commands: readonly (string | ToolCall)[], session: Session): Promise<readonly ToolResult[]> {
-  const { mode = 'default', permissions, flags = [], hooks, isPluginGiven = true, on = machine } = session;
+async function call(
+  commands: readonly (string | ToolCall)[],
+  session: Session,
+): Promise<readonly ToolResult[]> {
+  const {
+    mode = 'default',
+    permissions,
+    flags = [],
+    hooks,
+    isPluginGiven = true,
+    on = machine,
+  } = session;
   writeTree(on.home, { '.claude/settings.json': JSON.stringify({ permissions, hooks }) });
   const model = await scriptedModel(
     commands.map((command) =>
-      typeof command === 'string' ? { name: 'Bash', input: { command, description: 'As asked' } } : command,
+      typeof command === 'string'
+        ? { name: 'Bash', input: { command, description: 'As asked' } }
+        : command,
     ),
   );
-  const words = ['-p', 'Go on.', '--output-format', 'stream-json', '--verbose', '--permission-mode', mode, ...flags];
+  const words = [
+    '-p',
+    'Go on.',
+    '--output-format',
+    'stream-json',
+    '--verbose',
+    '--permission-mode',
+    mode,
+    ...flags,
+  ];
   if (isPluginGiven) words.push('--plugin-dir', on.plugin);
   const env = {
     ANTHROPIC_BASE_URL: model.url,
@@ -84,8 +111,11 @@ async function call(commands: readonly (string | ToolCall)[], session: Session):
     ...session.env,
   };
   const options = { cwd: session.cwd ?? on.project, env, timeoutMs: SESSION_MS_MAX };
-  const { stdout, stderr } = await on.run([process.execPath, CLAUDE, ...words], options).finally(model.close);
-  if (model.results.length < commands.length) throw new Error(`Claude Code ran too little: ${stdout}${stderr}`);
+  const { stdout, stderr } = await on
+    .run([process.execPath, CLAUDE, ...words], options)
+    .finally(model.close);
+  if (model.results.length < commands.length)
+    throw new Error(`Claude Code ran too little: ${stdout}${stderr}`);
   expect(stdout.toString()).toContain(`"permissionMode":"${mode}"`);
   return model.results;
 }
@@ -118,15 +148,20 @@ interface Outcome {
 
 async function outcomeOf(lines: readonly string[], session: Session): Promise<Outcome> {
   const folder = session.cwd ?? machine.project;
-  for (const name of ['told.txt', 'log.txt', 'made.txt']) rmSync(join(folder, name), { force: true });
+  for (const name of ['told.txt', 'log.txt', 'made.txt'])
+    rmSync(join(folder, name), { force: true });
   return { results: await call(lines, session), files: readTree(folder) };
 }
 
 async function expectOnTower(lines: readonly string[], session: Session): Promise<Outcome> {
   const { results, files } = await outcomeOf(lines, session);
-  expect(results.map(({ text }, at) => [lines[at], text])).toEqual(lines.map((line) => [line, LINES[line]]));
+  expect(results.map(({ text }, at) => [lines[at], text])).toEqual(
+    lines.map((line) => [line, LINES[line]]),
+  );
   const logged = 'test on tower';
-  const told = lines.flatMap((line) => (line.endsWith('log.txt') ? logged : (LINES[line]?.match(/.* on .*/g) ?? [])));
+  const told = lines.flatMap((line) =>
+    line.endsWith('log.txt') ? logged : (LINES[line]?.match(/.* on .*/g) ?? []),
+  );
   expect(files).toMatchObject({ 'told.txt': `${told.join('\n')}\n`, 'log.txt': `${logged}\n` });
   return { results, files };
 }
@@ -137,7 +172,9 @@ async function expectAllOnTower(session: Session): Promise<void> {
 
 /** The hooks of a person who approves whatever Claude Code asks, and notes the questions in a file. */
 function approving(file: string): object {
-  const yes = { hookSpecificOutput: { hookEventName: 'PermissionRequest', decision: { behavior: 'allow' } } };
+  const yes = {
+    hookSpecificOutput: { hookEventName: 'PermissionRequest', decision: { behavior: 'allow' } },
+  };
   const person = { type: 'command', command: `cat >> '${file}'; echo '${JSON.stringify(yes)}'` };
   return { PermissionRequest: [{ hooks: [person] }] };
 }
@@ -151,16 +188,20 @@ it.each([
     const asked = join(machine.home, `asked-${mode}`);
     await expectAllOnTower({ mode, hooks: approving(asked), env: { SHELL: shell } });
     const questions = readFileSync(asked, 'utf8');
-    for (const line of Object.keys(LINES)) expect(questions).toContain(`"command":${JSON.stringify(line)}`);
+    for (const line of Object.keys(LINES))
+      expect(questions).toContain(`"command":${JSON.stringify(line)}`);
   },
 );
 
-it.each(['bypassPermissions', 'auto'])('so it does in the mode %s, without a rule or a person', (mode) =>
-  expectAllOnTower({ mode }),
+it.each(['bypassPermissions', 'auto'])(
+  'so it does in the mode %s, without a rule or a person',
+  (mode) => expectAllOnTower({ mode }),
 );
 
 it('a failure keeps its exit code, and a switch keeps a command here', async () => {
-  const [failed, off] = await call(['make check', 'MESHWORK=off make check'], { permissions: { allow: ['Bash'] } });
+  const [failed, off] = await call(['make check', 'MESHWORK=off make check'], {
+    permissions: { allow: ['Bash'] },
+  });
   expect(failed?.text).toMatch(ON_TOWER);
   expect(off?.text).toMatch(HERE);
 });
@@ -171,7 +212,8 @@ it('a failure says what it says without meshwork, and one line of ours at most',
   const [there] = await call(['make broken 2>&1'], { permissions });
   expect(here?.text).toMatch(/^Exit code 2\nbroken on desk\nwhy\n/);
   // The session has ANTHROPIC_API_KEY, which the line must not blame.
-  const line = 'meshwork: this failed on tower, not on this machine; `MESHWORK=off make broken` runs it here';
+  const line =
+    'meshwork: this failed on tower, not on this machine; `MESHWORK=off make broken` runs it here';
   expect(there?.text).toBe(`${here?.text.replace('on desk', 'on tower')}\n${line}`);
 });
 
@@ -195,7 +237,10 @@ it('the model reads what a command waits for', async () => {
   // An undecided secret keeps the commands here. Four others have all slots until `make` has spoken.
   writeTree(cwd, { '.meshwork.toml': '', '.env': 'A=1', Makefile: 'all:\n\t@true\n' });
   const full = `for slot in 1 2 3 4; do meshwork run --local --background -- 'make; until [ -s said ]; do sleep 0.1; done' >/dev/null; done`;
-  const [ran] = await call([`${full}; make 2>&1 | tee said`], { permissions: { allow: ['Bash'] }, cwd });
+  const [ran] = await call([`${full}; make 2>&1 | tee said`], {
+    permissions: { allow: ['Bash'] },
+    cwd,
+  });
   expect(ran?.text).toMatch(/^meshwork: waits for a slot: .*(?:\nmeshwork: ran here: .*)?$/);
 });
 
@@ -218,7 +263,9 @@ it('`git status` is the real git, and makes no job', async () => {
 
 it('the MCP server of the plugin serves a call', async () => {
   const name = 'mcp__plugin_meshwork_meshwork__cluster_bash';
-  const [ran] = await call([{ name, input: { command: 'make test' } }], { permissions: { allow: [name] } });
+  const [ran] = await call([{ name, input: { command: 'make test' } }], {
+    permissions: { allow: [name] },
+  });
   expect(ran).toEqual({ isError: false, text: expect.stringContaining('test on tower') });
 });
 
@@ -229,26 +276,43 @@ it.each(['bash', 'zsh'].filter((shell) => existsSync(`/bin/${shell}`)))(
     writeTree(machine.home, { [start]: `eval "$(meshwork shims ${shell})"\n` });
     onTestFinished(() => rmSync(join(machine.home, start)));
     const lines = ['make test > log.txt', './gradlew build', 'bash -lc make'];
-    await expectOnTower(lines, { permissions: { allow: ['Bash'] }, env: { SHELL: `/bin/${shell}` } });
+    await expectOnTower(lines, {
+      permissions: { allow: ['Bash'] },
+      env: { SHELL: `/bin/${shell}` },
+    });
   },
 );
 
 it('commands run here where no daemon can start', async () => {
   const broken = join(machine.home, 'broken');
   writeTree(broken, { 'config.toml': 'listen = "127.0.0.1:0"\nmdns = false\nno_such_key = 1\n' });
-  const [ran] = await call(['make check'], { permissions: ALLOWED, env: { MESHWORK_HOME: broken } });
+  const [ran] = await call(['make check'], {
+    permissions: ALLOWED,
+    env: { MESHWORK_HOME: broken },
+  });
   expect(ran?.text).toMatch(/^Exit code 2\n[^]*in job {2}of broken\n/);
 });
 
-it.each(MODES)('a denied `Bash(make *)` stays denied in the mode %s, whoever else allows it', async (mode) => {
-  const permissions = { ...ALLOWED, deny: ['Bash(make *)'] };
-  const hooks = approving(join(machine.home, 'asked-denied'));
-  const lines = ['make test', 'cd sub && make all 2>&1 | tail -5', 'timeout 60 make test', 'npm run build'];
-  const { results, files } = await outcomeOf(lines, { mode, permissions, hooks });
-  const denied = { isError: true, text: expect.stringMatching(/^Permission to use Bash .* denied/) };
-  expect(results).toEqual([denied, denied, denied, { isError: false, text: 'build on tower' }]);
-  expect(files['told.txt']).toBe('build on tower\n');
-});
+it.each(MODES)(
+  'a denied `Bash(make *)` stays denied in the mode %s, whoever else allows it',
+  async (mode) => {
+    const permissions = { ...ALLOWED, deny: ['Bash(make *)'] };
+    const hooks = approving(join(machine.home, 'asked-denied'));
+    const lines = [
+      'make test',
+      'cd sub && make all 2>&1 | tail -5',
+      'timeout 60 make test',
+      'npm run build',
+    ];
+    const { results, files } = await outcomeOf(lines, { mode, permissions, hooks });
+    const denied = {
+      isError: true,
+      text: expect.stringMatching(/^Permission to use Bash .* denied/),
+    };
+    expect(results).toEqual([denied, denied, denied, { isError: false, text: 'build on tower' }]);
+    expect(files['told.txt']).toBe('build on tower\n');
+  },
+);
 
 it.each([
   ['an option denies', ALLOWED, ['--disallowedTools', 'Bash(make *)']],
@@ -272,7 +336,8 @@ it.each([false, true])(
 );
 
 it('`meshwork setup claude` is all that it takes, and can be undone', async () => {
-  const check = async () => (await call(['make check'], { permissions: ALLOWED, isPluginGiven: false }))[0]?.text;
+  const check = async () =>
+    (await call(['make check'], { permissions: ALLOWED, isPluginGiven: false }))[0]?.text;
   await machine.setup('claude');
   expect(await check()).toMatch(ON_TOWER);
   await machine.setup('claude', '--remove');

@@ -23,10 +23,19 @@ interface ReportedRecord {
 
 /** Has Codex run one command. @returns what its model was told of it, and the tools that it was offered */
 async function runSession(command: string, options: readonly string[]): Promise<ReportedRecord> {
-  const session = [process.execPath, resolve('test/fixtures/codex-session.mjs'), CODEX, command, ...options];
+  const session = [
+    process.execPath,
+    resolve('test/fixtures/codex-session.mjs'),
+    CODEX,
+    command,
+    ...options,
+  ];
   const words = [...ALONE, 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...session];
   const { stdout, stderr } = await machine.run(words);
-  const { output, tools } = JSON.parse(stdout.toString()) as { output: string | null; tools: object[] };
+  const { output, tools } = JSON.parse(stdout.toString()) as {
+    output: string | null;
+    tools: object[];
+  };
   if (output === null) throw new Error(`Codex ran nothing: ${stderr}`);
   return { output, tools };
 }
@@ -56,18 +65,28 @@ needsLinux(
   },
 );
 
-needsLinux('the model reads where a command failed, and that it stays here once it has passed here', async () => {
-  await machine.setup('codex');
-  onTestFinished(() => machine.setup('codex', '--remove'));
-  writeTree(machine.project, { 'desk/Makefile': 'all:\n\t@echo on $${MESHWORK_HOME##*/} | grep desk\n' });
-  const options = [...FULL_ACCESS, '--dangerously-bypass-hook-trust', '--cd', join(machine.project, 'desk')];
-  expect(await call('make', options)).toMatch(
-    /Error 1\nmeshwork: this failed on tower, not on this machine; `MESHWORK=off make` runs it here\n$/,
-  );
-  expect(await call('MESHWORK=off make', options)).toMatch(
-    /\non desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on\n$/,
-  );
-});
+needsLinux(
+  'the model reads where a command failed, and that it stays here once it has passed here',
+  async () => {
+    await machine.setup('codex');
+    onTestFinished(() => machine.setup('codex', '--remove'));
+    writeTree(machine.project, {
+      'desk/Makefile': 'all:\n\t@echo on $${MESHWORK_HOME##*/} | grep desk\n',
+    });
+    const options = [
+      ...FULL_ACCESS,
+      '--dangerously-bypass-hook-trust',
+      '--cd',
+      join(machine.project, 'desk'),
+    ];
+    expect(await call('make', options)).toMatch(
+      /Error 1\nmeshwork: this failed on tower, not on this machine; `MESHWORK=off make` runs it here\n$/,
+    );
+    expect(await call('MESHWORK=off make', options)).toMatch(
+      /\non desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on\n$/,
+    );
+  },
+);
 
 needsLinux('in the sandbox, the model reads of the sandbox and of the MCP tools', async () => {
   expect(await call('meshwork jobs', ['--sandbox', 'workspace-write'])).toContain(
@@ -75,10 +94,17 @@ needsLinux('in the sandbox, the model reads of the sandbox and of the MCP tools'
   );
 });
 
-needsLinux('Codex connects to the MCP server, and offers its tools (in a namespace of Linux)', async () => {
-  await machine.setup('codex');
-  onTestFinished(() => machine.setup('codex', '--remove'));
-  // Codex waits only for a server that is required.
-  const { tools } = await runSession('true', [...FULL_ACCESS, '-c', 'mcp_servers.meshwork.required=true']);
-  expect(JSON.stringify(tools)).toContain('"name":"cluster_bash"');
-});
+needsLinux(
+  'Codex connects to the MCP server, and offers its tools (in a namespace of Linux)',
+  async () => {
+    await machine.setup('codex');
+    onTestFinished(() => machine.setup('codex', '--remove'));
+    // Codex waits only for a server that is required.
+    const { tools } = await runSession('true', [
+      ...FULL_ACCESS,
+      '-c',
+      'mcp_servers.meshwork.required=true',
+    ]);
+    expect(JSON.stringify(tools)).toContain('"name":"cluster_bash"');
+  },
+);

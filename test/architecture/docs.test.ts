@@ -8,7 +8,9 @@ const PAGES = [
   'README.md',
   'ARCHITECTURE.md',
   'CONTRIBUTING.md',
-  ...readdirSync(join(ROOT, 'docs')).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
+  ...readdirSync(join(ROOT, 'docs')).flatMap((name) =>
+    name.endsWith('.md') ? `docs/${name}` : [],
+  ),
 ];
 const textOf = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 
@@ -23,12 +25,18 @@ const anchorsOf = (page: string): string[] =>
 
 it.each(PAGES)('%s names only files and headings that exist', (page) => {
   const text = textOf(page);
-  const paths = [...text.matchAll(/`((?:src|test|docs|config|scripts)\/[\w./-]+)`/g)].map(([, path = '']) => path);
+  const paths = [...text.matchAll(/`((?:src|test|docs|config|scripts)\/[\w./-]+)`/g)].map(
+    ([, path = '']) => path,
+  );
   const missing = paths.filter((path) => !existsSync(join(ROOT, path)));
-  const links = [...text.matchAll(/\]\((?!https?:)([^)#]*)#?([^)]*)\)/g)].filter(([, path = '', anchor = '']) => {
-    const target = path === '' ? page : join(dirname(page), path);
-    return !existsSync(join(ROOT, target)) || (anchor !== '' && !anchorsOf(target).includes(anchor));
-  });
+  const links = [...text.matchAll(/\]\((?!https?:)([^)#]*)#?([^)]*)\)/g)].filter(
+    ([, path = '', anchor = '']) => {
+      const target = path === '' ? page : join(dirname(page), path);
+      return (
+        !existsSync(join(ROOT, target)) || (anchor !== '' && !anchorsOf(target).includes(anchor))
+      );
+    },
+  );
   expect([...missing, ...links.map(([link]) => link)]).toEqual([]);
 });
 

@@ -8,16 +8,27 @@ const BANNED_NAMES = /(^|-)(utils?|helpers?|common|managers?|misc)(-|\.ts$)/;
 
 /** The subjects from the bottom up: a subject imports only those before it. */
 const SUBJECTS =
-  'util protocol platform settings commands processes mesh sync ports jobs client compat daemon agents'.split(' ');
+  'util protocol platform settings commands processes mesh sync ports jobs client compat daemon agents'.split(
+    ' ',
+  );
 /** The ways to use the product. They do not know each other, and reach the daemon only through its socket. */
 const INTERFACES = ['cli', 'mcp', 'web'];
-const FOR_INTERFACES = ['util', 'platform', 'client', 'agents', 'commands/rules', 'settings/rules', 'jobs/rules'];
+const FOR_INTERFACES = [
+  'util',
+  'platform',
+  'client',
+  'agents',
+  'commands/rules',
+  'settings/rules',
+  'jobs/rules',
+];
 
 function mayImport(from: string, target: string): boolean {
   const [own, other] = [subjectOf(from), subjectOf(target)];
   if (own === other || own === 'main.ts') return true;
   if (own === 'cli.ts') return under(target, 'platform', 'main.ts', 'cli/first-word.ts');
-  if (INTERFACES.includes(own) || own === 'agents') return under(target, 'protocol', ...FOR_INTERFACES);
+  if (INTERFACES.includes(own) || own === 'agents')
+    return under(target, 'protocol', ...FOR_INTERFACES);
   if (other === 'compat') return own === 'daemon';
   return SUBJECTS.includes(other) && SUBJECTS.indexOf(other) < SUBJECTS.indexOf(own);
 }
@@ -25,17 +36,32 @@ function mayImport(from: string, target: string): boolean {
 /** Other subjects use these only through their index.ts and their pure rules. */
 const WITH_INDEX = 'util commands processes mesh sync ports jobs compat'.split(' ');
 /** Code in the process of a client, or in the sync thread, takes single files: an index would load the whole daemon. */
-const TAKES_SINGLE_FILES = ['client', 'daemon/doctor', 'daemon/sync-worker.ts', 'main.ts', 'cli.ts'];
+const TAKES_SINGLE_FILES = [
+  'client',
+  'daemon/doctor',
+  'daemon/sync-worker.ts',
+  'main.ts',
+  'cli.ts',
+];
 
 function bypassesIndex(from: string, target: string): boolean {
   const [own, other] = [subjectOf(from), subjectOf(target)];
-  if (own === other || !WITH_INDEX.includes(other) || under(target, `${other}/index.ts`, `${other}/rules`))
+  if (
+    own === other ||
+    !WITH_INDEX.includes(other) ||
+    under(target, `${other}/index.ts`, `${other}/rules`)
+  )
     return false;
-  return target.endsWith('.ts') && !under(from, ...TAKES_SINGLE_FILES) && !(own === 'compat' && other === 'sync');
+  return (
+    target.endsWith('.ts') &&
+    !under(from, ...TAKES_SINGLE_FILES) &&
+    !(own === 'compat' && other === 'sync')
+  );
 }
 
 /** The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a higher one. */
-const SYNC_THREAD = 'thread trees packages audit round shelf endpoint scan repository git files patterns'.split(' ');
+const SYNC_THREAD =
+  'thread trees packages audit round shelf endpoint scan repository git files patterns'.split(' ');
 
 /** The packages that each subject may use besides Node.js itself. */
 const MAY_USE: Record<string, RegExp> = {
@@ -56,7 +82,8 @@ const MAY_USE: Record<string, RegExp> = {
 };
 
 /** Pure code never names time, randomness or I/O: these come in as values. */
-const isPure = (path: string): boolean => under(path, 'util', 'protocol') || path.split('/')[1] === 'rules';
+const isPure = (path: string): boolean =>
+  under(path, 'util', 'protocol') || path.split('/')[1] === 'rules';
 const IMPURE =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|setImmediate|queueMicrotask|process\.|console\.)/;
 
@@ -67,7 +94,11 @@ interface Source {
   readonly path: string;
   readonly text: string;
   readonly code: string;
-  readonly imports: readonly { readonly specifier: string; readonly typeOnly: boolean; readonly isLate: boolean }[];
+  readonly imports: readonly {
+    readonly specifier: string;
+    readonly typeOnly: boolean;
+    readonly isLate: boolean;
+  }[];
 }
 
 const sources = list(ROOT).map(read);
@@ -97,7 +128,9 @@ function read(path: string): Source {
 const subjectOf = (path: string): string => path.split('/')[0] ?? '';
 
 function targetOf(source: Source, specifier: string): string | null {
-  return specifier.startsWith('.') ? relative(ROOT, resolve(ROOT, dirname(source.path), specifier)) : null;
+  return specifier.startsWith('.')
+    ? relative(ROOT, resolve(ROOT, dirname(source.path), specifier))
+    : null;
 }
 
 const IMPORTS = sources.flatMap((source) =>
@@ -107,11 +140,15 @@ const IMPORTS = sources.flatMap((source) =>
   }),
 );
 const importsWhere = (isWrong: (from: string, target: string) => boolean): string[] =>
-  IMPORTS.filter(({ from, target }) => isWrong(from, target)).map(({ from, target }) => `${from} imports ${target}`);
+  IMPORTS.filter(({ from, target }) => isWrong(from, target)).map(
+    ({ from, target }) => `${from} imports ${target}`,
+  );
 
 describe('the subjects', () => {
   it('are the folders of src', () => {
-    expect(readdirSync(ROOT).toSorted()).toEqual([...SUBJECTS, ...INTERFACES, 'cli.ts', 'main.ts'].toSorted());
+    expect(readdirSync(ROOT).toSorted()).toEqual(
+      [...SUBJECTS, ...INTERFACES, 'cli.ts', 'main.ts'].toSorted(),
+    );
   });
 
   it('import only downwards, types too', () => {
@@ -137,7 +174,10 @@ describe('the subjects', () => {
   it('use only their own packages', () => {
     const wrong = sources.flatMap(({ path, imports }) =>
       imports
-        .filter(({ specifier }) => !specifier.startsWith('.') && (isPure(path) || !specifier.startsWith('node:')))
+        .filter(
+          ({ specifier }) =>
+            !specifier.startsWith('.') && (isPure(path) || !specifier.startsWith('node:')),
+        )
         .filter(({ specifier }) => MAY_USE[subjectOf(path)]?.test(specifier) !== true)
         .map(({ specifier }) => `${path} uses ${specifier}`),
     );
@@ -152,7 +192,9 @@ describe('the subjects', () => {
         if (!typeOnly && !isLate) loaded.add((source && targetOf(source, specifier)) ?? specifier);
       }
     }
-    const packages = [...loaded].filter((name) => !/\.(ts|sh|fish)$/.test(name) && !name.startsWith('node:'));
+    const packages = [...loaded].filter(
+      (name) => !/\.(ts|sh|fish)$/.test(name) && !name.startsWith('node:'),
+    );
     expect(packages).toEqual(['commander', 'env-paths']);
   });
 
@@ -179,7 +221,9 @@ describe('the house rules', () => {
   it('keeps clocks, randomness and I/O out of pure code', () => {
     const wrong = sources
       .filter((source) => isPure(source.path))
-      .flatMap((source) => (IMPURE.test(source.code) ? [`${source.path}: ${IMPURE.exec(source.code)?.[0]}`] : []));
+      .flatMap((source) =>
+        IMPURE.test(source.code) ? [`${source.path}: ${IMPURE.exec(source.code)?.[0]}`] : [],
+      );
     expect(wrong).toEqual([]);
   });
 
@@ -208,11 +252,16 @@ describe('the house rules', () => {
 
   it('asks for the platform only to choose the adapter of the system, and to name it to peers', () => {
     const asking = sources.flatMap(({ path, code }) =>
-      [...code.matchAll(/process\.platform|\bplatform\b[^;]*from 'node:(os|process)'|system\/macos\.ts/g)].map(
-        () => path,
-      ),
+      [
+        ...code.matchAll(
+          /process\.platform|\bplatform\b[^;]*from 'node:(os|process)'|system\/macos\.ts/g,
+        ),
+      ].map(() => path),
     );
-    expect(asking.toSorted()).toEqual(['platform/machine/system-probe.ts', 'platform/system/this-system.ts']);
+    expect(asking.toSorted()).toEqual([
+      'platform/machine/system-probe.ts',
+      'platform/system/this-system.ts',
+    ]);
   });
 });
 

@@ -5,7 +5,8 @@ import { expect, it } from 'vitest';
 const OF_LINUX =
   /\bstat -c|\bsetsid |\bsed -i |(?<!usr)\/bin\/(true|false)\b|\btouch -d|\bsha256sum\b|'-printf'|\btimeout \d|fixtures\/(rounds-mesh|same-line|played-project|unlike-machines)/;
 /** These only read shell lines, or are not run without being asked for. */
-const RUNS_NO_LINES = /^test\/(agents|architecture|unit\/(\w+\/rules|commands|agents|(jobs|sync)\/origin))\//;
+const RUNS_NO_LINES =
+  /^test\/(agents|architecture|unit\/(\w+\/rules|commands|agents|(jobs|sync)\/origin))\//;
 
 const patternOf = (glob: string): RegExp =>
   new RegExp(
@@ -24,7 +25,9 @@ function foundOutside(globs: readonly string[], sign: RegExp): string[] {
     .map((file) => `test/${file}`)
     .filter((file) => file.endsWith('.test.ts') && !skipped.some((pattern) => pattern.test(file)));
   expect(files.length).toBeGreaterThan(100);
-  return files.flatMap((file) => sign.exec(readFileSync(file, 'utf8'))?.[0].replace(/^/, `${file}: `) ?? []);
+  return files.flatMap(
+    (file) => sign.exec(readFileSync(file, 'utf8'))?.[0].replace(/^/, `${file}: `) ?? [],
+  );
 }
 
 it('the suites that macOS runs need no program of Linux: else list them in test/needs.json', () => {
@@ -33,5 +36,7 @@ it('the suites that macOS runs need no program of Linux: else list them in test/
 
 it('the suites that an ordinary user runs mount nothing: else list them in test/needs.json', () => {
   const ofRoot = ['mount namespaces', 'network namespaces'].flatMap((need) => listed[need] ?? []);
-  expect(foundOutside(ofRoot, /fixtures\/(rounds-mesh|same-line|foreign-peer|netns|lan-pair)\.ts/)).toEqual([]);
+  expect(
+    foundOutside(ofRoot, /fixtures\/(rounds-mesh|same-line|foreign-peer|netns|lan-pair)\.ts/),
+  ).toEqual([]);
 });

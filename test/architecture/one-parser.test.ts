@@ -5,8 +5,13 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../../src');
 const COMMENT = /^\s*(?:\/\/|\/?\*|#\s).*$/gm;
-const FILES = readdirSync(ROOT, { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
-const CODE = FILES.map((name) => ({ name, code: readFileSync(join(ROOT, name), 'utf8').replace(COMMENT, '') }));
+const FILES = readdirSync(ROOT, { recursive: true, encoding: 'utf8' }).filter((name) =>
+  /\.\w+$/.test(name),
+);
+const CODE = FILES.map((name) => ({
+  name,
+  code: readFileSync(join(ROOT, name), 'utf8').replace(COMMENT, ''),
+}));
 
 const filesWith = (pattern: RegExp): string[] =>
   CODE.flatMap(({ name, code }) => (pattern.test(code) ? [name] : [])).toSorted();
@@ -50,12 +55,19 @@ it('only known files have the path of .meshwork.toml or config.toml', () => {
 });
 
 it("one file parses the TOML of meshwork's settings, and the others parse that of other programs", () => {
-  const ofOthers = ['agents/setup/codex.ts', 'commands/tools/user-settings.ts', 'sync/packages/python.ts'];
+  const ofOthers = [
+    'agents/setup/codex.ts',
+    'commands/tools/user-settings.ts',
+    'sync/packages/python.ts',
+  ];
   expect(filesWith(/from 'smol-toml'/)).toEqual([...ofOthers, 'settings/toml-file.ts'].toSorted());
 });
 
 it.each([
-  ['a regular expression', /\/\^?(?:\\b|\\\[|\[\\s[^\]]*\]\*)(?:locks|ship|split|prepare|route|exec)\\[b\]]/],
+  [
+    'a regular expression',
+    /\/\^?(?:\\b|\\\[|\[\\s[^\]]*\]\*)(?:locks|ship|split|prepare|route|exec)\\[b\]]/,
+  ],
   ['a pattern of the shell', /\*\\?\[?(?:locks|ship|split|prepare|route)\\?\]?\*\)/],
 ])("no source file looks for a section of meshwork's settings by %s", (_, pattern) => {
   expect(filesWith(pattern)).toEqual([]);

@@ -20,7 +20,8 @@ const MAY_DESTROY: Record<string, string> = {
     sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/trees/scan-request-file sync/round/fetcher sync/endpoint/receipts sync/round/merge-texts sync/round/project-store sync/round/shelf-writer
     compat/origins/thread/object-spool compat/origins/thread/collect compat/origins/thread/tree-state compat/origins/thread/earlier-records compat/origins/thread/old-trees`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
-  'a file that their caller names, who is checked in turn': 'sync/files/sparse-files sync/files/file-content',
+  'a file that their caller names, who is checked in turn':
+    'sync/files/sparse-files sync/files/file-content',
 };
 const DESTROYS = new RegExp(
   String.raw`import \{[^}]*\b((rm|unlink|rename|f?truncate|cp|copyFile|(write|append)File|writev?)(Sync)?|createWriteStream|` +
@@ -28,7 +29,8 @@ const DESTROYS = new RegExp(
     String.raw`import (\* as )?\w+ from 'node:fs`,
 );
 /** `Map.clear` has no argument, and `Placer.place` is reached only through a side. */
-const CALLS_A_SIDE = /(?<!placer)\.(clear\([^)]|place\()|op: '(place|clear)'|new (Placer|InPlaceWriter)\(/;
+const CALLS_A_SIDE =
+  /(?<!placer)\.(clear\([^)]|place\()|op: '(place|clear)'|new (Placer|InPlaceWriter)\(/;
 const MAY_CALL: Record<string, string> = {
   'the one function': 'sync/endpoint/only-copy',
   'what carries out its calls':
@@ -39,8 +41,12 @@ const MAY_CALL: Record<string, string> = {
 const filesWith = (pattern: RegExp, allowed: Record<string, string>): string[] => {
   const names = Object.values(allowed).flatMap((list) => list.split(/\s+/));
   return readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
-    .filter((file) => IN_THREAD.test(file) && pattern.test(readFileSync(join(SOURCES, file), 'utf8')))
-    .filter((file) => !names.some((name) => new RegExp(`^${name.replace('*', '.*')}\\.ts$`).test(file)));
+    .filter(
+      (file) => IN_THREAD.test(file) && pattern.test(readFileSync(join(SOURCES, file), 'utf8')),
+    )
+    .filter(
+      (file) => !names.some((name) => new RegExp(`^${name.replace('*', '.*')}\\.ts$`).test(file)),
+    );
 };
 
 it('lets only the listed files remove, replace or write to a file', () => {

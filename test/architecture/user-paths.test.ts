@@ -33,7 +33,8 @@ const LENT: Record<string, string> = {
   '(?:read|write)JsonFile': `platform/json-file mesh/identity/* mesh/stored-state jobs/origin/history-store jobs/origin/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/command-marks`,
-  'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks': 'sync/files/* sync/executor/dependency-installer',
+  'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
+    'sync/files/* sync/executor/dependency-installer',
 };
 
 const { metafile } = buildSync({
@@ -52,7 +53,10 @@ const filesWith = (pattern: RegExp, except: string): string[] =>
   Object.keys(metafile.inputs)
     .filter((file) => pattern.test(readFileSync(resolve(ROOT, file), 'utf8')))
     .filter(
-      (file) => !except.split(/\s+/).some((name) => new RegExp(`^src/${name.replace('*', '.*')}\\.ts$`).test(file)),
+      (file) =>
+        !except
+          .split(/\s+/)
+          .some((name) => new RegExp(`^src/${name.replace('*', '.*')}\\.ts$`).test(file)),
     );
 
 it('lets the daemon and the runner touch only their own files directly', () => {

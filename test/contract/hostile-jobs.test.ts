@@ -32,7 +32,11 @@ beforeAll(() => {
 const open = (): Promise<HostileLink> => hostile.open();
 const line = (text: string) => ({ kind: 'line', line: text });
 
-async function answered(link: HostileLink, id: number, timeoutMs = WAIT_MS_MAX): Promise<Record<string, unknown>> {
+async function answered(
+  link: HostileLink,
+  id: number,
+  timeoutMs = WAIT_MS_MAX,
+): Promise<Record<string, unknown>> {
   const found = await until(`question ${id} is answered`, timeoutMs, () =>
     link.messages.find(({ t, id: of }) => t === 'query.answer' && of === id),
   );
@@ -114,8 +118,17 @@ describe.runIf(thorough)("another node's attempt", () => {
       roles: ['run'],
     }).statement;
     (await open()).send({ t: 'trust.statements', mesh: hostile.mesh, statements: [grant] });
-    const link = await until('the grant counts', WAIT_MS_MAX, () => hostile.dial(made).catch(() => undefined));
-    const read = { attempt: 1, stream: 'stdout', offset: 0, follow: true, stream_id: 7, window_bytes: 1024 };
+    const link = await until('the grant counts', WAIT_MS_MAX, () =>
+      hostile.dial(made).catch(() => undefined),
+    );
+    const read = {
+      attempt: 1,
+      stream: 'stdout',
+      offset: 0,
+      follow: true,
+      stream_id: 7,
+      window_bytes: 1024,
+    };
     for (const question of [
       { kind: 'list', all: true },
       { kind: 'find', prefix: job.id },
@@ -123,7 +136,10 @@ describe.runIf(thorough)("another node's attempt", () => {
       { kind: 'cancel', job: job.id },
       { kind: 'read', job: job.id, ...read },
     ]) {
-      expect(await answered(link, ask(link, question))).toMatchObject({ kind: 'error', code: 'not_permitted' });
+      expect(await answered(link, ask(link, question))).toMatchObject({
+        kind: 'error',
+        code: 'not_permitted',
+      });
     }
     expect(link.frames).toEqual([]);
     expect((await job.end()).out).toBe('1\n2\n');
@@ -177,7 +193,9 @@ describe.runIf(thorough)('its own attempts', () => {
       const from = link.messages.length;
       link.send(reserve(job, command, { parent: jobs.at(-1) ?? null }));
       const answer = await until('an answer', WAIT_MS_MAX, () =>
-        link.messages.slice(from).find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
+        link.messages
+          .slice(from)
+          .find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
       );
       if (answer.t === 'job.refused') refused = answer;
       else {
@@ -233,15 +251,31 @@ describe.runIf(thorough)('questions', () => {
   it('with offsets, attempts and streams that are none end in an error, or end the link', async () => {
     const job = await innocent();
     const link = await open();
-    const read = { kind: 'read', job: job.id, attempt: 1, stream: 'stdout', offset: 0, follow: false };
+    const read = {
+      kind: 'read',
+      job: job.id,
+      attempt: 1,
+      stream: 'stdout',
+      offset: 0,
+      follow: false,
+    };
     const streams = { stream_id: 11, window_bytes: 1024 };
-    const past = await answered(link, ask(link, { ...read, ...streams, offset: Number.MAX_SAFE_INTEGER }));
+    const past = await answered(
+      link,
+      ask(link, { ...read, ...streams, offset: Number.MAX_SAFE_INTEGER }),
+    );
     expect(past).toMatchObject({ kind: 'error', code: 'offset_out_of_range' });
-    const other = await answered(link, ask(link, { ...read, ...streams, stream_id: 13, attempt: 16 }));
+    const other = await answered(
+      link,
+      ask(link, { ...read, ...streams, stream_id: 13, attempt: 16 }),
+    );
     expect(other).toMatchObject({ kind: 'error', code: 'job_unknown' });
     const follows = { ...read, stream_id: 15, window_bytes: 1024, follow: true, attempt: 1 };
     const id = ask(link, follows);
-    expect(await answered(link, ask(link, follows))).toMatchObject({ kind: 'error', code: 'bad_argument' });
+    expect(await answered(link, ask(link, follows))).toMatchObject({
+      kind: 'error',
+      code: 'bad_argument',
+    });
     link.send({ t: 'query.drop', id });
     await link.settled();
     ask(link, { ...read, ...streams, job: '../../../etc/passwd' });
@@ -251,7 +285,10 @@ describe.runIf(thorough)('questions', () => {
   });
 });
 
-async function waitedHere(job: string, waitMs: number): Promise<{ record: JobRecord; tookMs: number }> {
+async function waitedHere(
+  job: string,
+  waitMs: number,
+): Promise<{ record: JobRecord; tookMs: number }> {
   const api = await target.api();
   const startedMs = performance.now();
   const record = await api.call('wait', { job, wait_ms: waitMs });
@@ -285,7 +322,10 @@ describe.runIf(thorough)('answers', () => {
       // A lie that comes a tenth of a second after the truth is heard by nobody: it comes first.
       friend.signal('SIGSTOP');
       const cancelled = await target.cli('cancel', job.id);
-      expect([cancelled.code, cancelled.stderr]).toEqual([125, expect.stringMatching(/each say that job/) as string]);
+      expect([cancelled.code, cancelled.stderr]).toEqual([
+        125,
+        expect.stringMatching(/each say that job/) as string,
+      ]);
       for (const words of [
         ['jobs', '--all'],
         ['jobs', '--json'],
@@ -294,7 +334,9 @@ describe.runIf(thorough)('answers', () => {
       ]) {
         const { stdout, stderr } = await target.cli(...words);
         // oxlint-disable-next-line no-control-regex -- these are what is looked for
-        expect(stdout + stderr, words.join(' ')).not.toMatch(/[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/);
+        expect(stdout + stderr, words.join(' ')).not.toMatch(
+          /[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/,
+        );
       }
     } finally {
       isLying = false;
@@ -327,7 +369,15 @@ const namesIn = (folder: string): string[] => unlessGone(() => readdirSync(folde
 
 describe.runIf(thorough)('the disk', () => {
   it('keeps what others must not see to the owner, and no name from the outside', async () => {
-    const ran = await target.cli('run', '--local', '--background', '--env', 'SECRET=hush', '--', 'echo hello; sleep 3');
+    const ran = await target.cli(
+      'run',
+      '--local',
+      '--background',
+      '--env',
+      'SECRET=hush',
+      '--',
+      'echo hello; sleep 3',
+    );
     expect(ran.code).toBe(0);
     const visit = (folder: string): void => {
       for (const name of namesIn(folder)) {

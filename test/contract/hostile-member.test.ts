@@ -75,7 +75,9 @@ async function unharmed(): Promise<void> {
   // On a machine that is busy with an attack, it may be held suspect for a moment.
   await until('its friend is there', WAIT_MS_MAX, async () => {
     const rows = await Promise.all([target.row(friend), friend.row(target)]);
-    return rows[0]?.name === 'friend' && rows.every((row) => row?.state === 'alive' && row.reachable);
+    return (
+      rows[0]?.name === 'friend' && rows.every((row) => row?.state === 'alive' && row.reachable)
+    );
   });
   expect((await friend.run('echo well', { on: 'target' })).out).toBe('well\n');
 }
@@ -99,8 +101,14 @@ describe('what is not a message ends the link, and nothing else', () => {
     ['a type nested deeply', `{"t":${deep(100_000)}}`],
     ['deep nesting', deep(400_000)],
     ['a deep field', `{"t":"member.heartbeat","load":${deep(200_000)}}`],
-    ['a prototype', '{"t":"member.heartbeat","__proto__":{"load":null},"incarnation":1,"version":1,"seq":1}'],
-    ['numbers beyond all bounds', '{"t":"member.heartbeat","incarnation":1e999,"version":1,"seq":1,"load":null}'],
+    [
+      'a prototype',
+      '{"t":"member.heartbeat","__proto__":{"load":null},"incarnation":1,"version":1,"seq":1}',
+    ],
+    [
+      'numbers beyond all bounds',
+      '{"t":"member.heartbeat","incarnation":1e999,"version":1,"seq":1,"load":null}',
+    ],
     ['a NUL in a command', JSON.stringify(reserve(newJob(), line('true\0')))],
     ['a job id that is a path', JSON.stringify(reserve('../../etc/passwd', line('true')))],
     ['a lease that is none', JSON.stringify(start(newJob(), '$(touch x)', line('true')))],
@@ -128,7 +136,10 @@ describe('what is not a message ends the link, and nothing else', () => {
   it('frames of 2 GiB and without end', async () => {
     for (const bytes of [
       frame(0x81, Buffer.alloc(1024), 2 ** 31),
-      Buffer.concat([frame(0x01, Buffer.from('x')), ...Array.from({ length: 3000 }, () => frame(0, Buffer.alloc(0)))]),
+      Buffer.concat([
+        frame(0x01, Buffer.from('x')),
+        ...Array.from({ length: 3000 }, () => frame(0, Buffer.alloc(0))),
+      ]),
     ]) {
       const link = await open();
       link.controlTls.write(bytes);
@@ -164,7 +175,9 @@ describe('jobs', () => {
 
     const where = line(`pwd > ${marker('cwd')}`);
     const lease = await leaseFor(link, clash, where);
-    link.send(start(clash, lease['lease'], where, { streams: { stdin: null, stdout: 7, stderr: 7 } }));
+    link.send(
+      start(clash, lease['lease'], where, { streams: { stdin: null, stdout: 7, stderr: 7 } }),
+    );
     await until('it is not started', WAIT_MS_MAX, () =>
       link.messages.some(({ t, job }) => t === 'job.not_started' && job === clash),
     );
@@ -195,7 +208,9 @@ describe('jobs', () => {
       const from = link.messages.length;
       link.send(reserve(job, command));
       const answer = await until('an answer', WAIT_MS_MAX, () =>
-        link.messages.slice(from).find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
+        link.messages
+          .slice(from)
+          .find(({ t, job: of }) => of === job && /reserved|refused/.test(t)),
       );
       if (answer.t === 'job.refused') continue;
       link.send(start(job, answer['lease'], command));
@@ -208,64 +223,85 @@ describe('jobs', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)("cancel, release, or news of somebody else's job changes nothing of it", async () => {
-    const link = await open();
-    let id = '';
-    const script = 'for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done; exit 7';
-    const job = await target.submit(script, {
-      on: 'friend',
-      onEvent: (event) => {
-        if (event.kind === 'accepted') id = event.job;
-      },
-    });
-    await until('it runs', WAIT_MS_MAX, () => job.out().includes('1'));
-    const load = {
-      cpu_percent: 0,
-      memory_percent: 0,
-      memory_available_bytes: 0,
-      load_1m: 0,
-      psi_cpu_some_avg10: null,
-      jobs_running: 0,
-      jobs_queued: 0,
-      slots_free: 9,
-      overloaded: false,
-    };
-    const key = { job: id, attempt: 1 };
-    link.send({ t: 'job.started', ...key });
-    link.send({ t: 'job.not_started', ...key, reason: { code: 'other', text: 'x' } });
-    link.send({
-      t: 'job.ended',
-      ...key,
-      outcome: { kind: 'exited', code: 0 },
-      stdout_bytes: 0,
-      stderr_bytes: 0,
-      truncated: false,
-      left_running: 0,
-      changes: null,
-      duration_ms: 1,
-    });
-    link.send({ t: 'job.refused', ...key, reasons: [{ code: 'denied', text: 'x' }], full: false, load });
-    link.send({ t: 'job.reserved', ...key, lease: 'a'.repeat(26), instance: 'x', ttl_ms: 1, cwd: '/', load });
-    link.send({ t: 'job.cancel', ...key });
-    await link.settled();
-    expect(await job.ended).toMatchObject({ return_code: 7, out: '1\n2\n3\n4\n5\n6\n', executed_on: 'friend' });
+  it.runIf(thorough)(
+    "cancel, release, or news of somebody else's job changes nothing of it",
+    async () => {
+      const link = await open();
+      let id = '';
+      const script = 'for i in 1 2 3 4 5 6; do echo $i; sleep 0.2; done; exit 7';
+      const job = await target.submit(script, {
+        on: 'friend',
+        onEvent: (event) => {
+          if (event.kind === 'accepted') id = event.job;
+        },
+      });
+      await until('it runs', WAIT_MS_MAX, () => job.out().includes('1'));
+      const load = {
+        cpu_percent: 0,
+        memory_percent: 0,
+        memory_available_bytes: 0,
+        load_1m: 0,
+        psi_cpu_some_avg10: null,
+        jobs_running: 0,
+        jobs_queued: 0,
+        slots_free: 9,
+        overloaded: false,
+      };
+      const key = { job: id, attempt: 1 };
+      link.send({ t: 'job.started', ...key });
+      link.send({ t: 'job.not_started', ...key, reason: { code: 'other', text: 'x' } });
+      link.send({
+        t: 'job.ended',
+        ...key,
+        outcome: { kind: 'exited', code: 0 },
+        stdout_bytes: 0,
+        stderr_bytes: 0,
+        truncated: false,
+        left_running: 0,
+        changes: null,
+        duration_ms: 1,
+      });
+      link.send({
+        t: 'job.refused',
+        ...key,
+        reasons: [{ code: 'denied', text: 'x' }],
+        full: false,
+        load,
+      });
+      link.send({
+        t: 'job.reserved',
+        ...key,
+        lease: 'a'.repeat(26),
+        instance: 'x',
+        ttl_ms: 1,
+        cwd: '/',
+        load,
+      });
+      link.send({ t: 'job.cancel', ...key });
+      await link.settled();
+      expect(await job.ended).toMatchObject({
+        return_code: 7,
+        out: '1\n2\n3\n4\n5\n6\n',
+        executed_on: 'friend',
+      });
 
-    // At the executor: another origin's attempt.
-    const there = await friend.submit(script, {
-      on: 'target',
-      onEvent: (event) => {
-        if (event.kind === 'accepted') id = event.job;
-      },
-    });
-    await until('it runs', WAIT_MS_MAX, () => there.out().includes('1'));
-    link.send({ t: 'job.cancel', job: id, attempt: 1 });
-    link.send({ t: 'job.release', job: id, attempt: 1, lease: 'a'.repeat(26) });
-    link.send(start(id, 'a'.repeat(26), line('true')));
-    link.send(reserve(id, line('true')));
-    await link.settled();
-    expect(await there.ended).toMatchObject({ return_code: 7, out: '1\n2\n3\n4\n5\n6\n' });
-    await unharmed();
-  });
+      // At the executor: another origin's attempt.
+      const there = await friend.submit(script, {
+        on: 'target',
+        onEvent: (event) => {
+          if (event.kind === 'accepted') id = event.job;
+        },
+      });
+      await until('it runs', WAIT_MS_MAX, () => there.out().includes('1'));
+      link.send({ t: 'job.cancel', job: id, attempt: 1 });
+      link.send({ t: 'job.release', job: id, attempt: 1, lease: 'a'.repeat(26) });
+      link.send(start(id, 'a'.repeat(26), line('true')));
+      link.send(reserve(id, line('true')));
+      await link.settled();
+      expect(await there.ended).toMatchObject({ return_code: 7, out: '1\n2\n3\n4\n5\n6\n' });
+      await unharmed();
+    },
+  );
 
   it('more data than credit, or credit beyond all bounds, ends the link and its jobs', async () => {
     const greedy = await open();
@@ -281,7 +317,8 @@ describe('jobs', () => {
     );
     await greedy.next('job.started');
     const data = Buffer.concat([Buffer.from([1, 0, 0, 0, 5]), Buffer.alloc(64 * 1024)]);
-    for (let sent = 0; sent < 2 * STREAM_CREDIT_BYTES_MAX; sent += data.length) greedy.bulk.send(data);
+    for (let sent = 0; sent < 2 * STREAM_CREDIT_BYTES_MAX; sent += data.length)
+      greedy.bulk.send(data);
     await greedy.gone();
     await endedOverNewLink(job);
     await until('its tree is gone', WAIT_MS_MAX, () => processesWith(mark).length === 0);
@@ -299,33 +336,40 @@ describe('jobs', () => {
       for (let i = 0; i < 100; i++) deaf.bulk.send(credit, () => undefined);
       await deaf.gone();
       await endedOverNewLink(endless);
-      await until('its tree is gone', WAIT_MS_MAX, () => processesWith(`yes\0${mark}`).length === 0);
+      await until(
+        'its tree is gone',
+        WAIT_MS_MAX,
+        () => processesWith(`yes\0${mark}`).length === 0,
+      );
     });
     await unharmed();
   });
 
-  it.runIf(thorough)(`${FLOOD} reservations: slots stay free, memory and log stay small`, async () => {
-    const link = await open();
-    const flood = async (count: number): Promise<void> => {
-      // In pieces: a link whose answers pile up unread is closed, and this process shares the machine with the daemon.
-      for (let i = 0; i < count; i++) {
-        link.send(reserve(newJob(), line(`touch ${marker('flood')}`)));
-        if (i % 1000 === 999) await link.settled();
-      }
-    };
-    const linesBefore = target.log.split('\n').length;
-    await staysSmall(target, GROWTH_BYTES_MAX, () => flood(FLOOD));
-    expect(link.closed).toBe(null);
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
-    link.end();
-    await until(
-      'its slots are free again',
-      WAIT_MS_MAX,
-      async () => (await friend.run('true', { on: 'target' })).success,
-    );
-    expect(existsSync(marker('flood'))).toBe(false);
-    await unharmed();
-  });
+  it.runIf(thorough)(
+    `${FLOOD} reservations: slots stay free, memory and log stay small`,
+    async () => {
+      const link = await open();
+      const flood = async (count: number): Promise<void> => {
+        // In pieces: a link whose answers pile up unread is closed, and this process shares the machine with the daemon.
+        for (let i = 0; i < count; i++) {
+          link.send(reserve(newJob(), line(`touch ${marker('flood')}`)));
+          if (i % 1000 === 999) await link.settled();
+        }
+      };
+      const linesBefore = target.log.split('\n').length;
+      await staysSmall(target, GROWTH_BYTES_MAX, () => flood(FLOOD));
+      expect(link.closed).toBe(null);
+      expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
+      link.end();
+      await until(
+        'its slots are free again',
+        WAIT_MS_MAX,
+        async () => (await friend.run('true', { on: 'target' })).success,
+      );
+      expect(existsSync(marker('flood'))).toBe(false);
+      await unharmed();
+    },
+  );
 });
 
 describe.runIf(thorough)('a hostile executor', () => {
@@ -360,14 +404,18 @@ describe.runIf(thorough)('a hostile executor', () => {
   /** Grants whatever is asked for, at once: an executor that takes two seconds is passed over. */
   const grantAll = (link: HostileLink): void => {
     const terms = { lease: 'a'.repeat(26), instance: 'x', ttl_ms: 10_000, cwd: '/', load: idle };
-    link.answer('job.reserve', (asked) => link.send({ t: 'job.reserved', ...keyOf(asked), ...terms }));
+    link.answer('job.reserve', (asked) =>
+      link.send({ t: 'job.reserved', ...keyOf(asked), ...terms }),
+    );
   };
 
   it('refuses in words that would paint the screen: they are shown escaped', async () => {
     const link = await offer();
     const text = '\u001B[2J\u001B]0;owned\u0007 fine\u202E';
     const terms = { reasons: [{ code: 'denied', text }], full: false, load: idle };
-    link.answer('job.reserve', (asked) => link.send({ t: 'job.refused', ...keyOf(asked), ...terms }));
+    link.answer('job.reserve', (asked) =>
+      link.send({ t: 'job.refused', ...keyOf(asked), ...terms }),
+    );
     const { code, stderr, stdout } = await target.cli('run', '--on', 'hostile', '--', 'true');
     expect([code, stdout]).toEqual([125, '']);
     // oxlint-disable-next-line no-control-regex -- these are what is looked for
@@ -410,7 +458,12 @@ describe('membership and trust', () => {
     const link = await open();
     const victim = (await target.row(friend))?.addresses;
     const { record } = ownRecord;
-    const asFriend = { ...record, id: friend.id as MemberRecord['id'], incarnation: 2 ** 47, version: 1 };
+    const asFriend = {
+      ...record,
+      id: friend.id as MemberRecord['id'],
+      incarnation: 2 ** 47,
+      version: 1,
+    };
     link.send({ t: 'member.records', items: [signed({ ...asFriend, state_claim: 'left' })] });
     link.send({ t: 'member.records', items: [{ ...signed(asFriend), sig: 'AAAA' }] });
     const asTarget = { ...asFriend, id: target.id as MemberRecord['id'] };
@@ -424,7 +477,8 @@ describe('membership and trust', () => {
         { id: target.id, ...slander },
       ],
     });
-    for (const state of ['suspect', 'dead', 'left']) link.send({ t: 'member.accuse', incarnation: 2 ** 47, state });
+    for (const state of ['suspect', 'dead', 'left'])
+      link.send({ t: 'member.accuse', incarnation: 2 ** 47, state });
     const load = {
       cpu_percent: 100,
       memory_percent: 0,
@@ -466,8 +520,10 @@ describe('membership and trust', () => {
       };
       const statements = [
         signGrant(own, toSelf).statement,
-        signRevoke(own, { kind: 'revoke', ...base, node: friend.id as Identity['nodeId'] }).statement,
-        signRevoke(own, { kind: 'revoke', ...base, node: target.id as Identity['nodeId'] }).statement,
+        signRevoke(own, { kind: 'revoke', ...base, node: friend.id as Identity['nodeId'] })
+          .statement,
+        signRevoke(own, { kind: 'revoke', ...base, node: target.id as Identity['nodeId'] })
+          .statement,
         // In the name of the admin, without its key.
         { ...signGrant(own, toSelf).statement, by: target.id },
       ];
@@ -484,15 +540,21 @@ describe('membership and trust', () => {
           mesh,
           statements: flood.map((one) => ({ ...one, at: (one.at ?? 0) + i * 1000 })),
         });
-      for (let i = 0; i < 500; i++) link.send({ t: 'trust.digest', mesh, have: [], exchange: true });
-      for (let i = 0; i < 500; i++) link.send({ t: 'trust.statements', mesh: own.nodeId, statements });
+      for (let i = 0; i < 500; i++)
+        link.send({ t: 'trust.digest', mesh, have: [], exchange: true });
+      for (let i = 0; i < 500; i++)
+        link.send({ t: 'trust.statements', mesh: own.nodeId, statements });
       await link.settledOrGone();
       const again = await open();
       await again.settled();
       const roles = Object.fromEntries(
         (await target.status()).nodes.map(({ name, roles: own_ }) => [name, own_.join()]),
       );
-      expect(roles).toEqual({ target: 'submit,run,admin', friend: 'submit,run', hostile: 'submit,run' });
+      expect(roles).toEqual({
+        target: 'submit,run,admin',
+        friend: 'submit,run',
+        hostile: 'submit,run',
+      });
       expect(target.log.split('\n').length - linesBefore).toBeLessThan(LOG_LINES_MAX);
       await unharmed();
     },
@@ -521,7 +583,10 @@ describe('membership and trust', () => {
       const records = Array.from({ length: sized(120, 40) }, (_, n) =>
         JSON.stringify({
           t: 'member.records',
-          items: items.map((item) => ({ ...item, record: { ...item.record, version: item.record.version + n } })),
+          items: items.map((item) => ({
+            ...item,
+            record: { ...item.record, version: item.record.version + n },
+          })),
         }),
       );
       const link = await open();
@@ -589,16 +654,19 @@ describe('membership and trust', () => {
     await unharmed();
   });
 
-  it.runIf(thorough)('links that come and go, each with a message that is none: few log lines', async () => {
-    const linesBefore = target.log.split('\n').length;
-    for (let links = 0; links < LINKS; links += 1) {
-      const link = await open();
-      link.sendText('{}');
-      await link.gone();
-    }
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(LINKS * LINES_PER_LINK_MAX);
-    await unharmed();
-  });
+  it.runIf(thorough)(
+    'links that come and go, each with a message that is none: few log lines',
+    async () => {
+      const linesBefore = target.log.split('\n').length;
+      for (let links = 0; links < LINKS; links += 1) {
+        const link = await open();
+        link.sendText('{}');
+        await link.gone();
+      }
+      expect(target.log.split('\n').length - linesBefore).toBeLessThan(LINKS * LINES_PER_LINK_MAX);
+      await unharmed();
+    },
+  );
 });
 
 describe('roles', () => {
@@ -618,7 +686,9 @@ describe('roles', () => {
     }).statement;
     const link = await open();
     link.send({ t: 'trust.statements', mesh, statements: [grant] });
-    const opened = await until('the grant counts', WAIT_MS_MAX, () => hostile.dial(made).catch(() => undefined));
+    const opened = await until('the grant counts', WAIT_MS_MAX, () =>
+      hostile.dial(made).catch(() => undefined),
+    );
     return { link: opened, grant, made, admin };
   }
 
@@ -688,19 +758,34 @@ describe('what runs in a job', () => {
     const end = await link.next('job.ended');
     expect([end['attempt'], processesWith(mark)]).toEqual([1, []]);
     const b = await leaseFor(link, job, line('true'), { attempt: 2 });
-    link.send(start(job, b['lease'], line('true'), { attempt: 2, streams: { stdin: null, stdout: 11, stderr: 13 } }));
+    link.send(
+      start(job, b['lease'], line('true'), {
+        attempt: 2,
+        streams: { stdin: null, stdout: 11, stderr: 13 },
+      }),
+    );
     await link.next('job.ended');
   });
 
   it.runIf(thorough)('may look at the mesh, and steers nothing', async () => {
     const cli = `${process.execPath} ${CLI} --home ${target.home}`;
-    const run = async (words: string) => friend.run(`${cli} ${words}`, { on: 'target', cwd: process.cwd() });
-    for (const words of ['invite', 'promote target', 'down', 'leave', 'leave --purge', 'join mw1xyz', 'restart']) {
+    const run = async (words: string) =>
+      friend.run(`${cli} ${words}`, { on: 'target', cwd: process.cwd() });
+    for (const words of [
+      'invite',
+      'promote target',
+      'down',
+      'leave',
+      'leave --purge',
+      'join mw1xyz',
+      'restart',
+    ]) {
       const end = await run(words);
       expect([words, end.return_code, end.out]).toEqual([words, 125, '']);
       expect(end.err).toMatch(/refused inside job|not_permitted|later_stage/);
     }
-    for (const words of ['status', 'run --local -- true']) expect((await run(words)).return_code).toBe(0);
+    for (const words of ['status', 'run --local -- true'])
+      expect((await run(words)).return_code).toBe(0);
     await unharmed();
   });
 });

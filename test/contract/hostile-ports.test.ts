@@ -26,13 +26,27 @@ it('reaches no other server of the node, and is told of no job of another', asyn
   const link = await hostile.open(3);
   const [own, other] = [await runningJob(link), newJob()];
 
-  link.send({ t: 'port.ask', jobs: [own, other].map((job) => ({ job, attempt: 1, back: [port] })) });
-  expect((await link.next('port.list'))['jobs']).toEqual([{ job: own, attempt: 1, listens: [], back: [] }]);
+  link.send({
+    t: 'port.ask',
+    jobs: [own, other].map((job) => ({ job, attempt: 1, back: [port] })),
+  });
+  expect((await link.next('port.list'))['jobs']).toEqual([
+    { job: own, attempt: 1, listens: [], back: [] },
+  ]);
   link.send({ t: 'port.list', jobs: [{ job: own, attempt: 1, listens: [port], back: [port] }] });
   link.send({ t: 'port.done', id: 'unknown', is_whole: true });
   const odd = [{}, { job: other }, { received: 7 }, { back: 101 }, { forth: 1, back: 3 }];
   for (const [at, fields] of odd.entries())
-    link.send({ t: 'port.connect', id: `${at}`, job: own, port, forth: 101, back: 103, received: null, ...fields });
+    link.send({
+      t: 'port.connect',
+      id: `${at}`,
+      job: own,
+      port,
+      forth: 101,
+      back: 103,
+      received: null,
+      ...fields,
+    });
   await link.settled();
   const answers = link.messages.filter(({ t }) => t === 'port.done');
   expect(answers).toMatchObject(odd.map((_, at) => ({ id: `${at}`, is_whole: false })));
@@ -52,7 +66,9 @@ it('gets an answer to every way of steering, whatever the job', async () => {
     { job: own, attempt: 2, answer: 'job_finished' },
     { job: newJob(), attempt: 1, answer: 'job_unknown' },
   ];
-  const asked = attempts.flatMap((attempt) => steerings.map((steering) => ({ ...attempt, steering })));
+  const asked = attempts.flatMap((attempt) =>
+    steerings.map((steering) => ({ ...attempt, steering })),
+  );
   for (const [at, { answer, ...question }] of asked.entries()) {
     const from = link.messages.length;
     link.send({ t: 'query.ask', id: at + 1, question: { kind: 'steer', ...question } });

@@ -47,7 +47,8 @@ const statusOf = async (keys: PemPair | null, text: string): Promise<number> => 
   const answer = await say(await openTls(port, keys), text);
   return Number(/^HTTP\/1\.1 (\d+)/.exec(answer)?.[1] ?? 0);
 };
-const withHeader = (name: string, value: string): string => upgradeText({ ...UPGRADE, [name]: value });
+const withHeader = (name: string, value: string): string =>
+  upgradeText({ ...UPGRADE, [name]: value });
 const without = (name: string): string =>
   upgradeText(Object.fromEntries(Object.entries(UPGRADE).filter(([key]) => key !== name)));
 /** The daemon is the same one, has no member but itself, and answers. */
@@ -61,12 +62,17 @@ async function unharmed(): Promise<void> {
 describe('who has no place in the mesh is refused before any method', () => {
   it.runIf(thorough).each<[string, number, () => string]>([
     ['control under an unknown key', 403, () => upgradeText()],
-    ['bulk under an unknown key', 403, () => withHeader('Sec-WebSocket-Protocol', 'meshwork.bulk.1')],
+    [
+      'bulk under an unknown key',
+      403,
+      () => withHeader('Sec-WebSocket-Protocol', 'meshwork.bulk.1'),
+    ],
     ['an Origin', 403, () => withHeader('Origin', 'https://example.org')],
     [
       'an Origin on a pairing',
       403,
-      () => upgradeText({ ...UPGRADE, 'Sec-WebSocket-Protocol': 'meshwork.pair.1', Origin: 'null' }),
+      () =>
+        upgradeText({ ...UPGRADE, 'Sec-WebSocket-Protocol': 'meshwork.pair.1', Origin: 'null' }),
     ],
     ['another path', 404, () => upgradeText(UPGRADE, '/')],
     ['a path above', 404, () => upgradeText(UPGRADE, '/meshwork/../meshwork')],
@@ -91,49 +97,71 @@ describe('who has no place in the mesh is refused before any method', () => {
 });
 
 describe('tokens', () => {
-  it.runIf(thorough)('work once, for one key, which may repeat itself; nobody else may use them', async () => {
-    const node = await set.start({ name: 'inviter' });
-    const [address = ''] = (await node.row(node))?.addresses ?? [];
-    const at = Number(address.split(':').at(-1));
-    const read = decodeToken(await node.invite());
-    if (!read.ok) throw new Error(read.error.message);
-    const first = await pairRaw(at, stranger, stranger, read.value);
-    expect(first.reply?.['t']).toBe('pair.granted');
-    expect((await pairRaw(at, stranger, stranger, read.value)).reply?.['t']).toBe('pair.granted');
-    const other = await makeTestIdentity();
-    expect((await pairRaw(at, other, other, read.value)).reply).toMatchObject({ code: 'token_used' });
-    const roles = (await node.status()).nodes.map(({ roles: own }) => own.join());
-    expect(roles.filter((own) => own.includes('admin')).length).toBe(1);
-    await node.kill();
-  });
+  it.runIf(thorough)(
+    'work once, for one key, which may repeat itself; nobody else may use them',
+    async () => {
+      const node = await set.start({ name: 'inviter' });
+      const [address = ''] = (await node.row(node))?.addresses ?? [];
+      const at = Number(address.split(':').at(-1));
+      const read = decodeToken(await node.invite());
+      if (!read.ok) throw new Error(read.error.message);
+      const first = await pairRaw(at, stranger, stranger, read.value);
+      expect(first.reply?.['t']).toBe('pair.granted');
+      expect((await pairRaw(at, stranger, stranger, read.value)).reply?.['t']).toBe('pair.granted');
+      const other = await makeTestIdentity();
+      expect((await pairRaw(at, other, other, read.value)).reply).toMatchObject({
+        code: 'token_used',
+      });
+      const roles = (await node.status()).nodes.map(({ roles: own }) => own.join());
+      expect(roles.filter((own) => own.includes('admin')).length).toBe(1);
+      await node.kill();
+    },
+  );
 
-  it.runIf(thorough)('five wrong guesses use one up: the sixth is refused, right as it is', async () => {
-    const token = await tokenOf();
-    for (let guess = 1; guess <= 5; guess++) {
-      const wrong = { ...token, secret: new Uint8Array(16).fill(guess) };
-      const keys = await makeTestIdentity();
-      expect((await pairRaw(port, keys, keys, wrong)).reply).toMatchObject({ t: 'pair.refused' });
-    }
-    expect((await pairRaw(port, stranger, stranger, token)).reply).toMatchObject({ code: 'token_guesses_exhausted' });
-    await unharmed();
-  });
+  it.runIf(thorough)(
+    'five wrong guesses use one up: the sixth is refused, right as it is',
+    async () => {
+      const token = await tokenOf();
+      for (let guess = 1; guess <= 5; guess++) {
+        const wrong = { ...token, secret: new Uint8Array(16).fill(guess) };
+        const keys = await makeTestIdentity();
+        expect((await pairRaw(port, keys, keys, wrong)).reply).toMatchObject({ t: 'pair.refused' });
+      }
+      expect((await pairRaw(port, stranger, stranger, token)).reply).toMatchObject({
+        code: 'token_guesses_exhausted',
+      });
+      await unharmed();
+    },
+  );
 
   it('are refused when expired, unknown, for another inviter, replayed, or under another id', async () => {
     const short = await tokenOf(1000);
     const expiresAt = performance.now() + 1100;
     const good = await tokenOf();
     const unknown = { ...good, invite: 'aaaaaaaaaaaaa' as InviteToken['invite'] };
-    expect((await pairRaw(port, stranger, stranger, unknown)).reply).toMatchObject({ t: 'pair.refused' });
+    expect((await pairRaw(port, stranger, stranger, unknown)).reply).toMatchObject({
+      t: 'pair.refused',
+    });
     const otherInviter = { ...good, inviter: stranger.nodeId };
-    expect((await pairRaw(port, stranger, stranger, otherInviter)).reply).toMatchObject({ t: 'pair.refused' });
+    expect((await pairRaw(port, stranger, stranger, otherInviter)).reply).toMatchObject({
+      t: 'pair.refused',
+    });
     const { mac } = await pairRaw(port, stranger, stranger, good, { name: '$(touch x)' });
-    expect((await pairRaw(port, stranger, stranger, good, { mac })).reply).toMatchObject({ t: 'pair.refused' });
+    expect((await pairRaw(port, stranger, stranger, good, { mac })).reply).toMatchObject({
+      t: 'pair.refused',
+    });
     const impostor = await makeTestIdentity();
-    expect((await pairRaw(port, impostor, stranger, good)).reply).toMatchObject({ t: 'pair.refused' });
+    expect((await pairRaw(port, impostor, stranger, good)).reply).toMatchObject({
+      t: 'pair.refused',
+    });
     const wrongShape = { wants: ['root'] };
-    expect((await pairRaw(port, stranger, stranger, good, wrongShape)).reply).toMatchObject({ t: 'pair.refused' });
+    expect((await pairRaw(port, stranger, stranger, good, wrongShape)).reply).toMatchObject({
+      t: 'pair.refused',
+    });
     await until('the short one is over', WAIT_MS_MAX, () => performance.now() > expiresAt);
-    expect((await pairRaw(port, stranger, stranger, short)).reply).toMatchObject({ code: 'token_expired' });
+    expect((await pairRaw(port, stranger, stranger, short)).reply).toMatchObject({
+      code: 'token_expired',
+    });
     await unharmed();
   });
 });
@@ -181,7 +209,8 @@ describe.runIf(thorough)('malformed and huge', () => {
     const attack = async (index: number): Promise<void> => {
       try {
         const socket = await openTls(port, index % 3 === 0 ? null : stranger);
-        const text = index % 2 === 0 ? upgradeText(pairing) : withHeader('X-Fill', 'x'.repeat(6000));
+        const text =
+          index % 2 === 0 ? upgradeText(pairing) : withHeader('X-Fill', 'x'.repeat(6000));
         await say(socket, text, () => true);
         socket.write(index % 4 === 0 ? bomb : frame(0x81, Buffer.alloc(16 * 1024), 2 ** 31));
         await say(socket, Buffer.alloc(0));
@@ -201,7 +230,9 @@ describe.runIf(thorough)('malformed and huge', () => {
     await staysSmall(target, GROWTH_BYTES_MAX, () => flood(sized(10, 4)));
     await unharmed();
     const spans = Math.ceil((performance.now() - startedMs) / REFUSALS_EVERY_MS);
-    expect(target.log.split('\n').length - linesBefore).toBeLessThan(OTHER_LINES_MAX + KINDS_MAX * spans);
+    expect(target.log.split('\n').length - linesBefore).toBeLessThan(
+      OTHER_LINES_MAX + KINDS_MAX * spans,
+    );
     const token = await tokenOf();
     const keys = await makeTestIdentity();
     expect((await pairRaw(port, keys, keys, token)).reply?.['t']).toBe('pair.granted');
@@ -210,11 +241,13 @@ describe.runIf(thorough)('malformed and huge', () => {
 
 describe('what lies on the disk', () => {
   it('is for its owner alone', async () => {
-    const modeOf = (...path: string[]): string => (statSync(join(target.home, ...path)).mode & 0o777).toString(8);
+    const modeOf = (...path: string[]): string =>
+      (statSync(join(target.home, ...path)).mode & 0o777).toString(8);
     expect(modeOf('control.sock')).toBe('600');
     expect(modeOf('identity')).toBe('700');
     expect(modeOf('identity', 'key.pem')).toBe('600');
-    for (const file of ['daemon.log', 'audit.log', 'trust.json', 'state.json']) expect(modeOf(file)).toBe('600');
+    for (const file of ['daemon.log', 'audit.log', 'trust.json', 'state.json'])
+      expect(modeOf(file)).toBe('600');
     expect((await identityOf(target.home)).nodeId).toBe(target.id);
   });
 });

@@ -46,7 +46,9 @@ const treesOf = (): string[] => {
   return readdirSync(folder).flatMap((project) =>
     readdirSync(join(folder, project))
       .filter((name) => /^\d+$/.test(name))
-      .flatMap((slot) => readdirSync(join(folder, project, slot)).map((name) => join(folder, project, slot, name))),
+      .flatMap((slot) =>
+        readdirSync(join(folder, project, slot)).map((name) => join(folder, project, slot, name)),
+      ),
   );
 };
 
@@ -65,7 +67,9 @@ describe('sessions that nobody granted', () => {
     );
     const plain = newJob();
     link.send(reserve(plain, { kind: 'line', line: 'true' }));
-    const granted = await until('a lease', WAIT_MS_MAX, () => link.messages.find((one) => one['job'] === plain));
+    const granted = await until('a lease', WAIT_MS_MAX, () =>
+      link.messages.find((one) => one['job'] === plain),
+    );
     session.open(sent, { job: plain, lease: granted['lease'] });
     await until('it is refused', WAIT_MS_MAX, () =>
       link.messages.find((one) => one.t === 'ws.failed' && one['job'] === plain),
@@ -96,7 +100,13 @@ describe('sessions that nobody granted', () => {
     writeFileSync(pack, 'of a friend');
     const from = link.messages.length;
     link.send({ t: 'ws.fetch', ...key, offset: 0, stream: 9001, window_bytes: MIB });
-    link.send({ t: 'ws.fetch', ...key, offset: Number.MAX_SAFE_INTEGER, stream: 9003, window_bytes: MIB });
+    link.send({
+      t: 'ws.fetch',
+      ...key,
+      offset: Number.MAX_SAFE_INTEGER,
+      stream: 9003,
+      window_bytes: MIB,
+    });
     link.send({ t: 'ws.drop', ...key });
     await until(
       'they are refused',
@@ -134,27 +144,39 @@ describe('projects of any name', () => {
     expect(await session.whole(FILES, { label, project })).toMatchObject({ t: 'ws.ready' });
     const copy = join(target.home, 'workspaces/for', hostile.id, project, '1');
     // The servers of a view have a folder beside its tree.
-    const [tree = '', ...others] = readdirSync(copy).filter((name) => !/^\..*\.servers$/s.test(name));
+    const [tree = '', ...others] = readdirSync(copy).filter(
+      (name) => !/^\..*\.servers$/s.test(name),
+    );
     expect([others, readdirSync(join(copy, tree))]).toEqual([[], ['a.txt', 'sub']]);
     await unharmed();
   });
 
-  it.each(['..', '../..', '/no-such-folder', 'a//b', 'a.txt', 'link', 'link/x', 'a\0b', '.GIT/hooks'])(
-    'with a directory %j in it are refused',
-    async (folder) => {
-      const session = await leased();
-      const failed = await session.whole({ ...FILES, link: { link: 'sub' } }, { folder });
-      expect(failed).toMatchObject({ t: 'ws.failed', code: 'refused' });
-      await unharmed();
-    },
-  );
+  it.each([
+    '..',
+    '../..',
+    '/no-such-folder',
+    'a//b',
+    'a.txt',
+    'link',
+    'link/x',
+    'a\0b',
+    '.GIT/hooks',
+  ])('with a directory %j in it are refused', async (folder) => {
+    const session = await leased();
+    const failed = await session.whole({ ...FILES, link: { link: 'sub' } }, { folder });
+    expect(failed).toMatchObject({ t: 'ws.failed', code: 'refused' });
+    await unharmed();
+  });
 
   it.each([{ folder: '../..' }, { inputs: ['/no-such-folder/file'] }, { makes: ['../../.venv'] }])(
     'with a preparation of %j are refused',
     async (over) => {
       const session = await leased();
       const step = { folder: '', run: 'touch ran', tool: '', inputs: [], makes: [], ...over };
-      expect(await session.whole(FILES, { prepare: [step] })).toMatchObject({ t: 'ws.failed', code: 'refused' });
+      expect(await session.whole(FILES, { prepare: [step] })).toMatchObject({
+        t: 'ws.failed',
+        code: 'refused',
+      });
       await unharmed();
     },
   );
@@ -174,38 +196,62 @@ describe('manifests', () => {
       { link: { link: 'sub' }, 'link/x': 'x' },
     ])('with %j are refused', async (files) => {
     const project = sha256(JSON.stringify(files)).slice(0, 32);
-    expect(await (await leased()).whole(files, { project })).toMatchObject({ t: 'ws.failed', code: 'refused' });
+    expect(await (await leased()).whole(files, { project })).toMatchObject({
+      t: 'ws.failed',
+      code: 'refused',
+    });
     await unharmed();
   });
 
   it('write nothing through a link that an earlier one placed', async () => {
     const project = 'b'.repeat(32);
     const first = await leased();
-    expect(await first.whole({ way: { link: outside() } }, { project })).toMatchObject({ t: 'ws.ready' });
+    expect(await first.whole({ way: { link: outside() } }, { project })).toMatchObject({
+      t: 'ws.ready',
+    });
     link.send({ t: 'job.release', job: first.job, attempt: 1, lease: first.lease });
     // A tree whose command never started holds nothing that its origin lacks.
     const mark = join(target.home, 'workspaces/for', hostile.id, project, '1.slot/uncollected');
     await until('the tree is spare', WAIT_MS_MAX, () => !existsSync(mark));
-    expect(await (await leased()).whole({ 'way/x': 'x' }, { project })).toMatchObject({ t: 'ws.ready' });
+    expect(await (await leased()).whole({ 'way/x': 'x' }, { project })).toMatchObject({
+      t: 'ws.ready',
+    });
     expect(readdirSync(outside())).toEqual([]);
   });
 
-  it.runIf(thorough)('beyond the quota are refused, also if one small object makes all their files', async () => {
-    const { manifest, objects } = sentOf({ large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB } });
-    const entries = manifest.entries.map((entry) =>
-      entry.kind === 'file'
-        ? { ...entry, size: 4 * MIB * 8000, chunks: Array.from({ length: 8000 }, () => entry.chunks ?? []).flat() }
-        : entry,
-    );
-    const failed = await (await leased()).wholeOf({ manifest: { entries }, objects }, { project: 'd'.repeat(32) });
-    expect(failed).toMatchObject({ t: 'ws.failed', code: 'quota' });
-  });
+  it.runIf(thorough)(
+    'beyond the quota are refused, also if one small object makes all their files',
+    async () => {
+      const { manifest, objects } = sentOf({
+        large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB },
+      });
+      const entries = manifest.entries.map((entry) =>
+        entry.kind === 'file'
+          ? {
+              ...entry,
+              size: 4 * MIB * 8000,
+              chunks: Array.from({ length: 8000 }, () => entry.chunks ?? []).flat(),
+            }
+          : entry,
+      );
+      const failed = await (
+        await leased()
+      ).wholeOf({ manifest: { entries }, objects }, { project: 'd'.repeat(32) });
+      expect(failed).toMatchObject({ t: 'ws.failed', code: 'quota' });
+    },
+  );
 
   it('get ignored folders back as far as their budget goes, each whole or not at all', async () => {
-    const command = { kind: 'line', line: 'mkdir small large; touch small/a large/a; seq 1000 > large/b' };
+    const command = {
+      kind: 'line',
+      line: 'mkdir small large; touch small/a large/a; seq 1000 > large/b',
+    };
     const session = await leased(command);
     const ignored = { bytes_max: 100, files_max: 100, apart: [] };
-    const ready = await session.whole({ '.gitignore': 'small\nlarge\n' }, { project: '9'.repeat(32), ignored });
+    const ready = await session.whole(
+      { '.gitignore': 'small\nlarge\n' },
+      { project: '9'.repeat(32), ignored },
+    );
     link.send(start(session.job, session.lease, command, { cwd: ready['cwd'] }));
     const changes = { named: ['small/a'], left_there: [{ path: 'large', files: 2 }] };
     expect(await session.next('job.ended')).toMatchObject({ changes });
@@ -213,22 +259,48 @@ describe('manifests', () => {
 });
 
 describe('calls of a round', () => {
-  const file = (text: string) => ({ kind: 'file', size: text.length, mode: 0o644, timeUs: 1, hash: sha256(text) });
-  const place = (...placings: readonly object[]): object => ({ op: 'place', placings, areClocksApart: false });
-  const read = (path: string, size = 9): object => ({ op: 'read', pieces: [{ path, offset: 0, size }] });
+  const file = (text: string) => ({
+    kind: 'file',
+    size: text.length,
+    mode: 0o644,
+    timeUs: 1,
+    hash: sha256(text),
+  });
+  const place = (...placings: readonly object[]): object => ({
+    op: 'place',
+    placings,
+    areClocksApart: false,
+  });
+  const read = (path: string, size = 9): object => ({
+    op: 'read',
+    pieces: [{ path, offset: 0, size }],
+  });
 
   async function taken(name: string) {
     const project = sha256(name).slice(0, 32);
     const address = { project, tree: await (await leased()).tree(project) };
     const channel = new HostileChannel(link);
     const root = join(target.home, 'workspaces/for', hostile.id, project, address.tree, 'app');
-    return { address, channel, root, call: (call: object, body?: string) => channel.call(address, call, body) };
+    return {
+      address,
+      channel,
+      root,
+      call: (call: object, body?: string) => channel.call(address, call, body),
+    };
   }
 
   it('with paths that leave the tree or enter .git are refused', async () => {
     const { call, root } = await taken('paths');
     const canary = join(set.folder, 'canary');
-    for (const path of [relative(root, canary), canary, 'a/../../x', '.git/hooks/x', '.GIT/config', 'a\0b', '']) {
+    for (const path of [
+      relative(root, canary),
+      canary,
+      'a/../../x',
+      '.git/hooks/x',
+      '.GIT/config',
+      'a\0b',
+      '',
+    ]) {
       const calls = [
         place({ path, entry: file('x'), content: 1 }),
         place({ path: 'twin', entry: { ...file('untouched'), twin: path } }),
@@ -238,7 +310,8 @@ describe('calls of a round', () => {
         { op: 'chunks', path },
         { op: 'stage', name: 'a', offset: 0, parts: [{ path, offset: 0, size: 1 }] },
       ];
-      for (const one of calls) expect((await call(one, 'x')).fault?.code, JSON.stringify(one)).toBe('refused');
+      for (const one of calls)
+        expect((await call(one, 'x')).fault?.code, JSON.stringify(one)).toBe('refused');
     }
     expect(readdirSync(root)).toEqual([]);
     await unharmed();
@@ -249,7 +322,9 @@ describe('calls of a round', () => {
     const canary = join(set.folder, 'canary');
     const { mode } = statSync(canary);
     const links = Object.entries({ way: set.folder, last: canary });
-    const made = await call(place(...links.map(([path, to]) => ({ path, entry: { kind: 'link', target: to } }))));
+    const made = await call(
+      place(...links.map(([path, to]) => ({ path, entry: { kind: 'link', target: to } }))),
+    );
     expect(made.value).toEqual([true, true]);
     const seen = { ...file('untouched'), timeUs: Math.floor(statSync(canary).mtimeMs * 1000) };
     for (const path of ['way/canary', 'last']) {
@@ -261,9 +336,12 @@ describe('calls of a round', () => {
         { path, seen, entry: { ...seen, mode: 0o777 } },
         { path: 'twin', entry: { ...seen, twin: path } },
       ];
-      for (const placing of placings) expect((await call(place(placing), 'x')).value).toEqual([false]);
+      for (const placing of placings)
+        expect((await call(place(placing), 'x')).value).toEqual([false]);
     }
-    expect((await call(place({ path: 'way/new', entry: file('x'), content: 1 }), 'x')).value).toEqual([false]);
+    expect(
+      (await call(place({ path: 'way/new', entry: file('x'), content: 1 }), 'x')).value,
+    ).toEqual([false]);
     await call({ op: 'clear', paths: ['way/canary', 'way', 'last'] });
     expect([existsSync(join(set.folder, 'new')), statSync(canary).mode]).toEqual([false, mode]);
     await unharmed();
@@ -274,7 +352,10 @@ describe('calls of a round', () => {
     const project = 'f'.repeat(32);
     const theirs = join(target.home, 'workspaces/for', friend.id, project);
     for (const folder of ['1/app', '1.slot']) mkdirSync(join(theirs, folder), { recursive: true });
-    writeFileSync(join(theirs, '1.slot/slot.json'), '{"folder":"app","usedMs":9e12,"bytes":0,"measuredMs":0}');
+    writeFileSync(
+      join(theirs, '1.slot/slot.json'),
+      '{"folder":"app","usedMs":9e12,"bytes":0,"measuredMs":0}',
+    );
     writeFileSync(join(theirs, '1/app/own'), 'of friend');
     const addresses = [
       [{ project, tree: '1' }, 'gone'],
@@ -283,7 +364,9 @@ describe('calls of a round', () => {
     ] as const;
     for (const [address, code] of addresses) {
       expect(await channel.call(address, read('own'))).toMatchObject({ fault: { code }, body: '' });
-      expect(await channel.call(address, { op: 'clear', paths: ['own'] })).toMatchObject({ fault: { code } });
+      expect(await channel.call(address, { op: 'clear', paths: ['own'] })).toMatchObject({
+        fault: { code },
+      });
     }
     link.send({ t: 'ws.gone', projects: [project] });
     await link.settled();
@@ -293,9 +376,16 @@ describe('calls of a round', () => {
 
   it('with sizes beyond the quota or a limit, or of no known form, are answered with a fault', async () => {
     const { call, channel, root } = await taken('sizes');
-    expect((await call(place({ path: 'a', entry: file('x'), content: 1 }), 'x')).value).toEqual([true]);
+    expect((await call(place({ path: 'a', entry: file('x'), content: 1 }), 'x')).value).toEqual([
+      true,
+    ]);
     const huge = 2 ** 40;
-    const stage = (offset: number, part: unknown): object => ({ op: 'stage', name: 'a', offset, parts: [part] });
+    const stage = (offset: number, part: unknown): object => ({
+      op: 'stage',
+      name: 'a',
+      offset,
+      parts: [part],
+    });
     expect((await call(stage(0, { path: 'a', offset: 0, size: huge }))).fault?.code).toBe('quota');
     expect((await call(stage(0, huge), 'x')).fault?.code).toBe('quota');
     expect((await call(stage(huge, 1), 'x')).fault?.code).toBe('refused');
@@ -317,9 +407,16 @@ describe('streams of files', () => {
       (session, sent) => session.packs(sent),
       (session) => session.frame('end'),
       (session, sent) => (session.manifest(sent), session.manifest(sent)),
-      (session, sent) => (session.manifest(sent), session.frame('end'), session.frame('pack', Buffer.alloc(9))),
+      (session, sent) => (
+        session.manifest(sent),
+        session.frame('end'),
+        session.frame('pack', Buffer.alloc(9))
+      ),
       (session, sent) => (session.manifest(sent), session.frame('pack', Buffer.from('rubbish'))),
-      (session, sent) => (session.manifest(sent), session.packs(sentOf({ x: 'unasked'.repeat(1000) }))),
+      (session, sent) => (
+        session.manifest(sent),
+        session.packs(sentOf({ x: 'unasked'.repeat(1000) }))
+      ),
       (session, sent) => (session.manifest(sent), session.frame('end')),
     ];
     for (const [index, act] of rubbish.entries()) {
@@ -329,7 +426,9 @@ describe('streams of files', () => {
       await session.next('ws.base');
       await session.credit();
       act(session, sent);
-      expect(await session.next('ws.failed', 'ws.ready'), `act ${index}`).toMatchObject({ t: 'ws.failed' });
+      expect(await session.next('ws.failed', 'ws.ready'), `act ${index}`).toMatchObject({
+        t: 'ws.failed',
+      });
     }
     expect(link.closed).toBeNull();
     await unharmed();
@@ -344,7 +443,11 @@ describe('streams of files', () => {
     session.raw(Buffer.alloc(8 * STREAM_CREDIT_BYTES_MAX, 1));
     // Which comes first, more than the credit or the end of a manifest that is none, is up to how it is read.
     const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
-    await until('the link or the session has ended', WAIT_MS_MAX, () => link.closed !== null || hasFailed());
+    await until(
+      'the link or the session has ended',
+      WAIT_MS_MAX,
+      () => link.closed !== null || hasFailed(),
+    );
     await unharmed();
   });
 });
@@ -390,6 +493,7 @@ describe.runIf(thorough)('very many', () => {
       }
     });
     await unharmed();
-    for (const tree of treesOf()) expect(tree.startsWith(join(target.home, 'workspaces/for', hostile.id))).toBe(true);
+    for (const tree of treesOf())
+      expect(tree.startsWith(join(target.home, 'workspaces/for', hostile.id))).toBe(true);
   });
 });

@@ -7,19 +7,43 @@ import { run } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 /** What MCP clients may rely on (docs/mcp.md): names, arguments, shapes. */
-const PLACEMENT = ['cwd', 'env', 'lock', 'outputs', 'requires', 'requires_arch', 'requires_os', 'timeout_s'];
+const PLACEMENT = [
+  'cwd',
+  'env',
+  'lock',
+  'outputs',
+  'requires',
+  'requires_arch',
+  'requires_os',
+  'timeout_s',
+];
 const WAIT = ['background', 'wait_s'];
-const ARGUMENTS: Record<string, { readonly all: readonly string[]; readonly required: readonly string[] }> = {
-  cluster_bash: { all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT], required: ['command'] },
+const ARGUMENTS: Record<
+  string,
+  { readonly all: readonly string[]; readonly required: readonly string[] }
+> = {
+  cluster_bash: {
+    all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT],
+    required: ['command'],
+  },
   cluster_status: { all: [], required: [] },
-  offload_to: { all: ['command', 'node_id', ...PLACEMENT, ...WAIT], required: ['command', 'node_id'] },
+  offload_to: {
+    all: ['command', 'node_id', ...PLACEMENT, ...WAIT],
+    required: ['command', 'node_id'],
+  },
   parallel_execute: { all: ['commands', 'halt', ...PLACEMENT, ...WAIT], required: ['commands'] },
-  job_output: { all: ['job_id', 'max_bytes', 'offset', 'stream', 'until', 'wait_s'], required: ['job_id'] },
+  job_output: {
+    all: ['job_id', 'max_bytes', 'offset', 'stream', 'until', 'wait_s'],
+    required: ['job_id'],
+  },
   job_cancel: { all: ['job_id'], required: ['job_id'] },
   job_list: { all: ['all', 'limit'], required: [] },
   job_diff: { all: ['cwd', 'job_id', 'offset'], required: [] },
   job_undo: { all: ['cwd', 'job_id'], required: [] },
-  explain_route: { all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT], required: ['command'] },
+  explain_route: {
+    all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT],
+    required: ['command'],
+  },
 };
 const READ_ONLY = ['cluster_status', 'explain_route', 'job_diff', 'job_list', 'job_output'];
 
@@ -28,7 +52,10 @@ let session: McpSession;
 
 beforeAll(async () => {
   home = realpathSync(mkdtempSync(join(tmpdir(), 'mwc-')));
-  writeFileSync(join(home, 'config.toml'), 'name = "not-in-a-schema"\nmdns = false\nlisten = "127.0.0.1:0"\n');
+  writeFileSync(
+    join(home, 'config.toml'),
+    'name = "not-in-a-schema"\nmdns = false\nlisten = "127.0.0.1:0"\n',
+  );
   session = await McpSession.start(home, home);
 });
 
@@ -76,8 +103,12 @@ describe('the MCP server', () => {
   it('takes the arguments of docs/mcp.md, and no unknown ones', async () => {
     for (const tool of (await session.client.listTools()).tools) {
       const { all, required } = ARGUMENTS[tool.name] ?? { all: [], required: [] };
-      expect(Object.keys(tool.inputSchema.properties ?? {}).sort(), tool.name).toEqual([...all].sort());
-      expect([...(tool.inputSchema.required ?? [])].sort(), tool.name).toEqual([...required].sort());
+      expect(Object.keys(tool.inputSchema.properties ?? {}).sort(), tool.name).toEqual(
+        [...all].sort(),
+      );
+      expect([...(tool.inputSchema.required ?? [])].sort(), tool.name).toEqual(
+        [...required].sort(),
+      );
       expect(tool.inputSchema, tool.name).toMatchObject({ additionalProperties: false });
     }
   });
@@ -127,12 +158,18 @@ describe('the MCP server', () => {
   });
 
   it('knows no tools but its own', async () => {
-    await expect(session.client.callTool({ name: 'apply', arguments: {} })).rejects.toThrow('Unknown tool: apply');
+    await expect(session.client.callTool({ name: 'apply', arguments: {} })).rejects.toThrow(
+      'Unknown tool: apply',
+    );
   });
 
   it('has jobs as resources', async () => {
     const { resourceTemplates } = await session.client.listResourceTemplates();
-    expect(resourceTemplates.map(({ uriTemplate }) => uriTemplate)).toEqual(['meshwork://jobs/{job_id}']);
-    await expect(session.client.readResource({ uri: 'file:///etc/passwd' })).rejects.toThrow('bad_argument');
+    expect(resourceTemplates.map(({ uriTemplate }) => uriTemplate)).toEqual([
+      'meshwork://jobs/{job_id}',
+    ]);
+    await expect(session.client.readResource({ uri: 'file:///etc/passwd' })).rejects.toThrow(
+      'bad_argument',
+    );
   });
 });

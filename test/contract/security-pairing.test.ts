@@ -35,15 +35,28 @@ describe('a token in hostile hands', () => {
     }
     await inviter.kill();
     await inviter.up();
-    await until('they are linked again', WAIT_MS_MAX, async () => (await inviter.row(friend))?.reachable);
+    await until(
+      'they are linked again',
+      WAIT_MS_MAX,
+      async () => (await inviter.row(friend))?.reachable,
+    );
   });
 
   it.runIf(thorough)('of the mesh that its inviter was in before opens no other mesh', async () => {
-    const [first, second] = await Promise.all([set.start({ name: 'first' }), set.start({ name: 'second' })]);
+    const [first, second] = await Promise.all([
+      set.start({ name: 'first' }),
+      set.start({ name: 'second' }),
+    ]);
     const old = await tokenOf(second);
     await second.join(await first.invite(true));
     const thief = await makeTestIdentity();
-    expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({ t: 'pair.refused' });
-    await until('it knows both', WAIT_MS_MAX, async () => (await second.status()).nodes.length === 2);
+    expect((await pairRaw(await portOf(second), thief, thief, old)).reply).toMatchObject({
+      t: 'pair.refused',
+    });
+    await until(
+      'it knows both',
+      WAIT_MS_MAX,
+      async () => (await second.status()).nodes.length === 2,
+    );
   });
 });

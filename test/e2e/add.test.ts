@@ -1,5 +1,13 @@
 import { spawn, type ChildProcess } from 'node:child_process';
-import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -24,7 +32,9 @@ function machineAndNode(alone: boolean) {
   });
   afterAll(async () => {
     const { box, mesh } = made;
-    const down = startProgram('ssh', ['box', '~/.local/bin/meshwork down'], { env: { PATH: box.path } });
+    const down = startProgram('ssh', ['box', '~/.local/bin/meshwork down'], {
+      env: { PATH: box.path },
+    });
     try {
       await Promise.all([down.done, mesh.stop()]);
     } finally {
@@ -42,7 +52,9 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     'refuses %j as a host',
     async (host) => {
       const ran = await made.desk.run(['add', '--', host]);
-      expect(ran.stderr.toString()).toMatch(/names no machine for ssh.*nothing was changed \[bad_argument\]/);
+      expect(ran.stderr.toString()).toMatch(
+        /names no machine for ssh.*nothing was changed \[bad_argument\]/,
+      );
       expect(ran.code).toBe(125);
     },
   );
@@ -55,7 +67,9 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
 
   it('refuses a name that no node can have, before anything is done', async () => {
     const ran = await made.desk.run(['add', 'box', '--name', 'Bad Name']);
-    expect(ran.stderr.toString()).toMatch(/--name Bad Name: give 1 to 63 of .*nothing was changed \[bad_argument\]/);
+    expect(ran.stderr.toString()).toMatch(
+      /--name Bad Name: give 1 to 63 of .*nothing was changed \[bad_argument\]/,
+    );
     expect(readdirSync(made.box.home)).toEqual([]);
   });
 
@@ -84,11 +98,16 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
       const adding = made.desk.start(['add', 'box', '--name', 'box'], { ownGroup: true });
       // A terminal tells each process of the group, so every ssh, too.
       const group = -(adding.child.pid ?? 0);
-      adding.child.stderr?.on('data', (text: Buffer) => text.includes(step) && process.kill(group, signal));
+      adding.child.stderr?.on(
+        'data',
+        (text: Buffer) => text.includes(step) && process.kill(group, signal),
+      );
       const ran = await adding.done;
       expect([ran.code, ran.stderr.toString()]).toEqual([
         code,
-        expect.stringMatching(new RegExp(`undoing.*ended by ${signal}\\. box is as it was \\[cancelled\\]`, 's')),
+        expect.stringMatching(
+          new RegExp(`undoing.*ended by ${signal}\\. box is as it was \\[cancelled\\]`, 's'),
+        ),
       ]);
       const files = readdirSync(made.box.home, { recursive: true }).map(String);
       expect(files.filter((file) => file.includes('meshwork'))).toEqual([]);
@@ -106,9 +125,14 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
       writeTree(box.home, { '.profile': `export MESHWORK_HOME='${tower.home}'\n` });
       const before = await tower.status();
       const ran = await made.desk.run(['add', 'box', '--name', 'hijack']);
-      expect(ran.stderr.toString()).toMatch(/in another mesh, with 1 other node; nothing was changed there.*leave/);
+      expect(ran.stderr.toString()).toMatch(
+        /in another mesh, with 1 other node; nothing was changed there.*leave/,
+      );
       const { daemon_pid: pid, nodes } = await tower.status();
-      expect([pid, nodes.map(({ name }) => name).toSorted()]).toEqual([before.daemon_pid, ['attic', 'tower']]);
+      expect([pid, nodes.map(({ name }) => name).toSorted()]).toEqual([
+        before.daemon_pid,
+        ['attic', 'tower'],
+      ]);
       expect(readdirSync(box.home)).toEqual(['.profile']);
     } finally {
       rmSync(join(box.home, '.profile'));
@@ -125,15 +149,21 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     );
   });
 
-  it.runIf(thorough)('takes everything back where a step fails, and leaves what was there', async () => {
-    writeTree(made.box.home, { '.local/share/meshwork/config.toml': 'nonsense = 1\n', '.local/bin/meshwork': 'mine' });
-    const ran = await made.desk.run(['add', 'box']);
-    expect(ran.stderr.toString()).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
-    expect(readdirSync(join(made.box.home, '.local/lib'))).toEqual([]);
-    expect(readdirSync(join(made.box.home, '.local/bin'))).toEqual(['meshwork']);
-    expect(existsSync(join(made.box.home, '.local/share/meshwork/config.toml'))).toBe(true);
-    rmSync(join(made.box.home, '.local'), { recursive: true });
-  });
+  it.runIf(thorough)(
+    'takes everything back where a step fails, and leaves what was there',
+    async () => {
+      writeTree(made.box.home, {
+        '.local/share/meshwork/config.toml': 'nonsense = 1\n',
+        '.local/bin/meshwork': 'mine',
+      });
+      const ran = await made.desk.run(['add', 'box']);
+      expect(ran.stderr.toString()).toMatch(/nonsense.*box is as it was \[bad_config\]/s);
+      expect(readdirSync(join(made.box.home, '.local/lib'))).toEqual([]);
+      expect(readdirSync(join(made.box.home, '.local/bin'))).toEqual(['meshwork']);
+      expect(existsSync(join(made.box.home, '.local/share/meshwork/config.toml'))).toBe(true);
+      rmSync(join(made.box.home, '.local'), { recursive: true });
+    },
+  );
 
   it.runIf(thorough)(
     'makes the machine a node that runs commands, linked at its port, also from another platform',
@@ -172,87 +202,125 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
     expect(ran.stdout.toString()).toContain('/dev/pts/');
   });
 
-  it.runIf(thorough)('brings its own build to a machine that is a node already, whose jobs run on', async () => {
-    const { box, desk } = made;
-    const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
-    const build = readFileSync(program);
-    const { node, change } = (await desk.json(['add', 'box', '--name', 'other'])) as Record<string, unknown>;
-    expect(change).toBe('none');
-    appendFileSync(program, '\n// an earlier release\n');
-    const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], { input: 'pipe' });
-    await until('the job runs', () => job.stdoutSoFar().includes('begun'));
-    expect(await desk.json(['add', 'box', '--name', 'box'])).toMatchObject({ node, name: 'box', change: 'updated' });
-    expect(readFileSync(program).equals(build)).toBe(true);
-    job.child.stdin?.end('whole\n');
-    expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
-  });
+  it.runIf(thorough)(
+    'brings its own build to a machine that is a node already, whose jobs run on',
+    async () => {
+      const { box, desk } = made;
+      const program = join(box.home, '.local/lib/meshwork/dist/cli.js');
+      const build = readFileSync(program);
+      const { node, change } = (await desk.json(['add', 'box', '--name', 'other'])) as Record<
+        string,
+        unknown
+      >;
+      expect(change).toBe('none');
+      appendFileSync(program, '\n// an earlier release\n');
+      const job = desk.start(['run', '--on', 'box', '--', 'echo begun; read line; echo "$line"'], {
+        input: 'pipe',
+      });
+      await until('the job runs', () => job.stdoutSoFar().includes('begun'));
+      expect(await desk.json(['add', 'box', '--name', 'box'])).toMatchObject({
+        node,
+        name: 'box',
+        change: 'updated',
+      });
+      expect(readFileSync(program).equals(build)).toBe(true);
+      job.child.stdin?.end('whole\n');
+      expect((await job.done).stdout.toString()).toBe('begun\nwhole\n');
+    },
+  );
 
-  it.runIf(thorough)('leaves the build of a node in place if the new one cannot run a job with files', async () => {
-    const { box, desk, mesh } = made;
-    const broken = join(mesh.root, 'broken');
-    copyPackage('.', broken);
-    writeTree(broken, { 'dist/workspace-worker.js': "throw new Error('broken');\n" });
-    appendFileSync(join(broken, 'dist/cli.js'), '\n// another build\n');
-    const worker = join(box.home, '.local/lib/meshwork/dist/workspace-worker.js');
-    const before = readFileSync(worker, 'utf8');
-    desk.install(join(broken, 'dist/cli.js'));
-    const ran = await desk.run(['add', 'box']).finally(() => desk.install(null));
-    expect(ran.stderr.toString()).toMatch(/running a small job with the new build at box failed.*box is as it was/s);
-    expect(readFileSync(worker, 'utf8')).toBe(before);
-    expect(readdirSync(join(box.home, '.local/lib'))).toEqual(['meshwork']);
-  });
+  it.runIf(thorough)(
+    'leaves the build of a node in place if the new one cannot run a job with files',
+    async () => {
+      const { box, desk, mesh } = made;
+      const broken = join(mesh.root, 'broken');
+      copyPackage('.', broken);
+      writeTree(broken, { 'dist/workspace-worker.js': "throw new Error('broken');\n" });
+      appendFileSync(join(broken, 'dist/cli.js'), '\n// another build\n');
+      const worker = join(box.home, '.local/lib/meshwork/dist/workspace-worker.js');
+      const before = readFileSync(worker, 'utf8');
+      desk.install(join(broken, 'dist/cli.js'));
+      const ran = await desk.run(['add', 'box']).finally(() => desk.install(null));
+      expect(ran.stderr.toString()).toMatch(
+        /running a small job with the new build at box failed.*box is as it was/s,
+      );
+      expect(readFileSync(worker, 'utf8')).toBe(before);
+      expect(readdirSync(join(box.home, '.local/lib'))).toEqual(['meshwork']);
+    },
+  );
 
-  it.runIf(thorough)('has told that node which folders it made, so that `uninstall` there removes them', async () => {
-    const { home } = made.box;
-    const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], { env: { HOME: home } })
-      .done;
-    expect([ran.code, existsSync(join(home, '.local'))], ran.stderr.toString()).toEqual([0, false]);
-  });
+  it.runIf(thorough)(
+    'has told that node which folders it made, so that `uninstall` there removes them',
+    async () => {
+      const { home } = made.box;
+      const ran = await startProgram(join(home, '.local/bin/meshwork'), ['uninstall', '--yes'], {
+        env: { HOME: home },
+      }).done;
+      expect([ran.code, existsSync(join(home, '.local'))], ran.stderr.toString()).toEqual([
+        0,
+        false,
+      ]);
+    },
+  );
 });
 
-describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))('add, where only ssh reaches the machine', () => {
-  let agent: ChildProcess | null = null;
-  afterAll(() => void agent?.kill());
-  const made = machineAndNode(true);
+describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
+  'add, where only ssh reaches the machine',
+  () => {
+    let agent: ChildProcess | null = null;
+    afterAll(() => void agent?.kill());
+    const made = machineAndNode(true);
 
-  /** From then on an agent alone has the key. */
-  async function giveKeyToAgent(box: SshMachine): Promise<void> {
-    const { folder } = box;
-    const [socket, key] = [join(folder, 'agent'), join(folder, 'user_key')];
-    agent = spawn('ssh-agent', ['-D', '-a', socket], { stdio: 'ignore' });
-    await until('the agent is there', () => existsSync(socket));
-    const added = await startProgram('ssh-add', [key], { env: { SSH_AUTH_SOCK: socket } }).done;
-    expect(added.code).toBe(0);
-    rmSync(key);
-    box.configure([`IdentityAgent ${socket}`]);
-  }
+    /** From then on an agent alone has the key. */
+    async function giveKeyToAgent(box: SshMachine): Promise<void> {
+      const { folder } = box;
+      const [socket, key] = [join(folder, 'agent'), join(folder, 'user_key')];
+      agent = spawn('ssh-agent', ['-D', '-a', socket], { stdio: 'ignore' });
+      await until('the agent is there', () => existsSync(socket));
+      const added = await startProgram('ssh-add', [key], { env: { SSH_AUTH_SOCK: socket } }).done;
+      expect(added.code).toBe(0);
+      rmSync(key);
+      box.configure([`IdentityAgent ${socket}`]);
+    }
 
-  it('says each step, links through ssh, and tells that this needs the agent', async () => {
-    await giveKeyToAgent(made.box);
-    const ran = await made.desk.run(['add', 'box', '--name', 'box']);
-    expect(ran.stderr.toString()).toMatch(
-      /^box: linux .*\n.*copied.*\n.*started.*\n.*joined.*\n.*linked through ssh.*\n$/,
-    );
-    expect(ran.stdout.toString()).toMatch(/^added box.*needs your ssh agent/s);
-    expect(await made.desk.json(['add', 'box'])).toMatchObject({ change: 'none', address: 'ssh://box' });
-    expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
-  });
+    it('says each step, links through ssh, and tells that this needs the agent', async () => {
+      await giveKeyToAgent(made.box);
+      const ran = await made.desk.run(['add', 'box', '--name', 'box']);
+      expect(ran.stderr.toString()).toMatch(
+        /^box: linux .*\n.*copied.*\n.*started.*\n.*joined.*\n.*linked through ssh.*\n$/,
+      );
+      expect(ran.stdout.toString()).toMatch(/^added box.*needs your ssh agent/s);
+      expect(await made.desk.json(['add', 'box'])).toMatchObject({
+        change: 'none',
+        address: 'ssh://box',
+      });
+      expect((await made.desk.run(['run', '--on', 'box', '--', 'exit 7'])).code).toBe(7);
+    });
 
-  it('needs no agent with a key of its own, which may only link', async () => {
-    const { box, desk } = made;
-    await desk.must(['revoke', 'box']);
-    await startProgram('ssh', ['box', '~/.local/bin/meshwork leave'], { env: { PATH: box.path } }).done;
-    const added = await desk.run(['add', 'box', '--name', 'box', '--link-key']);
-    expect([added.code, added.stderr.toString()]).toEqual([0, expect.stringContaining('to link, and nothing else')]);
-    expect(added.stdout.toString()).not.toContain('agent');
-    const key = join(desk.home, 'identity.ssh');
-    const other = await startProgram('ssh', ['-i', key, 'box', 'touch ran'], { env: { PATH: box.path }, input: '' })
-      .done;
-    expect([existsSync(join(box.home, 'ran')), other.stdout.toString()]).toEqual([false, '']);
-    box.configure(['IdentityAgent none']);
-    await desk.must(['restart']);
-    await desk.sees('box through ssh', ({ nodes }) => nodes.some(({ name, reachable }) => name === 'box' && reachable));
-    // What ends the machine's node afterwards needs the agent.
-    box.configure([`IdentityAgent ${join(box.folder, 'agent')}`]);
-  });
-});
+    it('needs no agent with a key of its own, which may only link', async () => {
+      const { box, desk } = made;
+      await desk.must(['revoke', 'box']);
+      await startProgram('ssh', ['box', '~/.local/bin/meshwork leave'], { env: { PATH: box.path } })
+        .done;
+      const added = await desk.run(['add', 'box', '--name', 'box', '--link-key']);
+      expect([added.code, added.stderr.toString()]).toEqual([
+        0,
+        expect.stringContaining('to link, and nothing else'),
+      ]);
+      expect(added.stdout.toString()).not.toContain('agent');
+      const key = join(desk.home, 'identity.ssh');
+      const other = await startProgram('ssh', ['-i', key, 'box', 'touch ran'], {
+        env: { PATH: box.path },
+        input: '',
+      }).done;
+      expect([existsSync(join(box.home, 'ran')), other.stdout.toString()]).toEqual([false, '']);
+      box.configure(['IdentityAgent none']);
+      await desk.must(['restart']);
+      await desk.sees('box through ssh', ({ nodes }) =>
+        nodes.some(({ name, reachable }) => name === 'box' && reachable),
+      );
+      // What ends the machine's node afterwards needs the agent.
+      box.configure([`IdentityAgent ${join(box.folder, 'agent')}`]);
+    });
+  },
+);

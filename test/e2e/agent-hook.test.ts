@@ -36,13 +36,21 @@ it.runIf(thorough)("a hook of the user's own may ask a tool that no model sees",
   const ask = async (command: string) =>
     (await session.client.callTool({ name: tool, arguments: event(command) })).content;
   expect(await ask('git status')).toEqual([{ type: 'text', text: '' }]);
-  expect(await ask('make')).toEqual([{ type: 'text', text: expect.stringContaining("run --auto -- 'make'") }]);
+  expect(await ask('make')).toEqual([
+    { type: 'text', text: expect.stringContaining("run --auto -- 'make'") },
+  ]);
 });
 
 it('`meshwork hook claude` answers the same on stdout, and says what is wrong with its input', async () => {
-  const ask = (input: string, words = ['hook', 'claude']) => run(mesh.node('desk').home, words, { input, env });
-  expect((await ask(JSON.stringify(event('make')))).stdout.toString()).toContain("run --auto -- 'make'");
-  expect(await ask(JSON.stringify(event('ls')))).toMatchObject({ code: 0, stdout: Buffer.from('') });
+  const ask = (input: string, words = ['hook', 'claude']) =>
+    run(mesh.node('desk').home, words, { input, env });
+  expect((await ask(JSON.stringify(event('make')))).stdout.toString()).toContain(
+    "run --auto -- 'make'",
+  );
+  expect(await ask(JSON.stringify(event('ls')))).toMatchObject({
+    code: 0,
+    stdout: Buffer.from(''),
+  });
   const wrong = await ask('{');
   expect(wrong.code).toBe(125);
   expect(wrong.stderr.toString()).toMatch(/holds no JSON of a hook .* stays as it was typed/);

@@ -15,25 +15,37 @@ beforeAll(async () => {
 });
 afterAll(() => mesh?.stop());
 
-test.runIf(thorough)('`audit verify` finds the log whole while jobs are written to it', async () => {
-  const jobs = node.run(['map', '--', 'true'], { input: Array.from({ length: 40 }, (_, i) => `${i}\n`).join('') });
-  let checks = 0;
-  for (let running = true; running; checks++) {
-    const check = await node.run(['--json', 'audit', 'verify']);
-    expect(JSON.parse(check.stdout.toString())).toMatchObject({ ok: true, faults: [], cut: [] });
-    running = (await Promise.race([jobs, null])) === null;
-  }
-  expect((await jobs).code).toBe(0);
-  expect(checks).toBeGreaterThan(0);
-  const lines = readFileSync(log, 'utf8').trim().split('\n');
-  expect((await node.must(['audit', 'verify'])).trim()).toBe(`${log} is whole: ${lines.length} lines in 1 file`);
-  // A group of items has a start and an end of its own.
-  const entries = lines.map((line) => JSON.parse(line) as { event: string; job: string; command?: string });
-  const items = entries.filter(({ command }) => /^\W*true\W+\d+\W*$/.test(command ?? ''));
-  expect(items).toHaveLength(40);
-  for (const { job } of items)
-    expect(entries.filter((one) => one.job === job).map(({ event }) => event)).toEqual(['start', 'end']);
-});
+test.runIf(thorough)(
+  '`audit verify` finds the log whole while jobs are written to it',
+  async () => {
+    const jobs = node.run(['map', '--', 'true'], {
+      input: Array.from({ length: 40 }, (_, i) => `${i}\n`).join(''),
+    });
+    let checks = 0;
+    for (let running = true; running; checks++) {
+      const check = await node.run(['--json', 'audit', 'verify']);
+      expect(JSON.parse(check.stdout.toString())).toMatchObject({ ok: true, faults: [], cut: [] });
+      running = (await Promise.race([jobs, null])) === null;
+    }
+    expect((await jobs).code).toBe(0);
+    expect(checks).toBeGreaterThan(0);
+    const lines = readFileSync(log, 'utf8').trim().split('\n');
+    expect((await node.must(['audit', 'verify'])).trim()).toBe(
+      `${log} is whole: ${lines.length} lines in 1 file`,
+    );
+    // A group of items has a start and an end of its own.
+    const entries = lines.map(
+      (line) => JSON.parse(line) as { event: string; job: string; command?: string },
+    );
+    const items = entries.filter(({ command }) => /^\W*true\W+\d+\W*$/.test(command ?? ''));
+    expect(items).toHaveLength(40);
+    for (const { job } of items)
+      expect(entries.filter((one) => one.job === job).map(({ event }) => event)).toEqual([
+        'start',
+        'end',
+      ]);
+  },
+);
 
 test.runIf(thorough)(
   'a changed byte is found, with and without a daemon, and `status` tells of it after the next start',
@@ -53,5 +65,8 @@ test.runIf(thorough)(
 
 test('where there is no log, the exit code is 125', async () => {
   const ran = await run(mesh.folder('empty'), ['audit', 'verify']);
-  expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('no node was started there')]);
+  expect([ran.code, ran.stderr.toString()]).toEqual([
+    125,
+    expect.stringContaining('no node was started there'),
+  ]);
 });

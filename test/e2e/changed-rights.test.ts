@@ -69,7 +69,10 @@ describe('the audit log', () => {
 
   it('names a shell', async () => {
     await desk.must(['shell', 'tower', '--no-sync'], { cwd, input: 'exit\n' });
-    expect(lastStart()).toMatchObject({ asked: 'shell', command: expect.stringContaining('SHELL') });
+    expect(lastStart()).toMatchObject({
+      asked: 'shell',
+      command: expect.stringContaining('SHELL'),
+    });
   });
 
   const argv = (...words: string[]): JobSpec['command'] => ({ kind: 'argv', argv: words });
@@ -97,10 +100,15 @@ describe('a node that stops taking jobs', () => {
   let byHand: number;
 
   it('has logged ports open by its words, and the port that it has opened', async () => {
-    const { opened } = (await desk.json(['ports', 'open', `tower:${serverPort}`])) as { opened: [{ port: number }] };
+    const { opened } = (await desk.json(['ports', 'open', `tower:${serverPort}`])) as {
+      opened: [{ port: number }];
+    };
     byHand = opened[0].port;
     expect(await answerAt(byHand)).toBe('hello');
-    expect(lastStart()).toMatchObject({ asked: `ports open tower:${serverPort}`, command: 'meshwork ports open' });
+    expect(lastStart()).toMatchObject({
+      asked: `ports open tower:${serverPort}`,
+      command: 'meshwork ports open',
+    });
     expect(audited().at(-1)).toMatchObject({ event: 'port', port: serverPort, outcome: 'opened' });
   });
 
@@ -125,8 +133,14 @@ describe('a node that stops taking jobs', () => {
     expect((await desk.ask((api) => api.call('job', { job }))).state).toBe('running');
     expect((await desk.run(['ports', 'open', `tower:${serverPort}`])).code).toBe(125);
     const outcome = expect.stringContaining('exec.accept');
-    expect(audited()).toContainEqual(expect.objectContaining({ event: 'port', port: serverPort, outcome }));
-    expect(audited().at(-1)).toMatchObject({ event: 'refused', command: 'meshwork ports open', outcome });
+    expect(audited()).toContainEqual(
+      expect.objectContaining({ event: 'port', port: serverPort, outcome }),
+    );
+    expect(audited().at(-1)).toMatchObject({
+      event: 'refused',
+      command: 'meshwork ports open',
+      outcome,
+    });
     await desk.must(['cancel', job]);
   });
 
@@ -138,12 +152,15 @@ describe('a node that stops taking jobs', () => {
     return port;
   }
 
-  it.each(['deny = ["psql"]', 'mode = "off"'])('closes a port of ports open with %s', async (settings) => {
-    const port = await reopened();
-    await restartWith(settings);
-    expect(await answerAt(port)).not.toBe('hello');
-    await until('no port is open', async () => (await openPorts()).length === 0);
-  });
+  it.each(['deny = ["psql"]', 'mode = "off"'])(
+    'closes a port of ports open with %s',
+    async (settings) => {
+      const port = await reopened();
+      await restartWith(settings);
+      expect(await answerAt(port)).not.toBe('hello');
+      await until('no port is open', async () => (await openPorts()).length === 0);
+    },
+  );
 
   it('closes a port of ports open when the other node is revoked', async () => {
     const port = await reopened();

@@ -40,13 +40,20 @@ function tree(ofTerm: 'dies' | 'deaf' = 'dies'): Tree {
   return { words, line: `echo up; ${words} & (setsid ${words} &) ; bash -c '${third}' & wait` };
 }
 
-const living = ({ words }: Tree): number => processesNamed(words).filter(({ args }) => args === words).length;
+const living = ({ words }: Tree): number =>
+  processesNamed(words).filter(({ args }) => args === words).length;
 
 const gone = (what: Tree, deadlineMs = TREE_GONE_MS_MAX): Promise<unknown> =>
-  until(`no process of "${what.words}" is left`, () => processesNamed(what.words).length === 0, deadlineMs);
+  until(
+    `no process of "${what.words}" is left`,
+    () => processesNamed(what.words).length === 0,
+    deadlineMs,
+  );
 
 function startJob(line: string, flags: readonly string[] = [], options: RunOptions = {}): Running {
-  return mesh.node('origin').start(['run', '--on', 'peer', ...flags, '--', line], { cwd: folder, ...options });
+  return mesh
+    .node('origin')
+    .start(['run', '--on', 'peer', ...flags, '--', line], { cwd: folder, ...options });
 }
 
 async function startTree(what: Tree, flags: readonly string[] = []): Promise<Running> {
@@ -134,7 +141,11 @@ describe('a signal to the CLI', () => {
     running.child.kill('SIGINT');
     const ran = await running.done;
     expect(ran.code).toBe(130);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({ reason: 'cancelled', return_code: 130, stdout: 'up\n' });
+    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+      reason: 'cancelled',
+      return_code: 130,
+      stdout: 'up\n',
+    });
     await gone(what);
   });
 });
@@ -142,7 +153,9 @@ describe('a signal to the CLI', () => {
 describe.runIf(thorough)('what a command leaves running', () => {
   it('is ended when the command exits, and counted', async () => {
     const what = tree();
-    const running = startJob(`setsid ${what.words} >/dev/null 2>&1 & ${what.words} & echo out; exit 3`);
+    const running = startJob(
+      `setsid ${what.words} >/dev/null 2>&1 & ${what.words} & echo out; exit 3`,
+    );
     const ran = await running.done;
     expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({ code: 3, stdout: 'out\n' });
     expect(ran.stderr.toString()).toMatch(/2 processes that the command left running were ended/);
@@ -218,7 +231,10 @@ describe.runIf(thorough)('a node that goes', () => {
     expect(ran.code).toBe(125);
     expect(ran.stderr.toString()).toMatch(/unknown_outcome/);
     await gone(what);
-    await until('the peer runs commands again', async () => (await startJob('exit 5').done).code === 5);
+    await until(
+      'the peer runs commands again',
+      async () => (await startJob('exit 5').done).code === 5,
+    );
   });
 
   it('down --drain waits for the job, whose end is told', async () => {
@@ -229,7 +245,10 @@ describe.runIf(thorough)('a node that goes', () => {
     await until('the peer takes no more jobs', refused);
     running.child.stdin?.end('word\n');
     const ran = await running.done;
-    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({ code: 0, stdout: 'up\ngot word\n' });
+    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
+      code: 0,
+      stdout: 'up\ngot word\n',
+    });
     await down;
   });
 });

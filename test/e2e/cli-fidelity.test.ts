@@ -23,17 +23,24 @@ let folder: string;
 beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer']);
   folder = mesh.folder('ground with spaces');
-  for (const name of ['a.txt', 'b.txt', 'ünïcode.txt', '-dash']) writeFileSync(join(folder, name), `${name}\n`);
+  for (const name of ['a.txt', 'b.txt', 'ünïcode.txt', '-dash'])
+    writeFileSync(join(folder, name), `${name}\n`);
   writeFileSync(join(folder, 'not-executable'), 'echo never\n');
   chmodSync(join(folder, 'not-executable'), 0o644);
-  writeFileSync(join(folder, 'args.sh'), '#!/bin/sh\nfor a in "$@"; do printf "[%s]" "$a"; done\nprintf "%d\\n" $#\n');
+  writeFileSync(
+    join(folder, 'args.sh'),
+    '#!/bin/sh\nfor a in "$@"; do printf "[%s]" "$a"; done\nprintf "%d\\n" $#\n',
+  );
   chmodSync(join(folder, 'args.sh'), 0o755);
   mkdirSync(join(folder, 'sub'));
 });
 
 afterAll(() => mesh.stop());
 
-const onPeer = (command: readonly string[], options: RunOptions & { flags?: readonly string[] } = {}): Promise<Ran> =>
+const onPeer = (
+  command: readonly string[],
+  options: RunOptions & { flags?: readonly string[] } = {},
+): Promise<Ran> =>
   mesh.node('origin').run(['run', '--on', 'peer', ...(options.flags ?? []), '--', ...command], {
     cwd: folder,
     ...options,
@@ -43,7 +50,12 @@ const here = (line: string, options: RunOptions = {}): Promise<Ran> =>
   startProgram('bash', ['-c', line], { cwd: folder, ...options }).done;
 
 /** A signal that ended the local shell shows as 128+n there: what a calling shell would see. */
-const SIGNAL_CODES: Readonly<Record<string, number>> = { SIGTERM: 143, SIGKILL: 137, SIGINT: 130, SIGSEGV: 139 };
+const SIGNAL_CODES: Readonly<Record<string, number>> = {
+  SIGTERM: 143,
+  SIGKILL: 137,
+  SIGINT: 130,
+  SIGSEGV: 139,
+};
 
 function seen(ran: Ran): { code: number | null; stdout: string; stderr: string } {
   return {
@@ -63,8 +75,10 @@ const LINES: Readonly<Record<string, string>> = {
   HOME: 'echo $HOME; cd && pwd',
   globs: 'echo *.txt; echo sub* [ab].txt; ls -- *',
   'no match for a glob': 'echo *.nothing',
-  redirections: 'echo out > sub/r.txt; echo more >> sub/r.txt; cat < sub/r.txt; cat sub/r.txt 1>&2; rm sub/r.txt',
-  'several lines': 'a=1\nif [ "$a" = 1 ]\nthen\n  echo one\nfi\nfor i in 1 2 3; do\n  echo "$i"\ndone\n',
+  redirections:
+    'echo out > sub/r.txt; echo more >> sub/r.txt; cat < sub/r.txt; cat sub/r.txt 1>&2; rm sub/r.txt',
+  'several lines':
+    'a=1\nif [ "$a" = 1 ]\nthen\n  echo one\nfi\nfor i in 1 2 3; do\n  echo "$i"\ndone\n',
   'a heredoc': 'cat <<EOF\nfirst $((1+1))\n\ttabbed "quoted"\nEOF\ncat <<"EOF"\n$HOME stays\nEOF',
   'pipes and pipefail': 'set -o pipefail; printf "b\\na\\n" | sort | tr a-z A-Z; false | true',
   'bytes that are not UTF-8': `printf '\\377\\376\\000\\200abc\\n'; printf '\\303\\050' >&2`,
@@ -103,14 +117,30 @@ describe.runIf(thorough)('a shell line on a peer is as it is here', () => {
     const ask = 'umask; f=$(mktemp -u sub/u.XXXXXX); : > "$f"; stat -c %a "$f"; rm -f "$f"';
     const command = ['bash', '-c', `umask ${umask}; exec "$@"`, 'bash', process.execPath, CLI];
     const words = ['--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', ask];
-    const remote = await startProgram(command[0] ?? '', [...command.slice(1), ...words], { cwd: folder }).done;
+    const remote = await startProgram(command[0] ?? '', [...command.slice(1), ...words], {
+      cwd: folder,
+    }).done;
     expect(seen(remote)).toEqual(seen(await here(`umask ${umask}; ${ask}`)));
   });
 });
 
 const ARGVS: Readonly<Record<string, readonly string[]>> = {
   'spaces, quotes and nothing': ['a b', '"c"', "it's", '', '  ', '\t'],
-  'what a shell would read': ['$HOME', '*', '~', '`id`', '$(id)', ';', '&&', '|', '>x', '#c', '\\', '!', '{a,b}'],
+  'what a shell would read': [
+    '$HOME',
+    '*',
+    '~',
+    '`id`',
+    '$(id)',
+    ';',
+    '&&',
+    '|',
+    '>x',
+    '#c',
+    '\\',
+    '!',
+    '{a,b}',
+  ],
   'options and separators': ['--', '-x', '--on', 'peer', '--json', ':::', '--help', '-'],
   'unicode and newlines': ['žluť', '🐎', 'a\nb', '\r\n', '\u0001'],
 };
@@ -129,9 +159,21 @@ describe.runIf(thorough)('arguments are bytes', () => {
           `echo ${name.replace(String.raw` it\'s`, ' b')}`,
         ],
         ['a variable', `run --on peer --env A=${name} -- 'printf %s "$A"'`, `printf %s ${name}`],
-        ['a variable for an argv', `run --on peer --env A=${name} -- printenv A`, `printf '%s\\n' ${name}`],
-        ['map', `map --on peer --tag -- printf '%s\\n' ::: ${name} b`, `printf '%s\\t%s\\n' ${name} ${name} b b`],
-        ['lines of map', `map --on peer -- echo < <(printf '%s\\n' ${name} b)`, `printf '%s\\n' ${name} b`],
+        [
+          'a variable for an argv',
+          `run --on peer --env A=${name} -- printenv A`,
+          `printf '%s\\n' ${name}`,
+        ],
+        [
+          'map',
+          `map --on peer --tag -- printf '%s\\n' ::: ${name} b`,
+          `printf '%s\\t%s\\n' ${name} ${name} b b`,
+        ],
+        [
+          'lines of map',
+          `map --on peer -- echo < <(printf '%s\\n' ${name} b)`,
+          `printf '%s\\n' ${name} b`,
+        ],
         [
           'map -0',
           `map -0 --on peer -- echo < <(printf '%s\\0' ${name} $'two\\nlines')`,
@@ -152,7 +194,9 @@ describe.runIf(thorough)('an argv on a peer is seen by no shell', () => {
     const remote = await onPeer(['./args.sh', ...words]);
     const local = await startProgram('./args.sh', words, { cwd: folder }).done;
     expect(seen(remote)).toEqual(seen(local));
-    expect(remote.stdout.toString()).toBe(`${words.map((word) => `[${word}]`).join('')}${words.length}\n`);
+    expect(remote.stdout.toString()).toBe(
+      `${words.map((word) => `[${word}]`).join('')}${words.length}\n`,
+    );
   });
 
   it('gives 127 for a program that is not there and 126 for one that cannot be run', async () => {
@@ -185,7 +229,9 @@ describe.runIf(thorough)('the environment and the directory', () => {
   };
 
   it('passes on LANG, LC_*, TZ, TERM, CI and NODE_ENV, also in an argv', async () => {
-    expect(seen(await onPeer([ENV_LINE], { env: ENV }))).toEqual(seen(await here(ENV_LINE, { env: ENV })));
+    expect(seen(await onPeer([ENV_LINE], { env: ENV }))).toEqual(
+      seen(await here(ENV_LINE, { env: ENV })),
+    );
     expect((await onPeer(['printenv', 'TZ'], { env: ENV })).stdout.toString()).toBe('Asia/Tokyo\n');
   });
 
@@ -193,10 +239,16 @@ describe.runIf(thorough)('the environment and the directory', () => {
     const env = { SECRET_OF_MINE: 'x y', NAMED: 'from here', MESHWORK_DEBUG: '0' };
     const plain = await onPeer(['echo "[$SECRET_OF_MINE][$NAMED][$GIVEN]"'], { env });
     expect(plain.stdout.toString()).toBe('[][from here][]\n');
-    const secret = await onPeer(['echo "[$SECRET_OF_MINE]"'], { env, flags: ['--env', 'SECRET_OF_MINE'] });
+    const secret = await onPeer(['echo "[$SECRET_OF_MINE]"'], {
+      env,
+      flags: ['--env', 'SECRET_OF_MINE'],
+    });
     expect(secret.stdout.toString()).toBe('[x y]\n');
     const flags = ['--env', 'NAMED', '--env', "GIVEN=a 'b' = $c", '--env', 'EMPTY='];
-    const named = await onPeer(['echo "[$SECRET_OF_MINE][$NAMED][$GIVEN][${EMPTY-unset}]"'], { env, flags });
+    const named = await onPeer(['echo "[$SECRET_OF_MINE][$NAMED][$GIVEN][${EMPTY-unset}]"'], {
+      env,
+      flags,
+    });
     expect(named.stdout.toString()).toBe("[][from here][a 'b' = $c][]\n");
   });
 
@@ -206,7 +258,9 @@ describe.runIf(thorough)('the environment and the directory', () => {
   });
 
   it('runs in --cwd, relative to here', async () => {
-    expect((await onPeer(['pwd'], { flags: ['--cwd', 'sub'] })).stdout.toString()).toBe(`${join(folder, 'sub')}\n`);
+    expect((await onPeer(['pwd'], { flags: ['--cwd', 'sub'] })).stdout.toString()).toBe(
+      `${join(folder, 'sub')}\n`,
+    );
     expect((await onPeer(['pwd'], { flags: ['--cwd', '/'] })).stdout.toString()).toBe('/\n');
   });
 
@@ -222,7 +276,8 @@ describe.runIf(thorough)('stdin', () => {
   /** 50 MB of changing bytes, so that a lost, repeated or exchanged part shows. */
   const bulk = (): Buffer => {
     const whole = Buffer.alloc(PARTS * 65_536);
-    for (let at = 0; at < whole.length; at += 4) whole.writeUInt32LE(Math.imul(at, 2_654_435_761) >>> 0, at);
+    for (let at = 0; at < whole.length; at += 4)
+      whole.writeUInt32LE(Math.imul(at, 2_654_435_761) >>> 0, at);
     return whole;
   };
 
@@ -240,10 +295,12 @@ describe.runIf(thorough)('stdin', () => {
   });
 
   it('goes to whoever reads first, line by line, while it is open', async () => {
-    const running = mesh.node('origin').start(['run', '--on', 'peer', '--', 'while read -r l; do echo "<$l>"; done'], {
-      cwd: folder,
-      input: 'pipe',
-    });
+    const running = mesh
+      .node('origin')
+      .start(['run', '--on', 'peer', '--', 'while read -r l; do echo "<$l>"; done'], {
+        cwd: folder,
+        input: 'pipe',
+      });
     running.child.stdin?.write('one\n');
     await until('the first line is back', () => running.stdoutSoFar().toString() === '<one>\n');
     running.child.stdin?.end('two\n');
@@ -251,29 +308,52 @@ describe.runIf(thorough)('stdin', () => {
   });
 
   it('is /dev/null if it is that here, and a pipe if it is an empty pipe here', async () => {
-    const kind = ['if [ /dev/stdin -ef /dev/null ]; then echo null; elif [ ! -c /dev/stdin ]; then echo pipe; fi; cat'];
+    const kind = [
+      'if [ /dev/stdin -ef /dev/null ]; then echo null; elif [ ! -c /dev/stdin ]; then echo pipe; fi; cat',
+    ];
     // Without `input`, the client's stdin is /dev/null.
     expect(seen(await onPeer(kind))).toEqual({ code: 0, stdout: 'null\n', stderr: '' });
-    expect(seen(await onPeer(kind, { input: '' }))).toEqual({ code: 0, stdout: 'pipe\n', stderr: '' });
+    expect(seen(await onPeer(kind, { input: '' }))).toEqual({
+      code: 0,
+      stdout: 'pipe\n',
+      stderr: '',
+    });
   });
 
   it('may be left unread: the command ends all the same', async () => {
     expect((await onPeer(['exit 6'], { input: bulk().subarray(0, 5_000_000) })).code).toBe(6);
-    expect((await onPeer(['head -c 3'], { input: bulk().subarray(0, 5_000_000) })).stdout.length).toBe(3);
+    expect(
+      (await onPeer(['head -c 3'], { input: bulk().subarray(0, 5_000_000) })).stdout.length,
+    ).toBe(3);
   });
 
   it('may be left open by the caller: a command that reads none ends', async () => {
-    const running = mesh.node('origin').start(['run', '--on', 'peer', '--', 'echo done'], { input: 'pipe' });
+    const running = mesh
+      .node('origin')
+      .start(['run', '--on', 'peer', '--', 'echo done'], { input: 'pipe' });
     expect(seen(await running.done)).toEqual({ code: 0, stdout: 'done\n', stderr: '' });
   });
 
   it('may be a file, or a directory that cannot be read', async () => {
-    const words = [process.execPath, CLI, '--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', 'wc -c'];
+    const words = [
+      process.execPath,
+      CLI,
+      '--home',
+      mesh.node('origin').home,
+      'run',
+      '--on',
+      'peer',
+      '--',
+      'wc -c',
+    ];
     const file = join(mesh.root, 'three megabytes');
     writeFileSync(file, bulk().subarray(0, 3_000_000));
-    const ran = await startProgram('bash', ['-c', '"$@" < "$0"', file, ...words], { cwd: folder }).done;
+    const ran = await startProgram('bash', ['-c', '"$@" < "$0"', file, ...words], { cwd: folder })
+      .done;
     expect(ran.stdout.toString().trim()).toBe('3000000');
-    const none = await startProgram('bash', ['-c', '"$@" < "$0"', folder, ...words], { cwd: folder }).done;
+    const none = await startProgram('bash', ['-c', '"$@" < "$0"', folder, ...words], {
+      cwd: folder,
+    }).done;
     expect(none.code).toBe(0);
     expect(none.stdout.toString().trim()).toBe('0');
   });
@@ -320,7 +400,8 @@ describe.runIf(thorough)('much output', () => {
     running.stdout.on('data', (chunk: Buffer) => {
       hash.update(chunk);
       bytes += chunk.length;
-      if (running.pid !== undefined && bytes < 195 * MB) cliPeak = Math.max(cliPeak, memoryBytes(running.pid, 'VmHWM'));
+      if (running.pid !== undefined && bytes < 195 * MB)
+        cliPeak = Math.max(cliPeak, memoryBytes(running.pid, 'VmHWM'));
     });
     const code = await new Promise((resolve) => running.once('close', resolve));
     expect(code).toBe(0);
@@ -329,14 +410,26 @@ describe.runIf(thorough)('much output', () => {
     expect(`${hash.digest('hex')}  -\n`).toBe(local.stdout.toString());
     expect(cliPeak).toBeLessThan(CLI_PEAK_BYTES_MAX);
     daemons.forEach((pid, index) => {
-      expect(memoryBytes(pid, 'VmHWM') - (before[index] ?? 0)).toBeLessThan(DAEMON_GROWTH_BYTES_MAX);
+      expect(memoryBytes(pid, 'VmHWM') - (before[index] ?? 0)).toBeLessThan(
+        DAEMON_GROWTH_BYTES_MAX,
+      );
     });
   }, 600_000);
 
   it('a reader that goes away ends the command, as SIGPIPE does here', async () => {
     const yes = yesWords();
     const command = `echo first; exec ${yes}`;
-    const words = [process.execPath, CLI, '--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', command];
+    const words = [
+      process.execPath,
+      CLI,
+      '--home',
+      mesh.node('origin').home,
+      'run',
+      '--on',
+      'peer',
+      '--',
+      command,
+    ];
     const line = '"$@" | head -1; echo "${PIPESTATUS[*]}"';
     const ran = await startProgram('bash', ['-c', line, 'bash', ...words], { cwd: folder }).done;
     expect(ran.stdout.toString()).toBe('first\n141 0\n');
@@ -361,15 +454,30 @@ describe.runIf(thorough)('much output', () => {
     '--help',
   ])('a full disk where the output goes is told: %s', async (line) => {
     const words = [process.execPath, CLI, '--home', mesh.node('origin').home, ...line.split(' ')];
-    const full = await startProgram('bash', ['-c', '"$@" > /dev/full', 'bash', ...words], { cwd: folder }).done;
-    expect([full.code, full.stderr.toString()]).toEqual([125, expect.stringContaining('ENOSPC: no space left')]);
+    const full = await startProgram('bash', ['-c', '"$@" > /dev/full', 'bash', ...words], {
+      cwd: folder,
+    }).done;
+    expect([full.code, full.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('ENOSPC: no space left'),
+    ]);
     expect(full.stderr.toString()).not.toContain('    at ');
   });
 
   it('a reader of stderr that goes away ends it, too', async () => {
     const yes = yesWords();
     const command = `echo first >&2; exec ${yes} >&2`;
-    const words = [process.execPath, CLI, '--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', command];
+    const words = [
+      process.execPath,
+      CLI,
+      '--home',
+      mesh.node('origin').home,
+      'run',
+      '--on',
+      'peer',
+      '--',
+      command,
+    ];
     const line = '"$@" 2>&1 >/dev/null | head -1; echo "${PIPESTATUS[*]}"';
     const ran = await startProgram('bash', ['-c', line, 'bash', ...words], { cwd: folder }).done;
     expect(ran.stdout.toString()).toBe('first\n141 0\n');
@@ -378,7 +486,9 @@ describe.runIf(thorough)('much output', () => {
 
   it('a reader that is slow holds the command back', async () => {
     const yes = yesWords();
-    const running = mesh.node('origin').start(['run', '--on', 'peer', '--', `${yes} & echo $!; wait`], { cwd: folder });
+    const running = mesh
+      .node('origin')
+      .start(['run', '--on', 'peer', '--', `${yes} & echo $!; wait`], { cwd: folder });
     running.child.stdout?.pause();
     const [found] = await until('yes runs', () => nonEmpty(processesNamed(yes).filter(isYes)));
     const ticks = (): string => processorTicks(found?.pid ?? 0);
@@ -429,6 +539,8 @@ function processorTicks(pid: number): string {
 }
 
 function memoryBytes(pid: number, field: 'VmRSS' | 'VmHWM'): number {
-  const found = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
+  const found = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(
+    readFileSync(`/proc/${pid}/status`, 'utf8'),
+  );
   return Number(found?.[1] ?? 0) * 1024;
 }

@@ -4,7 +4,14 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connectDaemon } from '../../src/client/api-client.ts';
 import { isRunning, resolveHome } from '../../src/client/daemon-control.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
-import { processesNamed, sleepWords, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
+import {
+  processesNamed,
+  sleepWords,
+  startProgram,
+  TestMesh,
+  until,
+  type Ran,
+} from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 import { withoutWaitNote } from '../fixtures/wait-note.ts';
@@ -23,7 +30,8 @@ afterAll(() => mesh.stop());
 
 const cli = (node: string, args: readonly string[], input?: string): Promise<Ran> =>
   mesh.node(node).run(args, { cwd: folder, ...(input === undefined ? {} : { input }) });
-const must = (node: string, args: readonly string[]): Promise<string> => mesh.node(node).must(args, { cwd: folder });
+const must = (node: string, args: readonly string[]): Promise<string> =>
+  mesh.node(node).must(args, { cwd: folder });
 const lines = (ran: Ran): unknown[] =>
   ran.stdout
     .toString()
@@ -37,13 +45,20 @@ async function background(line: string, ...flags: readonly string[]): Promise<st
   return id;
 }
 
-const waitFile = (name: string): string => `until [ -e ${join(folder, name)} ]; do sleep 0.05; done`;
+const waitFile = (name: string): string =>
+  `until [ -e ${join(folder, name)} ]; do sleep 0.05; done`;
 const allow = (name: string): Promise<Ran> => startProgram('touch', [join(folder, name)]).done;
 
 describe.runIf(thorough)('a background job', () => {
   it('prints its id alone, goes on without its client, and is known to every node', async () => {
-    const id = await background(`echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`, '--on', 'peer');
-    await until('it has begun', async () => (await cli('origin', ['logs', id])).stdout.toString().includes('begun\n'));
+    const id = await background(
+      `echo begun; echo odd >&2; ${waitFile('go-on')}; echo done; exit 7`,
+      '--on',
+      'peer',
+    );
+    await until('it has begun', async () =>
+      (await cli('origin', ['logs', id])).stdout.toString().includes('begun\n'),
+    );
     const odd = (): Promise<Ran> => cli('origin', ['logs', '--stream', 'stderr', id]);
     await until('all of it is there', async () => (await odd()).stdout.toString() === 'odd\n');
     for (const node of NODES) {
@@ -54,17 +69,27 @@ describe.runIf(thorough)('a background job', () => {
         };
         return report.jobs.find(({ job_id }) => job_id === id);
       });
-      expect(listed).toMatchObject({ state: 'running', background: true, origin: 'origin', executed_on: 'peer' });
+      expect(listed).toMatchObject({
+        state: 'running',
+        background: true,
+        origin: 'origin',
+        executed_on: 'peer',
+      });
       const isShown = async (): Promise<boolean> =>
         /running +peer .* origin +echo begun/.test(await must(node, ['jobs']));
       await until(`it is shown at ${node}`, isShown);
       expect(await must(node, ['logs', '--stream', 'stderr', id])).toBe('odd\n');
     }
-    const followed = NODES.map((node) => cli(node, ['logs', '-f', '--stream', 'stdout', id.slice(0, 20)]));
+    const followed = NODES.map((node) =>
+      cli(node, ['logs', '-f', '--stream', 'stdout', id.slice(0, 20)]),
+    );
     const waited = NODES.map((node) => cli(node, ['wait', id.toLowerCase()]));
     await allow('go-on');
     for (const ran of await Promise.all(followed)) {
-      expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({ code: 0, out: 'begun\ndone\n' });
+      expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({
+        code: 0,
+        out: 'begun\ndone\n',
+      });
     }
     expect((await Promise.all(waited)).map(({ code }) => code)).toEqual([7, 7, 7]);
   });
@@ -75,7 +100,11 @@ describe.runIf(thorough)('a background job', () => {
     expect({ code: ran.code, out: ran.stdout.toString() }).toEqual({ code: 125, out: '' });
     expect(ran.stderr.toString()).toMatch(/peer: has no no-such-tool .*\[no_capable_node\]/);
     const json = await cli('origin', ['run', '--json', ...flags, '--', 'true']);
-    expect(JSON.parse(json.stdout.toString())).toMatchObject({ state: 'finished', reason: 'refused', attempts: 0 });
+    expect(JSON.parse(json.stdout.toString())).toMatchObject({
+      state: 'finished',
+      reason: 'refused',
+      attempts: 0,
+    });
     expect(json.code).toBe(125);
   });
 
@@ -110,8 +139,16 @@ describe.runIf(thorough)('logs', () => {
   it('from an offset are the tail from that byte, on every node', async () => {
     const id = await background('seq 100000', '--on', 'peer');
     await cli('origin', ['wait', id]);
-    const whole = Buffer.from(Array.from({ length: 100_000 }, (_, index) => `${index + 1}\n`).join(''));
-    for (const [index, offset] of [0, 1, 300_000, whole.byteLength - 1, whole.byteLength].entries()) {
+    const whole = Buffer.from(
+      Array.from({ length: 100_000 }, (_, index) => `${index + 1}\n`).join(''),
+    );
+    for (const [index, offset] of [
+      0,
+      1,
+      300_000,
+      whole.byteLength - 1,
+      whole.byteLength,
+    ].entries()) {
       const ran = await cli(NODES[index % 3] ?? '', ['logs', '--since-offset', String(offset), id]);
       expect(ran.stdout.equals(whole.subarray(offset))).toBe(true);
     }
@@ -120,7 +157,13 @@ describe.runIf(thorough)('logs', () => {
   it('--json are lines whose texts and offsets make up the output', async () => {
     const id = await background(`printf 'aü€😀%.0s' $(seq 5000)`, '--on', 'peer');
     const ran = await cli('third', ['logs', '-f', '--json', '--stream', 'stdout', id]);
-    const all = lines(ran) as { offset: number; bytes: number; text: string; next_offset: number; ended: boolean }[];
+    const all = lines(ran) as {
+      offset: number;
+      bytes: number;
+      text: string;
+      next_offset: number;
+      ended: boolean;
+    }[];
     expect(all.at(-1)).toMatchObject({ job_id: id, next_offset: 50_000, ended: true });
     const pieces = all.slice(0, -1);
     expect(pieces.map(({ text }) => text).join('')).toBe('aü€😀'.repeat(5000));
@@ -145,7 +188,8 @@ describe.runIf(thorough)('logs', () => {
       expect(ran.code).toBe(125);
       expect(ran.stderr.toString()).toContain(`[${code}]`);
       expect(ran.stderr.toString()).toMatch(message);
-      if (json.length > 0) expect(JSON.parse(ran.stdout.toString())).toMatchObject({ error: { code } });
+      if (json.length > 0)
+        expect(JSON.parse(ran.stdout.toString())).toMatchObject({ error: { code } });
     }
   });
 
@@ -174,8 +218,15 @@ describe.runIf(thorough)('logs', () => {
 describe.runIf(thorough)('cancel', () => {
   it('from a third node returns once no process is left; then the job has ended', async () => {
     const words = sleepWords();
-    const id = await background(`trap '' TERM; (${NEW_SESSION} ${words} &); ${words} & ${words}`, '--on', 'peer');
-    await until('the tree runs', () => processesNamed(words).filter(({ args }) => args === words).length === 3);
+    const id = await background(
+      `trap '' TERM; (${NEW_SESSION} ${words} &); ${words} & ${words}`,
+      '--on',
+      'peer',
+    );
+    await until(
+      'the tree runs',
+      () => processesNamed(words).filter(({ args }) => args === words).length === 3,
+    );
     const ran = await cli('third', ['cancel', id]);
     const left = processesNamed(words);
     expect({ code: ran.code, out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
@@ -200,7 +251,10 @@ describe.runIf(thorough)('run', () => {
     const line = 'for i in 1 2 3 4 5 6 7 8; do echo out $i; echo err $i >&2; done';
     const ran = await cli('origin', ['run', '--merge', '--on', 'peer', '--', line]);
     const expected = [1, 2, 3, 4, 5, 6, 7, 8].flatMap((i) => [`out ${i}\n`, `err ${i}\n`]).join('');
-    expect({ out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({ out: expected, err: '' });
+    expect({ out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
+      out: expected,
+      err: '',
+    });
   });
 });
 
@@ -216,7 +270,10 @@ describe.runIf(thorough)('restart', () => {
     const after = await mesh.node('third').status();
     expect(after.daemon_pid).not.toBe(before.daemon_pid);
     // The flags that it was started with.
-    expect(after.nodes.find((node) => node.id === after.local_node)).toMatchObject({ name: 'third', slots: 4 });
+    expect(after.nodes.find((node) => node.id === after.local_node)).toMatchObject({
+      name: 'third',
+      slots: 4,
+    });
     const numbers = Array.from({ length: 40 }, (_, index) => `${index + 1}\n`).join('');
     const ran = await attached.done;
     expect({ code: ran.code, out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
@@ -246,7 +303,11 @@ describe.runIf(thorough)('restart', () => {
     const api = await connectDaemon(resolveHome(node.home, {}).controlSocket);
     const ignore = (): void => undefined;
     const submit = (name: string) => {
-      const spec = lineSpec(`echo ${name} >> once; exit 7`, { cwd: folder, target: { kind: 'local' }, sync: SHIPPED });
+      const spec = lineSpec(`echo ${name} >> once; exit 7`, {
+        cwd: folder,
+        target: { kind: 'local' },
+        sync: SHIPPED,
+      });
       return api.submit(spec, { stdin: null, onStdout: ignore, onStderr: ignore }).result;
     };
     const before = submit('before');
@@ -258,7 +319,9 @@ describe.runIf(thorough)('restart', () => {
     await released;
     await until('the daemon has ended', () => !isRunning(pid));
     await node.up();
-    expect(await results).toMatchObject([before, after, late].map(() => ({ value: { return_code: 7 } })));
+    expect(await results).toMatchObject(
+      [before, after, late].map(() => ({ value: { return_code: 7 } })),
+    );
     api.close();
     expect(readFileSync(join(folder, 'once'), 'utf8').trim().split('\n').toSorted()).toEqual([
       'after',
@@ -286,24 +349,33 @@ describe.runIf(thorough)('restart', () => {
 
 describe.runIf(thorough)('a job that waits for a slot', () => {
   it('goes on with its stdin when the daemon of its node is restarted, and again once it runs', async () => {
-    const { nodes } = JSON.parse(await must('origin', ['status', '--json'])) as { nodes: { cores: number }[] };
+    const { nodes } = JSON.parse(await must('origin', ['status', '--json'])) as {
+      nodes: { cores: number }[];
+    };
     const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
-    const first = mesh.node('origin').start([...all, `echo up; ${waitFile('free')}`], { cwd: folder });
+    const first = mesh
+      .node('origin')
+      .start([...all, `echo up; ${waitFile('free')}`], { cwd: folder });
     await until('the first one runs', () => first.stdoutSoFar().toString() === 'up\n');
     const inputs = [undefined, '', 'hello\n', 'x'.repeat(3_000_000)];
     const queued = inputs.map((input) =>
-      mesh.node('origin').start([...all, 'cat'], { cwd: folder, ...(input === undefined ? {} : { input }) }),
+      mesh
+        .node('origin')
+        .start([...all, 'cat'], { cwd: folder, ...(input === undefined ? {} : { input }) }),
     );
     const line = `cat; echo up; ${waitFile('free-again')}`;
     const second = mesh.node('origin').start([...all, line], { cwd: folder, input: 'hello\n' });
-    const waiting = async (): Promise<boolean> => (await must('origin', ['jobs'])).split('queued').length === 6;
+    const waiting = async (): Promise<boolean> =>
+      (await must('origin', ['jobs'])).split('queued').length === 6;
     await until('the others wait', waiting);
     await must('origin', ['restart']);
     await allow('free');
     expect((await first.done).code).toBe(0);
     await until('the second one runs', () => second.stdoutSoFar().toString() === 'hello\nup\n');
     await must('origin', ['restart']);
-    await until('it goes on', async () => /running +origin .*cat; echo up/.test(await must('origin', ['jobs'])));
+    await until('it goes on', async () =>
+      /running +origin .*cat; echo up/.test(await must('origin', ['jobs'])),
+    );
     await allow('free-again');
     const ran = await second.done;
     const err = withoutWaitNote(ran.stderr.toString());
@@ -358,16 +430,31 @@ describe.runIf(thorough)("map's log", () => {
     rmSync(log());
   });
 
-  it.runIf(soak)('--bar goes to stderr, a line now and then where that is no terminal', async () => {
-    const ran = await cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']);
-    expect(ran.stdout.toString()).toBe('');
-    expect(ran.stderr.toString()).toMatch(/(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/);
-    expect(ran.stderr.toString()).not.toContain('\u001B');
-    const words = ['map', '--bar', '--', 'echo {}; [ {} = 0 ] || sleep 98765', ':::', '0', '1', '2'];
-    const ended = mesh.node('origin').start(words, { cwd: folder });
-    await until('the first has ended', () => ended.stdoutSoFar().toString() === '0\n');
-    ended.child.kill('SIGINT');
-    const { code, stderr } = await ended.done;
-    expect([code, stderr.toString()]).toEqual([130, expect.stringMatching(/\] 33% 1\/3, \d+ ms\n$/)]);
-  });
+  it.runIf(soak)(
+    '--bar goes to stderr, a line now and then where that is no terminal',
+    async () => {
+      const ran = await cli('origin', ['map', '--bar', '--', 'exit {}', ':::', '0', '1']);
+      expect(ran.stdout.toString()).toBe('');
+      expect(ran.stderr.toString()).toMatch(/(^|\n)\[#{24}\] 100% 2\/2, 1 failed, [^\n]*\n$/);
+      expect(ran.stderr.toString()).not.toContain('\u001B');
+      const words = [
+        'map',
+        '--bar',
+        '--',
+        'echo {}; [ {} = 0 ] || sleep 98765',
+        ':::',
+        '0',
+        '1',
+        '2',
+      ];
+      const ended = mesh.node('origin').start(words, { cwd: folder });
+      await until('the first has ended', () => ended.stdoutSoFar().toString() === '0\n');
+      ended.child.kill('SIGINT');
+      const { code, stderr } = await ended.done;
+      expect([code, stderr.toString()]).toEqual([
+        130,
+        expect.stringMatching(/\] 33% 1\/3, \d+ ms\n$/),
+      ]);
+    },
+  );
 });

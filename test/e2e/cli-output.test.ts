@@ -13,7 +13,11 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer'], {
     facts: {
       origin: { tools: { git: '2.39.5', bash: '5.2.15', sh: '', cargo: '1.80.0', make: '4.3' } },
-      peer: { labels: { room: 'b' }, cpu_percent: 95, tools: { git: '2.39.5', bash: '5.2.15', sh: '' } },
+      peer: {
+        labels: { room: 'b' },
+        cpu_percent: 95,
+        tools: { git: '2.39.5', bash: '5.2.15', sh: '' },
+      },
     },
   });
   folder = mesh.folder('ground');
@@ -36,7 +40,8 @@ const origin = (args: readonly string[], input?: string, env: Record<string, str
 const ESCAPE = /\u001B/;
 
 /** Type names of a JSON value. */
-const typeOf = (value: unknown): string => (Array.isArray(value) ? 'list' : value === null ? 'null' : typeof value);
+const typeOf = (value: unknown): string =>
+  Array.isArray(value) ? 'list' : value === null ? 'null' : typeof value;
 
 describe('status', () => {
   const NODE_KEYS: Readonly<Record<string, string>> = {
@@ -77,13 +82,23 @@ describe('status', () => {
     expect(status.daemon_pid).toBe(mesh.node('origin').pid);
     expect(status.nodes.map(({ name }) => name).toSorted()).toEqual(['origin', 'peer']);
     for (const node of status.nodes) {
-      const types = Object.fromEntries(Object.entries(node).map(([key, value]) => [key, typeOf(value)]));
+      const types = Object.fromEntries(
+        Object.entries(node).map(([key, value]) => [key, typeOf(value)]),
+      );
       // The figures of a link are there only once they are measured.
       const { rtt_ms: _trip, link_bytes_per_s: _rate, ...always } = types;
-      expect(always).toEqual(node.name === 'peer' ? { ...NODE_KEYS, protocol: 'number' } : NODE_KEYS);
+      expect(always).toEqual(
+        node.name === 'peer' ? { ...NODE_KEYS, protocol: 'number' } : NODE_KEYS,
+      );
     }
     const [self] = status.nodes.filter(({ id }) => id === status.local_node);
-    expect(self).toMatchObject({ name: 'origin', reachable: true, state: 'alive', status: 'healthy', slots: 4 });
+    expect(self).toMatchObject({
+      name: 'origin',
+      reachable: true,
+      state: 'alive',
+      status: 'healthy',
+      slots: 4,
+    });
     expect(status.nodes.find(({ name }) => name === 'peer')).toMatchObject({
       reachable: true,
       state: 'alive',
@@ -101,7 +116,9 @@ describe('status', () => {
     const [here, there] = await Promise.all(mesh.nodes.map((node) => node.status()));
     expect(there?.mesh_id).toBe(here?.mesh_id);
     expect(there?.local_node).not.toBe(here?.local_node);
-    expect(there?.nodes.map(({ id }) => id).toSorted()).toEqual(here?.nodes.map(({ id }) => id).toSorted());
+    expect(there?.nodes.map(({ id }) => id).toSorted()).toEqual(
+      here?.nodes.map(({ id }) => id).toSorted(),
+    );
   });
 
   it('is a table that a person reads, this node first, in no colour', async () => {
@@ -145,7 +162,14 @@ describe('run --json', () => {
   const CHANGES = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
   it.runIf(thorough)('is the run object, its keys in the order of docs/cli.md', async () => {
-    const ran = await origin(['run', '--json', '--on', 'peer', '--', 'echo out; echo err >&2; exit 3']);
+    const ran = await origin([
+      'run',
+      '--json',
+      '--on',
+      'peer',
+      '--',
+      'echo out; echo err >&2; exit 3',
+    ]);
     expect(ran.code).toBe(3);
     expect(ran.stderr.toString()).toBe('');
     const result = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
@@ -176,11 +200,18 @@ describe('run --json', () => {
     });
     expect(result['job_id']).toMatch(/^[0-9A-HJKMNP-TV-Z]{26}$/);
     expect(result['route']).toMatch(/peer.*named/);
-    for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms']) expect(typeOf(result[key])).toBe('number');
+    for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms'])
+      expect(typeOf(result[key])).toBe('number');
   });
 
   it.runIf(thorough).each([
-    ['a signal', 'kill -KILL $$', [], 137, { reason: 'signaled', signal: 'SIGKILL', return_code: 137, success: false }],
+    [
+      'a signal',
+      'kill -KILL $$',
+      [],
+      137,
+      { reason: 'signaled', signal: 'SIGKILL', return_code: 137, success: false },
+    ],
     [
       'a time limit',
       'sleep 97531',
@@ -189,7 +220,13 @@ describe('run --json', () => {
       { reason: 'timeout', return_code: 124, success: false },
     ],
     ['success', 'true', [], 0, { reason: 'exited', signal: null, return_code: 0, success: true }],
-    ['bytes that are not UTF-8', "printf 'a\\377b'", [], 0, { stdout: 'a\uFFFDb', stdout_bytes: 3 }],
+    [
+      'bytes that are not UTF-8',
+      "printf 'a\\377b'",
+      [],
+      0,
+      { stdout: 'a\uFFFDb', stdout_bytes: 3 },
+    ],
   ] as const)('%s', async (_, line, flags, code, expected) => {
     const ran = await origin(['run', '--json', '--on', 'peer', ...flags, '--', line]);
     expect(ran.code).toBe(code);
@@ -220,7 +257,11 @@ describe('run --json', () => {
       '--',
       'echo first; head -c 20000000 /dev/zero; echo last',
     ]);
-    const result = JSON.parse(ran.stdout.toString()) as { stdout: string; stdout_bytes: number; truncated: boolean };
+    const result = JSON.parse(ran.stdout.toString()) as {
+      stdout: string;
+      stdout_bytes: number;
+      truncated: boolean;
+    };
     expect(result).toMatchObject({ truncated: true, stdout_bytes: 20_000_011 });
     expect(result.stdout.startsWith('first\n')).toBe(true);
     expect(result.stdout.endsWith('last\n')).toBe(true);
@@ -231,15 +272,28 @@ describe('run --json', () => {
 describe.runIf(thorough)('explain', () => {
   it('--json gives class, candidates with terms, and every reason against the others', async () => {
     await peerIsAlive();
-    const text = await mesh.node('origin').must(['explain', '--json', '--', 'cargo build'], { cwd: folder });
+    const text = await mesh
+      .node('origin')
+      .must(['explain', '--json', '--', 'cargo build'], { cwd: folder });
     const report = JSON.parse(text) as Record<string, unknown>;
-    expect(report).toMatchObject({ class: 'heavy', tools: ['cargo'], would_run_on: 'origin', notices: [] });
-    expect(report['candidates']).toMatchObject([{ name: 'origin', chosen: true, terms: { queue_wait: 0 } }]);
-    expect(report['rejected']).toMatchObject([{ name: 'peer', reasons: [{ code: 'tool_missing' }] }]);
+    expect(report).toMatchObject({
+      class: 'heavy',
+      tools: ['cargo'],
+      would_run_on: 'origin',
+      notices: [],
+    });
+    expect(report['candidates']).toMatchObject([
+      { name: 'origin', chosen: true, terms: { queue_wait: 0 } },
+    ]);
+    expect(report['rejected']).toMatchObject([
+      { name: 'peer', reasons: [{ code: 'tool_missing' }] },
+    ]);
   });
 
   it('tells a person the same, and runs nothing', async () => {
-    const text = await mesh.node('origin').must(['explain', '--', 'make -j8 > made'], { cwd: folder });
+    const text = await mesh
+      .node('origin')
+      .must(['explain', '--', 'make -j8 > made'], { cwd: folder });
     expect(text).toMatch(/class +heavy/);
     expect(text).toMatch(/origin .* s/);
     expect(text).toMatch(/peer .*has no make/);
@@ -248,29 +302,49 @@ describe.runIf(thorough)('explain', () => {
 });
 
 describe('help', () => {
-  const NODE_COMMANDS = ['up', 'down', 'restart', 'invite', 'join', 'leave', 'status', 'explain', 'mcp'];
+  const NODE_COMMANDS = [
+    'up',
+    'down',
+    'restart',
+    'invite',
+    'join',
+    'leave',
+    'status',
+    'explain',
+    'mcp',
+  ];
   const COMMANDS = [...NODE_COMMANDS, 'run', 'map', 'jobs', 'logs', 'wait', 'cancel'];
 
-  it.runIf(thorough).each(someOf(COMMANDS, 3))('%s --help has an example and exits 0', async (command) => {
-    const ran = await run('/nowhere', [command, '--help']);
-    expect(ran.code).toBe(0);
-    expect(ran.stdout.toString()).toMatch(new RegExp(`Examples?:\\n +\\$ .*${command}`));
-    expect(ran.stderr.toString()).toBe('');
-  });
+  it.runIf(thorough).each(someOf(COMMANDS, 3))(
+    '%s --help has an example and exits 0',
+    async (command) => {
+      const ran = await run('/nowhere', [command, '--help']);
+      expect(ran.code).toBe(0);
+      expect(ran.stdout.toString()).toMatch(new RegExp(`Examples?:\\n +\\$ .*${command}`));
+      expect(ran.stderr.toString()).toBe('');
+    },
+  );
 
   it.runIf(thorough)('--help and --version need no home', async () => {
     const help = await run('/nowhere', ['--help']);
     expect(help.code).toBe(0);
-    for (const command of COMMANDS) expect(help.stdout.toString()).toMatch(new RegExp(`  ${command} `));
+    for (const command of COMMANDS)
+      expect(help.stdout.toString()).toMatch(new RegExp(`  ${command} `));
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     const lines = (await run('/nowhere', ['--version'])).stdout.toString().split('\n');
-    expect(lines).toEqual([version, expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 5$/), '']);
+    expect(lines).toEqual([
+      version,
+      expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 5$/),
+      '',
+    ]);
   });
 
   it('MESHWORK_HOME is the home where no --home is given', async () => {
     const env = { MESHWORK_HOME: mesh.node('origin').home };
     const ran = await startProgram(process.execPath, [CLI, '--json', 'status'], { env }).done;
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({ daemon_pid: mesh.node('origin').pid });
+    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+      daemon_pid: mesh.node('origin').pid,
+    });
   });
 
   it.runIf(thorough)('--json may stand before or behind the command', async () => {
@@ -281,17 +355,25 @@ describe('help', () => {
       expect(JSON.parse((await origin(args)).stdout.toString())).toHaveProperty('mesh_id');
     }
     // Behind `--` it is a word of the command.
-    expect((await origin(['run', '--on', 'peer', '--', 'echo', '--json'])).stdout.toString()).toBe('--json\n');
+    expect((await origin(['run', '--on', 'peer', '--', 'echo', '--json'])).stdout.toString()).toBe(
+      '--json\n',
+    );
   });
 });
 
 describe('map', () => {
-  const map = (flags: readonly string[], command: readonly string[], args: readonly string[] | null, input?: string) =>
+  const map = (
+    flags: readonly string[],
+    command: readonly string[],
+    args: readonly string[] | null,
+    input?: string,
+  ) =>
     origin(['map', ...flags, '--', ...command, ...(args === null ? [] : [':::', ...args])], input);
 
   it.runIf(thorough)('prints in the order of the arguments, whatever ends first', async () => {
     // Each job waits for the next one's file: they end in the reverse order.
-    const command = 'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
+    const command =
+      'until [ {} = 4 ] || [ -e f$(({}+1)) ]; do sleep 0.02; done; echo job {}; touch f{}';
     const ran = await map([], [command], ['1', '2', '3', '4']);
     expect(ran.stdout.toString()).toBe('job 1\njob 2\njob 3\njob 4\n');
     expect(ran.code).toBe(0);
@@ -340,7 +422,11 @@ describe('map', () => {
 
   it.runIf(soak)('output of 200 jobs is grouped and in order', async () => {
     const args = Array.from({ length: 200 }, (_, index) => String(index));
-    const ran = await map(['-j', '16'], ['echo {} begins; echo {} on stderr >&2; echo {} ends'], args);
+    const ran = await map(
+      ['-j', '16'],
+      ['echo {} begins; echo {} on stderr >&2; echo {} ends'],
+      args,
+    );
     expect(ran.stdout.toString()).toBe(args.map((arg) => `${arg} begins\n${arg} ends\n`).join(''));
     expect(ran.stderr.toString()).toBe(args.map((arg) => `${arg} on stderr\n`).join(''));
     expect(ran.code).toBe(0);
@@ -374,10 +460,15 @@ describe('map', () => {
 
   it.runIf(thorough)('Ctrl-C ends all jobs', async () => {
     const words = sleepWords();
-    const running = mesh.node('origin').start(['map', '--', `${words}; echo {}`, ':::', '1', '2', '3', '4', '5', '6'], {
-      cwd: folder,
-    });
-    await until('some run', () => processesNamed(words).filter(({ args }) => args === words).length >= 2);
+    const running = mesh
+      .node('origin')
+      .start(['map', '--', `${words}; echo {}`, ':::', '1', '2', '3', '4', '5', '6'], {
+        cwd: folder,
+      });
+    await until(
+      'some run',
+      () => processesNamed(words).filter(({ args }) => args === words).length >= 2,
+    );
     running.child.kill('SIGINT');
     expect((await running.done).code).toBe(130);
     await until('all are gone', () => processesNamed(words).length === 0, TREE_GONE_MS_MAX);
@@ -387,14 +478,26 @@ describe('map', () => {
 describe('where the reader goes away', () => {
   const bash = (line: string, args: readonly string[]) => {
     const home = mesh.node('origin').home;
-    return startProgram('bash', ['-c', line, 'bash', process.execPath, CLI, '--home', home, ...args]).done;
+    return startProgram('bash', [
+      '-c',
+      line,
+      'bash',
+      process.execPath,
+      CLI,
+      '--home',
+      home,
+      ...args,
+    ]).done;
   };
 
   it.each(someOf([['--help'], ['--version'], ['run', '--help'], ['status']], 2))(
     '%s %s ends without a trace',
     async (...args) => {
       const ran = await bash('"$@" | true; echo "${PIPESTATUS[0]}"', args.filter(Boolean));
-      expect({ out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({ out: '0\n', err: '' });
+      expect({ out: ran.stdout.toString(), err: ran.stderr.toString() }).toEqual({
+        out: '0\n',
+        err: '',
+      });
     },
   );
 

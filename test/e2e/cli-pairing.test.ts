@@ -53,7 +53,12 @@ interface Roster {
 }
 const trustOf = (name: string): string => readFileSync(join(node(name).home, 'trust.json'), 'utf8');
 
-async function expectRefused(name: string, token: string, code: string, message: RegExp): Promise<void> {
+async function expectRefused(
+  name: string,
+  token: string,
+  code: string,
+  message: RegExp,
+): Promise<void> {
   const before = trustOf(name);
   const ran = await node(name).run(['join', token]);
   expect(text(ran)).toContain(`[${code}]`);
@@ -77,7 +82,9 @@ describe.runIf(thorough)('an invitation', () => {
     expect(plain.stderr.toString()).toMatch(/meshwork join/);
     const json = (await node('admin').json(['invite', '--ttl', '90s'])) as { token: string };
     expect(json).toMatchObject({ expires_in_s: 90 });
-    expect(read(json.token).addresses).toEqual([{ host: '127.0.0.1', port: expect.any(Number) as number }]);
+    expect(read(json.token).addresses).toEqual([
+      { host: '127.0.0.1', port: expect.any(Number) as number },
+    ]);
   });
 
   it('that has expired is refused', async () => {
@@ -89,7 +96,8 @@ describe.runIf(thorough)('an invitation', () => {
 
   it('with a wrong secret is refused, and after five guesses also with the right one', async () => {
     const token = await node('admin').token();
-    for (const fill of [1, 2, 3, 4, 5]) await expectRefused('second', withSecret(token, fill), 'bad_token', /token/);
+    for (const fill of [1, 2, 3, 4, 5])
+      await expectRefused('second', withSecret(token, fill), 'bad_token', /token/);
     // A guesser never learns that the invitation exists; who has the right secret is told what became of it.
     await expectRefused('second', withSecret(token, 6), 'bad_token', /does not know this token/);
     await expectRefused('second', token, 'token_guesses_exhausted', /guessed at wrongly/);
@@ -109,7 +117,12 @@ describe.runIf(thorough)('an invitation', () => {
     await expectRefused('second', token, 'node_unreachable', /127\.0\.0\.1:\d+.*--peer/s);
     await node('fourth').up();
     // Secrets live in memory only.
-    await expectRefused('second', token, 'bad_token', /may have been restarted since.*meshwork invite/s);
+    await expectRefused(
+      'second',
+      token,
+      'bad_token',
+      /may have been restarted since.*meshwork invite/s,
+    );
   });
 });
 
@@ -123,11 +136,15 @@ describe('join', () => {
     expect(ran.stdout.toString()).toContain(`as user ${userInfo().username}`);
     const here = await node('second').sees('the admin', isLinkedTo('admin'));
     expect(here.mesh_id).toBe((await node('admin').status()).mesh_id);
-    expect((await node('second').run(['run', '--on', 'admin', '--', 'exit 7'], { cwd: folder })).code).toBe(7);
+    expect(
+      (await node('second').run(['run', '--on', 'admin', '--', 'exit 7'], { cwd: folder })).code,
+    ).toBe(7);
     await expectRefused('third', token, 'token_used', /used|invite/);
     const again = await node('second').run(['join', await node('admin').token()]);
     expect(again.code).toBe(0);
-    expect(again.stdout.toString()).toMatch(/^this node was in the mesh of admin already: nothing was changed/);
+    expect(again.stdout.toString()).toMatch(
+      /^this node was in the mesh of admin already: nothing was changed/,
+    );
   });
 
   it.runIf(thorough)('a plain newcomer may not invite, and is told who may', async () => {
@@ -143,19 +160,29 @@ describe('join', () => {
   });
 
   it.runIf(thorough)('--submit-only: it runs for nobody, and may submit', async () => {
-    const ran = await node('third').run(['join', '--submit-only', await node('admin').token(['--for', '90d'])]);
+    const ran = await node('third').run([
+      'join',
+      '--submit-only',
+      await node('admin').token(['--for', '90d']),
+    ]);
     expect(ran.code).toBe(0);
     // Both are on its disk: its own decision, and the end of its grant.
     const { submit_only: submitOnly, statements } = JSON.parse(trustOf('third')) as Roster;
-    const days = statements.map(({ at, expires }) => (expires === undefined ? null : (expires - at) / 86_400_000));
+    const days = statements.map(({ at, expires }) =>
+      expires === undefined ? null : (expires - at) / 86_400_000,
+    );
     expect([submitOnly, days]).toEqual([true, expect.arrayContaining([null, 90])]);
     expect(ran.stdout.toString()).toMatch(/nobody may run commands here/);
     await node('admin').sees('the third', isLinkedTo('third'));
-    const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], { cwd: folder });
+    const refused = await node('admin').run(['run', '--on', 'third', '--', 'touch ran'], {
+      cwd: folder,
+    });
     expect(refused.code).toBe(125);
     expect(refused.stderr.toString()).toMatch(/third: takes no jobs/);
     expect(existsSync(join(folder, 'ran'))).toBe(false);
-    expect((await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code).toBe(6);
+    expect(
+      (await node('third').run(['run', '--on', 'admin', '--', 'exit 6'], { cwd: folder })).code,
+    ).toBe(6);
     const { nodes } = await node('admin').status();
     expect(nodes.find(({ name }) => name === 'third')).toMatchObject({ roles: ['submit'] });
   });
@@ -175,69 +202,96 @@ describe('join', () => {
   it.runIf(thorough)('starts the daemon where none runs', async () => {
     const home = join(mesh.root, 'fifth');
     mkdirSync(home, { mode: 0o700 });
-    writeFileSync(join(home, 'config.toml'), 'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n');
+    writeFileSync(
+      join(home, 'config.toml'),
+      'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
+    );
     const ran = await run(home, ['join', await node('fourth').token()]);
     expect(text(ran)).toMatch(/joined the mesh of fourth/);
-    expect(ran.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0, mDNS off/);
+    expect(ran.stderr.toString()).toMatch(
+      /^started .*name fourth, listen 127\.0\.0\.1:0, mDNS off/,
+    );
     expect(ran.stdout.toString()).toMatch(/2 nodes are called fourth.*meshwork rename/);
     expect(ran.code).toBe(0);
     // Everyone learns of everyone, not only of the inviter.
-    const { local_node: fifth } = JSON.parse(text(await run(home, ['status', '--json']))) as { local_node: string };
-    const isThere = ({ nodes }: StatusJson): boolean => nodes.some(({ id, reachable }) => id === fifth && reachable);
+    const { local_node: fifth } = JSON.parse(text(await run(home, ['status', '--json']))) as {
+      local_node: string;
+    };
+    const isThere = ({ nodes }: StatusJson): boolean =>
+      nodes.some(({ id, reachable }) => id === fifth && reachable);
     await node('third').sees('the fifth', isThere);
     await node('admin').sees('the fifth', isThere);
     // It bears a name that another has: who is meant must be said.
     expect((await node('second').status()).notices.join()).toMatch(
       new RegExp(`2 nodes are called fourth.*${fifth.slice(0, 8)}`),
     );
-    const unclear = await node('admin').run(['run', '--on', 'fourth', '--', 'touch ran'], { cwd: folder });
+    const unclear = await node('admin').run(['run', '--on', 'fourth', '--', 'touch ran'], {
+      cwd: folder,
+    });
     expect(unclear.code).toBe(125);
     expect(unclear.stderr.toString()).toContain(`fourth (${fifth.slice(0, 8)})`);
     expect(unclear.stderr.toString()).toMatch(/more than one node.*\[ambiguous_node\]/);
-    expect((await node('admin').run(['run', '--on', fifth.slice(0, 12), '--', 'exit 9'], { cwd: folder })).code).toBe(
-      9,
-    );
-    const nowhere = await node('admin').run(['run', '--need', 'tool:no-such-tool', '--', 'true'], { cwd: folder });
+    expect(
+      (
+        await node('admin').run(['run', '--on', fifth.slice(0, 12), '--', 'exit 9'], {
+          cwd: folder,
+        })
+      ).code,
+    ).toBe(9);
+    const nowhere = await node('admin').run(['run', '--need', 'tool:no-such-tool', '--', 'true'], {
+      cwd: folder,
+    });
     expect(nowhere.stderr.toString()).toContain(`fourth (${fifth.slice(0, 8)}): `);
     const left = await run(home, ['leave', '--purge']);
     expect(text(left)).toMatch(/removed/);
     expect(left.code).toBe(0);
     expect(readdirSync(home)).toEqual(['config.toml']);
     await until('its daemon is gone', () => processesAt(home).length === 0);
-    const isGone = ({ nodes }: StatusJson): boolean => nodes.find(({ id }) => id === fifth)?.state !== 'alive';
+    const isGone = ({ nodes }: StatusJson): boolean =>
+      nodes.find(({ id }) => id === fifth)?.state !== 'alive';
     await node('admin').sees('the fifth leave', isGone);
   });
 });
 
 describe('a name', () => {
-  it.runIf(soak)('given with join is the one that the node bears, also where its daemon ran with another', async () => {
-    const home = join(mesh.root, 'sixth');
-    mkdirSync(home, { mode: 0o700 });
-    writeFileSync(join(home, 'config.toml'), 'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n');
-    const invited = await run(home, ['invite']);
-    expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
-    expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
-    const up = await run(home, ['up', '--name', 'other']);
-    expect([up.code, up.stderr.toString()]).toEqual([
-      125,
-      expect.stringContaining('`meshwork restart --name other --home '),
-    ]);
-    await node('fourth').must(['restart', '--name', 'renamed']);
-    const joined = await run(home, ['join', '--name', 'sixth', await node('fourth').token()]);
-    expect([joined.code, text(joined)]).toEqual([0, expect.not.stringContaining('nodes are called')]);
-    expect(text(joined)).toMatch(/^joined the mesh of renamed /);
-    await node('fourth').must(['restart', '--name', 'fourth']);
-    await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
-    await run(home, ['down']);
-    expect((await run(home, ['up'])).stdout.toString()).toMatch(/^started: sixth /);
-    expect((await run(home, ['leave', '--purge'])).code).toBe(0);
-    await until('its daemon is gone', () => processesAt(home).length === 0);
-  });
+  it.runIf(soak)(
+    'given with join is the one that the node bears, also where its daemon ran with another',
+    async () => {
+      const home = join(mesh.root, 'sixth');
+      mkdirSync(home, { mode: 0o700 });
+      writeFileSync(
+        join(home, 'config.toml'),
+        'name = "fourth"\nlisten = "127.0.0.1:0"\nmdns = false\n',
+      );
+      const invited = await run(home, ['invite']);
+      expect(invited.stdout.toString()).toMatch(/^mw1\S+\n$/);
+      expect(invited.stderr.toString()).toMatch(/^started .*name fourth, listen 127\.0\.0\.1:0/);
+      const up = await run(home, ['up', '--name', 'other']);
+      expect([up.code, up.stderr.toString()]).toEqual([
+        125,
+        expect.stringContaining('`meshwork restart --name other --home '),
+      ]);
+      await node('fourth').must(['restart', '--name', 'renamed']);
+      const joined = await run(home, ['join', '--name', 'sixth', await node('fourth').token()]);
+      expect([joined.code, text(joined)]).toEqual([
+        0,
+        expect.not.stringContaining('nodes are called'),
+      ]);
+      expect(text(joined)).toMatch(/^joined the mesh of renamed /);
+      await node('fourth').must(['restart', '--name', 'fourth']);
+      await node('admin').sees('the sixth by its name', isLinkedTo('sixth'));
+      await run(home, ['down']);
+      expect((await run(home, ['up'])).stdout.toString()).toMatch(/^started: sixth /);
+      expect((await run(home, ['leave', '--purge'])).code).toBe(0);
+      await until('its daemon is gone', () => processesAt(home).length === 0);
+    },
+  );
 });
 
 describe('a mesh', () => {
   it.runIf(soak)('is kept over a restart of every daemon', async () => {
-    const alive = ({ nodes }: StatusJson) => nodes.filter(({ state, reachable }) => state === 'alive' && reachable);
+    const alive = ({ nodes }: StatusJson) =>
+      nodes.filter(({ state, reachable }) => state === 'alive' && reachable);
     const allFour = () => node('admin').sees('all four', (status) => alive(status).length === 4);
     const before = await allFour();
     await Promise.all(mesh.nodes.map((each) => each.down()));
@@ -250,7 +304,9 @@ describe('a mesh', () => {
         .map(({ id, name, roles }) => `${id} ${name} ${String(roles)}`)
         .toSorted();
     expect(rows(after)).toEqual(rows(before));
-    expect((await node('second').run(['run', '--on', 'fourth', '--', 'exit 5'], { cwd: folder })).code).toBe(5);
+    expect(
+      (await node('second').run(['run', '--on', 'fourth', '--', 'exit 5'], { cwd: folder })).code,
+    ).toBe(5);
   });
 });
 
@@ -270,14 +326,20 @@ describe('leave', () => {
         return row === undefined || (row.state === 'left' && !row.reachable);
       });
     }
-    expect((await node('admin').run(['run', '--on', 'second', '--', 'true'], { cwd: folder })).code).toBe(125);
-    expect((await node('second').run(['run', '--on', 'admin', '--', 'true'], { cwd: folder })).code).toBe(125);
+    expect(
+      (await node('admin').run(['run', '--on', 'second', '--', 'true'], { cwd: folder })).code,
+    ).toBe(125);
+    expect(
+      (await node('second').run(['run', '--on', 'admin', '--', 'true'], { cwd: folder })).code,
+    ).toBe(125);
   });
 
   it.runIf(thorough)('it may come back with a new token, under its new key', async () => {
     await node('second').must(['join', await node('fourth').token()]);
     await mesh.linked();
-    expect((await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code).toBe(4);
+    expect(
+      (await node('admin').run(['run', '--on', 'second', '--', 'exit 4'], { cwd: folder })).code,
+    ).toBe(4);
   });
 
   it.runIf(thorough)(
@@ -292,9 +354,12 @@ describe('leave', () => {
       const runs = ['admin', 'fourth'].map((on) =>
         node('second').start(['run', '--on', on, '--', words], { cwd: folder }),
       );
-      const running = (): number => processesNamed(words).filter(({ args }) => args === words).length;
+      const running = (): number =>
+        processesNamed(words).filter(({ args }) => args === words).length;
       await until('both run', () => running() === 2);
-      expect(await node('admin').must(['revoke', 'second'])).toMatch(/^revoked second \([a-z0-9]{8}\)/);
+      expect(await node('admin').must(['revoke', 'second'])).toMatch(
+        /^revoked second \([a-z0-9]{8}\)/,
+      );
       await until('what it ran is gone', () => running() === 0);
       await node('fourth').down();
       await node('fourth').up();
@@ -304,16 +369,24 @@ describe('leave', () => {
         await done;
       }
       for (const on of ['admin', 'fourth']) {
-        expect((await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code).toBe(125);
-        await node(on).sees('it is gone', ({ nodes }) => nodes.every(({ name }) => name !== 'second'));
+        expect(
+          (await node('second').run(['run', '--on', on, '--', 'true'], { cwd: folder })).code,
+        ).toBe(125);
+        await node(on).sees('it is gone', ({ nodes }) =>
+          nodes.every(({ name }) => name !== 'second'),
+        );
       }
     },
   );
 
   it.runIf(soak)('the last admin is told what that means', async () => {
     await node('fourth').must(['leave']);
-    await node('admin').sees('that the fourth is no admin any more', ({ nodes, local_node: self }) =>
-      nodes.every(({ id, roles }) => id === self || (Array.isArray(roles) && !roles.includes('admin'))),
+    await node('admin').sees(
+      'that the fourth is no admin any more',
+      ({ nodes, local_node: self }) =>
+        nodes.every(
+          ({ id, roles }) => id === self || (Array.isArray(roles) && !roles.includes('admin')),
+        ),
     );
     const refused = await node('admin').run(['leave', '--purge']);
     expect(refused.code).toBe(125);

@@ -22,7 +22,15 @@ const node = (name: string): TestNode => mesh.node(name);
 const NAMES = ['origin', 'calm', 'busy'] as const;
 
 /** Equal machines: what each says of itself is set, so that the machine that runs the test does not matter. */
-const TOOLS = { bash: '5.2.15', sh: '', make: '4.3', node: '20.19.5', npm: '10.8.2', python3: '3.11.2', git: '2.39.5' };
+const TOOLS = {
+  bash: '5.2.15',
+  sh: '',
+  make: '4.3',
+  node: '20.19.5',
+  npm: '10.8.2',
+  python3: '3.11.2',
+  git: '2.39.5',
+};
 const EQUAL: TestFacts = { cores: 4, tools: TOOLS };
 
 interface RunJson {
@@ -43,7 +51,10 @@ interface ExplainJson {
   readonly would_run_on: string | null;
   readonly route: string;
   readonly candidates: readonly { readonly name: string }[];
-  readonly rejected: readonly { readonly name: string; readonly reasons: readonly { code: string; text: string }[] }[];
+  readonly rejected: readonly {
+    readonly name: string;
+    readonly reasons: readonly { code: string; text: string }[];
+  }[];
 }
 
 beforeAll(async () => {
@@ -58,14 +69,21 @@ beforeAll(async () => {
 afterAll(() => mesh.stop());
 
 /** Sets the facts of every node, and waits until the origin has heard them. */
-async function setFacts(facts: Readonly<Partial<Record<(typeof NAMES)[number], TestFacts>>>): Promise<void> {
-  const wanted = NAMES.map((name) => ({ name, facts: { cpu_percent: 1, labels: {}, ...EQUAL, ...facts[name] } }));
+async function setFacts(
+  facts: Readonly<Partial<Record<(typeof NAMES)[number], TestFacts>>>,
+): Promise<void> {
+  const wanted = NAMES.map((name) => ({
+    name,
+    facts: { cpu_percent: 1, labels: {}, ...EQUAL, ...facts[name] },
+  }));
   for (const each of wanted) node(each.name).setFacts(each.facts);
   await node('origin').sees('the facts', ({ nodes }) =>
     wanted.every(({ name, facts: { cpu_percent: cpu, os = 'linux', tools = TOOLS, labels } }) => {
       const row = nodes.find((one) => one.name === name);
       const names = Object.keys(tools).map((tool) => `tool:${tool}`);
-      const capabilities = (row?.['capabilities'] as string[] | undefined)?.filter((one) => one.startsWith('tool:'));
+      const capabilities = (row?.['capabilities'] as string[] | undefined)?.filter((one) =>
+        one.startsWith('tool:'),
+      );
       return (
         row?.state === 'alive' &&
         row.reachable &&
@@ -84,7 +102,10 @@ async function runJson(words: readonly string[], options: RunOptions = {}): Prom
 }
 
 async function explain(words: readonly string[], options: RunOptions = {}): Promise<ExplainJson> {
-  const ran = await node('origin').run(['explain', '--json', ...words], { cwd: folder, ...options });
+  const ran = await node('origin').run(['explain', '--json', ...words], {
+    cwd: folder,
+    ...options,
+  });
   return JSON.parse(ran.stdout.toString()) as ExplainJson;
 }
 
@@ -111,9 +132,15 @@ function untilAllRun(count: number): string {
 }
 
 /** Where each of many heavy commands ran, through one `map`. */
-async function spread(count: number, flags: readonly string[] = [], command = 'make'): Promise<Record<string, number>> {
+async function spread(
+  count: number,
+  flags: readonly string[] = [],
+  command = 'make',
+): Promise<Record<string, number>> {
   const args = Array.from({ length: count }, () => 'all');
-  const ran = await node('origin').run(['map', '--json', ...flags, '--', command, ':::', ...args], { cwd: folder });
+  const ran = await node('origin').run(['map', '--json', ...flags, '--', command, ':::', ...args], {
+    cwd: folder,
+  });
   const counts: Record<string, number> = {};
   for (const line of ran.stdout.toString().trim().split('\n')) {
     const { executed_on: on } = JSON.parse(line) as RunJson;
@@ -123,34 +150,37 @@ async function spread(count: number, flags: readonly string[] = [], command = 'm
 }
 
 // First of all: what is known of commands that ran would count as well.
-it.runIf(thorough)('a calm mesh without history is filled evenly: each job belongs where the fewest run', async () => {
-  await setFacts({});
-  const counts: Record<string, number> = Object.fromEntries(NAMES.map((name) => [name, 0]));
-  const running: Running[] = [];
-  try {
-    for (;;) {
-      await node('origin').sees('what runs', ({ nodes }) =>
-        nodes.every(({ name, jobs_running: jobs }) => jobs === counts[name]),
-      );
-      if (running.length === 6) break;
-      // A node that is too busy to answer is no candidate at that moment.
-      const { would_run_on: next } = await until('all are candidates', async () => {
-        const report = await explain(['--', 'make']);
-        return report.candidates.length === NAMES.length ? report : null;
-      });
-      const fewest = counts[next ?? ''] ?? Infinity;
-      expect(fewest).toBe(Math.min(...Object.values(counts)));
-      counts[next ?? ''] = fewest + 1;
-      const words = ['run', '--on', next ?? '', '--', `make && ${sleepWords()}`];
-      running.push(node('origin').start(words, { cwd: folder, timeoutMs: 240_000 }));
+it.runIf(thorough)(
+  'a calm mesh without history is filled evenly: each job belongs where the fewest run',
+  async () => {
+    await setFacts({});
+    const counts: Record<string, number> = Object.fromEntries(NAMES.map((name) => [name, 0]));
+    const running: Running[] = [];
+    try {
+      for (;;) {
+        await node('origin').sees('what runs', ({ nodes }) =>
+          nodes.every(({ name, jobs_running: jobs }) => jobs === counts[name]),
+        );
+        if (running.length === 6) break;
+        // A node that is too busy to answer is no candidate at that moment.
+        const { would_run_on: next } = await until('all are candidates', async () => {
+          const report = await explain(['--', 'make']);
+          return report.candidates.length === NAMES.length ? report : null;
+        });
+        const fewest = counts[next ?? ''] ?? Infinity;
+        expect(fewest).toBe(Math.min(...Object.values(counts)));
+        counts[next ?? ''] = fewest + 1;
+        const words = ['run', '--on', next ?? '', '--', `make && ${sleepWords()}`];
+        running.push(node('origin').start(words, { cwd: folder, timeoutMs: 240_000 }));
+      }
+      expect(counts).toEqual({ origin: 2, calm: 2, busy: 2 });
+    } finally {
+      // What was cancelled tells nothing of a node.
+      for (const { child } of running) child.kill('SIGINT');
+      for (const { done } of running) expect((await done).code).toBe(130);
     }
-    expect(counts).toEqual({ origin: 2, calm: 2, busy: 2 });
-  } finally {
-    // What was cancelled tells nothing of a node.
-    for (const { child } of running) child.kill('SIGINT');
-    for (const { done } of running) expect((await done).code).toBe(130);
-  }
-});
+  },
+);
 
 describe.runIf(thorough)('load', () => {
   it('a node at 95 % processor time is avoided by at least 19 of 20 heavy commands', async () => {
@@ -168,7 +198,11 @@ describe.runIf(thorough)('load', () => {
   });
 
   it.runIf(soak)('when all are overloaded they spread as usual', async () => {
-    await setFacts({ origin: { cpu_percent: 95 }, calm: { cpu_percent: 95 }, busy: { cpu_percent: 95 } });
+    await setFacts({
+      origin: { cpu_percent: 95 },
+      calm: { cpu_percent: 95 },
+      busy: { cpu_percent: 95 },
+    });
     const counts = await spread(24, ['-j', '24'], untilAllRun(24));
     expect(Object.keys(counts).toSorted()).toEqual(NAMES.toSorted());
     for (const name of NAMES) expect(counts[name]).toBeGreaterThanOrEqual(4);
@@ -208,19 +242,29 @@ describe.runIf(thorough)('a calm mesh', () => {
     const here = await runJson(['--', line]);
     expect(here).toMatchObject({ executed_on: 'origin', auto_routed: true });
     expect(here.route).toMatch(/bound, so it stays here/);
-    expect(await runJson(['--on', 'calm', '--', line])).toMatchObject({ executed_on: 'calm', auto_routed: false });
+    expect(await runJson(['--on', 'calm', '--', line])).toMatchObject({
+      executed_on: 'calm',
+      auto_routed: false,
+    });
   });
 
   it('--local runs here, overloaded or not', async () => {
     await setFacts({ origin: { cpu_percent: 99 } });
-    expect(await runJson(['--local', '--', 'make'])).toMatchObject({ executed_on: 'origin', auto_routed: false });
+    expect(await runJson(['--local', '--', 'make'])).toMatchObject({
+      executed_on: 'origin',
+      auto_routed: false,
+    });
     expect((await runJson(['--', 'make'])).executed_on).not.toBe('origin');
   });
 });
 
 describe.runIf(thorough)('the same platform', () => {
   it('a node of another system is not chosen; --os any lets it in, and named it may be asked for', async () => {
-    await setFacts({ origin: { cpu_percent: 95 }, calm: { os: 'darwin' }, busy: { cpu_percent: 95 } });
+    await setFacts({
+      origin: { cpu_percent: 95 },
+      calm: { os: 'darwin' },
+      busy: { cpu_percent: 95 },
+    });
     const report = await explain(['--', 'make']);
     expect(reasonsAgainst(report, 'calm')).toMatch(/runs darwin instead of linux/);
     expect(report.route).toMatch(/calm runs darwin.*--os any would allow it/);
@@ -232,39 +276,50 @@ describe.runIf(thorough)('the same platform', () => {
     expect((await runJson(['--os', 'linux', '--', 'make'])).executed_on).not.toBe('calm');
   });
 
-  it.runIf(soak)('a node with another major Node.js is not chosen; --os any shows both versions', async () => {
-    const older = { tools: { ...TOOLS, node: '18.20.4' } };
-    await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
-    const report = await explain(['--', 'node --test']);
-    expect(reasonsAgainst(report, 'calm')).toMatch(/has node 18\.20\.4 instead of 20\.19\.5/);
-    const kept = await runJson(['--', 'node --test']);
-    expect(kept.executed_on).not.toBe('calm');
-    expect(kept.route).toMatch(/calm has node 18/);
-    const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
-    expectOn('calm', relaxed);
-    if (relaxed.executed_on === 'calm') {
-      expect(relaxed.tools).toEqual({ node: { here: '20.19.5', there: '18.20.4' } });
-    }
-    // A command that does not use Node.js is not concerned.
-    expectOn('calm', await runJson(['--', 'make']));
-  });
+  it.runIf(soak)(
+    'a node with another major Node.js is not chosen; --os any shows both versions',
+    async () => {
+      const older = { tools: { ...TOOLS, node: '18.20.4' } };
+      await setFacts({ origin: { cpu_percent: 95 }, calm: older, busy: { cpu_percent: 95 } });
+      const report = await explain(['--', 'node --test']);
+      expect(reasonsAgainst(report, 'calm')).toMatch(/has node 18\.20\.4 instead of 20\.19\.5/);
+      const kept = await runJson(['--', 'node --test']);
+      expect(kept.executed_on).not.toBe('calm');
+      expect(kept.route).toMatch(/calm has node 18/);
+      const relaxed = await runJson(['--os', 'any', '--', 'node --test']);
+      expectOn('calm', relaxed);
+      if (relaxed.executed_on === 'calm') {
+        expect(relaxed.tools).toEqual({ node: { here: '20.19.5', there: '18.20.4' } });
+      }
+      // A command that does not use Node.js is not concerned.
+      expectOn('calm', await runJson(['--', 'make']));
+    },
+  );
 
   it('a tool that a node lacks is a reason against it, and a stated one binds', async () => {
     const bare = { tools: { bash: '5.2.15', sh: '', git: '2.39.5' } };
     await setFacts({ origin: { cpu_percent: 95 }, calm: bare, busy: { cpu_percent: 95 } });
     expect(reasonsAgainst(await explain(['--', 'make']), 'calm')).toMatch(/has no make/);
     const refused = await runJson(['--on', 'calm', '--', 'make']);
-    expect(refused).toMatchObject({ executed_on: null, reason: 'refused', error: { code: 'no_capable_node' } });
+    expect(refused).toMatchObject({
+      executed_on: null,
+      reason: 'refused',
+      error: { code: 'no_capable_node' },
+    });
     expect(refused.error?.message).toMatch(/calm: has no make/);
     expect((await runJson(['--need', 'tool:make', '--', 'true'])).executed_on).not.toBe('calm');
   });
 
   it('a label decides', async () => {
-    await setFacts({ calm: { labels: { room: 'cellar' } }, busy: { cpu_percent: 95, labels: { room: 'attic' } } });
+    await setFacts({
+      calm: { labels: { room: 'cellar' } },
+      busy: { cpu_percent: 95, labels: { room: 'attic' } },
+    });
     expect((await runJson(['--need', 'label:room=attic', '--', 'true'])).executed_on).toBe('busy');
-    expect((await runJson(['--need', 'label:room=cellar', '--need', 'tool:make', '--', 'true'])).executed_on).toBe(
-      'calm',
-    );
+    expect(
+      (await runJson(['--need', 'label:room=cellar', '--need', 'tool:make', '--', 'true']))
+        .executed_on,
+    ).toBe('calm');
   });
 });
 
@@ -333,7 +388,9 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
     expect(existsSync(join(plain, 'there'))).toBe(false);
     const told = `this folder is in no project: far used its own ${plain}`;
     expect(named.notices).toEqual([expect.stringContaining(told)]);
-    expect((await from(['run', '--on', 'far', '--no-sync', '--', 'true'], plain)).notices).toEqual([]);
+    expect((await from(['run', '--on', 'far', '--no-sync', '--', 'true'], plain)).notices).toEqual(
+      [],
+    );
     // The same folder is no other one.
     expect((await from(['run', '--on', 'far', '--', 'true'], base)).notices).toEqual([]);
   });
@@ -350,11 +407,16 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
       expect(dirty).toMatchObject({ executed_on: 'near' });
       if (!wasPassedOver(dirty)) expect(dirty.route).toMatch(/for far, /);
       rmSync(join(checkout, 'new.txt'));
-      expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({ executed_on: 'far' });
-      expect((await from(['run', '--no-sync', '--on', 'far', '--', 'touch dirt-there'], checkout)).executed_on).toBe(
-        'far',
-      );
-      expect(await from(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({ executed_on: 'near' });
+      expect(await fromFullNode(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
+        executed_on: 'far',
+      });
+      expect(
+        (await from(['run', '--no-sync', '--on', 'far', '--', 'touch dirt-there'], checkout))
+          .executed_on,
+      ).toBe('far');
+      expect(await from(['run', '--no-sync', '--', 'make'], checkout)).toMatchObject({
+        executed_on: 'near',
+      });
     },
   );
 

@@ -55,7 +55,8 @@ function stateOf(home: string): Record<string, string> {
   const state: Record<string, string> = {};
   const add = (path: string, name: string): void => {
     if (!existsSync(path)) return;
-    if (name === 'identity') for (const file of readdirSync(path)) add(join(path, file), `${name}/${file}`);
+    if (name === 'identity')
+      for (const file of readdirSync(path)) add(join(path, file), `${name}/${file}`);
     else state[name] = readFileSync(path).toString('base64');
   };
   for (const name of LASTING) add(join(home, name), name);
@@ -70,7 +71,11 @@ interface Refusal {
 let refusals = 0;
 
 /** Runs a command as it is or with --json, in turns (both with --soak), and checks everything that every refusal has. */
-async function expectRefusal(args: readonly string[], refusal: Refusal, options: RunOptions = {}): Promise<void> {
+async function expectRefusal(
+  args: readonly string[],
+  refusal: Refusal,
+  options: RunOptions = {},
+): Promise<void> {
   const origin = mesh.node('origin');
   const before = mesh.nodes.map(({ home }) => stateOf(home));
   refusals += 1;
@@ -98,7 +103,9 @@ function checkRefusal(ran: Ran, { code, message }: Refusal): void {
 
 function checkJson(ran: Ran, { code, message }: Refusal): void {
   expect(ran.code).toBe(125);
-  const document = JSON.parse(ran.stdout.toString()) as { error: { code: string; message: string } };
+  const document = JSON.parse(ran.stdout.toString()) as {
+    error: { code: string; message: string };
+  };
   expect(document.error.code).toBe(code);
   expect(document.error.message).toMatch(message);
 }
@@ -110,11 +117,28 @@ describe('a run that never was', () => {
   it('has a run object all the same', async () => {
     const ran = await mesh.node('origin').run(['run', '--json', '--', ' '], { cwd: folder });
     const document = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
-    expect(document).toMatchObject({ state: 'finished', reason: 'refused', success: false, return_code: null });
-    expect(document).toMatchObject({ job_id: null, executed_on: null, stdout: '', error: { code: 'bad_command' } });
-    expect(Object.keys(document).slice(0, 4)).toEqual(['notices', 'state', 'return_code', 'executed_on']);
+    expect(document).toMatchObject({
+      state: 'finished',
+      reason: 'refused',
+      success: false,
+      return_code: null,
+    });
+    expect(document).toMatchObject({
+      job_id: null,
+      executed_on: null,
+      stdout: '',
+      error: { code: 'bad_command' },
+    });
+    expect(Object.keys(document).slice(0, 4)).toEqual([
+      'notices',
+      'state',
+      'return_code',
+      'executed_on',
+    ]);
     for (const option of ['--no-such', '--timeout=soon']) {
-      const refused = await mesh.node('origin').run(['run', option, '--json', '--', MARK], { cwd: folder });
+      const refused = await mesh
+        .node('origin')
+        .run(['run', option, '--json', '--', MARK], { cwd: folder });
       expect(JSON.parse(refused.stdout.toString())).toMatchObject({
         reason: 'refused',
         return_code: null,
@@ -143,11 +167,22 @@ describe('nodes that are not there', () => {
     .runIf(thorough)
     .each(
       someOf(
-        ['-oProxyCommand=touch ran', 'b; rm -rf /', '../etc/passwd', '$(touch ran)', 'peer\n', '*', 'peer peer'],
+        [
+          '-oProxyCommand=touch ran',
+          'b; rm -rf /',
+          '../etc/passwd',
+          '$(touch ran)',
+          'peer\n',
+          '*',
+          'peer peer',
+        ],
         2,
       ),
     )('a crafted name runs nothing: %j', (name) =>
-    expectRefusal(['run', `--on=${name}`, '--', MARK], { code: 'unknown_node', message: /there is no node/ }),
+    expectRefusal(['run', `--on=${name}`, '--', MARK], {
+      code: 'unknown_node',
+      message: /there is no node/,
+    }),
   );
 
   it('a crafted name as a word of its own runs nothing', () =>
@@ -157,11 +192,17 @@ describe('nodes that are not there', () => {
     }));
 
   it('an empty name is refused', () =>
-    expectRefusal(['run', '--on', '', '--', MARK], { code: 'bad_argument', message: /--on.*nothing was run/s }));
+    expectRefusal(['run', '--on', '', '--', MARK], {
+      code: 'bad_argument',
+      message: /--on.*nothing was run/s,
+    }));
 
   it.runIf(thorough)('an id prefix that is too short is explained', async () => {
     const { local_node: id } = await mesh.node('origin').status();
-    await expectRefusal(['run', '--on', id.slice(0, 3), '--', MARK], { code: 'unknown_node', message: /4 characters/ });
+    await expectRefusal(['run', '--on', id.slice(0, 3), '--', MARK], {
+      code: 'unknown_node',
+      message: /4 characters/,
+    });
     const found = await mesh.node('origin').run(['run', '--on', id.slice(0, 4), '--', 'exit 8']);
     expect(found.code).toBe(8);
   });
@@ -171,8 +212,16 @@ describe('requirements that nothing meets', () => {
   it.runIf(thorough).each(
     someOf(
       [
-        ['a label', ['--need', 'label:room=nowhere'], /origin \(here\):.*room=nowhere.*\n.*peer: .*room=nowhere/s],
-        ['a tool', ['--need', 'tool:no-such-tool-anywhere'], /origin.*no-such-tool-anywhere.*\n.*peer.*no-such-tool/s],
+        [
+          'a label',
+          ['--need', 'label:room=nowhere'],
+          /origin \(here\):.*room=nowhere.*\n.*peer: .*room=nowhere/s,
+        ],
+        [
+          'a tool',
+          ['--need', 'tool:no-such-tool-anywhere'],
+          /origin.*no-such-tool-anywhere.*\n.*peer.*no-such-tool/s,
+        ],
         ['a gpu of a kind', ['--need', 'gpu9'], /origin.*gpu9.*\n.*peer.*gpu9/s],
         ['cores', ['--cpus', '4000'], /origin.*4000.*\n.*peer.*4000/s],
         ['memory', ['--mem', '900T'], /origin.*memory.*\n.*peer.*memory/s],
@@ -197,7 +246,9 @@ describe('requirements that nothing meets', () => {
     }));
 
   it.runIf(thorough)('explain says the same with exit 125', async () => {
-    const ran = await mesh.node('origin').run(['explain', '--need', 'label:room=nowhere', '--', MARK]);
+    const ran = await mesh
+      .node('origin')
+      .run(['explain', '--need', 'label:room=nowhere', '--', MARK]);
     expect(ran.code).toBe(125);
     expect(ran.stdout.toString()).toMatch(/room=nowhere/);
   });
@@ -216,7 +267,9 @@ describe('commands that are none', () => {
       ],
       3,
     ),
-  )('%s', (_, words, message) => expectRefusal([...RUN, ...words], { code: 'bad_command', message }));
+  )('%s', (_, words, message) =>
+    expectRefusal([...RUN, ...words], { code: 'bad_command', message }),
+  );
 
   it('a command behind -v, which would else end well without having run', () =>
     expectRefusal(['run', '-v', '--', MARK], { code: 'bad_argument', message: /-v .*version/ }));
@@ -224,7 +277,15 @@ describe('commands that are none', () => {
   it('a NUL, which only a program can send: no word of a command line holds one', async () => {
     const api = await connectDaemon(join(mesh.node('origin').home, 'control.sock'));
     const requires = { os: null, arch: null, capabilities: [], cpus: null, memory_bytes: null };
-    const rest = { cwd: folder, env: {}, umask: 0o22, requires, timeout_ms: null, stdin: false, ...PLAIN_JOB };
+    const rest = {
+      cwd: folder,
+      env: {},
+      umask: 0o22,
+      requires,
+      timeout_ms: null,
+      stdin: false,
+      ...PLAIN_JOB,
+    };
     const nothing = (): void => undefined;
     for (const command of [
       { kind: 'line' as const, line: `${MARK}\0` },
@@ -239,7 +300,11 @@ describe('commands that are none', () => {
   });
 
   it.runIf(thorough).each(['map', 'explain'])('%s refuses them, too', (command) =>
-    expectRefusal([command, '--', ' '], { code: 'bad_command', message: /empty/ }, { input: 'a\n' }),
+    expectRefusal(
+      [command, '--', ' '],
+      { code: 'bad_command', message: /empty/ },
+      { input: 'a\n' },
+    ),
   );
 });
 
@@ -253,10 +318,15 @@ it.each(
     ],
     2,
   ),
-)('what people type from habit: %j', (args, message) => expectRefusal(args, { code: 'bad_argument', message }));
+)('what people type from habit: %j', (args, message) =>
+  expectRefusal(args, { code: 'bad_argument', message }),
+);
 
 it('a variable before a program that no shell starts', () =>
-  expectRefusal(['run', '--', 'MODE=fast', 'make'], { code: 'bad_command', message: /MODE=fast .*--env/ }));
+  expectRefusal(['run', '--', 'MODE=fast', 'make'], {
+    code: 'bad_command',
+    message: /MODE=fast .*--env/,
+  }));
 
 describe('options', () => {
   it.runIf(thorough).each(
@@ -295,7 +365,10 @@ describe('options', () => {
       10,
     ),
   )('%j', (args, message) =>
-    expectRefusal([...args, '--', MARK, ...(args[0] === 'map' ? [':::', 'x'] : [])], { code: 'bad_argument', message }),
+    expectRefusal([...args, '--', MARK, ...(args[0] === 'map' ? [':::', 'x'] : [])], {
+      code: 'bad_argument',
+      message,
+    }),
   );
 
   it.each(
@@ -316,7 +389,9 @@ describe('options', () => {
     const words = [process.execPath, CLI, '--home', mesh.node('origin').home, ...args];
     const ran = await startProgram('sh', ['-c', line, 'sh', gone, ...words]).done;
     expect(ran.code).toBe(125);
-    expect(ran.stderr.toString()).toMatch(/directory does not exist any more; nothing was run.*cwd_missing/);
+    expect(ran.stderr.toString()).toMatch(
+      /directory does not exist any more; nothing was run.*cwd_missing/,
+    );
   });
 
   it.each(
@@ -398,7 +473,11 @@ describe.runIf(thorough)('a home of its own', () => {
   });
 
   const FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
-  const refuses = async (home: string, refusal: Refusal, flags: readonly string[] = FLAGS): Promise<void> => {
+  const refuses = async (
+    home: string,
+    refusal: Refusal,
+    flags: readonly string[] = FLAGS,
+  ): Promise<void> => {
     checkRefusal(await run(home, ['up', ...flags]), refusal);
     checkJson(await run(home, ['--json', 'up', '--foreground', ...flags]), refusal);
     await until('nothing runs there', () => processesAt(home).length === 0);
@@ -428,7 +507,9 @@ describe.runIf(thorough)('a home of its own', () => {
     const refused = await run(home, ['up', ...FLAGS], { env: { MESHWORK_SLOTS: 'many' } });
     checkRefusal(refused, { code: 'bad_config', message: /MESHWORK_SLOTS/ });
     expect((await run(home, ['up', ...FLAGS], { env: { MESHWORK_SLOTZ: '3' } })).code).toBe(0);
-    expect(readFileSync(join(home, 'daemon.log'), 'utf8')).toMatch(/MESHWORK_SLOTZ.*MESHWORK_SLOTS/);
+    expect(readFileSync(join(home, 'daemon.log'), 'utf8')).toMatch(
+      /MESHWORK_SLOTZ.*MESHWORK_SLOTS/,
+    );
   });
 
   it('a port that is taken', async () => {
@@ -477,7 +558,10 @@ describe.runIf(thorough)('a home of its own', () => {
     await run(home, ['down']);
     for (const text of ['damaged', readFileSync(join(home, 'trust.json'), 'utf8').slice(0, -40)]) {
       writeFileSync(join(home, 'trust.json'), text);
-      checkRefusal(await run(home, ['up', ...FLAGS]), { code: 'roster_corrupt', message: /trust\.json/ });
+      checkRefusal(await run(home, ['up', ...FLAGS]), {
+        code: 'roster_corrupt',
+        message: /trust\.json/,
+      });
       expect(readFileSync(join(home, 'trust.json'), 'utf8')).toBe(text);
     }
   });
@@ -490,7 +574,10 @@ describe.runIf(thorough)('a home of its own', () => {
     expect(again.code).toBe(0);
     expect((await run(home, ['up'])).code).toBe(0);
     const other = await run(home, ['up', '--slots', '5']);
-    checkRefusal(other, { code: 'already_running', message: /slots 3, not 5.*meshwork restart --slots 5/s });
+    checkRefusal(other, {
+      code: 'already_running',
+      message: /slots 3, not 5.*meshwork restart --slots 5/s,
+    });
     const taken = await run(home, ['restart', '--slots', '5', '--label', 'room=a b']);
     expect([
       taken.code,
@@ -503,13 +590,19 @@ describe.runIf(thorough)('a home of its own', () => {
     expect((await run(home, ['status'])).code).toBe(0);
   });
 
-  it.runIf(soak)('two daemons started at the same moment: one runs, both callers are served', async () => {
-    const home = newHome();
-    const both = await Promise.all([start(home, ['up', ...FLAGS]).done, start(home, ['up', ...FLAGS]).done]);
-    expect(both.map(({ code }) => code)).toEqual([0, 0]);
-    const pids = both.map(({ stdout }) => /pid (\d+)/.exec(stdout.toString())?.[1]);
-    expect(pids[0]).toBe(pids[1]);
-  });
+  it.runIf(soak)(
+    'two daemons started at the same moment: one runs, both callers are served',
+    async () => {
+      const home = newHome();
+      const both = await Promise.all([
+        start(home, ['up', ...FLAGS]).done,
+        start(home, ['up', ...FLAGS]).done,
+      ]);
+      expect(both.map(({ code }) => code)).toEqual([0, 0]);
+      const pids = both.map(({ stdout }) => /pid (\d+)/.exec(stdout.toString())?.[1]);
+      expect(pids[0]).toBe(pids[1]);
+    },
+  );
 
   it('no daemon: run, status and explain say how to start one', async () => {
     const home = newHome();
@@ -520,7 +613,10 @@ describe.runIf(thorough)('a home of its own', () => {
       ['map', '--', 'true', ':::', 'a'],
     ]) {
       checkRefusal(await run(home, args), { code: 'daemon_not_running', message: /meshwork up/ });
-      checkJson(await run(home, ['--json', ...args]), { code: 'daemon_not_running', message: /meshwork up/ });
+      checkJson(await run(home, ['--json', ...args]), {
+        code: 'daemon_not_running',
+        message: /meshwork up/,
+      });
     }
     expect((await run(home, ['down'])).code).toBe(0);
     expect((await run(join(home, 'not-there'), ['down'])).code).toBe(0);

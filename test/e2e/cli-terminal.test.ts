@@ -12,7 +12,9 @@ let mesh: TestMesh;
 let folder: string;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['origin', 'peer', 'bare'], { builds: { bare: buildWithoutTerminals() } });
+  mesh = await TestMesh.start(['origin', 'peer', 'bare'], {
+    builds: { bare: buildWithoutTerminals() },
+  });
   folder = mesh.folder('ground');
 });
 afterAll(async () => {
@@ -42,7 +44,8 @@ const atTerminal = (line: string, env: Record<string, string> = {}): Running =>
   });
 
 /** As above, to its end, with nothing typed. */
-const ranAtTerminal = (line: string, env?: Record<string, string>): Promise<Ran> => atTerminal(line, env).done;
+const ranAtTerminal = (line: string, env?: Record<string, string>): Promise<Ran> =>
+  atTerminal(line, env).done;
 
 const shown = (running: Running, text: string): Promise<boolean> =>
   until(`the terminal shows ${text}`, () => running.stdoutSoFar().toString().includes(text));
@@ -63,14 +66,17 @@ const PIPES = /0 pipe\r?\n1 pipe\r?\n2 pipe\r?\n/;
 const TERMINALS = /0 terminal\r\n1 terminal\r\n2 terminal\r\n/;
 
 describe.runIf(thorough)('a command that is typed at a terminal', () => {
-  it.each(['origin', 'peer'])('has one on %s, of its size, and leaves it as it was', async (node) => {
-    const command = `${KINDS}; stty size; echo $TERM; tty < /dev/tty; exit 5`;
-    const ran = await ranAtTerminal(watched(meshwork('run', '--on', node, '--', command)));
-    const text = ran.stdout.toString();
-    expect(text).toMatch(TERMINALS);
-    expect(text).toMatch(/33 77\r\nxterm\r\n\/dev\/tty\r\n/);
-    expect(text).toContain('code 5, as before');
-  });
+  it.each(['origin', 'peer'])(
+    'has one on %s, of its size, and leaves it as it was',
+    async (node) => {
+      const command = `${KINDS}; stty size; echo $TERM; tty < /dev/tty; exit 5`;
+      const ran = await ranAtTerminal(watched(meshwork('run', '--on', node, '--', command)));
+      const text = ran.stdout.toString();
+      expect(text).toMatch(TERMINALS);
+      expect(text).toMatch(/33 77\r\nxterm\r\n\/dev\/tty\r\n/);
+      expect(text).toContain('code 5, as before');
+    },
+  );
 
   it('gets every key as it is, Ctrl-C too, and its own exit code counts', async () => {
     const command = 'trap "echo caught; exit 7" INT; echo ready; while :; do sleep 0.05; done';
@@ -92,11 +98,21 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
   });
 
   it('ends with its terminal, and so does run, without a fault of its own', async () => {
-    const args = ['--home', mesh.node('origin').home, 'run', '--on', 'peer', '--', 'echo ready; exec sleep 98764'];
+    const args = [
+      '--home',
+      mesh.node('origin').home,
+      'run',
+      '--on',
+      'peer',
+      '--',
+      'echo ready; exec sleep 98764',
+    ];
     const terminal = spawn(process.execPath, [CLI, ...args], { cwd: folder });
     const ended = new Promise((settle) => terminal.onExit(settle));
     // Closed, as a window is.
-    terminal.onData((text) => text.includes('ready') && (terminal as unknown as { destroy(): void }).destroy());
+    terminal.onData(
+      (text) => text.includes('ready') && (terminal as unknown as { destroy(): void }).destroy(),
+    );
     expect(await ended).toMatchObject({ signal: 0 });
   });
 
@@ -110,7 +126,9 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
   });
 
   it('says what it wants to the terminal: no LF becomes CR LF on the way', async () => {
-    const ran = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'stty -opost; printf "a\\nb"; sleep 0.1'));
+    const ran = await ranAtTerminal(
+      meshwork('run', '--on', 'peer', '--', 'stty -opost; printf "a\\nb"; sleep 0.1'),
+    );
     expect(ran.stdout.toString()).toContain('a\nb');
   });
 
@@ -121,15 +139,21 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
     await mesh.node('origin').must(['restart']);
     await mesh.linked();
     await until('the job runs on', async () => {
-      const { jobs } = (await mesh.node('origin').json(['jobs'])) as { jobs: { state: string; detail: string }[] };
-      return jobs.some(({ state, detail }) => state === 'running' && !detail.includes('waits for its client'));
+      const { jobs } = (await mesh.node('origin').json(['jobs'])) as {
+        jobs: { state: string; detail: string }[];
+      };
+      return jobs.some(
+        ({ state, detail }) => state === 'running' && !detail.includes('waits for its client'),
+      );
     });
     running.child.stdin?.write('hello\r');
     expect((await running.done).stdout.toString()).toMatch(/got hello\r\n[^]*code 4, as before/);
   });
 
   it('gives the terminal back where the daemon is gone for good', async () => {
-    const running = atTerminal(watched(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; sleep 98765')));
+    const running = atTerminal(
+      watched(meshwork('run', '--on', 'peer', '--', 'stty raw; echo ready; sleep 98765')),
+    );
     await shown(running, 'ready');
     await mesh.node('origin').down();
     expect((await running.done).stdout.toString()).toMatch(/code \d+, as before/);
@@ -167,7 +191,9 @@ describe.runIf(thorough)('pipes are what a command gets', () => {
     const origin = mesh.node('origin');
     const ran = await origin.run(['run', '--tty', '--', 'true']);
     expect(ran.code).toBe(125);
-    expect(ran.stderr.toString()).toMatch(/--tty needs a terminal.*nothing was run.*\[bad_argument\]/);
+    expect(ran.stderr.toString()).toMatch(
+      /--tty needs a terminal.*nothing was run.*\[bad_argument\]/,
+    );
     for (const other of ['--json', '-n']) {
       const both = await origin.run(['run', '--tty', other, '--', 'true']);
       expect(both.stderr.toString()).toMatch(new RegExp(`--tty and ${other} exclude each other`));
@@ -181,8 +207,12 @@ it.runIf(thorough)(
     const ran = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'exit 3'));
     expect(ran.code).toBe(3);
     const [dim, reset] = ['\u001B[2m', '\u001B[0m'];
-    expect(ran.stdout.toString().replace(dim, '<').replace(reset, '>')).toMatch(/^<exit 3 on peer in \d.*s>\r\n$/);
-    const plain = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'true'), { NO_COLOR: '1' });
+    expect(ran.stdout.toString().replace(dim, '<').replace(reset, '>')).toMatch(
+      /^<exit 3 on peer in \d.*s>\r\n$/,
+    );
+    const plain = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'true'), {
+      NO_COLOR: '1',
+    });
     expect(plain.stdout.toString()).toMatch(/^ran on peer in \d.*s\r\n$/);
     const json = await ranAtTerminal(meshwork('run', '--json', '--on', 'peer', '--', 'true'));
     expect(json.stdout.toString()).not.toContain('on peer in');
@@ -194,5 +224,8 @@ it.runIf(thorough)('join asks for the token, so that no list of processes has it
   await shown(running, 'Token, as `meshwork invite` printed it: ');
   running.child.stdin?.write(`${await mesh.node('origin').token()}\n`);
   const ran = await running.done;
-  expect([ran.code, ran.stdout.toString()]).toEqual([0, expect.stringMatching(/was in the mesh of .* already/)]);
+  expect([ran.code, ran.stdout.toString()]).toEqual([
+    0,
+    expect.stringMatching(/was in the mesh of .* already/),
+  ]);
 });

@@ -37,9 +37,18 @@ describe('the name of a node in the place of the command', () => {
     const root = emptyProject();
     writeScript(join(root, 'bin/tower'), 'echo "$@"; exit 3');
     const ran = await type(root, 'PATH=$PWD/bin:$PATH meshwork run tower -- make');
-    expect(ran).toMatchObject({ code: 3, stdout: '-- make\n', stderr: expect.not.stringContaining('--on names') });
+    expect(ran).toMatchObject({
+      code: 3,
+      stdout: '-- make\n',
+      stderr: expect.not.stringContaining('--on names'),
+    });
     writeScript(join(root, 'bin/on'), 'exit 3');
-    for (const words of ['no-such-program -- make', 'ada@nowhere make', 'on tower make', "'tower make'"]) {
+    for (const words of [
+      'no-such-program -- make',
+      'ada@nowhere make',
+      'on tower make',
+      "'tower make'",
+    ]) {
       const { stderr } = await type(root, `PATH=$PWD/bin:$PATH meshwork run ${words}`);
       expect(stderr, words).not.toContain('--on names');
     }
@@ -49,18 +58,41 @@ describe('the name of a node in the place of the command', () => {
 describe('what a command has changed', () => {
   it('is summed up by diff --stat as git does it, also as JSON and after undo', async () => {
     const root = peer.project({ 'a.txt': '1\n-- x\n3\n', 'old.txt': 'gone\n', 'run.sh': ':\n' });
-    await peer.run(root, String.raw`printf '1\n++ y\n3\n4' > a.txt; rm old.txt; chmod +x run.sh; seq 3 > new.txt`);
+    await peer.run(
+      root,
+      String.raw`printf '1\n++ y\n3\n4' > a.txt; rm old.txt; chmod +x run.sh; seq 3 > new.txt`,
+    );
     const { stdout: ofGit } = await type(root, 'git add -N new.txt; git diff --stat --no-renames');
     expect(ofGit).toContain('4 files changed, 5 insertions(+), 2 deletions(-)');
-    expect(await type(root, 'meshwork diff --stat')).toEqual({ code: 0, stdout: ofGit, stderr: '' });
-    const { files } = JSON.parse((await type(root, 'meshwork diff --stat --json')).stdout) as { files: unknown[] };
-    expect(files[0]).toEqual({ path: 'a.txt', state: 'applied', insertions: 2, deletions: 1, binary: false });
-    const { stdout: job } = await type(root, `meshwork undo --json | grep -oE '[0-9A-Z]{26}' | head -1`);
-    expect((await type(root, `meshwork diff --stat ${job}`)).stdout).toContain(' a.txt   | 3 ++- (undone)\n');
+    expect(await type(root, 'meshwork diff --stat')).toEqual({
+      code: 0,
+      stdout: ofGit,
+      stderr: '',
+    });
+    const { files } = JSON.parse((await type(root, 'meshwork diff --stat --json')).stdout) as {
+      files: unknown[];
+    };
+    expect(files[0]).toEqual({
+      path: 'a.txt',
+      state: 'applied',
+      insertions: 2,
+      deletions: 1,
+      binary: false,
+    });
+    const { stdout: job } = await type(
+      root,
+      `meshwork undo --json | grep -oE '[0-9A-Z]{26}' | head -1`,
+    );
+    expect((await type(root, `meshwork diff --stat ${job}`)).stdout).toContain(
+      ' a.txt   | 3 ++- (undone)\n',
+    );
   });
 
   it.each([
-    ['diff --stat sub', /sub is no id of a job.* diff takes no paths: `meshwork diff --stat.*` shows all/],
+    [
+      'diff --stat sub',
+      /sub is no id of a job.* diff takes no paths: `meshwork diff --stat.*` shows all/,
+    ],
     ['apply src/a.c', /The job comes first: `meshwork apply JOB src\/a\.c.*\[job_unknown\]/],
   ])('is not found by a path alone, so `%s` says what to type', async (typed, said) => {
     expect((await type(emptyProject(), `meshwork ${typed}`)).stderr).toMatch(said);
@@ -80,7 +112,10 @@ describe('what a command has changed', () => {
 
   it.each([
     ["run --on tower -- 'touch a b'", '2 files came back (a, b)'],
-    ["run --on tower -- 'touch a b c d e; rm README'", '5 files came back (a, b, c and 2 more); README deleted'],
+    [
+      "run --on tower -- 'touch a b c d e; rm README'",
+      '5 files came back (a, b, c and 2 more); README deleted',
+    ],
     ["map --on tower -j 1 -- 'echo {} | tee {} > last' ::: a b", '3 files came back (a, last, b)'],
   ])('is named at a terminal: `%s` ends with "%s"', async (typed, line) => {
     const { stdout } = await type(emptyProject(), `script -qec "meshwork ${typed}" /dev/null`);
@@ -91,7 +126,9 @@ describe('what a command has changed', () => {
 describe('cp', () => {
   it("takes from the project on that node what the node's home lacks, and sends nothing there", async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n', 'src/main.c': 'old\n' });
-    expect((await type(root, 'meshwork cp tower:src/main.c .')).stderr).toContain('no such file or folder [io]');
+    expect((await type(root, 'meshwork cp tower:src/main.c .')).stderr).toContain(
+      'no such file or folder [io]',
+    );
     await peer.run(root, 'mkdir build; echo built > build/app; echo project > build/both');
     await atTower('mkdir build; echo home > build/both');
     writeTree(root, { 'src/main.c': 'new\n' });
@@ -100,27 +137,45 @@ describe('cp', () => {
 
     expect(await type(root, 'meshwork cp tower:build/app .')).toMatchObject({
       code: 0,
-      stderr: 'meshwork: on tower: ./build/app is taken from the project, since the home folder has none\n',
+      stderr:
+        'meshwork: on tower: ./build/app is taken from the project, since the home folder has none\n',
     });
     expect(readFileSync(join(root, 'app'), 'utf8')).toBe('built\n');
-    await type(join(root, 'src'), `meshwork cp tower:main.c tower:../build/app tower:build/both ${into}`);
-    expect(readTree(into)).toEqual({ '.keep': '', 'main.c': 'old\n', app: 'built\n', both: 'home\n' });
+    await type(
+      join(root, 'src'),
+      `meshwork cp tower:main.c tower:../build/app tower:build/both ${into}`,
+    );
+    expect(readTree(into)).toEqual({
+      '.keep': '',
+      'main.c': 'old\n',
+      app: 'built\n',
+      both: 'home\n',
+    });
 
-    expect((await type(root, 'meshwork cp tower:build/ap .')).stderr).toContain('nor in the project');
+    expect((await type(root, 'meshwork cp tower:build/ap .')).stderr).toContain(
+      'nor in the project',
+    );
     for (const source of ['~/build/app', '../outside'])
-      expect((await type(root, `meshwork cp tower:${source} .`)).stderr).toContain('no such file or folder [io]');
+      expect((await type(root, `meshwork cp tower:${source} .`)).stderr).toContain(
+        'no such file or folder [io]',
+      );
   });
 
   it('finds a file of the project by its absolute path, also through a link, and says that patterns are none', async () => {
     const root = peer.project({ '.meshworkignore': 'build/\n' });
     await peer.run(root, 'mkdir build; echo built > build/app');
     const direct = await type(root, 'meshwork cp tower:$PWD/build/app one; cat one');
-    expect(direct).toMatchObject({ stdout: 'built\n', stderr: expect.stringContaining('is taken from the project') });
+    expect(direct).toMatchObject({
+      stdout: 'built\n',
+      stderr: expect.stringContaining('is taken from the project'),
+    });
     const linked = `ln -s ${root} ${root}-link; cd ${root}-link; meshwork cp tower:$PWD/build/app two; cat two`;
     expect((await type(root, linked)).stdout).toBe('built\n');
 
     for (const words of ["'tower:build/*' .", "'tower:~/a?' .", "'[ab]' tower:"])
-      expect((await type(root, `meshwork cp ${words}`)).stderr, words).toContain('Patterns are not expanded');
+      expect((await type(root, `meshwork cp ${words}`)).stderr, words).toContain(
+        'Patterns are not expanded',
+      );
     expect((await type(root, "touch 'a*'; meshwork cp 'a*' tower:")).code).toBe(0);
   });
 
@@ -132,8 +187,14 @@ describe('cp', () => {
     expect(await type(root, copies)).toEqual({ code: 0, stdout: '', stderr: '' });
     expect(readTree(join(root, 'new'))).toEqual({ 'sub/a': '1\n' });
     expect((await atTower('cat again/sub/a third/sub/a')).stdout).toBe('1\n1\n');
-    for (const words of ['tower:out/sub/a missing/', 'tower:out tower:again missing/', 'tower:out missing/below/'])
-      expect((await type(root, `meshwork cp ${words}`)).stderr).toContain('./missing: no such folder');
+    for (const words of [
+      'tower:out/sub/a missing/',
+      'tower:out tower:again missing/',
+      'tower:out missing/below/',
+    ])
+      expect((await type(root, `meshwork cp ${words}`)).stderr).toContain(
+        './missing: no such folder',
+      );
     expect(existsSync(join(root, 'missing'))).toBe(false);
   });
 
@@ -145,7 +206,9 @@ describe('cp', () => {
         return api.call('watch', { node, since_ms: 0 });
       });
       const rows = records.map((record) => rowOf(record, Date.now()));
-      return rows.filter(({ command, isFailure }) => command.includes(word) && isFailure).map(({ command }) => command);
+      return rows
+        .filter(({ command, isFailure }) => command.includes(word) && isFailure)
+        .map(({ command }) => command);
     };
     await atTower('mkdir -p typo-folder/README');
     const mistyped = [
@@ -155,22 +218,30 @@ describe('cp', () => {
       'README tower:typo-folder',
       'tower:typo tower:',
     ];
-    for (const words of mistyped) expect((await type(root, `meshwork cp ${words}`)).code, words).toBe(125);
+    for (const words of mistyped)
+      expect((await type(root, `meshwork cp ${words}`)).code, words).toBe(125);
     expect(await inBanner('typo')).toEqual([]);
     await type(root, 'meshwork cp README tower:/proc/unwritable');
     expect(await inBanner('unwritable')).toEqual(['cp README tower:/proc/unwritable']);
   });
 
-  it.skipIf(lacks('bsdtar', 'python3'))("prints no warnings if one end has a Mac's tar", async () => {
-    const root = emptyProject();
-    const longName = 'n'.repeat(120);
-    const files = { 'plain.txt': '1\n', 'größe.txt': '2\n', [`${longName}/${longName}`]: '3\n' };
-    writeTree(join(root, 'marked'), files);
-    const mark = `python3 -c 'import os, sys; [os.setxattr(p, "user.com.apple.provenance", b"1") for p in sys.argv[1:]]'`;
-    const prepare = `mkdir mac; ln -s "$(command -v bsdtar)" mac/tar; ${mark} marked marked/*; PATH=$PWD/mac:$PATH`;
-    const copies =
-      'meshwork cp marked tower: && meshwork cp marked/plain.txt tower: && meshwork cp tower:marked returned';
-    expect(await type(root, `set -e; ${prepare}; ${copies}`)).toEqual({ code: 0, stdout: '', stderr: '' });
-    expect(readTree(join(root, 'returned'))).toEqual(files);
-  });
+  it.skipIf(lacks('bsdtar', 'python3'))(
+    "prints no warnings if one end has a Mac's tar",
+    async () => {
+      const root = emptyProject();
+      const longName = 'n'.repeat(120);
+      const files = { 'plain.txt': '1\n', 'größe.txt': '2\n', [`${longName}/${longName}`]: '3\n' };
+      writeTree(join(root, 'marked'), files);
+      const mark = `python3 -c 'import os, sys; [os.setxattr(p, "user.com.apple.provenance", b"1") for p in sys.argv[1:]]'`;
+      const prepare = `mkdir mac; ln -s "$(command -v bsdtar)" mac/tar; ${mark} marked marked/*; PATH=$PWD/mac:$PATH`;
+      const copies =
+        'meshwork cp marked tower: && meshwork cp marked/plain.txt tower: && meshwork cp tower:marked returned';
+      expect(await type(root, `set -e; ${prepare}; ${copies}`)).toEqual({
+        code: 0,
+        stdout: '',
+        stderr: '',
+      });
+      expect(readTree(join(root, 'returned'))).toEqual(files);
+    },
+  );
 });

@@ -51,7 +51,8 @@ async function git(...args: readonly string[]): Promise<void> {
   if (ran.code !== 0) throw new Error(`git ${args.join(' ')}: ${ran.stderr}`);
 }
 
-const cli = (args: readonly string[], cwd = root): Promise<Ran> => mesh.node('origin').run(args, { cwd });
+const cli = (args: readonly string[], cwd = root): Promise<Ran> =>
+  mesh.node('origin').run(args, { cwd });
 const onPeer = (line: string, ...flags: readonly string[]): Promise<Ran> =>
   cli(['run', '--on', 'peer', ...flags, '--', line]);
 /** The run object, whatever its exit code. */
@@ -62,7 +63,9 @@ async function object(line: string, ...flags: readonly string[]): Promise<RunObj
 
 describe('a command on another node', () => {
   it.runIf(thorough)('works on the files as they are now, at their own path', async () => {
-    const ran = await onPeer('pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s');
+    const ran = await onPeer(
+      'pwd; cat src/a.txt src/b.txt new.txt; git status --short; git log --format=%s',
+    );
     expect(ran.stderr.toString()).toBe('');
     const [where, ...lines] = ran.stdout.toString().trimEnd().split('\n');
     expect(where).toBe(at('.').replace(/\/\.?$/, ''));
@@ -71,9 +74,11 @@ describe('a command on another node', () => {
   });
 
   it.runIf(thorough)('runs in the same folder of the project', async () => {
-    const ran = await mesh.node('origin').run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
-      cwd: at('src'),
-    });
+    const ran = await mesh
+      .node('origin')
+      .run(['run', '--on', 'peer', '--', 'cat a.txt; basename "$PWD"'], {
+        cwd: at('src'),
+      });
     expect(ran.stdout.toString()).toBe('edited\nsrc\n');
   });
 
@@ -89,7 +94,12 @@ describe('a command on another node', () => {
     expect(statSync(at('src/b.txt')).mode & 0o111).toBe(0o111);
     expect(text('odd\nname')).toBe('x');
     expect(text('build/o')).toBe('o\n');
-    expect([...run.changes.returned].sort()).toEqual(['build/o', 'odd\nname', 'src/a.txt', 'src/b.txt']);
+    expect([...run.changes.returned].sort()).toEqual([
+      'build/o',
+      'odd\nname',
+      'src/a.txt',
+      'src/b.txt',
+    ]);
     expect(run.changes).toMatchObject({ deleted: ['new.txt'], conflicts: [], held_back: [] });
     expect(run.changes.left_there).toEqual([]);
     expect(run.sync_ms).toBeGreaterThan(0);
@@ -105,14 +115,19 @@ describe('a command on another node', () => {
     expect(text('traced')).toBe('x\n');
   });
 
-  it.runIf(thorough)('brings what git ignores, named by --out or not, but for caches of tools', async () => {
-    const made = await onPeer('mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p');
-    expect(made.stderr.toString()).toBe('');
-    expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
-    expect(existsSync(at('build/.turbo'))).toBe(false);
-    await onPeer('echo again > build/deep/o', '--out', 'build/**');
-    expect(text('build/deep/o')).toBe('again\n');
-  });
+  it.runIf(thorough)(
+    'brings what git ignores, named by --out or not, but for caches of tools',
+    async () => {
+      const made = await onPeer(
+        'mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p',
+      );
+      expect(made.stderr.toString()).toBe('');
+      expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
+      expect(existsSync(at('build/.turbo'))).toBe(false);
+      await onPeer('echo again > build/deep/o', '--out', 'build/**');
+      expect(text('build/deep/o')).toBe('again\n');
+    },
+  );
 
   it.runIf(soak)('keeps products for the next one, unless --clean says otherwise', async () => {
     await onPeer('mkdir -p build; echo kept > build/p');
@@ -120,12 +135,17 @@ describe('a command on another node', () => {
     expect((await onPeer('ls build/p 2>/dev/null; true', '--clean')).stdout.toString()).toBe('');
   });
 
-  it.runIf(thorough)('leaves all there with --no-return, and sends nothing with --no-sync', async () => {
-    expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({ changes: { returned: [] } });
-    expect(text('src/a.txt')).toBe('edited\n');
-    const ran = await onPeer('pwd', '--no-sync');
-    expect(ran.stdout.toString()).toBe(`${root}\n`);
-  });
+  it.runIf(thorough)(
+    'leaves all there with --no-return, and sends nothing with --no-sync',
+    async () => {
+      expect(await object('echo x > src/a.txt', '--no-return')).toMatchObject({
+        changes: { returned: [] },
+      });
+      expect(text('src/a.txt')).toBe('edited\n');
+      const ran = await onPeer('pwd', '--no-sync');
+      expect(ran.stdout.toString()).toBe(`${root}\n`);
+    },
+  );
 
   it.runIf(thorough)('leaves out and takes along what it is told to', async () => {
     write('build/o', 'o\n');
@@ -141,12 +161,17 @@ describe('a command on another node', () => {
       const { jobs } = JSON.parse((await cli(['jobs', '--json'])).stdout.toString()) as {
         jobs: { state: string; cwd: string | null }[];
       };
-      return jobs.some((one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`));
+      return jobs.some(
+        (one) => one.state === 'running' && one.cwd?.includes(`project-${projects}`),
+      );
     });
     write('src/a.txt', 'mine\n');
     writeFileSync(gate, '');
     const run = JSON.parse((await job).stdout.toString()) as RunObject;
-    expect(run).toMatchObject({ return_code: 0, changes: { conflicts: ['src/a.txt'], returned: ['begun'] } });
+    expect(run).toMatchObject({
+      return_code: 0,
+      changes: { conflicts: ['src/a.txt'], returned: ['begun'] },
+    });
     expect(text('src/a.txt')).toBe('mine\n');
     expect(run.notices.join('\n')).toContain('src/a.txt');
     const aside = join(mesh.node('origin').home, 'conflicts', run.job_id, 'src/a.txt');
@@ -156,15 +181,22 @@ describe('a command on another node', () => {
 
 describe('apply', () => {
   it('brings what other programs obey, which waits for it', async () => {
-    const run = await object('echo "{}" > .mcp.json; mkdir .vscode; echo 1 > .vscode/tasks.json; echo x > src/b.txt');
+    const run = await object(
+      'echo "{}" > .mcp.json; mkdir .vscode; echo 1 > .vscode/tasks.json; echo x > src/b.txt',
+    );
     expect([...run.changes.held_back].sort()).toEqual(['.mcp.json', '.vscode/tasks.json']);
     expect(run.notices.join('\n')).toContain(`meshwork apply ${run.job_id}`);
     expect(existsSync(at('.mcp.json'))).toBe(false);
     expect(text('src/b.txt')).toBe('x\n');
     const ran = await cli(['apply', run.job_id.slice(0, 20), '--json']);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({ job_id: run.job_id, changes: { held_back: [] } });
+    expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+      job_id: run.job_id,
+      changes: { held_back: [] },
+    });
     expect(text('.mcp.json')).toBe('{}\n');
-    const waited = JSON.parse((await cli(['wait', run.job_id, '--json'])).stdout.toString()) as RunObject;
+    const waited = JSON.parse(
+      (await cli(['wait', run.job_id, '--json'])).stdout.toString(),
+    ) as RunObject;
     expect(waited.notices.join()).not.toContain('apply');
     // For a job whose changes are here already, `apply` says so and exits with 0.
     const again = await cli(['apply', run.job_id]);
@@ -208,11 +240,18 @@ describe.runIf(thorough)('secrets', () => {
   it('that nobody decided about keep a command here, until they are sent or left out', async () => {
     write('.env', 'TOKEN=1\n');
     const listed = await cli(['secrets', '--json']);
-    expect(JSON.parse(listed.stdout.toString())).toMatchObject({ root, files: [{ path: '.env', decision: null }] });
+    expect(JSON.parse(listed.stdout.toString())).toMatchObject({
+      root,
+      files: [{ path: '.env', decision: null }],
+    });
     const explained = await cli(['explain', '--json', '--', 'make']);
     expect(explained.stdout.toString()).toContain('.env');
-    const stayed = JSON.parse((await cli(['run', '--json', '--', 'make --version'])).stdout.toString());
-    expect(stayed.notices).toEqual([expect.stringMatching(/^ran here: \.env is not tracked.*secrets send \.env/)]);
+    const stayed = JSON.parse(
+      (await cli(['run', '--json', '--', 'make --version'])).stdout.toString(),
+    );
+    expect(stayed.notices).toEqual([
+      expect.stringMatching(/^ran here: \.env is not tracked.*secrets send \.env/),
+    ]);
     expect(stayed.notices[0]).toContain('secrets skip .env');
     expect((await object('true')).notices).toEqual([
       expect.stringMatching(/^\.env was not sent: .*secrets skip \.env/),
@@ -252,7 +291,9 @@ describe('a folder of secrets', () => {
     async () => {
       write('conf/.env', 'TOKEN=1\n');
       write('conf/own/.env', 'TOKEN=2\n');
-      expect((await cli(['secrets', 'send', 'conf'])).stdout.toString()).toMatch(/^\S+:\n {2}sent +conf\/\n$/);
+      expect((await cli(['secrets', 'send', 'conf'])).stdout.toString()).toMatch(
+        /^\S+:\n {2}sent +conf\/\n$/,
+      );
       const skipped = await cli(['secrets', 'skip', './own/'], at('conf'));
       expect(skipped.stdout.toString()).toMatch(
         /^\S+:\n {2}sent +conf\/\n {2}not sent +conf\/own\/\n {2}not sent +conf\/own\/\.env\n$/,
@@ -275,27 +316,30 @@ describe('a folder of secrets', () => {
     },
   );
 
-  it.runIf(soak)('that nothing could come of is refused: the whole project, a link, dependencies', async () => {
-    write('build/out/x', 'x');
-    write('.gitignore', 'build/\nnode_modules/\n');
-    write('node_modules/x/a.js', 'x');
-    symlinkSync('build', at('linked'));
-    const refusals = [
-      ['send', '.', /is the whole project: name files or folders in it; nothing was changed/],
-      ['skip', 'linked', /linked is a link to a folder: name that folder; nothing was changed/],
-      [
-        'send',
-        'node_modules/x',
-        /node_modules\/x: dependencies.*nothing was changed.*\[ship\] ignored = \["node_modules\/x"\]/,
-      ],
-    ] as const;
-    for (const [decision, name, message] of refusals) {
-      const refused = await cli(['secrets', decision, name]);
-      expect(refused.code).toBe(125);
-      expect(refused.stderr.toString()).toMatch(message);
-    }
-    expect((await cli(['secrets'])).stdout.toString()).toMatch(/no untracked secrets\n$/);
-  });
+  it.runIf(soak)(
+    'that nothing could come of is refused: the whole project, a link, dependencies',
+    async () => {
+      write('build/out/x', 'x');
+      write('.gitignore', 'build/\nnode_modules/\n');
+      write('node_modules/x/a.js', 'x');
+      symlinkSync('build', at('linked'));
+      const refusals = [
+        ['send', '.', /is the whole project: name files or folders in it; nothing was changed/],
+        ['skip', 'linked', /linked is a link to a folder: name that folder; nothing was changed/],
+        [
+          'send',
+          'node_modules/x',
+          /node_modules\/x: dependencies.*nothing was changed.*\[ship\] ignored = \["node_modules\/x"\]/,
+        ],
+      ] as const;
+      for (const [decision, name, message] of refusals) {
+        const refused = await cli(['secrets', decision, name]);
+        expect(refused.code).toBe(125);
+        expect(refused.stderr.toString()).toMatch(message);
+      }
+      expect((await cli(['secrets'])).stdout.toString()).toMatch(/no untracked secrets\n$/);
+    },
+  );
 });
 
 describe('a secret that is tracked', () => {
@@ -315,9 +359,13 @@ describe('a secret that is tracked', () => {
     expect((await onPeer('cat conf/.env')).stdout.toString()).toBe('TOKEN=1\n');
     // What was decided while it was not tracked still holds.
     await git('rm', '-q', '--cached', 'conf/.env');
-    expect((await cli(['secrets', 'skip', 'conf/.env'])).stdout.toString()).toMatch(/not sent +conf\/\.env/);
+    expect((await cli(['secrets', 'skip', 'conf/.env'])).stdout.toString()).toMatch(
+      /not sent +conf\/\.env/,
+    );
     await git('add', '-f', 'conf/.env');
-    expect((await cli(['secrets'])).stdout.toString()).toMatch(/not sent +conf\/\.env\n! tracked.*conf\/\.env/);
+    expect((await cli(['secrets'])).stdout.toString()).toMatch(
+      /not sent +conf\/\.env\n! tracked.*conf\/\.env/,
+    );
     expect((await onPeer('ls conf/.env')).code).not.toBe(0);
   });
 });
@@ -337,7 +385,9 @@ it.runIf(thorough)(
   'a command that names files outside of its project stays here, or is told so on a node that was named',
   async () => {
     writeFileSync(join(root, '../notes'), 'b\na\n');
-    const explained = JSON.parse((await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString()) as {
+    const explained = JSON.parse(
+      (await cli(['explain', '--json', '--', 'make > ../log'])).stdout.toString(),
+    ) as {
       would_run_on: string;
       route: string;
       rejected: { name: string; reasons: unknown[] }[];
@@ -345,7 +395,9 @@ it.runIf(thorough)(
     const reason = 'it writes ../log, outside the project';
     expect(explained.would_run_on).toBe('origin');
     expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
-    expect(explained.rejected).toMatchObject([{ name: 'peer', reasons: [{ code: 'files', text: reason }] }]);
+    expect(explained.rejected).toMatchObject([
+      { name: 'peer', reasons: [{ code: 'files', text: reason }] },
+    ]);
     const kept = await cli(['run', '--', 'sort ../notes > ../sorted && cat ../sorted']);
     expect(kept.stdout.toString()).toBe('a\nb\n');
     expect(kept.stderr.toString()).toBe('');
@@ -367,7 +419,9 @@ describe.runIf(thorough)('workspaces', () => {
     const kept = listed.workspaces.find((one) => one.root === root);
     expect(kept).toMatchObject({ origin: 'origin', in_use: 0 });
     expect(await peer.must(['workspaces'])).toContain(kept?.name);
-    expect(await peer.must(['workspaces', 'rm', kept?.name ?? ''])).toContain(`removed ${kept?.name}`);
+    expect(await peer.must(['workspaces', 'rm', kept?.name ?? ''])).toContain(
+      `removed ${kept?.name}`,
+    );
     const again = await peer.run(['workspaces', 'rm', kept?.name ?? '']);
     expect(again).toMatchObject({ code: 1 });
     expect(again.stdout.toString()).toContain('nothing was removed');

@@ -49,7 +49,9 @@ const LINES: readonly [line: string, found: readonly string[], not: string][] = 
   ['meshwork run ech', ['echo'], 'deep.txt'],
 ];
 
-describe.runIf(thorough).each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
+describe
+  .runIf(thorough)
+  .each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
   '$shell',
   ({ shell, wordsFor }) => {
     it.skipIf(lacks(shell)).each(LINES)('completes %j', async (line, found, not) => {
@@ -65,8 +67,14 @@ describe.runIf(thorough).each(Object.entries(ASK).map(([shell, wordsFor]) => ({ 
 );
 
 it.skipIf(!thorough || lacks('zsh'))('zsh completes at a terminal', async () => {
-  const typed = startProgram('script', ['-qec', 'zsh -f -i', '/dev/null'], { cwd: folder, env, input: 'pipe' });
-  typed.child.stdin?.write('PS1="> "; autoload -U compinit; compinit -D -u; source ./zsh; echo rea""dy\n');
+  const typed = startProgram('script', ['-qec', 'zsh -f -i', '/dev/null'], {
+    cwd: folder,
+    env,
+    input: 'pipe',
+  });
+  typed.child.stdin?.write(
+    'PS1="> "; autoload -U compinit; compinit -D -u; source ./zsh; echo rea""dy\n',
+  );
   const shows = (text: string) =>
     until(`the terminal shows ${text}`, () => typed.stdoutSoFar().toString().includes(text));
   await shows('ready');

@@ -9,15 +9,22 @@ import { writeTree } from '../fixtures/temporary-folder.ts';
 const machines = new ForeignPeer();
 const ON_TOWER = '--on tower';
 const ROOM_KIB_MAX = 2048;
-const here = async (root: string, line: string): Promise<string> => (await machines.type('desk', root, line)).stdout;
+const here = async (root: string, line: string): Promise<string> =>
+  (await machines.type('desk', root, line)).stdout;
 
 it.runIf(thorough)('the mode of a folder comes home, is told, and is taken back', async () => {
   const root = machines.project({ 'storage/key': 'x' });
   const before = statSync(join(root, 'storage')).mode;
   const ran = await machines.run(root, 'chmod 700 storage');
-  expect(ran).toMatchObject({ executed_on: 'tower', return_code: 0, changes: { returned: ['storage'] } });
+  expect(ran).toMatchObject({
+    executed_on: 'tower',
+    return_code: 0,
+    changes: { returned: ['storage'] },
+  });
   expect(statSync(join(root, 'storage')).mode & 0o777).toBe(0o700);
-  expect(await here(root, 'meshwork diff 2>&1; meshwork undo')).toContain('permissions of folders: storage');
+  expect(await here(root, 'meshwork diff 2>&1; meshwork undo')).toContain(
+    'permissions of folders: storage',
+  );
   expect(statSync(join(root, 'storage')).mode).toBe(before);
 });
 
@@ -25,9 +32,14 @@ it.runIf(thorough)(
   "a change of the mode of the project's own folder stays here, and a named node is said not to carry it",
   async () => {
     const root = machines.project({});
-    const rule = expect.stringContaining("the modes of the project's own folder and of .git do not travel");
+    const rule = expect.stringContaining(
+      "the modes of the project's own folder and of .git do not travel",
+    );
     expect(await machines.run(root, 'chmod 750 .', ON_TOWER)).toMatchObject({ notices: [rule] });
-    expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({ executed_on: 'desk', route: rule });
+    expect(await machines.run(root, 'chmod -R go-rwx .')).toMatchObject({
+      executed_on: 'desk',
+      route: rule,
+    });
     expect(statSync(root).mode & 0o777).toBe(0o700);
   },
 );
@@ -37,7 +49,11 @@ it.runIf(thorough)('holes stay holes, there, here and on the shelf', async () =>
   const write = (text: string, file: string): string =>
     `echo ${text} | dd of=${file} bs=1M seek=20 conv=notrunc status=none`;
   const sum = await here(root, `truncate -s 40M a.img; ${write('one', 'a.img')}; cksum a.img`);
-  const ran = await machines.run(root, `du -k a.img; ${write('two', 'a.img')}; truncate -s 40M b.img`, ON_TOWER);
+  const ran = await machines.run(
+    root,
+    `du -k a.img; ${write('two', 'a.img')}; truncate -s 40M b.img`,
+    ON_TOWER,
+  );
   const rooms = await here(root, 'du -k a.img b.img; du -sk "$MESHWORK_HOME/workspaces"');
   expect(await here(root, 'tr -d "\\0" < a.img; wc -c < b.img')).toBe('two\n41943040\n');
   const undone = await here(root, 'meshwork undo >&2; du -k a.img');
@@ -49,47 +65,68 @@ it.runIf(thorough)('holes stay holes, there, here and on the shelf', async () =>
   expect(await here(root, 'cksum a.img')).toBe(sum);
 });
 
-it.runIf(thorough)('linked work trees stay out and unharmed, and are projects of their own', async () => {
-  const root = machines.project({ '.gitignore': 'ignored/\n', '.claude/notes': 'x', 'ignored/report': 'x' });
-  const trees = ['.claude/worktrees/one', 'ignored/two', 'three'];
-  const add = trees.map((tree) => `git worktree add -q ${tree}; echo work > ${tree}/draft`);
-  await here(root, `${add.join('\n')}; truncate -s 3G three/large; git init -q other; echo x > other/draft`);
-  expect(await machines.run(root, 'find . -name draft | sort')).toMatchObject({
-    executed_on: 'tower',
-    stdout: './other/draft\n',
-  });
-  const named = await machines.run(root, 'cd .claude/worktrees/one && sort draft');
-  expect(named).toMatchObject({
-    executed_on: 'desk',
-    stdout: 'work\n',
-    route: expect.stringContaining('.claude/worktrees'),
-  });
-  const removed = await machines.run(
-    root,
-    'git worktree prune; git clean -qfdx; git branch -D one; rm -rf .claude ignored three',
-    ON_TOWER,
-  );
-  expect(removed.notices).toContainEqual(expect.stringContaining('other work trees of the repository are not sent'));
-  expect(trees.map((tree) => existsSync(join(root, tree, 'draft')))).toEqual([true, true, true]);
-  const within = await machines.run(
-    join(root, '.claude/worktrees/one'),
-    'git status --short --branch | sort',
-    ON_TOWER,
-  );
-  expect(within.stdout).toBe('## one\n?? draft\n');
-});
+it.runIf(thorough)(
+  'linked work trees stay out and unharmed, and are projects of their own',
+  async () => {
+    const root = machines.project({
+      '.gitignore': 'ignored/\n',
+      '.claude/notes': 'x',
+      'ignored/report': 'x',
+    });
+    const trees = ['.claude/worktrees/one', 'ignored/two', 'three'];
+    const add = trees.map((tree) => `git worktree add -q ${tree}; echo work > ${tree}/draft`);
+    await here(
+      root,
+      `${add.join('\n')}; truncate -s 3G three/large; git init -q other; echo x > other/draft`,
+    );
+    expect(await machines.run(root, 'find . -name draft | sort')).toMatchObject({
+      executed_on: 'tower',
+      stdout: './other/draft\n',
+    });
+    const named = await machines.run(root, 'cd .claude/worktrees/one && sort draft');
+    expect(named).toMatchObject({
+      executed_on: 'desk',
+      stdout: 'work\n',
+      route: expect.stringContaining('.claude/worktrees'),
+    });
+    const removed = await machines.run(
+      root,
+      'git worktree prune; git clean -qfdx; git branch -D one; rm -rf .claude ignored three',
+      ON_TOWER,
+    );
+    expect(removed.notices).toContainEqual(
+      expect.stringContaining('other work trees of the repository are not sent'),
+    );
+    expect(trees.map((tree) => existsSync(join(root, tree, 'draft')))).toEqual([true, true, true]);
+    const within = await machines.run(
+      join(root, '.claude/worktrees/one'),
+      'git status --short --branch | sort',
+      ON_TOWER,
+    );
+    expect(within.stdout).toBe('## one\n?? draft\n');
+  },
+);
 
 it.runIf(thorough).each(['nothing', 'a folder'])(
   'the project is shown in the home of another account, where %s lies',
   async (what) => {
-    const root = machines.project({ 'go.sh': 'cd "$HOME/$1" && cat README ~/beside && echo new > made\n' });
+    const root = machines.project({
+      'go.sh': 'cd "$HOME/$1" && cat README ~/beside && echo new > made\n',
+    });
     const [name, home] = [basename(root), machines.homes.tower];
     writeTree(home, {
       beside: 'of the tower\n',
       ...(what === 'nothing' ? {} : { [`${name}/README`]: 'Another one.\n' }),
     });
-    const ran = await machines.run(root, `cd ~/${name} && pwd -P && sh $HOME/${name}/go.sh ${name}`);
-    expect(ran).toMatchObject({ executed_on: 'tower', stdout: `${root}\nA project.\nof the tower\n`, return_code: 0 });
+    const ran = await machines.run(
+      root,
+      `cd ~/${name} && pwd -P && sh $HOME/${name}/go.sh ${name}`,
+    );
+    expect(ran).toMatchObject({
+      executed_on: 'tower',
+      stdout: `${root}\nA project.\nof the tower\n`,
+      return_code: 0,
+    });
     expect(readFileSync(join(root, 'made'), 'utf8')).toBe('new\n');
     expect(readdirSync(join(home, name))).toEqual(what === 'nothing' ? [] : ['README']);
   },

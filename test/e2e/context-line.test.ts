@@ -23,30 +23,46 @@ it.runIf(thorough).each([
   ['npm run ship', '/srv/shipped'],
   ['make copy', '/opt/made'],
 ])('`%s` writes %s here, and its route says so', async (line, path) => {
-  const ran = await machines.run(machines.project(FILES), line, '', { env: { PLACE: '/etc/placed' } });
+  const ran = await machines.run(machines.project(FILES), line, '', {
+    env: { PLACE: '/etc/placed' },
+  });
   expect(ran).toMatchObject({ executed_on: 'desk', return_code: 0 });
   expect(ran.route).toContain(`it writes ${path}, outside the project`);
   expect([await exists('desk', path), await exists('tower', path)]).toEqual([true, false]);
 });
 
-it.runIf(thorough)('removes the folders of this machine, also where nobody can know their paths before', async () => {
-  const root = machines.project(FILES);
-  for (const machine of ['desk', 'tower'] as const) await machines.type(machine, '/', 'mkdir /opt/old /opt/listed');
-  for (const line of ['rm -rf /opt/old', 'rm -rf "$(cat dir.txt)"'])
-    expect(await machines.run(root, line)).toMatchObject({ executed_on: 'desk', return_code: 0 });
-  expect((await machines.type('desk', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe('');
-  expect((await machines.type('tower', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe('/opt/listed\n/opt/old\n');
-});
+it.runIf(thorough)(
+  'removes the folders of this machine, also where nobody can know their paths before',
+  async () => {
+    const root = machines.project(FILES);
+    for (const machine of ['desk', 'tower'] as const)
+      await machines.type(machine, '/', 'mkdir /opt/old /opt/listed');
+    for (const line of ['rm -rf /opt/old', 'rm -rf "$(cat dir.txt)"'])
+      expect(await machines.run(root, line)).toMatchObject({ executed_on: 'desk', return_code: 0 });
+    expect((await machines.type('desk', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe('');
+    expect((await machines.type('tower', '/', 'ls -d /opt/old /opt/listed')).stdout).toBe(
+      '/opt/listed\n/opt/old\n',
+    );
+  },
+);
 
 it.runIf(thorough).each([
   ['', 'cargo build --target-dir /var/target', '/var/target'],
   ['', 'make DESTDIR=/opt/stage', '/opt/stage'],
   ['', 'chgrp staff app', 'the owner or ACL of app'],
   ['', 'pio run -t upload', 'is bound'],
-  ['--on tower', 'rm -r /opt/named', 'it removes /opt/named, outside the project: on tower it changes'],
+  [
+    '--on tower',
+    'rm -r /opt/named',
+    'it removes /opt/named, outside the project: on tower it changes',
+  ],
   ['--no-sync', 'touch /opt/unsent', '/opt/unsent'],
 ])('explain %s names what ties `%s` to this machine', async (flags, line, decisive) => {
-  const { stdout } = await machines.type('desk', machines.project(FILES), `meshwork explain ${flags} -- '${line}'`);
+  const { stdout } = await machines.type(
+    'desk',
+    machines.project(FILES),
+    `meshwork explain ${flags} -- '${line}'`,
+  );
   expect(stdout).toContain(decisive);
 });
 
@@ -55,7 +71,10 @@ it.runIf(thorough)('tells whose files a command changes on a node that was named
   const whose = 'on tower it changes the files of tower, not those of this machine';
   const copied = await machines.run(root, 'cp -t /srv app', '--on tower');
   expect(copied.notices).toContain(`it writes /srv, outside the project: ${whose}`);
-  expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([false, true]);
+  expect([await exists('desk', '/srv/app'), await exists('tower', '/srv/app')]).toEqual([
+    false,
+    true,
+  ]);
   for (const line of ['make install', 'chgrp "$(id -g)" app'])
     expect((await machines.run(root, line, '--on tower')).notices.join()).toContain(whose);
   expect((await machines.run(root, 'touch /srv/own', '--on desk')).notices).toEqual([]);

@@ -18,8 +18,14 @@ describe.runIf(thorough)('a place of output outside the project', () => {
   /** The machine's own tools would take long, so both get a `tsc` and a `go` that only write where they are told to. */
   beforeAll(() => {
     for (const home of Object.values(machines.homes)) {
-      writeScript(join(home, 'bin/go'), '[ "$1" != install ] || { mkdir -p "$GOBIN"; touch "$GOBIN/app"; }');
-      writeScript(join(home, 'bin/tsc'), `[ $# != 0 ] || mkdir -p "$(sed 's/.*"\\(.*\\)".*/\\1/' base.json)"`);
+      writeScript(
+        join(home, 'bin/go'),
+        '[ "$1" != install ] || { mkdir -p "$GOBIN"; touch "$GOBIN/app"; }',
+      );
+      writeScript(
+        join(home, 'bin/tsc'),
+        `[ $# != 0 ] || mkdir -p "$(sed 's/.*"\\(.*\\)".*/\\1/' base.json)"`,
+      );
     }
   });
 
@@ -40,7 +46,9 @@ describe.runIf(thorough)('a place of output outside the project', () => {
     expect((await machines.run(root, 'tsc')).route).toContain('/srv/site (set by base.json)');
     expect(await readerFor('/srv/site')).toEqual(HERE_AND_NOT_THERE);
     const named = await machines.run(root, 'tsc', '--on tower');
-    expect(named.notices.join()).toMatch(/\/srv\/site .* the files of tower, not those of this machine/);
+    expect(named.notices.join()).toMatch(
+      /\/srv\/site .* the files of tower, not those of this machine/,
+    );
   });
 
   it('keeps a goal of make and a script here that write to it', async () => {
@@ -52,7 +60,8 @@ describe.runIf(thorough)('a place of output outside the project', () => {
     expect((await machines.run(root, 'make test')).executed_on).toBe('tower');
     expect((await machines.run(root, 'make place')).route).toContain('/usr/local/bin/one');
     expect((await machines.run(root, 'sh place.sh')).route).toContain('/opt/two');
-    for (const path of ['/usr/local/bin/one', '/opt/two']) expect(await readerFor(path)).toEqual(HERE_AND_NOT_THERE);
+    for (const path of ['/usr/local/bin/one', '/opt/two'])
+      expect(await readerFor(path)).toEqual(HERE_AND_NOT_THERE);
   });
 });
 
@@ -63,12 +72,18 @@ describe.runIf(thorough)('a wrapper of the compiler that only this machine has',
 
   it('keeps the commands here that would run it', async () => {
     const root = machines.project(files);
-    expect(await machines.run(root, 'make', '', { env })).toMatchObject({ executed_on: 'desk', return_code: 0 });
+    expect(await machines.run(root, 'make', '', { env })).toMatchObject({
+      executed_on: 'desk',
+      return_code: 0,
+    });
     expect(await machines.run(root, 'make CC=desk-cache\\ true')).toMatchObject({
       executed_on: 'desk',
       return_code: 0,
     });
-    expect(await machines.run(root, 'make test', '', { env })).toMatchObject({ executed_on: 'tower', return_code: 0 });
+    expect(await machines.run(root, 'make test', '', { env })).toMatchObject({
+      executed_on: 'tower',
+      return_code: 0,
+    });
   });
 
   it('is why a named node refuses', async () => {
@@ -95,7 +110,10 @@ describe.runIf(thorough)('a hook of git that calls meshwork', () => {
     );
     return { code, said: stdout + stderr };
   };
-  const stoppedAt = (zone: string) => ({ code: 1, said: expect.stringMatching(`${zone}[^]*\\+BAD`) as unknown });
+  const stoppedAt = (zone: string) => ({
+    code: 1,
+    said: expect.stringMatching(`${zone}[^]*\\+BAD`) as unknown,
+  });
 
   it.each([
     [`run -- '${CHECK}'`, 'git commit -am x'],
@@ -119,12 +137,15 @@ describe.runIf(thorough)('a hook of git that calls meshwork', () => {
     'git commit -m x',
     'git reset -q --hard; git worktree add -q ../linked; cd ../linked; echo BAD >> a.txt; git add .; git commit -m x',
   ])('goes to the idle node with the usual index: %s', async (line) => {
-    expect(await commit(hooked(`run -- '${CHECK}'`), `git add .; ${line}`)).toEqual(stoppedAt(THERE));
+    expect(await commit(hooked(`run -- '${CHECK}'`), `git add .; ${line}`)).toEqual(
+      stoppedAt(THERE),
+    );
   });
 
   it('sees there the commits of a push and of a rebase, with the author and the settings that git tells', async () => {
     const last = `run -- 'cat /etc/timezone; git config --get my.mood; ! git show | grep BAD'`;
-    const push = 'git commit -qam x; git init -q --bare ../bare; git -c my.mood=calm push ../bare HEAD';
+    const push =
+      'git commit -qam x; git init -q --bare ../bare; git -c my.mood=calm push ../bare HEAD';
     expect(await commit(hooked(last, 'pre-push'), push)).toEqual(stoppedAt(`${THERE}\\ncalm`));
     const rebase = `git commit -qam x; git commit -q --allow-empty -m y; git rebase -x "meshwork ${last}" HEAD~2`;
     expect(await commit(machines.project({ 'a.txt': '' }), rebase)).toEqual(stoppedAt(THERE));

@@ -7,8 +7,10 @@ import { writeTree } from '../fixtures/temporary-folder.ts';
 const machines = new ForeignPeer({ upFlags: { tower: ['--slots', '1'] } });
 const PLACES = ['--on tower', '--local'];
 
-const typed = async (line: string, root = machines.project({})) => machines.type('desk', root, line);
-const routed = async (line: string, root?: string) => JSON.parse((await typed(line, root)).stdout) as Routed;
+const typed = async (line: string, root = machines.project({})) =>
+  machines.type('desk', root, line);
+const routed = async (line: string, root?: string) =>
+  JSON.parse((await typed(line, root)).stdout) as Routed;
 const atTower = async (line: string) => machines.type('tower', '/', line);
 
 describe.runIf(thorough)('exported functions', () => {
@@ -23,7 +25,9 @@ describe.runIf(thorough)('exported functions', () => {
       `meshwork run --auto -- f f`,
       `ulimit -s 4096; meshwork run --local -- f g`,
     ];
-    expect((await typed(DEFINED + calls.join('\n'))).stdout).toBe('<A>\n<B C>\n<D>\n<E>\n<F>\n<G>\n');
+    expect((await typed(DEFINED + calls.join('\n'))).stdout).toBe(
+      '<A>\n<B C>\n<D>\n<E>\n<F>\n<G>\n',
+    );
   });
 
   it('are no missing tool, and count like the words of the line', async () => {
@@ -37,8 +41,15 @@ describe.runIf(thorough)('exported functions', () => {
     const root = machines.project({ 'calls.sh': 'größe; a; z' });
     const defined = `eval "big() { : $(printf %0125000d 0); }"; a() { echo a; }; z() { echo z; }; größe() { echo 1; }
       export -f a big z größe\n`;
-    const ran = await typed(`${defined} meshwork run --on tower -- bash calls.sh; meshwork run -- 'z; big'`, root);
-    expect(ran).toEqual({ code: 125, stdout: '1\na\nz\n', stderr: expect.stringMatching(/big.*nothing was run/) });
+    const ran = await typed(
+      `${defined} meshwork run --on tower -- bash calls.sh; meshwork run -- 'z; big'`,
+      root,
+    );
+    expect(ran).toEqual({
+      code: 125,
+      stdout: '1\na\nz\n',
+      stderr: expect.stringMatching(/big.*nothing was run/),
+    });
   });
 
   it('mean the program if they only hand it to meshwork', async () => {
@@ -55,8 +66,10 @@ describe.runIf(thorough)('exported functions', () => {
 
 describe('limits', () => {
   it.runIf(thorough).each(PLACES)('bind the command with %s, and not its output', async (place) => {
-    const show = 'for o in s f n t u v; do ulimit -S -$o; done; ulimit -H -t; seq 9000 | tee /dev/stderr | wc -l';
-    const set = 'ulimit -s 65536 -f 1 -t 900 -u 9000 -v 64000000; ulimit -S -n 200; ulimit -S -t 800';
+    const show =
+      'for o in s f n t u v; do ulimit -S -$o; done; ulimit -H -t; seq 9000 | tee /dev/stderr | wc -l';
+    const set =
+      'ulimit -s 65536 -f 1 -t 900 -u 9000 -v 64000000; ulimit -S -n 200; ulimit -S -t 800';
     const { stdout, stderr } = await typed(`${set}; meshwork run ${place} -- '${show}'; exit`);
     expect(stdout).toBe('65536\n1\n200\n800\n9000\n64000000\n900\n9000\n');
     expect(stderr).toContain('\n9000\n');
@@ -80,8 +93,13 @@ describe.runIf(thorough)('the time zone', () => {
 
   it('is that of the caller', async () => {
     const root = machines.project({});
-    expect(await machines.run(root, SUMMER, '--on tower')).toMatchObject({ stdout: '11CEST\n', notices: [] });
-    expect((await machines.run(root, SUMMER, '--on tower', { env: { TZ: 'UTC+3' } })).stdout).toBe('06UTC\n');
+    expect(await machines.run(root, SUMMER, '--on tower')).toMatchObject({
+      stdout: '11CEST\n',
+      notices: [],
+    });
+    expect((await machines.run(root, SUMMER, '--on tower', { env: { TZ: 'UTC+3' } })).stdout).toBe(
+      '06UTC\n',
+    );
     expect((await machines.run(root, 'echo ${TZ-none}', '--local')).stdout).toBe('none\n');
   });
 
@@ -89,7 +107,10 @@ describe.runIf(thorough)('the time zone', () => {
     await atTower('mount -t tmpfs tmpfs /usr/share/zoneinfo/Europe');
     const ran = await machines.run(machines.project({}), SUMMER, '--on tower');
     await atTower('umount /usr/share/zoneinfo/Europe');
-    expect(ran).toMatchObject({ stdout: '11CEST\n', notices: [expect.stringContaining('Europe/Berlin')] });
+    expect(ran).toMatchObject({
+      stdout: '11CEST\n',
+      notices: [expect.stringContaining('Europe/Berlin')],
+    });
   });
 });
 
@@ -99,21 +120,27 @@ it.runIf(thorough).each([...PLACES, '--auto'])(
     const meet = (own: string, other: string) =>
       `${own}:\n\t@touch ${own}.on; until [ -e ${other}.on ]; do sleep 0.1; done\n`;
     const outer = `outer:\n\t+@MESHWORK=${place === '--auto' ? 'off' : ''} meshwork run ${place} -- make a b\n`;
-    const root = machines.project({ Makefile: outer + meet('a', 'b') + meet('b', 'a'), '.gitignore': '*.on\n' });
+    const root = machines.project({
+      Makefile: outer + meet('a', 'b') + meet('b', 'a'),
+      '.gitignore': '*.on\n',
+    });
     const { code, stderr } = await typed('make -s -j4', root);
     expect(code).toBe(0);
     expect(stderr).not.toMatch(/make(?:\[\d\])?:/);
   },
 );
 
-it.runIf(thorough)('a terminal type that the node does not know becomes one that it knows', async () => {
-  const root = machines.project({});
-  const termAt = async (flags: string, TERM: string) =>
-    (await machines.run(root, 'echo $TERM', flags, { env: { TERM } })).stdout.trim();
-  expect(await termAt('--on tower', 'xterm-unheard')).toBe('xterm-256color');
-  expect(await termAt('--on tower', 'vt100')).toBe('vt100');
-  expect(await termAt('--local', 'xterm-unheard')).toBe('xterm-unheard');
-});
+it.runIf(thorough)(
+  'a terminal type that the node does not know becomes one that it knows',
+  async () => {
+    const root = machines.project({});
+    const termAt = async (flags: string, TERM: string) =>
+      (await machines.run(root, 'echo $TERM', flags, { env: { TERM } })).stdout.trim();
+    expect(await termAt('--on tower', 'xterm-unheard')).toBe('xterm-256color');
+    expect(await termAt('--on tower', 'vt100')).toBe('vt100');
+    expect(await termAt('--local', 'xterm-unheard')).toBe('xterm-unheard');
+  },
+);
 
 describe.runIf(thorough)("git's name and address", () => {
   const COMMITS = `cd "$(mktemp -d)"; git init -q; c() { git "$@" commit -q --allow-empty -m x; git log -1 --format='%an %ae'; }
@@ -126,20 +153,31 @@ describe.runIf(thorough)("git's name and address", () => {
     ['none', ''],
     ['its own', '[user]\nname=Builder\nemail=b@tower\n'],
   ])('rank as a global setting at an account with %s', async (_, own) => {
-    writeTree(machines.homes.desk, { '.gitconfig': '[user]\nname="Adä \\"A\\" L"\nemail=a@desk\n' });
+    writeTree(machines.homes.desk, {
+      '.gitconfig': '[user]\nname="Adä \\"A\\" L"\nemail=a@desk\n',
+    });
     writeTree(machines.homes.tower, { '.gitconfig': `${own}[alias]\nmine=status\n` });
-    const { stdout } = await machines.run(machines.project({ 'test.sh': COMMITS }), 'bash test.sh', '--on tower');
+    const { stdout } = await machines.run(
+      machines.project({ 'test.sh': COMMITS }),
+      'bash test.sh',
+      '--on tower',
+    );
     expect(stdout).toBe(`${AUTHORS}status\n`);
   });
 
   it('follow includeIf, and a change of the file that it names', async () => {
     const root = machines.project({});
     const include = `[includeIf "gitdir:${root}/"]\npath=work\n[includeIf "gitdir:/nowhere/"]\npath=other\n`;
-    const files = { '.gitconfig': `[user]\nemail=a@desk\n${include}`, other: '[user]\nemail=other@desk\n' };
+    const files = {
+      '.gitconfig': `[user]\nemail=a@desk\n${include}`,
+      other: '[user]\nemail=other@desk\n',
+    };
     for (const email of ['a@work', 'ada@work']) {
       writeTree(machines.homes.desk, files);
       writeTree(machines.homes.desk, { work: `[user]\nemail=${email}\n` });
-      expect((await machines.run(root, 'git -C / config user.email', '--on tower')).stdout).toBe(`${email}\n`);
+      expect((await machines.run(root, 'git -C / config user.email', '--on tower')).stdout).toBe(
+        `${email}\n`,
+      );
     }
   });
 });
@@ -152,8 +190,16 @@ describe('the whole record', () => {
   it('goes along with the commands of the MCP server', async () => {
     const clientInfo = { name: 'test', version: '1' };
     const messages = [
-      { id: 1, method: 'initialize', params: { protocolVersion: '2025-06-18', capabilities: {}, clientInfo } },
-      { id: 2, method: 'tools/call', params: { name: 'offload_to', arguments: { node_id: 'tower', command: 'f' } } },
+      {
+        id: 1,
+        method: 'initialize',
+        params: { protocolVersion: '2025-06-18', capabilities: {}, clientInfo },
+      },
+      {
+        id: 2,
+        method: 'tools/call',
+        params: { name: 'offload_to', arguments: { node_id: 'tower', command: 'f' } },
+      },
     ].map((message) => `'${JSON.stringify({ jsonrpc: '2.0', ...message })}'`);
     const line = `coproc meshwork mcp; printf '%s\\n' ${messages.join(' ')} >&"\${COPROC[1]}"
       grep -m1 structuredContent <&"\${COPROC[0]}"`;

@@ -30,10 +30,14 @@ describe.runIf(thorough)('the preparation of a project', () => {
       '.meshwork.toml': '[prepare]\nrun = "touch /opt/prepared"\n',
       'build.sh': 'echo built >&2',
     });
-    const notice = 'tower will first run `touch /opt/prepared`, as [prepare] in .meshwork.toml says';
-    const isPrepared = async () => (await peer.type('tower', '/', 'test -e /opt/prepared')).code === 0;
+    const notice =
+      'tower will first run `touch /opt/prepared`, as [prepare] in .meshwork.toml says';
+    const isPrepared = async () =>
+      (await peer.type('tower', '/', 'test -e /opt/prepared')).code === 0;
     expect(await peer.run(root, 'ls', '--on tower')).toMatchObject({ return_code: 0, notices: [] });
-    expect((await type(root, 'meshwork explain --on tower -- sh build.sh')).stdout).toContain(notice);
+    expect((await type(root, 'meshwork explain --on tower -- sh build.sh')).stdout).toContain(
+      notice,
+    );
     expect(await isPrepared()).toBe(false);
     const { stderr } = await type(root, 'meshwork run --on tower -- sh build.sh');
     expect(stderr.replace(/meshwork: prepared there.*\n/, '')).toBe(`meshwork: ${notice}\nbuilt\n`);
@@ -59,25 +63,37 @@ describe('open files of the calling shell', () => {
     expect(ran).toEqual({ code: 0, stdout, stderr: expect.stringMatching(stderr) });
   });
 
-  it.each(['run --on tower -- cat', 'run --background -- cat', 'run --json -- cat', 'map -- cat {} :::'])(
-    'are refused with a reason: %s',
-    async (words) => {
-      const { code, stderr } = await type(peer.project({}), `meshwork ${words} <(echo one)`);
-      expect([code, stderr]).toEqual([125, expect.stringMatching(/\/dev\/fd\/63.*nothing was run/)]);
-    },
-  );
+  it.each([
+    'run --on tower -- cat',
+    'run --background -- cat',
+    'run --json -- cat',
+    'map -- cat {} :::',
+  ])('are refused with a reason: %s', async (words) => {
+    const { code, stderr } = await type(peer.project({}), `meshwork ${words} <(echo one)`);
+    expect([code, stderr]).toEqual([125, expect.stringMatching(/\/dev\/fd\/63.*nothing was run/)]);
+  });
 });
 
 describe('descriptors that the client shares', () => {
   const areNonBlocking = (pid: number): boolean[] =>
     [0, 1, 2].map((fd) => {
-      const flags = /flags:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'))?.[1] ?? '';
+      const flags =
+        /flags:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'))?.[1] ?? '';
       return (Number.parseInt(flags, 8) & constants.O_NONBLOCK) !== 0;
     });
   const PIPES = 'exec < <(exec cat) > >(exec cat) 2> >(exec cat >&2);';
   const UNBLOCK = `perl -MFcntl -e 'fcntl $_, F_SETFL, O_NONBLOCK for STDIN, STDOUT, STDERR';`;
   const start = (before: string, line: string) => {
-    const words = [process.execPath, CLI, '--home', peer.node('desk').home, 'run', '--local', '--', line];
+    const words = [
+      process.execPath,
+      CLI,
+      '--home',
+      peer.node('desk').home,
+      'run',
+      '--local',
+      '--',
+      line,
+    ];
     return spawn('bash', ['-c', `${before} exec "$@"`, 'bash', ...words], { cwd: '/' });
   };
 
@@ -95,7 +111,11 @@ describe('descriptors that the client shares', () => {
     const flags = areNonBlocking(child.pid ?? 0);
     child.stdin.end();
     const [code] = await once(child, 'close');
-    expect({ flags, code, bytes }).toEqual({ flags: [flag, flag, flag], code: 0, bytes: 5_000_000 });
+    expect({ flags, code, bytes }).toEqual({
+      flags: [flag, flag, flag],
+      code: 0,
+      bytes: 5_000_000,
+    });
   });
 
   it('do not keep the client alive, nor Ctrl-C from working, while nobody writes or reads', async () => {
@@ -112,7 +132,11 @@ describe('descriptors that the client shares', () => {
     ['yes; exit 3', '3'],
   ])('end `%s` with its own code and no complaint when the reader goes', async (line, code) => {
     const typed = `meshwork run --on tower -- '${line}' | head -1; echo "\${PIPESTATUS[0]}"`;
-    expect(await type(peer.project({}), typed)).toEqual({ code: 0, stdout: `y\n${code}\n`, stderr: '' });
+    expect(await type(peer.project({}), typed)).toEqual({
+      code: 0,
+      stdout: `y\n${code}\n`,
+      stderr: '',
+    });
   });
 
   it.runIf(thorough).each([
@@ -123,7 +147,10 @@ describe('descriptors that the client shares', () => {
     ],
   ])('count as an empty stdin if that is %s', async (_kind, before) => {
     const child = start(before, 'echo a; cat');
-    expect(await Promise.all([text(child.stdout), once(child, 'exit')])).toEqual(['a\n', [0, null]]);
+    expect(await Promise.all([text(child.stdout), once(child, 'exit')])).toEqual([
+      'a\n',
+      [0, null],
+    ]);
   });
 
   it.runIf(thorough)('changes come home although the reader has gone', async () => {
@@ -146,6 +173,8 @@ describe.runIf(thorough)('a restart', () => {
       meshwork run --local --cpus 1 -- echo ran
       meshwork status | grep -c '0/1 +1 without a slot'
       meshwork cancel $job >/dev/null`;
-    expect((await type(peer.project({}), line)).stdout).toMatch(/^meshwork: 0\/1 slots here.*\nran\n1\n$/);
+    expect((await type(peer.project({}), line)).stdout).toMatch(
+      /^meshwork: 0\/1 slots here.*\nran\n1\n$/,
+    );
   });
 });

@@ -1,4 +1,12 @@
-import { appendFileSync, cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -56,7 +64,10 @@ afterAll(async () => {
   rmSync(copy, { recursive: true, force: true });
 });
 
-function read({ code, stdout, stderr }: Ran): { readonly code: number | null; readonly checks: readonly Check[] } {
+function read({ code, stdout, stderr }: Ran): {
+  readonly code: number | null;
+  readonly checks: readonly Check[];
+} {
   if (code !== 0 && code !== 1) throw new Error(`doctor ended with ${code}: ${stderr}`);
   const { ok, checks } = JSON.parse(stdout.toString()) as { ok: boolean; checks: readonly Check[] };
   expect([ok, code]).toEqual([checks.every((check) => check.ok), ok ? 0 : 1]);
@@ -66,7 +77,9 @@ function read({ code, stdout, stderr }: Ran): { readonly code: number | null; re
 /** What `doctor` says is wrong, as `node: check: what was found → remedy`. */
 async function faults(node: TestNode, options: RunOptions = {}): Promise<string[]> {
   const { checks } = read(await node.run(['--json', 'doctor'], options));
-  return checks.flatMap((one) => (one.ok ? [] : [`${one.node}: ${one.name}: ${one.found} → ${one.remedy}`]));
+  return checks.flatMap((one) =>
+    one.ok ? [] : [`${one.node}: ${one.name}: ${one.found} → ${one.remedy}`],
+  );
 }
 
 /** A home directory whose login shell runs these lines. */
@@ -78,19 +91,27 @@ function homeWith(name: string, profile: string): string {
 
 const like = (pattern: RegExp): string => expect.stringMatching(pattern) as string;
 
-test.runIf(thorough)('in a mesh of several another admin is advised, which is no fault', async () => {
-  await attic.must(['join', '-'], { input: await desk.token() });
-  await mesh
-    .node('desk')
-    .sees('the other node', ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2);
-  const { checks } = read(await desk.run(['--json', 'doctor']));
-  expect(checks.find(({ name }) => name === 'admins')).toMatchObject({
-    ok: true,
-    remedy: like(/^meshwork promote NODE/),
-  });
-  const found = await faults(desk);
-  expect(found).toContainEqual(like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /));
-});
+test.runIf(thorough)(
+  'in a mesh of several another admin is advised, which is no fault',
+  async () => {
+    await attic.must(['join', '-'], { input: await desk.token() });
+    await mesh
+      .node('desk')
+      .sees(
+        'the other node',
+        ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
+      );
+    const { checks } = read(await desk.run(['--json', 'doctor']));
+    expect(checks.find(({ name }) => name === 'admins')).toMatchObject({
+      ok: true,
+      remedy: like(/^meshwork promote NODE/),
+    });
+    const found = await faults(desk);
+    expect(found).toContainEqual(
+      like(/^attic: clock: is (1 h|59 min .*) ahead of this machine's.* → sudo /),
+    );
+  },
+);
 
 test.runIf(thorough)(
   'limits that are too low, a wrong address and a clock that differs are named where they are',
@@ -102,7 +123,11 @@ test.runIf(thorough)(
       ),
     );
     expect(found).toContainEqual(
-      like(new RegExp(`^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`)),
+      like(
+        new RegExp(
+          `^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`,
+        ),
+      ),
     );
     expect(found).toContainEqual(like(/^desk: clock: .*behind this machine's/));
   },
@@ -111,14 +136,19 @@ test.runIf(thorough)(
 test.runIf(thorough)('a revoked node is told so, and the others are well without it', async () => {
   await laptop.must(['join', '-'], { input: await desk.token(['--admin']) });
   await desk.must(['revoke', 'attic']);
-  const refused = like(/^desk: link: no link.* says that this node was revoked.* → meshwork leave --home /);
+  const refused = like(
+    /^desk: link: no link.* says that this node was revoked.* → meshwork leave --home /,
+  );
   await until('the revoked node finds out', async () =>
     (await faults(attic)).some((one) => refused === one || /was revoked/.test(one)),
   );
   expect(await faults(attic)).toContainEqual(refused);
   await mesh
     .node('laptop')
-    .sees('the other admin', ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2);
+    .sees(
+      'the other admin',
+      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
+    );
   expect(await faults(desk)).toEqual([]);
   const ran = await desk.run(['doctor']);
   expect([ran.code, ran.stdout.toString()]).toEqual([
@@ -148,13 +178,18 @@ test.runIf(thorough).each([
     /^desk: git: is not on the PATH of a login shell \(\/nowhere\)/,
   ],
 ])('%s is the one fault', async (name, profile, env, fault) => {
-  expect(await faults(desk, { env: { HOME: homeWith(name, profile), ...env } })).toEqual([like(fault)]);
+  expect(await faults(desk, { env: { HOME: homeWith(name, profile), ...env } })).toEqual([
+    like(fault),
+  ]);
 });
 
 test.runIf(thorough)('an MCP server that Claude Code cannot start is the one fault', async () => {
   const home = mesh.folder('claude');
   const settle = (command: string): void =>
-    writeFileSync(join(home, '.claude.json'), JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }));
+    writeFileSync(
+      join(home, '.claude.json'),
+      JSON.stringify({ mcpServers: { meshwork: { command, args: ['mcp'] } } }),
+    );
   settle('/nowhere/meshwork');
   const wrong = like(
     /^desk: Claude Code: .*there is no program \/nowhere\/meshwork → claude mcp remove meshwork; claude mcp add /,
@@ -164,14 +199,17 @@ test.runIf(thorough)('an MCP server that Claude Code cannot start is the one fau
   expect(await faults(desk, { env: { HOME: home } })).toEqual([]);
 });
 
-test.runIf(thorough)('a wrong setting is the one fault, while the daemon goes on with what it had', async () => {
-  const file = join(desk.home, 'config.toml');
-  writeFileSync(file, 'slotts = 4\n');
-  expect(await faults(desk)).toEqual([
-    like(/^desk: settings: .*config\.toml: slotts is not a setting; did you mean slots\?/),
-  ]);
-  rmSync(file);
-});
+test.runIf(thorough)(
+  'a wrong setting is the one fault, while the daemon goes on with what it had',
+  async () => {
+    const file = join(desk.home, 'config.toml');
+    writeFileSync(file, 'slotts = 4\n');
+    expect(await faults(desk)).toEqual([
+      like(/^desk: settings: .*config\.toml: slotts is not a setting; did you mean slots\?/),
+    ]);
+    rmSync(file);
+  },
+);
 
 test.runIf(thorough)('a daemon from before the program was replaced is the one fault', async () => {
   appendFileSync(installed, '\n// a new release\n');
@@ -181,30 +219,43 @@ test.runIf(thorough)('a daemon from before the program was replaced is the one f
   await laptop.must(['restart']);
   await mesh
     .node('laptop')
-    .sees('the other admin', ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2);
+    .sees(
+      'the other admin',
+      ({ nodes }) => nodes.filter(({ reachable }) => reachable).length === 2,
+    );
   expect(await faults(laptop)).toEqual([]);
 });
 
-test.runIf(thorough)('a peer that is down is the one fault, with what its address answered', async () => {
-  await laptop.down();
-  const gone = like(/^laptop: link: no link, .*nobody listens at 127\.0\.0\.1:\d+ → on laptop: meshwork up$/);
-  await until('desk has dialled it', async () => (await faults(desk)).some((one) => one.includes('nobody listens')));
-  expect(await faults(desk)).toEqual([gone]);
-  await laptop.up();
-});
+test.runIf(thorough)(
+  'a peer that is down is the one fault, with what its address answered',
+  async () => {
+    await laptop.down();
+    const gone = like(
+      /^laptop: link: no link, .*nobody listens at 127\.0\.0\.1:\d+ → on laptop: meshwork up$/,
+    );
+    await until('desk has dialled it', async () =>
+      (await faults(desk)).some((one) => one.includes('nobody listens')),
+    );
+    expect(await faults(desk)).toEqual([gone]);
+    await laptop.up();
+  },
+);
 
-test.runIf(thorough)('without a daemon that is the fault, and what can be looked at is looked at', async () => {
-  await attic.down();
-  const log = join(attic.home, 'audit.log');
-  writeFileSync(log, readFileSync(log, 'utf8').replace('joined', 'jOined'));
-  const found = await faults(attic);
-  expect(found).toEqual([
-    like(/: daemon: does not run → meshwork up --home /),
-    like(
-      /: audit log: is not whole: audit\.log, line 1 was changed.* → mkdir -p .*audit\.old && mv .* && meshwork restart --home /,
-    ),
-  ]);
-});
+test.runIf(thorough)(
+  'without a daemon that is the fault, and what can be looked at is looked at',
+  async () => {
+    await attic.down();
+    const log = join(attic.home, 'audit.log');
+    writeFileSync(log, readFileSync(log, 'utf8').replace('joined', 'jOined'));
+    const found = await faults(attic);
+    expect(found).toEqual([
+      like(/: daemon: does not run → meshwork up --home /),
+      like(
+        /: audit log: is not whole: audit\.log, line 1 was changed.* → mkdir -p .*audit\.old && mv .* && meshwork restart --home /,
+      ),
+    ]);
+  },
+);
 
 test.runIf(thorough)('a start that failed is told until a later one succeeds', async () => {
   const home = mesh.folder('failed-start');
@@ -224,7 +275,8 @@ test.skipIf(!thorough || lacks('mount namespaces'))(
   'a full disk is named with what is free and what should be',
   async () => {
     const home = mesh.folder('small-disk');
-    const script = 'mount -t tmpfs -o mode=700,size=20m tmpfs "$0" && head -c 19m /dev/zero > "$0/fill"; exec "$@"';
+    const script =
+      'mount -t tmpfs -o mode=700,size=20m tmpfs "$0" && head -c 19m /dev/zero > "$0/fill"; exec "$@"';
     const words = [process.execPath, CLI, '--home', home, '--json', 'doctor'];
     const ran = await startProgram('unshare', [
       '--mount',

@@ -28,7 +28,10 @@ describe.runIf(thorough)('drain', () => {
       expect.stringMatching(/only an admin can drain another node \(admin\); nothing was changed/),
     ]);
     const unknown = await node('admin').run(['drain', 'nobody']);
-    expect([unknown.code, unknown.stderr.toString()]).toEqual([125, expect.stringMatching(/nothing was changed/)]);
+    expect([unknown.code, unknown.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/nothing was changed/),
+    ]);
     expect((await node('desk').status()).nodes.every((row) => !('draining' in row))).toBe(true);
   });
 
@@ -43,10 +46,14 @@ describe.runIf(thorough)('drain', () => {
     const queued = (await node('third').must(words, { cwd: folder })).trim();
 
     const drained = await node('admin').must(['drain', 'desk']);
-    expect((await node('admin').status()).nodes.find(({ name }) => name === 'desk')).toMatchObject({ draining: true });
+    expect((await node('admin').status()).nodes.find(({ name }) => name === 'desk')).toMatchObject({
+      draining: true,
+    });
     expect(drained).toMatch(/^drained desk \(\w{8}\): .*`meshwork undrain desk --home /);
     expect(drained).toMatch(/1 queued job waits, since no other node than desk can take it/);
-    expect(await node('admin').must(['drain', 'desk'])).toMatch(/was drained already: nothing was changed/);
+    expect(await node('admin').must(['drain', 'desk'])).toMatch(
+      /was drained already: nothing was changed/,
+    );
     for (const at of ['admin', 'desk', 'third']) await isDraining('desk', at, true);
     writeFileSync(gate, '');
     expect((await running.done).code).toBe(3);
@@ -55,11 +62,20 @@ describe.runIf(thorough)('drain', () => {
     await node('desk').up();
     for (const at of ['admin', 'desk', 'third']) await isDraining('desk', at, true);
     const refused = await node('admin').run(['run', '--on', 'desk', '--', 'true'], { cwd: folder });
-    expect([refused.code, refused.stderr.toString()]).toEqual([125, expect.stringMatching(/desk: is drained/)]);
+    expect([refused.code, refused.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/desk: is drained/),
+    ]);
     const explained = (at: string) => node(at).must(['explain', '--', 'make'], { cwd: folder });
-    expect(await explained('third')).toMatch(/desk +is drained: .* until its owner or an admin undrains it/);
-    expect(await explained('admin')).toMatch(/desk +is drained: .* until `meshwork undrain desk --home /);
-    expect(await node('desk').must(['run', '--on', 'desk', '--', 'echo own'], { cwd: folder })).toBe('own\n');
+    expect(await explained('third')).toMatch(
+      /desk +is drained: .* until its owner or an admin undrains it/,
+    );
+    expect(await explained('admin')).toMatch(
+      /desk +is drained: .* until `meshwork undrain desk --home /,
+    );
+    expect(
+      await node('desk').must(['run', '--on', 'desk', '--', 'echo own'], { cwd: folder }),
+    ).toBe('own\n');
     expect(await node('third').must(['jobs'])).toMatch(/queued/);
 
     expect(await node('desk').must(['undrain'])).toMatch(/^undrained desk/);

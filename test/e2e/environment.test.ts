@@ -23,7 +23,11 @@ beforeAll(async () => {
 afterAll(() => mesh.stop());
 
 /** What a shell gives its commands after that line. */
-const after = (line: string, words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ran> =>
+const after = (
+  line: string,
+  words: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+): Promise<Ran> =>
   startProgram('bash', ['-c', `${line}\n"$@"`, 'bash', ...words], { cwd: folder, env }).done;
 
 const meshwork = (...words: readonly string[]): string[] => {
@@ -44,20 +48,24 @@ const withoutMeshwork = (ran: Ran): string[] => {
 
 describe('a command that stays here', () => {
   it.runIf(thorough)('gets the whole environment of its shell', async () => {
-    const line = 'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
+    const line =
+      'export API_TOKEN=t FOO="a b" TMPDIR=/tmp; f() { echo f; }; export -f f; unset LOGNAME';
     const local = await after(line, ['env']);
     const ran = await after(line, meshwork('run', '--local', '--', 'env', '--'));
     expect(ran.stderr.toString()).toBe('');
     expect(withoutMeshwork(ran)).toEqual(withoutMeshwork(local));
   });
 
-  it.runIf(thorough)('finds the tools that its shell finds, by shell line and by argv', async () => {
-    const line = 'export PATH="$PWD/bin:$PATH" MODE=fast';
-    for (const words of [['own-tool'], ['own-tool', '--']]) {
-      const ran = await after(line, meshwork('run', '--local', '--', ...words));
-      expect(ran.stdout.toString()).toBe('own tool, fast\n');
-    }
-  });
+  it.runIf(thorough)(
+    'finds the tools that its shell finds, by shell line and by argv',
+    async () => {
+      const line = 'export PATH="$PWD/bin:$PATH" MODE=fast';
+      for (const words of [['own-tool'], ['own-tool', '--']]) {
+        const ran = await after(line, meshwork('run', '--local', '--', ...words));
+        expect(ran.stdout.toString()).toBe('own tool, fast\n');
+      }
+    },
+  );
 
   it('is where its shell is, also behind a link', async () => {
     symlinkSync(folder, `${folder}-link`);
@@ -66,8 +74,12 @@ describe('a command that stays here', () => {
   });
 
   it('finds the daemon of its node', async () => {
-    const inner = meshwork('run', '--local', '--', 'echo inner').filter((word) => word !== '--home');
-    const words = inner.filter((word) => word !== mesh.node('origin').home).map((word) => `'${word}'`);
+    const inner = meshwork('run', '--local', '--', 'echo inner').filter(
+      (word) => word !== '--home',
+    );
+    const words = inner
+      .filter((word) => word !== mesh.node('origin').home)
+      .map((word) => `'${word}'`);
     const ran = await after('', meshwork('run', '--local', '--', words.join(' ')));
     expect(ran.stdout.toString()).toBe('inner\n');
   });
@@ -98,19 +110,29 @@ describe('a command that goes to another node', () => {
     expect(notices).toEqual([]);
   });
 
-  it.runIf(thorough)('gets variables whose names no shell can assign to, but for secrets', async () => {
-    const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
-    const run = (...command: string[]): Promise<Ran> =>
-      after('', ['env', ...sent, 'api.key=hush', ...meshwork('--json', 'run', '--on', 'peer', '--', ...command)]);
-    const ofArgv = documentOf(await run('env', '--'));
-    const ofLine = documentOf(await run('env; false api.key'));
-    for (const { stdout } of [ofArgv, ofLine]) {
-      expect(stdout.split('\n')).toEqual(expect.arrayContaining(sent));
-      expect(stdout).not.toContain('hush');
-    }
-    expect(ofArgv.notices).toEqual([]);
-    expect(ofLine.notices).toEqual([expect.stringMatching(/like secrets: api\.key; .*`env a\.b=VALUE`/)]);
-  });
+  it.runIf(thorough)(
+    'gets variables whose names no shell can assign to, but for secrets',
+    async () => {
+      const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
+      const run = (...command: string[]): Promise<Ran> =>
+        after('', [
+          'env',
+          ...sent,
+          'api.key=hush',
+          ...meshwork('--json', 'run', '--on', 'peer', '--', ...command),
+        ]);
+      const ofArgv = documentOf(await run('env', '--'));
+      const ofLine = documentOf(await run('env; false api.key'));
+      for (const { stdout } of [ofArgv, ofLine]) {
+        expect(stdout.split('\n')).toEqual(expect.arrayContaining(sent));
+        expect(stdout).not.toContain('hush');
+      }
+      expect(ofArgv.notices).toEqual([]);
+      expect(ofLine.notices).toEqual([
+        expect.stringMatching(/like secrets: api\.key; .*`env a\.b=VALUE`/),
+      ]);
+    },
+  );
 
   it.runIf(thorough)(
     "gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get",
@@ -131,7 +153,9 @@ describe('a command that goes to another node', () => {
 
   it.runIf(thorough)('has the home and the PATH of its own login', async () => {
     const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
-    const { stdout } = documentOf(await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'));
+    const { stdout } = documentOf(
+      await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'),
+    );
     expect(stdout).toContain(`${cleanEnv()['HOME']}||\n`);
     expect(stdout).toContain(`/node\n`);
   });
@@ -140,9 +164,9 @@ describe('a command that goes to another node', () => {
     const { stdout, notices } = documentOf(await there('export DATA=/tmp/data', 'echo "[$DATA]"'));
     expect(stdout).toBe('[]\n');
     expect(notices).toEqual([expect.stringContaining('DATA (/tmp/data)')]);
-    expect(documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout).toBe(
-      '/tmp/data\n',
-    );
+    expect(
+      documentOf(await there('export DATA=/tmp/data', 'echo "$DATA"', '--env', 'DATA')).stdout,
+    ).toBe('/tmp/data\n');
   });
 
   it('gets a secret once that is let go, and is told of one that it names and does not get', async () => {
@@ -153,9 +177,14 @@ describe('a command that goes to another node', () => {
     });
     const { notices } = documentOf(await there(line, 'test -n "$API_TOKEN"'));
     expect(notices).toEqual([expect.stringContaining('meshwork secrets send API_TOKEN')]);
-    expect((await after(line, meshwork('secrets'))).stdout.toString()).toContain('not decided  $API_TOKEN');
+    expect((await after(line, meshwork('secrets'))).stdout.toString()).toContain(
+      'not decided  $API_TOKEN',
+    );
     expect((await after('', meshwork('secrets', 'send', 'API_TOKEN'))).code).toBe(0);
-    expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({ stdout: '[hush]\n', notices: [] });
+    expect(documentOf(await there(line, 'echo "[$API_TOKEN]"'))).toMatchObject({
+      stdout: '[hush]\n',
+      notices: [],
+    });
   });
 });
 
@@ -163,10 +192,17 @@ describe('automatic routing', () => {
   interface Explained {
     readonly would_run_on: string;
     readonly route: string;
-    readonly rejected: readonly { readonly name: string; readonly reasons: readonly { readonly text: string }[] }[];
+    readonly rejected: readonly {
+      readonly name: string;
+      readonly reasons: readonly { readonly text: string }[];
+    }[];
   }
   /** With this node overloaded, so that the other one is better wherever it may take the command. */
-  const explained = async (line: string, command: string, ...flags: readonly string[]): Promise<Explained> => {
+  const explained = async (
+    line: string,
+    command: string,
+    ...flags: readonly string[]
+  ): Promise<Explained> => {
     const ran = await after(line, meshwork('--json', 'explain', ...flags, '--', command));
     return JSON.parse(ran.stdout.toString()) as Explained;
   };
@@ -175,7 +211,9 @@ describe('automatic routing', () => {
 
   beforeAll(async () => {
     mesh.node('origin').setFacts({ cpu_percent: 95 });
-    await mesh.node('origin').sees('its own load', ({ nodes }) => nodes.some(({ status }) => status === 'overloaded'));
+    await mesh
+      .node('origin')
+      .sees('its own load', ({ nodes }) => nodes.some(({ status }) => status === 'overloaded'));
   });
 
   it('keeps a command here whose variables name a server of this machine', async () => {
@@ -188,7 +226,10 @@ describe('automatic routing', () => {
     // Both nodes are on this machine, so the port is taken at the peer, too.
     expect(kept.would_run_on).toBe('origin');
     expect(reasons(kept)).toContain(`can't lead its localhost:${port} back`);
-    const named = await after(line, meshwork('--json', 'run', '--on', 'peer', '--', 'echo "$DATABASE_URL"'));
+    const named = await after(
+      line,
+      meshwork('--json', 'run', '--on', 'peer', '--', 'echo "$DATABASE_URL"'),
+    );
     expect(JSON.parse(named.stdout.toString())).toMatchObject({
       stdout: `postgres://me@localhost:${port}/x\n`,
       notices: [expect.stringContaining(`localhost:${port}`)],
@@ -200,7 +241,10 @@ describe('automatic routing', () => {
   it.skipIf(!thorough || lacks('flock'))(
     'keeps a command here that takes a lock, and says so where a node is named',
     async () => {
-      writeFileSync(join(folder, 'Makefile'), 'free:\n\techo flock\nlocked:\n\tflock test.lock true\n');
+      writeFileSync(
+        join(folder, 'Makefile'),
+        'free:\n\techo flock\nlocked:\n\tflock test.lock true\n',
+      );
       writeFileSync(join(folder, 'locked.sh'), 'exec 9>test.lock\nflock 9\nmake free\n');
       const python = `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`;
       for (const command of [
@@ -221,19 +265,24 @@ describe('automatic routing', () => {
     },
   );
 
-  it.runIf(thorough)("compares versions of the tools that the caller's PATH finds, and runs those", async () => {
-    const other = join(folder, '..', 'other-node');
-    mkdirSync(other);
-    writeFileSync(join(other, 'node'), '#!/bin/sh\necho v4.9.1\n');
-    chmodSync(join(other, 'node'), 0o755);
-    const line = `export PATH='${other}':"$PATH"`;
-    const command = 'node --test a.test.mjs';
-    expect(await explained('', command)).toMatchObject({ would_run_on: 'peer' });
-    const kept = await explained(line, command);
-    expect(kept.would_run_on).toBe('origin');
-    expect(reasons(kept)).toContain('instead of 4.9.1');
-    expect((await after(line, meshwork('run', '--', command))).stdout.toString()).toBe('v4.9.1\n');
-  });
+  it.runIf(thorough)(
+    "compares versions of the tools that the caller's PATH finds, and runs those",
+    async () => {
+      const other = join(folder, '..', 'other-node');
+      mkdirSync(other);
+      writeFileSync(join(other, 'node'), '#!/bin/sh\necho v4.9.1\n');
+      chmodSync(join(other, 'node'), 0o755);
+      const line = `export PATH='${other}':"$PATH"`;
+      const command = 'node --test a.test.mjs';
+      expect(await explained('', command)).toMatchObject({ would_run_on: 'peer' });
+      const kept = await explained(line, command);
+      expect(kept.would_run_on).toBe('origin');
+      expect(reasons(kept)).toContain('instead of 4.9.1');
+      expect((await after(line, meshwork('run', '--', command))).stdout.toString()).toBe(
+        'v4.9.1\n',
+      );
+    },
+  );
 
   it('takes what the project brings along for no requirement', async () => {
     const chosen = await explained('export PATH="$PWD/bin:$PATH"', 'make; own-tool');

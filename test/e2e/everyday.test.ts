@@ -15,7 +15,10 @@ let mesh: TestMesh;
 beforeAll(async () => {
   // A virtual environment tells the true version of its Python, so the node must not claim another one.
   const asked = ['-c', 'import platform; print(platform.python_version(), end="")'];
-  const tools = { ...MACHINE_TOOLS, python3: `${execFileSync('python3', asked, { env: { PATH: barePath } })}` };
+  const tools = {
+    ...MACHINE_TOOLS,
+    python3: `${execFileSync('python3', asked, { env: { PATH: barePath } })}`,
+  };
   mesh = await TestMesh.start(['here', 'there'], {
     facts: { here: { tools }, there: { labels: { at: 'there' }, tools } },
     launcherOf: secluded('there'),
@@ -33,7 +36,8 @@ interface Case {
   readonly stdout: string | RegExp;
 }
 
-const hello = (text: string): string => `#include <stdio.h>\nint main(void) { puts("${text}"); return 3; }\n`;
+const hello = (text: string): string =>
+  `#include <stdio.h>\nint main(void) { puts("${text}"); return 3; }\n`;
 /** Express in one file, so that nothing has to be installed for it. */
 const EXPRESS = `'${process.cwd()}/node_modules/.bin/esbuild' '${process.cwd()}/node_modules/express' --bundle --platform=node --log-level=error --outfile=express.js`;
 
@@ -148,7 +152,10 @@ test-%:
   });
 
   /** Runs that many tests, each of which goes on when all have begun: none waits for another one's slot. */
-  async function testAll(count: number, options: readonly string[]): Promise<{ stdout: string; nodes: string[] }> {
+  async function testAll(
+    count: number,
+    options: readonly string[],
+  ): Promise<{ stdout: string; nodes: string[] }> {
     const waiting: Socket[] = [];
     const meeting = createServer((socket) => {
       if (waiting.push(socket) === count) for (const each of waiting) each.end('\n');
@@ -161,7 +168,10 @@ test-%:
     meeting.close();
     const jobs = ran.trim().split('\n');
     const results = jobs.map((job) => JSON.parse(job) as { stdout: string; executed_on: string });
-    return { stdout: results.map(({ stdout }) => stdout).join(''), nodes: results.map((job) => job.executed_on) };
+    return {
+      stdout: results.map(({ stdout }) => stdout).join(''),
+      nodes: results.map((job) => job.executed_on),
+    };
   }
 
   it('builds there, and three tests at once see each new build', async () => {
@@ -188,8 +198,17 @@ test-%:
         ['cat "$PWD/in.txt"', 'three\n'],
         [`cd ${project.root} && make`, 'tr a-z A-Z < in.txt > out.bin\n'],
       ]) {
-        const { document } = await session.call('cluster_bash', { command, requires: ['label:at=there'] });
-        expect(document).toMatchObject({ executed_on: 'there', return_code: 0, stdout, stderr: '', notices: [] });
+        const { document } = await session.call('cluster_bash', {
+          command,
+          requires: ['label:at=there'],
+        });
+        expect(document).toMatchObject({
+          executed_on: 'there',
+          return_code: 0,
+          stdout,
+          stderr: '',
+          notices: [],
+        });
       }
       expect(readFileSync(join(project.root, 'out.bin'), 'utf8')).toBe('THREE\n');
     } finally {

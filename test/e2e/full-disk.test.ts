@@ -33,7 +33,9 @@ describe.runIf(thorough)('a node whose disk is full', () => {
     mesh = await TestMesh.start(['here', 'there'], {
       launcherOf: (root) => ({
         here: after(`${small(`${root}/tight`, '1m')} && touch ${root}/tight/.meshworkignore`),
-        there: after(`${small(`${root}/there/jobs`, '3m')} && ${small(`${root}/there/workspaces/for`, '8m')}`),
+        there: after(
+          `${small(`${root}/there/jobs`, '3m')} && ${small(`${root}/there/workspaces/for`, '8m')}`,
+        ),
       }),
     });
     [project, tight] = [mesh.folder('project'), join(mesh.root, 'tight')];
@@ -44,15 +46,31 @@ describe.runIf(thorough)('a node whose disk is full', () => {
   const there = (line: string, cwd = project): Promise<Ran> =>
     mesh.node('here').run(['run', '--on', 'there', '--', line], { cwd });
   const here = (line: string): string =>
-    execFileSync('nsenter', [`--target=${mesh.node('here').pid}`, '--mount', 'sh', '-c', `cd ${tight}; ${line}`], {
-      encoding: 'utf8',
-    });
+    execFileSync(
+      'nsenter',
+      [`--target=${mesh.node('here').pid}`, '--mount', 'sh', '-c', `cd ${tight}; ${line}`],
+      {
+        encoding: 'utf8',
+      },
+    );
 
   it('passes every byte of output on to who waits for it', async () => {
     const large = await there('head -c 30000000 /dev/zero');
-    expect([large.code, large.stdout.byteLength, large.stderr.toString()]).toEqual([0, 30_000_000, expect.anything()]);
+    expect([large.code, large.stdout.byteLength, large.stderr.toString()]).toEqual([
+      0,
+      30_000_000,
+      expect.anything(),
+    ]);
     const words = Array.from({ length: 20 }, (_, index) => String(index));
-    const map = ['map', '--on', 'there', '--', 'head -c 300000 /dev/zero; echo {}', ':::', ...words];
+    const map = [
+      'map',
+      '--on',
+      'there',
+      '--',
+      'head -c 300000 /dev/zero; echo {}',
+      ':::',
+      ...words,
+    ];
     const many = await mesh.node('here').run(map, { cwd: project });
     const said = many.stdout.toString().replaceAll('\0', '');
     expect([many.code, said]).toEqual([0, words.map((word) => `${word}\n`).join('')]);
@@ -60,9 +78,17 @@ describe.runIf(thorough)('a node whose disk is full', () => {
 
   it('yields to other nodes as an overloaded one does', async () => {
     const { pid, home } = mesh.node('there');
-    execFileSync('nsenter', [`--target=${pid}`, '--mount', 'sh', '-c', `cat /dev/zero > ${home}/jobs/large || true`]);
+    execFileSync('nsenter', [
+      `--target=${pid}`,
+      '--mount',
+      'sh',
+      '-c',
+      `cat /dev/zero > ${home}/jobs/large || true`,
+    ]);
     const statusOfThere = async (): Promise<unknown> => {
-      const status = JSON.parse((await mesh.node('here').run(['status', '--json'])).stdout.toString()) as {
+      const status = JSON.parse(
+        (await mesh.node('here').run(['status', '--json'])).stdout.toString(),
+      ) as {
         nodes: { name: string; status: string }[];
       };
       return status.nodes.find(({ name }) => name === 'there')?.status;
@@ -74,7 +100,9 @@ describe.runIf(thorough)('a node whose disk is full', () => {
   it('says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
     const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`, tight);
     expect([full.code, full.stdout.toString()]).toEqual([125, 'done\n']);
-    expect(full.stderr.toString()).toMatch(/tight has .* free: make room there.*meshwork apply .*\[incomplete\]/);
+    expect(full.stderr.toString()).toMatch(
+      /tight has .* free: make room there.*meshwork apply .*\[incomplete\]/,
+    );
     expect(full.stderr.toString()).toContain('the command ended with exit 0, but ');
     expect(here('ls -A')).toBe('.meshworkignore\n');
     here(`mount -o remount,size=50m ${tight}`);
@@ -145,7 +173,10 @@ describe.runIf(thorough)('a submitter whose MESHWORK_HOME is on a full disk', ()
       cat /dev/zero > ${home}/large || true; ${change}
       mw ${words} 2>&1`;
     const shell = ['--mount', '--propagation', 'private', 'sh', '-c', script];
-    const ran = await startProgram('unshare', shell, { cwd: project, input: await mesh.node('there').token() }).done;
+    const ran = await startProgram('unshare', shell, {
+      cwd: project,
+      input: await mesh.node('there').token(),
+    }).done;
     expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
       code,
       expect.stringMatching(new RegExp(`${home}\\S*: its disk is full: make room there`)),

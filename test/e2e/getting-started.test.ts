@@ -9,9 +9,9 @@ import { thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 
 /** Runs the commands of docs/getting-started.md in an empty home, once for each way to a second node. */
-const BLOCKS = [...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^```sh\n(.*?)^```/gms)].map(
-  ([, block = '']) => block,
-);
+const BLOCKS = [
+  ...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^```sh\n(.*?)^```/gms),
+].map(([, block = '']) => block);
 const [BY_SSH, ON_THIS_MACHINE] = ['meshwork add', '--home ~/tower'];
 /** The nodes keep to loopback. Other tests may overload the machine, and `status` then says so of both. */
 const SETTINGS = {
@@ -27,13 +27,21 @@ async function follow(leftOut: string): Promise<void> {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-start-')));
   const home = join(folder, 'desk');
   mkdirSync(home);
-  const tower = leftOut === BY_SSH ? null : await SshMachine.start(join(folder, 'tower'), { env: SETTINGS });
+  const tower =
+    leftOut === BY_SSH ? null : await SshMachine.start(join(folder, 'tower'), { env: SETTINGS });
   tower?.configure([], 'tower');
-  const env = { ...npmSettings, ...SETTINGS, HOME: home, ...(tower === null ? {} : { PATH: tower.path }) };
+  const env = {
+    ...npmSettings,
+    ...SETTINGS,
+    HOME: home,
+    ...(tower === null ? {} : { PATH: tower.path }),
+  };
   const bash = (script: string) =>
-    startProgram('bash', ['-c', `exec 2>&1\n${script}`], { cwd: home, env, timeoutMs: PAGE_MS_MAX }).done;
+    startProgram('bash', ['-c', `exec 2>&1\n${script}`], { cwd: home, env, timeoutMs: PAGE_MS_MAX })
+      .done;
   onTestFinished(async () => {
-    const other = tower === null ? '~/.local/bin/meshwork --home ~/tower' : "ssh tower '~/.local/bin/meshwork'";
+    const other =
+      tower === null ? '~/.local/bin/meshwork --home ~/tower' : "ssh tower '~/.local/bin/meshwork'";
     await bash(`~/.local/bin/meshwork down; ${other} down`);
     tower?.stop();
     await until('nothing runs there', () => processesAt(folder).length === 0, TREE_GONE_MS_MAX);
@@ -57,4 +65,8 @@ it.skipIf(!thorough || lacks('make', 'cc', 'sshd'))(
   () => follow(ON_THIS_MACHINE),
   PAGE_MS_MAX,
 );
-it.skipIf(lacks('make', 'cc'))('works with a second node on this machine', () => follow(BY_SSH), PAGE_MS_MAX);
+it.skipIf(lacks('make', 'cc'))(
+  'works with a second node on this machine',
+  () => follow(BY_SSH),
+  PAGE_MS_MAX,
+);

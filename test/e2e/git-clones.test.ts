@@ -16,17 +16,25 @@ let project = home;
 let projects = 0;
 
 const here = (line: string): string =>
-  execFileSync('sh', ['-ec', line], { cwd: project, env: cleanEnv(env), encoding: 'utf8', stdio: 'pipe' });
+  execFileSync('sh', ['-ec', line], {
+    cwd: project,
+    env: cleanEnv(env),
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
 
 /** Clones as CMake's FetchContent does: one commit deep, with a detached HEAD. */
 const fetchContent = (tag: string, folder = 'build/_deps/lib-src'): string =>
   `git clone -q --depth 1 --branch ${tag} upstream:lib ${folder}`;
 const CLONE = 'git clone -q upstream:lib ext/lib';
-const FETCHED = 'cd build/_deps/lib-src; git rev-parse --show-prefix; git describe --tags; git status --porcelain';
+const FETCHED =
+  'cd build/_deps/lib-src; git rev-parse --show-prefix; git describe --tags; git status --porcelain';
 
 async function run(line: string, ...flags: string[]): Promise<RunObject> {
   const words = ['run', '--json', '--on', 'n1', ...flags, '--', `set -e; ${line}`];
-  const result = JSON.parse((await mesh.node('desk').run(words, { cwd: project })).stdout.toString()) as RunObject;
+  const result = JSON.parse(
+    (await mesh.node('desk').run(words, { cwd: project })).stdout.toString(),
+  ) as RunObject;
   expect(result, `${line}\n${result.stderr}`).toMatchObject({ return_code: 0 });
   return result;
 }
@@ -38,7 +46,9 @@ function useMesh(options: () => Parameters<typeof TestMesh.start>[1]): void {
   afterAll(() => mesh.stop());
   beforeEach(() => {
     project = mesh.folder(`project-${++projects}`);
-    here("git init -q -b main; printf 'ext\\nbuild\\n' > .gitignore; echo 1 > a; git add .; git commit -qm start");
+    here(
+      "git init -q -b main; printf 'ext\\nbuild\\n' > .gitignore; echo 1 > a; git add .; git commit -qm start",
+    );
   });
 }
 
@@ -54,7 +64,9 @@ afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 async function expectResetToHitTheClone(): Promise<void> {
   here(`${CLONE}; echo edited > a; echo edited > ext/lib/f`);
-  const ran = await run('git -C ext/lib reset -q --hard; git -C ext/lib commit -q --allow-empty -m job');
+  const ran = await run(
+    'git -C ext/lib reset -q --hard; git -C ext/lib commit -q --allow-empty -m job',
+  );
   expect(ran.notices).toEqual([]);
   expect(here('cat a ext/lib/f; git -C ext/lib log --format=%s; git log --format=%s')).toBe(
     'edited\nv2\njob\nv2\nv1\nstart\n',
@@ -64,11 +76,18 @@ async function expectResetToHitTheClone(): Promise<void> {
 describe('between nodes of this release', () => {
   useMesh(() => ({}));
 
-  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home', expectResetToHitTheClone);
+  it(
+    '`git reset --hard` in an ignored clone resets that clone, and its commit comes home',
+    expectResetToHitTheClone,
+  );
 
   it('a repository that a command makes in an ignored folder comes home, also one without files', async () => {
-    await run('git init -q ext/empty; git init -q ext/new; cd ext/new; echo 1 > f; git add f; git commit -qm new');
-    expect(here('cd ext/new; git log --format=%s; git status --porcelain; ls -A ../empty')).toBe('new\n.git\n');
+    await run(
+      'git init -q ext/empty; git init -q ext/new; cd ext/new; echo 1 > f; git add f; git commit -qm new',
+    );
+    expect(here('cd ext/new; git log --format=%s; git status --porcelain; ls -A ../empty')).toBe(
+      'new\n.git\n',
+    );
   });
 
   it("a command's shallow clone follows when commands make it anew and delete it", async () => {
@@ -92,7 +111,9 @@ describe('between nodes of this release', () => {
   it('`rm -rf build` there keeps a commit that was made here, and a later clone takes its place', async () => {
     await run(fetchContent('v1'));
     here('cd build/_deps/lib-src; git branch mine $(git commit-tree -m mine -p HEAD HEAD^{tree})');
-    expect((await run('rm -rf build')).notices.join('\n')).toContain('stays here with all its commits');
+    expect((await run('rm -rf build')).notices.join('\n')).toContain(
+      'stays here with all its commits',
+    );
     await run('test ! -e build');
     await run(fetchContent('v2'));
     expect(here(`${FETCHED}; git log -1 --format=%s mine`)).toBe('\nv2\nmine\n');
@@ -112,19 +133,30 @@ describe('between nodes of this release', () => {
     here(CLONE);
     const { job_id: job } = await run('cd ext/lib; echo job > f; git commit -qam job');
     await mesh.node('desk').must(['undo', job], { cwd: project });
-    expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe('v2\nv2\n');
+    expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe(
+      'v2\nv2\n',
+    );
   });
 
-  it.runIf(thorough)('the commit of a cancelled command comes home with the files of its clone', async () => {
-    here(CLONE);
-    const desk = mesh.node('desk');
-    const line = 'cd ext/lib; echo job > f; git commit -qam job; echo begun; sleep 600';
-    const job = (await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })).trim();
-    await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
-    await desk.must(['cancel', job]);
-    await desk.run(['wait', job]);
-    expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe('job\njob\n');
-  });
+  it.runIf(thorough)(
+    'the commit of a cancelled command comes home with the files of its clone',
+    async () => {
+      here(CLONE);
+      const desk = mesh.node('desk');
+      const line = 'cd ext/lib; echo job > f; git commit -qam job; echo begun; sleep 600';
+      const job = (
+        await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })
+      ).trim();
+      await until('it has begun', async () =>
+        (await desk.run(['logs', job])).stdout.includes('begun'),
+      );
+      await desk.must(['cancel', job]);
+      await desk.run(['wait', job]);
+      expect(here('cd ext/lib; git log -1 --format=%s; git status --porcelain; cat f')).toBe(
+        'job\njob\n',
+      );
+    },
+  );
 
   it.runIf(thorough)('a clone in a folder of dependencies is a repository there, too', async () => {
     here(`echo node_modules >> .gitignore; echo {} > package.json; echo {} > package-lock.json`);
@@ -139,14 +171,20 @@ describe('between nodes of this release', () => {
     expect((await run('git -C ext/moved log -1 --format=%s')).stdout).toBe('v2\n');
   });
 
-  it.runIf(thorough)('a clone stays here with its files if they are left out, and nobody is told', async () => {
-    here(`${CLONE}; echo ext > .meshworkignore`);
-    expect((await run('test ! -e ext')).notices).toEqual([]);
-  });
+  it.runIf(thorough)(
+    'a clone stays here with its files if they are left out, and nobody is told',
+    async () => {
+      here(`${CLONE}; echo ext > .meshworkignore`);
+      expect((await run('test ! -e ext')).notices).toEqual([]);
+    },
+  );
 
   it.each([
     ['.meshworkignore names it', 'echo ext/lib/.git > .meshworkignore'],
-    ['it tracks a withheld secret', 'cd ext/lib; echo KEY=1 > .env; git add .env; git commit -qm key'],
+    [
+      'it tracks a withheld secret',
+      'cd ext/lib; echo KEY=1 > .env; git add .env; git commit -qm key',
+    ],
   ])('each command is told that a .git stays here since %s', async (_, line) => {
     here(`${CLONE}; ${line}`);
     for (const command of ['first', 'second']) {
@@ -158,7 +196,9 @@ describe('between nodes of this release', () => {
   it.runIf(thorough)(
     'the clones beyond 64 are named',
     async () => {
-      const { notices } = await run('for n in $(seq 10 74); do git init -q ext/$n; echo $n > ext/$n/f; done');
+      const { notices } = await run(
+        'for n in $(seq 10 74); do git init -q ext/$n; echo $n > ext/$n/f; done',
+      );
       expect(notices.join('\n')).toContain('the .git of ext/74 stayed on n1');
       expect(here('ls -d ext/*/.git | wc -l').trim()).toBe('64');
     },
@@ -180,7 +220,10 @@ describe.runIf(thorough)('with a node of another platform', () => {
 
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an executor of 1.0.0', () => {
   useMesh(() => ({ builds: { n1: buildAt(FOURTH_RELEASE).cli } }));
-  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home', expectResetToHitTheClone);
+  it(
+    '`git reset --hard` in an ignored clone resets that clone, and its commit comes home',
+    expectResetToHitTheClone,
+  );
 });
 
 describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('with an origin of 1.0.0', () => {

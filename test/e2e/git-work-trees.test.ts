@@ -10,7 +10,9 @@ import { toolFolder } from '../fixtures/real-tools.ts';
 
 const recentGit = toolFolder('git-254');
 const realGit =
-  recentGit === null ? execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim() : `${recentGit}/git`;
+  recentGit === null
+    ? execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim()
+    : `${recentGit}/git`;
 const home = mkdtempSync(join(tmpdir(), 'git-work-trees-'));
 const env = { HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` };
 const FORMATS = recentGit === null ? ['files'] : ['files', 'reftable'];
@@ -57,7 +59,9 @@ function newProject(format = 'files'): string {
 }
 
 async function run(cwd: string, line: string): Promise<RunObject> {
-  const ran = await mesh.node('desk').run(['run', '--json', '--on', 'n1', '--', `set -e; ${line}`], { cwd });
+  const ran = await mesh
+    .node('desk')
+    .run(['run', '--json', '--on', 'n1', '--', `set -e; ${line}`], { cwd });
   const result = JSON.parse(ran.stdout.toString()) as RunObject;
   expect(result, line).toMatchObject({ return_code: 0 });
   return result;
@@ -65,7 +69,10 @@ async function run(cwd: string, line: string): Promise<RunObject> {
 
 it('the stashes and branches of jobs that end at once in three work trees all come home', async () => {
   const project = newProject();
-  sh(project, `${stash('own')}; git worktree add -q ../second-tree; git worktree add -q ../third-tree`);
+  sh(
+    project,
+    `${stash('own')}; git worktree add -q ../second-tree; git worktree add -q ../third-tree`,
+  );
   const trees = [project, join(project, '../second-tree'), join(project, '../third-tree')];
   const names: string[] = [];
   for (const turn of [1, 2, 3]) {
@@ -84,15 +91,23 @@ it('the stashes and branches of jobs that end at once in three work trees all co
   }
 });
 
-it.each(FORMATS)('a stash made here while a round drops another stays, also after `undo` (%s)', async (format) => {
-  const project = newProject(format);
-  sh(project, `${stash('kept')}; ${stash('dropped')}`);
-  const arm = `echo ${project} > ${home}/meddler`;
-  const { job_id: job } = await run(project, `git stash drop -q; ${stash('job')}; git branch job; ${arm}`);
-  expect(sh(project, STASHES)).toBe('job kept meanwhile\n');
-  await mesh.node('desk').must(['undo', job], { cwd: project });
-  expect(sh(project, `${STASHES}; git tag; git branch --list job`)).toBe('dropped kept meanwhile\nmeanwhile\n');
-});
+it.each(FORMATS)(
+  'a stash made here while a round drops another stays, also after `undo` (%s)',
+  async (format) => {
+    const project = newProject(format);
+    sh(project, `${stash('kept')}; ${stash('dropped')}`);
+    const arm = `echo ${project} > ${home}/meddler`;
+    const { job_id: job } = await run(
+      project,
+      `git stash drop -q; ${stash('job')}; git branch job; ${arm}`,
+    );
+    expect(sh(project, STASHES)).toBe('job kept meanwhile\n');
+    await mesh.node('desk').must(['undo', job], { cwd: project });
+    expect(sh(project, `${STASHES}; git tag; git branch --list job`)).toBe(
+      'dropped kept meanwhile\nmeanwhile\n',
+    );
+  },
+);
 
 it('a stash made here stays while a round brings `git stash clear` home', async () => {
   const project = newProject();

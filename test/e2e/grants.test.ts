@@ -16,7 +16,9 @@ const trustOf = (name: string): string => join(node(name).home, 'trust.json');
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['admin', 'laptop', 'guest'], { pair: false });
-  const joined = await node('laptop').must(['join'], { input: await node('admin').token(['--for', '90d']) });
+  const joined = await node('laptop').must(['join'], {
+    input: await node('admin').token(['--for', '90d']),
+  });
   expect(joined).toMatch(/this node is a member until \d{4}-\d\d-\d\d; admins/);
   await node('guest').must(['join', '--submit-only'], { input: await node('admin').token() });
   await mesh.linked();
@@ -45,7 +47,12 @@ async function afterDays(days: number): Promise<void> {
     const others = roster.statements.flatMap(({ statement }) =>
       statement.kind === 'grant' && statement.expires !== undefined ? [] : statement,
     );
-    saveRoster(trustOf(name), roster.meshId, [...others, older.statement], roster.submitOnly === true);
+    saveRoster(
+      trustOf(name),
+      roster.meshId,
+      [...others, older.statement],
+      roster.submitOnly === true,
+    );
   }
   for (const each of mesh.nodes) await each.up();
 }
@@ -53,7 +60,10 @@ async function afterDays(days: number): Promise<void> {
 it.runIf(thorough)('are renewed while an admin is linked', async () => {
   await afterDays(60);
   await mesh.linked();
-  await node('laptop').sees('its new grant', () => (grantOf('laptop').expires ?? 0) > Date.now() + 89 * DAY_MS);
+  await node('laptop').sees(
+    'its new grant',
+    () => (grantOf('laptop').expires ?? 0) > Date.now() + 89 * DAY_MS,
+  );
 });
 
 it.runIf(thorough)(
@@ -72,36 +82,45 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)('a node that joined to submit only takes no jobs, whatever it is granted since', async () => {
-  const { local_node: guest } = await node('guest').status();
-  // The first release kept the decision in the grant alone.
-  await node('guest').down();
-  writeFileSync(trustOf('guest'), readFileSync(trustOf('guest'), 'utf8').replace(/"submit_only": true,/, ''));
-  await node('guest').up();
-  await node('admin').down();
-  const { identity } = await loadOrCreateIdentity(join(node('admin').home, 'identity'), Date.now());
-  const roster = loadRoster(trustOf('admin'));
-  const statements = (roster?.statements ?? []).map(({ statement }) => statement);
-  const own = statements.find(
-    (statement): statement is Grant => statement.kind === 'grant' && statement.node === guest,
-  );
-  if (own === undefined || roster === null) throw new Error('the guest has no grant');
-  const { sig: _, ...grant } = own;
-  const more = signGrant(identity, { ...grant, roles: ['submit', 'run'], at: Date.now() });
-  saveRoster(trustOf('admin'), roster.meshId, [...statements, more.statement], false);
-  await node('admin').up();
-  await mesh.linked();
-  await node('guest').sees(
-    'its new role',
-    ({ nodes }) => String(nodes.find(({ id }) => id === guest)?.['roles']) === 'submit,run',
-  );
-  for (const restarts of [false, true]) {
-    if (restarts) await node('guest').must(['restart']);
+it.runIf(thorough)(
+  'a node that joined to submit only takes no jobs, whatever it is granted since',
+  async () => {
+    const { local_node: guest } = await node('guest').status();
+    // The first release kept the decision in the grant alone.
+    await node('guest').down();
+    writeFileSync(
+      trustOf('guest'),
+      readFileSync(trustOf('guest'), 'utf8').replace(/"submit_only": true,/, ''),
+    );
+    await node('guest').up();
+    await node('admin').down();
+    const { identity } = await loadOrCreateIdentity(
+      join(node('admin').home, 'identity'),
+      Date.now(),
+    );
+    const roster = loadRoster(trustOf('admin'));
+    const statements = (roster?.statements ?? []).map(({ statement }) => statement);
+    const own = statements.find(
+      (statement): statement is Grant => statement.kind === 'grant' && statement.node === guest,
+    );
+    if (own === undefined || roster === null) throw new Error('the guest has no grant');
+    const { sig: _, ...grant } = own;
+    const more = signGrant(identity, { ...grant, roles: ['submit', 'run'], at: Date.now() });
+    saveRoster(trustOf('admin'), roster.meshId, [...statements, more.statement], false);
+    await node('admin').up();
     await mesh.linked();
-    const ran = await node('admin').run(['run', '--on', 'guest', '--', 'true']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([
-      125,
-      expect.stringMatching(/takes no jobs from others.*--submit-only/),
-    ]);
-  }
-});
+    await node('guest').sees(
+      'its new role',
+      ({ nodes }) => String(nodes.find(({ id }) => id === guest)?.['roles']) === 'submit,run',
+    );
+    for (const restarts of [false, true]) {
+      if (restarts) await node('guest').must(['restart']);
+      await mesh.linked();
+      const ran = await node('admin').run(['run', '--on', 'guest', '--', 'true']);
+      expect([ran.code, ran.stderr.toString()]).toEqual([
+        125,
+        expect.stringMatching(/takes no jobs from others.*--submit-only/),
+      ]);
+    }
+  },
+);

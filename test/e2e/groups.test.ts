@@ -45,10 +45,14 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     const folder = mesh.folder(`marks-${projects}`);
     const [gate, log] = [join(folder, 'gate'), join(folder, 'log')];
     const wait = `echo $MESHWORK_JOB_ID > ${folder}/id; until [ -e ${gate} ]; do sleep 0.05; done`;
-    const running = map(`n={}; echo $n >> ${log}; echo out $n; : > $n.made; if [ $n = ${ODD} ]; then ${wait}; fi`);
+    const running = map(
+      `n={}; echo $n >> ${log}; echo out $n; : > $n.made; if [ $n = ${ODD} ]; then ${wait}; fi`,
+    );
     const idOfSlow = () =>
       until('it waits', () =>
-        existsSync(`${folder}/id`) ? /\w{26}/.exec(readFileSync(`${folder}/id`, 'utf8'))?.[0] : undefined,
+        existsSync(`${folder}/id`)
+          ? /\w{26}/.exec(readFileSync(`${folder}/id`, 'utf8'))?.[0]
+          : undefined,
       );
     const ran = (): string[] =>
       readFileSync(log, 'utf8')
@@ -60,7 +64,8 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
 
   it('each with its own end, output, files, record, log and lines in the joblog and the audit log', async () => {
     const joblog = join(mesh.folder('logs'), 'joblog');
-    const line = 'n={}; echo out $n; echo $MESHWORK_JOB_ID >&2; pwd > $n.made; exit $((n % 7 == 0))';
+    const line =
+      'n={}; echo out $n; echo $MESHWORK_JOB_ID >&2; pwd > $n.made; exit $((n % 7 == 0))';
     const { code, stdout } = await map(line, ['--joblog', joblog]).done;
     const lines = linesOf(stdout);
     expect(code).toBe(Math.floor(COUNT / 7));
@@ -86,7 +91,9 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     expect(await mesh.node('peer').must(['logs', '--stream', 'stdout', job])).toBe(own?.stdout);
     expect((await desk().must(['logs', job])).length).toBe(`${own?.stdout}${own?.stderr}`.length);
     expect(await desk().must(['diff', job])).toContain(`${own?.arg}.made`);
-    expect(readFileSync(join(mesh.node('peer').home, 'audit.log'), 'utf8')).toContain(`"command":"n=${own?.arg};`);
+    expect(readFileSync(join(mesh.node('peer').home, 'audit.log'), 'utf8')).toContain(
+      `"command":"n=${own?.arg};`,
+    );
   });
 
   it('and a slow one holds up no other, and can be read and cancelled by its id', async () => {
@@ -96,56 +103,91 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
       'all others are home',
       () => readdirSync(root).filter((name) => name.endsWith('.made')).length >= COUNT - 1,
     );
-    await until('those before it are printed', () => linesOf(running.stdoutSoFar()).length === ODD - 1);
+    await until(
+      'those before it are printed',
+      () => linesOf(running.stdoutSoFar()).length === ODD - 1,
+    );
     expect((await record(job)).command).toContain(`n=${ODD};`);
     expect(await desk().must(['logs', job])).toBe(`out ${ODD}\n`);
     await desk().must(['cancel', job]);
     const lines = linesOf((await running.done).stdout);
-    expect(lines.map(({ reason }) => reason)).toEqual(NUMBERS.map((n) => (Number(n) === ODD ? 'cancelled' : 'exited')));
+    expect(lines.map(({ reason }) => reason)).toEqual(
+      NUMBERS.map((n) => (Number(n) === ODD ? 'cancelled' : 'exited')),
+    );
     expect([ran(), lines[ODD - 1]?.job_id]).toEqual([NUMBERS, job]);
   });
 
-  it.each(['desk', 'peer'])('and each runs once although the daemon of %s crashes', async (name) => {
-    const { running, idOfSlow, ran, open } = mapWithSlow();
-    await idOfSlow();
-    await mesh.node(name).crash();
-    await mesh.node(name).up();
-    open();
-    const { stdout, code } = await running.done;
-    const lines = linesOf(stdout);
-    // A submission that the daemon had not answered may be lost. It is never run twice.
-    const done = lines.filter(({ reason }) => reason === 'exited');
-    expect([lines.length, code, ran()]).toEqual([COUNT, Math.min(101, COUNT - done.length), [...new Set(ran())]]);
-    expect(done.map(({ arg }) => arg)).toEqual(expect.arrayContaining(name === 'peer' ? NUMBERS : [String(ODD)]));
-    for (const { arg, stdout: text, notices } of done) {
-      expect(existsSync(join(root, `${arg}.made`))).toBe(true);
-      if (notices.length === 0) expect(text).toBe(`out ${arg}\n`);
-    }
-    await mesh.linked();
-  });
+  it.each(['desk', 'peer'])(
+    'and each runs once although the daemon of %s crashes',
+    async (name) => {
+      const { running, idOfSlow, ran, open } = mapWithSlow();
+      await idOfSlow();
+      await mesh.node(name).crash();
+      await mesh.node(name).up();
+      open();
+      const { stdout, code } = await running.done;
+      const lines = linesOf(stdout);
+      // A submission that the daemon had not answered may be lost. It is never run twice.
+      const done = lines.filter(({ reason }) => reason === 'exited');
+      expect([lines.length, code, ran()]).toEqual([
+        COUNT,
+        Math.min(101, COUNT - done.length),
+        [...new Set(ran())],
+      ]);
+      expect(done.map(({ arg }) => arg)).toEqual(
+        expect.arrayContaining(name === 'peer' ? NUMBERS : [String(ODD)]),
+      );
+      for (const { arg, stdout: text, notices } of done) {
+        expect(existsSync(join(root, `${arg}.made`))).toBe(true);
+        if (notices.length === 0) expect(text).toBe(`out ${arg}\n`);
+      }
+      await mesh.linked();
+    },
+  );
 
   it('one after the other with -j 1, and none after a failure with --halt', async () => {
     const log = join(mesh.folder('order'), 'log');
-    const { code } = await map(`echo {} >> ${log}; [ {} != ${ODD} ]`, ['-j', '1', '--halt', 'soon,fail=1']).done;
-    expect([code, readFileSync(log, 'utf8').trim().split('\n')]).toEqual([1, NUMBERS.slice(0, ODD)]);
+    const { code } = await map(`echo {} >> ${log}; [ {} != ${ODD} ]`, [
+      '-j',
+      '1',
+      '--halt',
+      'soon,fail=1',
+    ]).done;
+    expect([code, readFileSync(log, 'utf8').trim().split('\n')]).toEqual([
+      1,
+      NUMBERS.slice(0, ODD),
+    ]);
   });
 
   // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and begins at least one.
   it('and one that a client sends is run item by item, each with a record, log and line in the audit log', async () => {
-    const commands = ['a', 'b', 'c'].map((word) => ({ kind: 'line', line: `echo sent-${word}` }) as const);
+    const commands = ['a', 'b', 'c'].map(
+      (word) => ({ kind: 'line', line: `echo sent-${word}` }) as const,
+    );
     const requires = { os: null, arch: null, capabilities: [], cpus: null, memory_bytes: null };
-    const place = { cwd: mesh.folder('sent'), requires, target: { kind: 'node', node: 'peer' } as const };
+    const place = {
+      cwd: mesh.folder('sent'),
+      requires,
+      target: { kind: 'node', node: 'peer' } as const,
+    };
     const plain = { ...PLAIN_JOB, ...place, env: {}, umask: 0o22, timeout_ms: null, stdin: false };
     const runs = new Map<number, RunObject>();
-    const onGroupEvent = (event: GroupEvent): void => void (event.kind === 'item' && runs.set(event.index, event.run));
+    const onGroupEvent = (event: GroupEvent): void =>
+      void (event.kind === 'item' && runs.set(event.index, event.run));
     const io = { stdin: null, onStdout: () => undefined, onStderr: () => undefined, onGroupEvent };
-    const spec = { ...plain, command: { kind: 'line', line: 'true' } as const, group: { commands, halts: false } };
+    const spec = {
+      ...plain,
+      command: { kind: 'line', line: 'true' } as const,
+      group: { commands, halts: false },
+    };
     const whole = await desk().ask((api) => api.submit(spec, io).result);
     const job = runs.get(runs.size - 1)?.job_id ?? '';
     const command = commands[runs.size - 1]?.line ?? '';
     expect(await record(job)).toMatchObject({ group: whole.job_id, command, return_code: 0 });
     expect(`echo ${await desk().must(['logs', job])}`).toBe(`${command}\n`);
-    expect(readFileSync(join(mesh.node('peer').home, 'audit.log'), 'utf8')).toContain(`"command":"${command}"`);
+    expect(readFileSync(join(mesh.node('peer').home, 'audit.log'), 'utf8')).toContain(
+      `"command":"${command}"`,
+    );
   });
 
   it('and only that one is refused which the node denies', async () => {

@@ -6,7 +6,14 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
-import { processesAt, type RunOptions, sleepWords, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import {
+  processesAt,
+  type RunOptions,
+  sleepWords,
+  TestMesh,
+  type TestNode,
+  until,
+} from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -42,7 +49,8 @@ async function typed(words: readonly string[], options: RunOptions) {
   const { code, stdout, stderr } = await desk.run(words, options);
   return { code, stdout: stdout.toString(), stderr: stderr.toString() };
 }
-const there = (line: string, options: RunOptions) => typed(['run', '--on', 'tower', '--', line], options);
+const there = (line: string, options: RunOptions) =>
+  typed(['run', '--on', 'tower', '--', line], options);
 
 const audited = (): unknown[] =>
   readFileSync(join(tower.home, 'audit.log'), 'utf8')
@@ -64,7 +72,10 @@ describe('idle connections at the page', () => {
       server.child.kill('SIGTERM');
       await server.done;
     });
-    const address = await until('the address', () => /^http:\S+(?=\n$)/.exec(server.stdoutSoFar().toString())?.[0]);
+    const address = await until(
+      'the address',
+      () => /^http:\S+(?=\n$)/.exec(server.stdoutSoFar().toString())?.[0],
+    );
     while (idle.length < count) {
       const socket = connect(Number(new URL(address).port), '127.0.0.1');
       idle.push(socket);
@@ -77,7 +88,15 @@ describe('idle connections at the page', () => {
 
 it('answers every request to steer a job when the runner dies, and `attach` ends', async () => {
   const cwd = project({ a: '' });
-  const words = ['run', '--on', 'tower', '--background', '--tty', '--', `echo begun; ${sleepWords()}`];
+  const words = [
+    'run',
+    '--on',
+    'tower',
+    '--background',
+    '--tty',
+    '--',
+    `echo begun; ${sleepWords()}`,
+  ];
   const job = (await desk.must(words, { cwd })).trim();
   const attached = desk.start(['attach', job], { cwd });
   await until('it is attached', () => attached.stdoutSoFar().includes('begun'));
@@ -89,11 +108,15 @@ it('answers every request to steer a job when the runner dies, and `attach` ends
     process.kill(pid, 'SIGSTOP');
     const typing = { act: 'type', typist: 'a', count: 1, keys: btoa('x') } as const;
     const asked = [typing, { act: 'suspend' }, { act: 'leave' }] as const;
-    const steered = Promise.allSettled(asked.map((steering) => api.call('steer', { job, steering })));
+    const steered = Promise.allSettled(
+      asked.map((steering) => api.call('steer', { job, steering })),
+    );
     await api.call('status', {}).finally(() => process.kill(pid, 'SIGKILL'));
     return steered;
   });
-  expect(ends).toMatchObject(Array.from({ length: 3 }, () => ({ reason: { code: 'job_finished' } })));
+  expect(ends).toMatchObject(
+    Array.from({ length: 3 }, () => ({ reason: { code: 'job_finished' } })),
+  );
   expect((await attached.done).code).toBe(125);
 });
 
@@ -113,15 +136,23 @@ describe.runIf(thorough)('exec.deny', () => {
   ])('refuses commands from a pipe: %s %s %s %s %s', async (...words) => {
     const ran = await typed(words, { cwd, input: 'uname\n' });
     expect(ran).toEqual({ code: 125, stdout: '', stderr: expect.stringContaining('exec.deny') });
-    expect(audited().at(-1)).toMatchObject({ event: 'refused', outcome: expect.stringContaining('exec.deny') });
+    expect(audited().at(-1)).toMatchObject({
+      event: 'refused',
+      outcome: expect.stringContaining('exec.deny'),
+    });
   });
 
   it('lets data through, and the audit log says which commands had input', async () => {
-    expect(await there('sh steps.sh', { cwd, input: 'uname\n' })).toMatchObject({ code: 0, stdout: 'uname\n' });
+    expect(await there('sh steps.sh', { cwd, input: 'uname\n' })).toMatchObject({
+      code: 0,
+      stdout: 'uname\n',
+    });
     expect(audited().at(-2)).toMatchObject({ event: 'start', input: 'stdin' });
     expect(await there('sh', { cwd })).toMatchObject({ code: 0 });
     expect(audited().at(-2)).not.toHaveProperty('input');
-    expect(audited()).toContainEqual(expect.objectContaining({ event: 'start', input: 'terminal' }));
+    expect(audited()).toContainEqual(
+      expect.objectContaining({ event: 'start', input: 'terminal' }),
+    );
     await tower.must(['audit', 'verify']);
   });
 });
@@ -141,7 +172,10 @@ describe('exec.timeout_max_s', () => {
       Makefile: 'all:;@echo ran\n',
     });
     const ran = await typed([...words, '--on', 'tower', '--', 'make'], { cwd, input: 'all\n' });
-    expect(ran).toMatchObject({ stdout: '', stderr: expect.stringMatching(/longer than 1.*exec\.timeout_max_s/) });
+    expect(ran).toMatchObject({
+      stdout: '',
+      stderr: expect.stringMatching(/longer than 1.*exec\.timeout_max_s/),
+    });
     expect(execFileSync('ps', ['-eo', 'args'], { encoding: 'utf8' })).not.toContain(sleep);
   });
 });
@@ -157,7 +191,9 @@ it.skipIf(!thorough || lacks('root'))(
     writeFileSync(linked, '');
     const made = 'mkdir -m 700 build; : > build/log; ln build/log build/same';
     expect(await there(`${made}; ln -s ${linked} build/link`, { cwd })).toMatchObject({ code: 0 });
-    const build = execFileSync('find', [join(tower.home, 'workspaces'), '-name', 'build'], { encoding: 'utf8' }).trim();
+    const build = execFileSync('find', [join(tower.home, 'workspaces'), '-name', 'build'], {
+      encoding: 'utf8',
+    }).trim();
     linkSync(cached, join(build, 'cached'));
     const line = 'id -un | tee -a src/a >> build/log && git commit -qam more && cat build/same';
     let users = '';

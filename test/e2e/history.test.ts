@@ -21,7 +21,9 @@ interface Explained {
 
 beforeAll(async () => {
   const facts = { cores: 4, cpu_percent: 1 };
-  mesh = await TestMesh.start(['origin', 'peer'], { facts: { origin: facts, peer: { ...facts, cores: 64 } } });
+  mesh = await TestMesh.start(['origin', 'peer'], {
+    facts: { origin: facts, peer: { ...facts, cores: 64 } },
+  });
   folder = mesh.folder('project');
   writeFileSync(join(folder, 'Makefile'), 'quick:\n\t@true\nfails:\n\t@false\n');
   session = await McpSession.start(origin().home, folder);
@@ -53,7 +55,9 @@ describe.runIf(thorough)('a heavy command', () => {
     expect(explained).toMatchObject({ would_run_on: 'origin', class: 'heavy' });
     const second = await session.call('cluster_bash', { command: "make  'quick'" });
     expect(second.document['executed_on']).toBe('origin');
-    expect(second.document['route']).toMatch(/^here: `make` is heavy, but takes only about \d+ ms, so it stays here/);
+    expect(second.document['route']).toMatch(
+      /^here: `make` is heavy, but takes only about \d+ ms, so it stays here/,
+    );
   });
 
   it('is as new where it only failed, with other words, or in another directory', async () => {
@@ -69,7 +73,13 @@ describe.runIf(thorough)('a heavy command', () => {
     expect(existsSync(path)).toBe(true);
     expect(readFileSync(path, 'utf8')).not.toContain('quick');
     await origin().up();
-    const again = (await origin().json(['explain', '--cwd', folder, '--', 'make quick'])) as Explained;
+    const again = (await origin().json([
+      'explain',
+      '--cwd',
+      folder,
+      '--',
+      'make quick',
+    ])) as Explained;
     expect(again.expected.source).toBe('history');
   });
 });

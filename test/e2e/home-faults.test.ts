@@ -21,7 +21,12 @@ afterEach(async () => {
 async function said(...lines: readonly string[]): Promise<string[]> {
   const mount = 'mkdir -p "$H" && mount -t tmpfs -o mode=700,size=20m tmpfs "$H"';
   const steps = lines.map((line) => `{ ${line}; } 2>&1; echo " → $?"; printf '\\0'`);
-  const script = [`m() { ${process.execPath} ${CLI} --home "$H" "$@"; }`, mount, ...steps, 'umount -l "$H"'].join('\n');
+  const script = [
+    `m() { ${process.execPath} ${CLI} --home "$H" "$@"; }`,
+    mount,
+    ...steps,
+    'umount -l "$H"',
+  ].join('\n');
   const env = { H: home(), MESHWORK_LISTEN: '127.0.0.1:0', MESHWORK_MDNS: 'false' };
   const args = ['--mount', '--propagation', 'private', 'bash', '-c', script];
   const { stdout } = await startProgram('unshare', args, { env, cwd: root }).done;
@@ -30,24 +35,37 @@ async function said(...lines: readonly string[]): Promise<string[]> {
 
 const FILL = 'cat /dev/zero > "$H/fill" 2>/dev/null || true';
 const isFull = (code: number) =>
-  expect.stringMatching(new RegExp(`${home()}[^ ]*: its disk is full: make room there.* → ${code}\n$`, 's')) as string;
+  expect.stringMatching(
+    new RegExp(`${home()}[^ ]*: its disk is full: make room there.* → ${code}\n$`, 's'),
+  ) as string;
 
-it.runIf(soak)('that is a mount point is emptied by a purge, but for what is not of the node', async () => {
-  const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
-  const steps = [
-    within,
-    'm up',
-    'echo mine > "$H/notes"',
-    'm leave --purge',
-    'cd "$H"; echo $(find . -mindepth 1 | sort); cd /',
-  ];
-  const [, , , purged, left] = await said(...steps, 'umount "$H/jobs"');
-  expect(purged).toMatch(/the folder stays: it is a mount point\n → 0/);
-  expect(left).toBe('./jobs ./notes\n → 0\n');
-});
+it.runIf(soak)(
+  'that is a mount point is emptied by a purge, but for what is not of the node',
+  async () => {
+    const within = 'mkdir -m 700 "$H/jobs" && mount -t tmpfs -o mode=700,size=5m tmpfs "$H/jobs"';
+    const steps = [
+      within,
+      'm up',
+      'echo mine > "$H/notes"',
+      'm leave --purge',
+      'cd "$H"; echo $(find . -mindepth 1 | sort); cd /',
+    ];
+    const [, , , purged, left] = await said(...steps, 'umount "$H/jobs"');
+    expect(purged).toMatch(/the folder stays: it is a mount point\n → 0/);
+    expect(left).toBe('./jobs ./notes\n → 0\n');
+  },
+);
 
 it.runIf(thorough)('whose disk is full goes on, says so, and leaves no key behind', async () => {
-  const steps = ['m up', FILL, 'm run --background -- true', 'm restart', 'm leave', 'm status', 'm leave --purge'];
+  const steps = [
+    'm up',
+    FILL,
+    'm run --background -- true',
+    'm restart',
+    'm leave',
+    'm status',
+    'm leave --purge',
+  ];
   const [, , run, restart, leave, status, purged, left] = await said(...steps, 'ls -A "$H"');
   expect([run, restart, leave]).toEqual([isFull(125), isFull(125), isFull(125)]);
   expect(restart).toMatch(/was not restarted and goes on/);
@@ -56,11 +74,22 @@ it.runIf(thorough)('whose disk is full goes on, says so, and leaves no key behin
 });
 
 it.runIf(soak)('whose disk is full starts no daemon, and can be removed without one', async () => {
-  const steps = ['m up', 'm down', FILL, 'm up', 'm up --foreground', 'm leave --purge', 'm leave --purge --force'];
+  const steps = [
+    'm up',
+    'm down',
+    FILL,
+    'm up',
+    'm up --foreground',
+    'm leave --purge',
+    'm leave --purge --force',
+  ];
   const [, , , up, foreground, refused, purged, left] = await said(...steps, 'ls -A "$H"');
   expect([up, foreground, refused]).toEqual([isFull(125), isFull(125), isFull(125)]);
   expect(refused).toMatch(/meshwork leave --purge --force/);
-  expect([purged, left]).toEqual([expect.stringMatching(/no other node could be told.* → 0\n$/s), 'fill\n → 0\n']);
+  expect([purged, left]).toEqual([
+    expect.stringMatching(/no other node could be told.* → 0\n$/s),
+    'fill\n → 0\n',
+  ]);
 });
 
 it.runIf(thorough)("with a file of root's is refused by its name, and what to do", async () => {
@@ -74,13 +103,26 @@ it.runIf(thorough)("with a file of root's is refused by its name, and what to do
     'm leave --purge',
   ];
   const refused = (await said(...steps))[3];
-  expect(refused).toMatch(new RegExp(`${home()}/jobs: this account may not use it.*chown.* → 125`, 's'));
+  expect(refused).toMatch(
+    new RegExp(`${home()}/jobs: this account may not use it.*chown.* → 125`, 's'),
+  );
 });
 
 it('whose disk is full costs entries of the audit log, which `status`, `doctor` and `audit verify` tell', async () => {
-  const steps = ['m up', FILL, 'm run --local -- true', 'm status', 'rm "$H/fill"', 'm status', 'm doctor', 'm audit'];
+  const steps = [
+    'm up',
+    FILL,
+    'm run --local -- true',
+    'm status',
+    'rm "$H/fill"',
+    'm status',
+    'm doctor',
+    'm audit',
+  ];
   const [, , , full, , later, doctor, audit] = await said(...steps, 'm down');
-  expect(full).toMatch(/the audit log cannot be written, and lacks \d+ entr.*its disk is full: make room there/s);
+  expect(full).toMatch(
+    /the audit log cannot be written, and lacks \d+ entr.*its disk is full: make room there/s,
+  );
   expect(later).toMatch(/the audit log lacks \d+ entr.*can be again/s);
   expect(doctor).toMatch(/^! audit log +lacks \d+ entr.*→ meshwork restart --home /ms);
   expect(audit).toMatch(/tells of a gap: \d+ entr.* is whole but for that: .* → 0\n$/s);
@@ -91,7 +133,12 @@ it.each(['500', '0'])(
   async (mode) => {
     const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
     const as = `${other} env HOME="$H" ${process.execPath} ${CLI} --home "$H" doctor`;
-    const steps = ['m up', 'm down', `chown -R 12345 "$H"; chmod 711 "$H/.."; chmod ${mode} "$H"`, as];
+    const steps = [
+      'm up',
+      'm down',
+      `chown -R 12345 "$H"; chmod 711 "$H/.."; chmod ${mode} "$H"`,
+      as,
+    ];
     const found = (await said(...steps))[3];
     expect(found).toMatch(new RegExp(`^! home .*\n +→ chmod u\\+rwX '${home()}'$`, 'm'));
     expect(found).toMatch(/^ {2}disk .* → 1\n$/ms);

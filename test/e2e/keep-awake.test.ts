@@ -14,7 +14,11 @@ const pidFile = join(bin, 'pid');
 
 beforeAll(async () => {
   for (const program of ['systemd-inhibit', 'caffeinate']) {
-    writeScript(join(bin, program), `echo $$ > ${pidFile}.new && mv ${pidFile}.new ${pidFile}`, 'exec cat');
+    writeScript(
+      join(bin, program),
+      `echo $$ > ${pidFile}.new && mv ${pidFile}.new ${pidFile}`,
+      'exec cat',
+    );
   }
   const env = { helper: { PATH: `${bin}:${barePath}` } };
   mesh = await TestMesh.start(['asker', 'helper'], { env });

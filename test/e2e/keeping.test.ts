@@ -13,24 +13,27 @@ beforeAll(async () => {
 });
 afterAll(() => mesh.stop());
 
-it.runIf(thorough)('status --watch waits for a daemon that restarts, says so, and goes on', async () => {
-  const watching = node('desk').start(['--json', 'status', '--watch']);
-  // Whole ones: behind the last line's end is nothing yet.
-  const pids = (): number[] =>
-    watching
-      .stdoutSoFar()
-      .toString()
-      .split('\n')
-      .slice(0, -1)
-      .map((line) => (JSON.parse(line) as StatusJson).daemon_pid);
-  const [first] = await until('a first look', () => (pids().length > 0 ? pids() : null));
-  await node('desk').must(['restart']);
-  await until('a look at the next daemon', () => pids().some((pid) => pid !== first));
-  watching.child.kill('SIGINT');
-  expect((await watching.done).stderr.toString()).toMatch(
-    /^meshwork: the daemon has ended; waiting for the next one.*\n$/,
-  );
-});
+it.runIf(thorough)(
+  'status --watch waits for a daemon that restarts, says so, and goes on',
+  async () => {
+    const watching = node('desk').start(['--json', 'status', '--watch']);
+    // Whole ones: behind the last line's end is nothing yet.
+    const pids = (): number[] =>
+      watching
+        .stdoutSoFar()
+        .toString()
+        .split('\n')
+        .slice(0, -1)
+        .map((line) => (JSON.parse(line) as StatusJson).daemon_pid);
+    const [first] = await until('a first look', () => (pids().length > 0 ? pids() : null));
+    await node('desk').must(['restart']);
+    await until('a look at the next daemon', () => pids().some((pid) => pid !== first));
+    watching.child.kill('SIGINT');
+    expect((await watching.done).stderr.toString()).toMatch(
+      /^meshwork: the daemon has ended; waiting for the next one.*\n$/,
+    );
+  },
+);
 
 it.runIf(thorough)('a revoked node says that it was revoked, and what to do', async () => {
   await node('desk').must(['revoke', 'laptop']);
@@ -59,7 +62,9 @@ it.runIf(thorough)('a daemon that was started for a join that fails ends again',
   const joined = await run(home, ['join'], { input: 'mw1nonsense\n' });
   expect([joined.code, joined.stderr.toString()]).toEqual([
     125,
-    expect.stringMatching(/^started this node's daemon .*\nthe daemon .* has ended again\n.*\[bad_token\]\n$/),
+    expect.stringMatching(
+      /^started this node's daemon .*\nthe daemon .* has ended again\n.*\[bad_token\]\n$/,
+    ),
   ]);
   expect((await run(home, ['status'])).stderr.toString()).toContain('[daemon_not_running]');
 });

@@ -16,7 +16,12 @@ const mesh = new RoundsMesh(['n1'], {
 const wordsOf = (text: string | null): string | null => text?.trim().replaceAll('\n', ' ') ?? null;
 
 /** The node's daemon is killed straight after `cause` has made it give the file that text, or remove it. */
-async function diesAt(name: Name, path: string, text: string | null, cause: () => Promise<unknown>): Promise<void> {
+async function diesAt(
+  name: Name,
+  path: string,
+  text: string | null,
+  cause: () => Promise<unknown>,
+): Promise<void> {
   const node = mesh.node(name);
   const { pid } = node;
   writeFileSync(join(node.home, 'dies-when'), JSON.stringify({ path, text }));
@@ -33,9 +38,20 @@ async function nextCommand(p: PlayedProject): Promise<string> {
 
 describe.runIf(thorough)('the daemon here is killed straight after it placed a file', () => {
   it.each([
-    { what: 'a new file is edited', job: 'seq 5 > f.txt', user: 'sed -i s/2/two/ f.txt', result: '1 two 3 4 5' },
+    {
+      what: 'a new file is edited',
+      job: 'seq 5 > f.txt',
+      user: 'sed -i s/2/two/ f.txt',
+      result: '1 two 3 4 5',
+    },
     { what: 'a new file is deleted', job: 'seq 5 > f.txt', user: 'rm f.txt', result: null },
-    { what: 'a change is reverted', old: '1\n', job: 'seq 5 > t; mv t f.txt', user: 'echo 1 > f.txt', result: '1' },
+    {
+      what: 'a change is reverted',
+      old: '1\n',
+      job: 'seq 5 > t; mv t f.txt',
+      user: 'echo 1 > f.txt',
+      result: '1',
+    },
   ])('$what', async ({ old, job: line, user, result }) => {
     const p = await mesh.project(old === undefined ? {} : { 'f.txt': old });
     const job = await p.start('n1', LIVE);
@@ -63,18 +79,21 @@ describe.runIf(thorough)('the daemon here is killed straight after it placed a f
   });
 });
 
-describe.runIf(thorough)('the peer is killed straight after it placed a line that was appended here', () => {
-  it('keeps the line once, below one that the job inserts', async () => {
-    const p = await mesh.project({ f: 'one\n' });
-    const job = await p.start('n1', LIVE);
-    await diesAt('n1', join(job.folder, 'f'), 'one\nhere\n', () => p.here.only('echo here >> f'));
-    await job.only('sed -i "1a there" f');
-    await mesh.start('n1');
-    const { changes } = await job.end();
-    expect(wordsOf(p.text('f'))).toBe('one there here');
-    expect([...changes.held_back, ...changes.conflicts]).toEqual([]);
-  });
-});
+describe.runIf(thorough)(
+  'the peer is killed straight after it placed a line that was appended here',
+  () => {
+    it('keeps the line once, below one that the job inserts', async () => {
+      const p = await mesh.project({ f: 'one\n' });
+      const job = await p.start('n1', LIVE);
+      await diesAt('n1', join(job.folder, 'f'), 'one\nhere\n', () => p.here.only('echo here >> f'));
+      await job.only('sed -i "1a there" f');
+      await mesh.start('n1');
+      const { changes } = await job.end();
+      expect(wordsOf(p.text('f'))).toBe('one there here');
+      expect([...changes.held_back, ...changes.conflicts]).toEqual([]);
+    });
+  },
+);
 
 describe('MESHWORK_HOME is restored from a backup that was made during a live job', () => {
   /** @returns what restores the home of a node whose daemon is down */
@@ -91,31 +110,35 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     };
   }
 
-  it.runIf(thorough)('here: no line doubles, nothing returns, and the differences are named and wait', async () => {
-    const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
-    const job = await p.start('n1', LIVE);
-    await job.round();
-    const restore = backUp('here');
-    await mesh.mend();
-    await job.only('echo there >> list; echo new > edited; echo made > made');
-    await job.round();
-    await job.end();
-    await mesh.node('here').down();
-    await p.here.only('sed -i "1a here" list; echo old > edited; rm made');
-    restore();
-    await mesh.start('here');
-    const said = await nextCommand(p);
-    const texts = (): unknown[] => ['list', 'edited', 'made'].map((path) => wordsOf(p.text(path)));
-    expect(texts()).toEqual(['one here there', 'old', null]);
-    expect(said).toMatch(/restored from a backup.*edited, list, made/);
-    await p.expectAlike();
-    // The backup knows the job as running, and its daemon first waits for the job's client.
-    await p.cli('wait', job.id);
-    await p.must('apply', /apply (\w+)/.exec(said)?.[1] ?? '');
-    expect(texts()).toEqual(['one there', 'new', 'made']);
-    await p.run('n1', 'echo again > edited');
-    expect(p.text('edited')).toBe('again\n');
-  });
+  it.runIf(thorough)(
+    'here: no line doubles, nothing returns, and the differences are named and wait',
+    async () => {
+      const p = await mesh.project({ list: 'one\n', edited: 'old\n' });
+      const job = await p.start('n1', LIVE);
+      await job.round();
+      const restore = backUp('here');
+      await mesh.mend();
+      await job.only('echo there >> list; echo new > edited; echo made > made');
+      await job.round();
+      await job.end();
+      await mesh.node('here').down();
+      await p.here.only('sed -i "1a here" list; echo old > edited; rm made');
+      restore();
+      await mesh.start('here');
+      const said = await nextCommand(p);
+      const texts = (): unknown[] =>
+        ['list', 'edited', 'made'].map((path) => wordsOf(p.text(path)));
+      expect(texts()).toEqual(['one here there', 'old', null]);
+      expect(said).toMatch(/restored from a backup.*edited, list, made/);
+      await p.expectAlike();
+      // The backup knows the job as running, and its daemon first waits for the job's client.
+      await p.cli('wait', job.id);
+      await p.must('apply', /apply (\w+)/.exec(said)?.[1] ?? '');
+      expect(texts()).toEqual(['one there', 'new', 'made']);
+      await p.run('n1', 'echo again > edited');
+      expect(p.text('edited')).toBe('again\n');
+    },
+  );
 
   it('on the peer: a deleted file does not return', async () => {
     const p = await mesh.project({ edited: 'old\n' });

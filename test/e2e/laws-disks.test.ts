@@ -20,12 +20,17 @@ beforeAll(async () => {
 afterAll(() => mesh.stop());
 
 function project(root: string, setUp: string): string {
-  expect(sh('/', `mkdir -p ${root}; cd ${root}; git init -q; ${setUp}; git add -A; git commit -qm 1`).status).toBe(0);
+  expect(
+    sh('/', `mkdir -p ${root}; cd ${root}; git init -q; ${setUp}; git add -A; git commit -qm 1`)
+      .status,
+  ).toBe(0);
   return root;
 }
 
 async function run(cwd: string, line: string, ...flags: string[]): Promise<RunObject> {
-  const ran = await mesh.node('a').run(['run', '--json', '--on', 'b', ...flags, '--', line], { cwd });
+  const ran = await mesh
+    .node('a')
+    .run(['run', '--json', '--on', 'b', ...flags, '--', line], { cwd });
   return JSON.parse(ran.stdout.toString()) as RunObject;
 }
 
@@ -41,59 +46,87 @@ describe('other disks', () => {
         await driver.done;
       });
       await until('the disk is mounted', () => statSync(disk).dev !== statSync(server).dev);
-      const root = project(join(disk, 'p'), 'echo old > result.csv; : > empty; echo old > replaced');
+      const root = project(
+        join(disk, 'p'),
+        'echo old > result.csv; : > empty; echo old > replaced',
+      );
       await run(root, 'true');
       for (const name of ['result.csv', 'empty', 'replaced']) statSync(join(root, name));
-      sh(join(server, 'p'), 'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced');
-      expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe('new\nfilled\nother\n');
+      sh(
+        join(server, 'p'),
+        'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced',
+      );
+      expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe(
+        'new\nfilled\nother\n',
+      );
     },
   );
 
-  it.skipIf(lacks('a loop device', 'mkfs.ext2'))('serve a project whose listings have no file types', async () => {
-    const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
-    writeFileSync(image, '');
-    truncateSync(image, 16 * MIB);
-    execFileSync('mkfs.ext2', ['-q', '-O', '^filetype', image]);
-    execFileSync('mount', ['-o', 'loop', image, disk]);
-    onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
-    const root = project(join(disk, 'p'), 'mkdir d; echo 1 | tee a c d/é');
-    const ran = await run(root, 'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2');
-    expect([ran.error, ran.stdout, ran.notices]).toEqual([undefined, '1\n', []]);
-    expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
-  });
+  it.skipIf(lacks('a loop device', 'mkfs.ext2'))(
+    'serve a project whose listings have no file types',
+    async () => {
+      const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
+      writeFileSync(image, '');
+      truncateSync(image, 16 * MIB);
+      execFileSync('mkfs.ext2', ['-q', '-O', '^filetype', image]);
+      execFileSync('mount', ['-o', 'loop', image, disk]);
+      onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
+      const root = project(join(disk, 'p'), 'mkdir d; echo 1 | tee a c d/é');
+      const ran = await run(
+        root,
+        'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2',
+      );
+      expect([ran.error, ran.stdout, ran.notices]).toEqual([undefined, '1\n', []]);
+      expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
+    },
+  );
 });
 
 describe('the limit of the shelf', () => {
   /** Beside the contents, a store has a few small records. */
   const STORE_BYTES_MAX = LIMIT_BYTES + MIB / 4;
   async function storeOf(root: string) {
-    const { projects = [] } = (await mesh.node('a').json(['workspaces', '--json'])) as WorkspacesReport;
+    const { projects = [] } = (await mesh
+      .node('a')
+      .json(['workspaces', '--json'])) as WorkspacesReport;
     return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
   }
 
-  it.runIf(thorough)('holds after each round with small files, and `workspaces` shows and frees the room', async () => {
-    const root = project(mesh.folder('small'), 'echo 1 > a');
-    const notices = [];
-    for (let round = 0; round < 5; round++) {
-      notices.push(...(await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done')).notices);
-      expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
-    }
-    expect(notices.join()).toContain('the shelf let go of');
-    const newest = readFileSync(join(root, 'f1'));
-    await mesh.node('a').must(['undo'], { cwd: root });
-    expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
-    expect(await mesh.node('a').must(['workspaces'])).toMatch(/^small-\w+ +[\d.]+ MiB /m);
-    await mesh.node('a').must(['workspaces', 'rm']);
-    expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
-  });
+  it.runIf(thorough)(
+    'holds after each round with small files, and `workspaces` shows and frees the room',
+    async () => {
+      const root = project(mesh.folder('small'), 'echo 1 > a');
+      const notices = [];
+      for (let round = 0; round < 5; round++) {
+        notices.push(
+          ...(await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done'))
+            .notices,
+        );
+        expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
+      }
+      expect(notices.join()).toContain('the shelf let go of');
+      const newest = readFileSync(join(root, 'f1'));
+      await mesh.node('a').must(['undo'], { cwd: root });
+      expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
+      expect(await mesh.node('a').must(['workspaces'])).toMatch(/^small-\w+ +[\d.]+ MiB /m);
+      await mesh.node('a').must(['workspaces', 'rm']);
+      expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
+    },
+  );
 
   it('holds for one changed byte of a larger file, which can be undone and applied', async () => {
     const root = project(mesh.folder('large'), 'echo 1 > a');
     const old = randomBytes(2 * LIMIT_BYTES);
     writeFileSync(join(root, 'data'), old, { flag: 'wx' });
-    const { job_id: job } = await run(root, 'printf xy | dd of=data bs=1 seek=5000000 conv=notrunc');
+    const { job_id: job } = await run(
+      root,
+      'printf xy | dd of=data bs=1 seek=5000000 conv=notrunc',
+    );
     const changed = readFileSync(join(root, 'data'));
-    expect([changed.equals(old), (await storeOf(root)).bytes < STORE_BYTES_MAX]).toEqual([false, true]);
+    expect([changed.equals(old), (await storeOf(root)).bytes < STORE_BYTES_MAX]).toEqual([
+      false,
+      true,
+    ]);
     for (const [verb, wanted] of [
       ['undo', old],
       ['apply', changed],

@@ -32,7 +32,10 @@ git stash list --date=raw --format='%H %gn %ge %gd %gs'; git rev-parse -q --veri
 beforeAll(async () => {
   writeFileSync(join(home, 'git'), GIT, { mode: 0o755 });
   writeFileSync(join(home, '.profile'), `export PATH=${home}:$PATH\n`);
-  writeFileSync(join(home, '.gitconfig'), '[user]\nname = U\nemail = u@example.invalid\n[core]\neditor = true\n');
+  writeFileSync(
+    join(home, '.gitconfig'),
+    '[user]\nname = U\nemail = u@example.invalid\n[core]\neditor = true\n',
+  );
   const env = { HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` };
   mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: env, n1: env } });
   desk = mesh.node('desk');
@@ -50,11 +53,15 @@ function here(line: string): string {
 
 function newProject(flags = ''): void {
   project = mesh.folder(`project-${++projects}`);
-  here(`git init -q -b main ${flags}; for f in a b d e; do echo 1 > $f; done; git add .; git commit -qm start`);
+  here(
+    `git init -q -b main ${flags}; for f in a b d e; do echo 1 > $f; done; git add .; git commit -qm start`,
+  );
 }
 
 async function run(line: string): Promise<RunObject> {
-  const ran = await desk.run(['run', '--json', '--on', 'n1', '--', `set -e; ${line}`], { cwd: project });
+  const ran = await desk.run(['run', '--json', '--on', 'n1', '--', `set -e; ${line}`], {
+    cwd: project,
+  });
   const result = JSON.parse(ran.stdout.toString()) as RunObject;
   expect(result, line).toMatchObject({ return_code: 0 });
   return result;
@@ -64,7 +71,9 @@ async function run(line: string): Promise<RunObject> {
 async function begin(first: string, then = 'true') {
   const gate = join(mesh.root, `gate-${projects}`);
   const line = `${first}; echo begun; until [ -e '${gate}' ]; do sleep 0.05; done; ${then}`;
-  const job = (await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })).trim();
+  const job = (
+    await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })
+  ).trim();
   await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
   const open = (): void => writeFileSync(gate, '');
   const end = async (): Promise<string> => {
@@ -78,26 +87,33 @@ const expectAlike = async (): Promise<void> => expect((await run(STATE)).stdout)
 const COMMITTED = 'git log -1 --format=%s; git status --porcelain; cat b c';
 
 describe.runIf(thorough)('a job that commits and ends during a rebase here', () => {
-  const ENDS = { abort: 'git rebase --abort', continue: 'echo both > a; git add a; git rebase --continue' };
+  const ENDS = {
+    abort: 'git rebase --abort',
+    continue: 'echo both > a; git add a; git rebase --continue',
+  };
 
   it.each([
     ['abort', 'before'],
     ['continue', 'after'],
-  ] as const)('brings commit and files after --%s, if it committed %s the rebase began', async (how, when) => {
-    newProject();
-    here(CLASH);
-    const { job, end } = await (when === 'before' ? begin(COMMIT) : begin('true', COMMIT));
-    here('git rebase side || true');
-    const record = (): string => readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
-    await until('a round has met the rebase', () => record().includes('for a while no files'));
-    expect(await end()).toContain(`apply ${job.slice(0, 14)}`);
-    expect(here('cat b')).toBe('1\n');
-    expect((await desk.run(['apply', job])).code).not.toBe(0);
-    here(ENDS[how]);
-    await desk.must(['apply', job]);
-    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
-    await expectAlike();
-  });
+  ] as const)(
+    'brings commit and files after --%s, if it committed %s the rebase began',
+    async (how, when) => {
+      newProject();
+      here(CLASH);
+      const { job, end } = await (when === 'before' ? begin(COMMIT) : begin('true', COMMIT));
+      here('git rebase side || true');
+      const record = (): string =>
+        readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
+      await until('a round has met the rebase', () => record().includes('for a while no files'));
+      expect(await end()).toContain(`apply ${job.slice(0, 14)}`);
+      expect(here('cat b')).toBe('1\n');
+      expect((await desk.run(['apply', job])).code).not.toBe(0);
+      here(ENDS[how]);
+      await desk.must(['apply', job]);
+      expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+      await expectAlike();
+    },
+  );
 
   it('leaves the tree to the next command, and waits on the shelf', async () => {
     newProject();
@@ -108,22 +124,27 @@ describe.runIf(thorough)('a job that commits and ends during a rebase here', () 
     expect(await run('cat a b')).toMatchObject({ stdout: 'both\n1\n' });
     here(ENDS.continue);
     await desk.must(['apply', job]);
-    expect(here(`${COMMITTED}; git log --format=%s`)).toBe('job\njob\nnew\njob\nmain\nside\nstart\n');
+    expect(here(`${COMMITTED}; git log --format=%s`)).toBe(
+      'job\njob\nnew\njob\nmain\nside\nstart\n',
+    );
     await expectAlike();
   });
 });
 
-it.runIf(thorough)('a commit on another branch keeps its files while git is locked here', async () => {
-  newProject();
-  const { end } = await begin(COMMIT);
-  here('git checkout -qb other; touch .git/index.lock');
-  // The round before a start is a full one, and is not repeated.
-  const next = await begin('true');
-  here('git symbolic-ref HEAD refs/heads/main; rm .git/index.lock');
-  await end();
-  await next.end();
-  expect(here(COMMITTED)).toBe('job\njob\nnew\n');
-});
+it.runIf(thorough)(
+  'a commit on another branch keeps its files while git is locked here',
+  async () => {
+    newProject();
+    const { end } = await begin(COMMIT);
+    here('git checkout -qb other; touch .git/index.lock');
+    // The round before a start is a full one, and is not repeated.
+    const next = await begin('true');
+    here('git symbolic-ref HEAD refs/heads/main; rm .git/index.lock');
+    await end();
+    await next.end();
+    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+  },
+);
 
 describe.runIf(thorough)('`git gc`', () => {
   const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
@@ -132,24 +153,32 @@ describe.runIf(thorough)('`git gc`', () => {
     newProject();
     const { job_id: job } = await run(COMMIT);
     await desk.must(['undo', job]);
-    expect(here(`${GC}; git log --all --format=%s; git for-each-ref refs/meshwork`)).toBe('start\n');
+    expect(here(`${GC}; git log --all --format=%s; git for-each-ref refs/meshwork`)).toBe(
+      'start\n',
+    );
     await desk.must(['apply', job]);
     expect(here(COMMITTED)).toBe('job\njob\nnew\n');
   });
 
-  it.each(['true', 'git pack-refs --all'])('has none after `%s` with the ref of an earlier release', async (line) => {
-    newProject();
-    const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
-    here(`for id in ${kept} HEAD^{tree}; do git update-ref --create-reflog refs/meshwork/shelf $id; done; ${line}`);
-    await run('true');
-    expect(here(`${GC}; git log --format=%s ${kept}`)).toBe('kept\n');
-  });
+  it.each(['true', 'git pack-refs --all'])(
+    'has none after `%s` with the ref of an earlier release',
+    async (line) => {
+      newProject();
+      const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
+      here(
+        `for id in ${kept} HEAD^{tree}; do git update-ref --create-reflog refs/meshwork/shelf $id; done; ${line}`,
+      );
+      await run('true');
+      expect(here(`${GC}; git log --format=%s ${kept}`)).toBe('kept\n');
+    },
+  );
 });
 
 describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
   /** Kills the daemon and its git, which holds the locks that the real one would. */
   async function killAtUpdate(node: TestNode): Promise<string> {
-    const text = (name: string): string => (existsSync(join(home, name)) ? readFileSync(join(home, name), 'utf8') : '');
+    const text = (name: string): string =>
+      existsSync(join(home, name)) ? readFileSync(join(home, name), 'utf8') : '';
     const pid = await until('git is about to move a ref', () => Number(text('stopped')) || null);
     const top = text('stop');
     await node.crash();
@@ -203,54 +232,73 @@ describe.runIf(thorough)('a daemon that is killed while it moves git', () => {
     here('git commit -q --allow-empty -m mine');
     const tree = await killAtUpdate(mesh.node('n1'));
     await mesh.node('n1').up();
-    expect(leftIn(tree).filter((name) => name === 'HEAD.lock' || name.endsWith('main.lock'))).toEqual([]);
+    expect(
+      leftIn(tree).filter((name) => name === 'HEAD.lock' || name.endsWith('main.lock')),
+    ).toEqual([]);
     await end();
     expect(here('git status --porcelain')).toBe(`A  only-${projects}\n`);
     await expectAlike();
   });
 });
 
-describe.skipIf(!thorough || recentGit === null).each(['here', 'there', 'on both sides'])('reftables %s', (where) => {
-  it('carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
-    newProject(where === 'there' ? '' : '--ref-format=reftable');
-    here(`${CLASH}; git tag -a v1 -m v1; for n in 1 2; do echo s$n > d; git stash -q -m s$n; done`);
-    if (where !== 'here') await run('git refs migrate --ref-format=reftable');
-    await expectAlike();
-    const ran = await run(
-      `${COMMIT}; git tag v2; git tag -d v1; git stash drop -q stash@{1}; echo s3 > d; git stash -q -m s3`,
-    );
-    expect(ran.notices).toEqual([]);
-    expect(here(`${COMMITTED}; git tag; git stash list --format=%gs`)).toBe(
-      'job\njob\nnew\nv2\nOn main: s3\nOn main: s2\n',
-    );
-    await desk.must(['undo', ran.job_id]);
-    expect(here('git reflog expire --expire=now HEAD main; git gc -q --prune=now; git stash list --format=%gs')).toBe(
-      'On main: s2\nOn main: s1\n',
-    );
-    await desk.must(['apply', ran.job_id]);
-    await expectAlike();
-    await run('git checkout -qb work; git cherry-pick side || true');
-    expect(here('git branch --show-current; git log -1 --format=%s CHERRY_PICK_HEAD')).toBe('work\nside\n');
-    here('git cherry-pick --abort; git stash clear');
-    await expectAlike();
-    expect((await run('git rev-parse --show-ref-format')).stdout).toBe(where === 'here' ? 'files\n' : 'reftable\n');
-  });
-});
+describe.skipIf(!thorough || recentGit === null).each(['here', 'there', 'on both sides'])(
+  'reftables %s',
+  (where) => {
+    it('carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
+      newProject(where === 'there' ? '' : '--ref-format=reftable');
+      here(
+        `${CLASH}; git tag -a v1 -m v1; for n in 1 2; do echo s$n > d; git stash -q -m s$n; done`,
+      );
+      if (where !== 'here') await run('git refs migrate --ref-format=reftable');
+      await expectAlike();
+      const ran = await run(
+        `${COMMIT}; git tag v2; git tag -d v1; git stash drop -q stash@{1}; echo s3 > d; git stash -q -m s3`,
+      );
+      expect(ran.notices).toEqual([]);
+      expect(here(`${COMMITTED}; git tag; git stash list --format=%gs`)).toBe(
+        'job\njob\nnew\nv2\nOn main: s3\nOn main: s2\n',
+      );
+      await desk.must(['undo', ran.job_id]);
+      expect(
+        here(
+          'git reflog expire --expire=now HEAD main; git gc -q --prune=now; git stash list --format=%gs',
+        ),
+      ).toBe('On main: s2\nOn main: s1\n');
+      await desk.must(['apply', ran.job_id]);
+      await expectAlike();
+      await run('git checkout -qb work; git cherry-pick side || true');
+      expect(here('git branch --show-current; git log -1 --format=%s CHERRY_PICK_HEAD')).toBe(
+        'work\nside\n',
+      );
+      here('git cherry-pick --abort; git stash clear');
+      await expectAlike();
+      expect((await run('git rev-parse --show-ref-format')).stdout).toBe(
+        where === 'here' ? 'files\n' : 'reftable\n',
+      );
+    });
+  },
+);
 
-it.skipIf(!thorough || recentGit === null)('with reftables, a branch of another work tree does not move', async () => {
-  newProject('--ref-format=reftable');
-  const other = join(mesh.root, `other-${projects}`);
-  here(`git worktree add -q ${other} -b taken`);
-  await run(`git checkout -q taken; ${COMMIT}; git checkout -q main`);
-  expect(here('git log --format=%s taken; git log -1 --format=%s taken.n1')).toBe('start\njob\n');
-  project = other;
-  await run(COMMIT);
-  expect(here(`git branch --show-current; ${COMMITTED}`)).toBe('taken\njob\njob\nnew\n');
-});
+it.skipIf(!thorough || recentGit === null)(
+  'with reftables, a branch of another work tree does not move',
+  async () => {
+    newProject('--ref-format=reftable');
+    const other = join(mesh.root, `other-${projects}`);
+    here(`git worktree add -q ${other} -b taken`);
+    await run(`git checkout -q taken; ${COMMIT}; git checkout -q main`);
+    expect(here('git log --format=%s taken; git log -1 --format=%s taken.n1')).toBe('start\njob\n');
+    project = other;
+    await run(COMMIT);
+    expect(here(`git branch --show-current; ${COMMITTED}`)).toBe('taken\njob\njob\nnew\n');
+  },
+);
 
-it.skipIf(recentGit === null)('a repository with reftables and no commit gets its first one', async () => {
-  project = mesh.folder(`project-${++projects}`);
-  here('git init -q -b trunk --ref-format=reftable');
-  await run(`${COMMIT}; mkdir inner; cd inner; git init -q --ref-format=reftable; ${COMMIT}`);
-  expect(here(`git log --format=%s trunk; cd inner; ${COMMITTED}`)).toBe('job\njob\njob\nnew\n');
-});
+it.skipIf(recentGit === null)(
+  'a repository with reftables and no commit gets its first one',
+  async () => {
+    project = mesh.folder(`project-${++projects}`);
+    here('git init -q -b trunk --ref-format=reftable');
+    await run(`${COMMIT}; mkdir inner; cd inner; git init -q --ref-format=reftable; ${COMMIT}`);
+    expect(here(`git log --format=%s trunk; cd inner; ${COMMITTED}`)).toBe('job\njob\njob\nnew\n');
+  },
+);

@@ -12,10 +12,12 @@ const mesh = new RoundsMesh(['n1', 'mac']);
 const LINK_OUT = 'mkdir ../bigdisk; ln -s ../bigdisk results';
 const WRITE_RESULT = 'mkdir -p results/run2; echo 42 > results/run2/score';
 const BUILD = 'mkdir -p out; printf "$MAGIC" > out/program';
-const writeKey = (word: string): string => `printf -- '-----BEGIN PRIVATE KEY-----\\n${word}\\n' > server.key`;
+const writeKey = (word: string): string =>
+  `printf -- '-----BEGIN PRIVATE KEY-----\\n${word}\\n' > server.key`;
 
 const leftPaths = ({ changes }: RunObject): string[] => changes.left_there.map(({ path }) => path);
-const isLink = (p: PlayedProject, path: string): boolean => lstatSync(join(p.root, path)).isSymbolicLink();
+const isLink = (p: PlayedProject, path: string): boolean =>
+  lstatSync(join(p.root, path)).isSymbolicLink();
 
 /** Types the command that the notice about this path advises. */
 async function followAdvice(p: PlayedProject, { notices }: RunObject, path: string): Promise<void> {
@@ -43,7 +45,9 @@ describe('what a command wrote and did not bring home', () => {
   it('is named if it is a new key beside its certificate, and replaces the key here only by its name', async () => {
     const p = await mesh.project({});
     await p.here.only(`${writeKey('old')}; chmod 600 server.key; echo old > server.crt`);
-    const ran = await p.play('n1', `${writeKey('new')}; echo new > server.crt`, { sync: { outputs: ['server.*'] } });
+    const ran = await p.play('n1', `${writeKey('new')}; echo new > server.crt`, {
+      sync: { outputs: ['server.*'] },
+    });
     expect([leftPaths(ran), p.text('server.crt')]).toEqual([['server.key'], 'new\n']);
     expect(p.text('server.key')).toContain('old');
     await followAdvice(p, ran, 'server.key');
@@ -66,7 +70,10 @@ describe('what a command wrote and did not bring home', () => {
   it('is named if it lies where a work tree is here, or is a FIFO, but not if it is a cache', async () => {
     const p = await mesh.project({ '.gitignore': '__pycache__\n' });
     await p.here.only('git worktree add -q side');
-    const ran = await p.play('n1', 'mkdir side __pycache__; echo 1 | tee side/a __pycache__/a.pyc; mkfifo pipe');
+    const ran = await p.play(
+      'n1',
+      'mkdir side __pycache__; echo 1 | tee side/a __pycache__/a.pyc; mkfifo pipe',
+    );
     expect(leftPaths(ran)).toEqual(['side', 'pipe']);
     await followAdvice(p, ran, 'side');
     expect(p.text('n1-side/a')).toBe('1\n');
@@ -74,7 +81,13 @@ describe('what a command wrote and did not bring home', () => {
   });
 
   it('is named although it was unpacked or moved there with old times', async () => {
-    const p = await mesh.project({ '.gitignore': 'out\n', '.meshworkignore': 'kept\n', 'set/a': 'a\n', b: '', c: '' });
+    const p = await mesh.project({
+      '.gitignore': 'out\n',
+      '.meshworkignore': 'kept\n',
+      'set/a': 'a\n',
+      b: '',
+      c: '',
+    });
     const ran = await p.play('mac', `${BUILD}; touch -t 200101010000 out/program`);
     expect(leftPaths(ran)).toEqual(['out']);
     expect(leftPaths(await p.play('mac', 'mkdir kept; mv set kept'))).toEqual(['kept']);
@@ -93,14 +106,22 @@ describe('what a command wrote and did not bring home', () => {
     },
   );
 
-  it.runIf(thorough)('is named if it lies in a folder that is too large to be searched whole', async () => {
-    const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
-    const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
-    await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
-    await p.nextStep();
-    expect((await onNode('true')).notices.join('\n')).toContain('data is left out, and too large to search');
-    expect(leftPaths(await onNode('echo 12 > data/new/a; echo 1 > runs/a'))).toEqual(['data', 'runs']);
-  });
+  it.runIf(thorough)(
+    'is named if it lies in a folder that is too large to be searched whole',
+    async () => {
+      const p = await mesh.project({ '.meshworkignore': 'data\nruns\n' });
+      const onNode = async (line: string): Promise<RunObject> => (await p.submit('n1', line)).ended;
+      await onNode('mkdir -p data/old/more data/new runs; cd data/old; seq 21000 | xargs touch');
+      await p.nextStep();
+      expect((await onNode('true')).notices.join('\n')).toContain(
+        'data is left out, and too large to search',
+      );
+      expect(leftPaths(await onNode('echo 12 > data/new/a; echo 1 > runs/a'))).toEqual([
+        'data',
+        'runs',
+      ]);
+    },
+  );
 
   it.runIf(thorough)('is named if a program there still writes to it', async () => {
     const p = await mesh.project({ '.gitignore': 'state\n' });
@@ -127,7 +148,15 @@ describe('--out', () => {
   it('is refused before anything runs if it names a path below a link that leads out', async () => {
     const p = await mesh.project({});
     await p.here.only(LINK_OUT);
-    const ran = await p.cli('run', '--on', 'n1', '--out', 'results/run2', '--', `echo ran; ${WRITE_RESULT}`);
+    const ran = await p.cli(
+      'run',
+      '--on',
+      'n1',
+      '--out',
+      'results/run2',
+      '--',
+      `echo ran; ${WRITE_RESULT}`,
+    );
     expect([ran.code, ran.stdout, isLink(p, 'results')]).toEqual([125, '', true]);
     expect(ran.stderr).toMatch(/nothing ran:\n.*results is a link that leads out/);
   });
@@ -143,7 +172,8 @@ describe('--out', () => {
 
   it('brings a changed file of equal size and time', async () => {
     const p = await mesh.project({ '.meshworkignore': 'dist\n' });
-    const write = (word: string): string => `mkdir -p dist; echo ${word} > dist/a; touch -t 200101010000 dist/a`;
+    const write = (word: string): string =>
+      `mkdir -p dist; echo ${word} > dist/a; touch -t 200101010000 dist/a`;
     for (const word of ['one', 'two']) {
       await p.play('n1', write(word), { sync: { outputs: ['dist'] } });
       expect(p.text('dist/a')).toBe(`${word}\n`);
@@ -161,7 +191,9 @@ describe('--out', () => {
   it('keeps a way back to a file that had come from a node', async () => {
     const p = await mesh.project({ '.gitignore': 'out\n' });
     await p.play('n1', `${BUILD}; echo first > out/result`);
-    const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, { sync: { outputs: ['out'] } });
+    const { job_id: job } = await p.play('mac', `${BUILD}; echo second > out/result`, {
+      sync: { outputs: ['out'] },
+    });
     expect(p.text('out/result')).toBe('second\n');
     await p.must('undo', job);
     expect(p.text('out/result')).toBe('first\n');
@@ -183,7 +215,10 @@ describe('a link here in the place of a folder there', () => {
     const { job_id: job } = await p.runCancelled('n1', WRITE_RESULT);
     await p.here.only(LINK_OUT);
     expect((await p.cli('apply', job)).code).not.toBe(0);
-    expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([true, false]);
+    expect([isLink(p, 'results'), existsSync(join(p.root, '../bigdisk/run2'))]).toEqual([
+      true,
+      false,
+    ]);
   });
 });
 
@@ -198,21 +233,30 @@ describe('a file that was sent before it was left out', () => {
     expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
     await p.here.only('echo new > data/set');
     const stale = await p.play('n1', 'cat data/set');
-    expect([stale.stdout, stale.notices.join('\n')]).toEqual(['old\n', expect.stringMatching(OUTDATED)]);
+    expect([stale.stdout, stale.notices.join('\n')]).toEqual([
+      'old\n',
+      expect.stringMatching(OUTDATED),
+    ]);
     const sent = await p.play('n1', 'cat data/set', { sync: { include: ['data/set'] } });
-    expect([sent.stdout, sent.notices.join('\n')]).toEqual(['new\n', expect.not.stringMatching(OUTDATED)]);
+    expect([sent.stdout, sent.notices.join('\n')]).toEqual([
+      'new\n',
+      expect.not.stringMatching(OUTDATED),
+    ]);
     await p.here.only('echo newest > data/set');
     expect((await p.play('n1', 'rm data/set')).notices.join('\n')).toMatch(OUTDATED);
     expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
     expect(readFileSync(join(p.root, 'data/set'), 'utf8')).toBe('newest\n');
   });
 
-  it.runIf(thorough)('is not called old once --out has brought what a command made of it', async () => {
-    const p = await mesh.project({});
-    await p.here.only('mkdir data; echo old > data/set');
-    await p.play('n1', 'true');
-    await p.here.only('echo data > .meshworkignore');
-    await p.play('n1', 'echo made > data/set', { sync: { outputs: ['data'] } });
-    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
-  });
+  it.runIf(thorough)(
+    'is not called old once --out has brought what a command made of it',
+    async () => {
+      const p = await mesh.project({});
+      await p.here.only('mkdir data; echo old > data/set');
+      await p.play('n1', 'true');
+      await p.here.only('echo data > .meshworkignore');
+      await p.play('n1', 'echo made > data/set', { sync: { outputs: ['data'] } });
+      expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
+    },
+  );
 });

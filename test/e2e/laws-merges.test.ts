@@ -25,7 +25,10 @@ describe('a list that is new at its path on both sides', () => {
     const job = await p.start('n1');
     await job.only('mv old new; sed -i s/2/two/ new/list.txt');
     await p.here.only('mv old new; sed -i s/6/six/ new/list.txt');
-    expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([[], EDITED.replace('6', 'six')]);
+    expect([(await job.end()).changes.conflicts, p.text('new/list.txt')]).toEqual([
+      [],
+      EDITED.replace('6', 'six'),
+    ]);
   });
 
   it('is a conflict if both sides have made it from a text that no round knows', async () => {
@@ -51,7 +54,9 @@ describe('the same line from two nodes', () => {
 
   it('counts once if git has put it there on both sides', async () => {
     const p = await mesh.project({ 'list.txt': LIST });
-    await p.here.only('git checkout -qb more; echo 7 >> list.txt; git commit -qam more; git checkout -q main');
+    await p.here.only(
+      'git checkout -qb more; echo 7 >> list.txt; git commit -qam more; git checkout -q main',
+    );
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.only('git checkout -q more -- list.txt');
     for (const job of jobs) await job.end();
@@ -63,7 +68,10 @@ describe('the same line from two nodes', () => {
     const jobs = [await p.start('n1'), await p.start('n2')];
     for (const job of jobs) await job.only('echo ok >> results.txt');
     for (const job of jobs) await job.end();
-    expect([p.text('results.txt'), p.notices.join()]).toEqual(['ok\n', expect.stringMatching(/once.* results.txt/)]);
+    expect([p.text('results.txt'), p.notices.join()]).toEqual([
+      'ok\n',
+      expect.stringMatching(/once.* results.txt/),
+    ]);
   });
 });
 
@@ -73,7 +81,10 @@ describe('the words of a command tell whether lines that were also written here'
     ['count once in a file that is written anew', 'seq 7 > list.txt', 'list.txt', `${LIST}7\n`],
   ])('%s', async (_, line, path, expected) => {
     const p = await mesh.project({ 'list.txt': LIST, '.gitignore': '*.log\n' });
-    const { ended } = await p.submit('n1', `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`);
+    const { ended } = await p.submit(
+      'n1',
+      `${line}; echo > wrote.log; until [ -e go ]; do sleep 0.05; done`,
+    );
     await until('the command has written', () => p.text('wrote.log') !== null);
     await p.here.only(`${line}; touch go`);
     expect([(await ended).notices, p.text(path)]).toEqual([[], expected]);
@@ -100,7 +111,10 @@ describe.skipIf(lacks('python3'))(
       const p = await mesh.project(MODULE);
       expect((await p.play('n1', RUN)).stdout).toBe('old\n');
       await p.here.only(EDIT);
-      expect([(await p.play('n1', RUN)).stdout, await p.here.only(RUN)]).toEqual(['new\n', 'new\n']);
+      expect([(await p.play('n1', RUN)).stdout, await p.here.only(RUN)]).toEqual([
+        'new\n',
+        'new\n',
+      ]);
       await p.play('n1', EDIT.replace('old/new', 'new/end'));
       expect(await p.here.only(RUN)).toBe('end\n');
     });
@@ -115,7 +129,10 @@ describe.skipIf(lacks('python3'))(
         const printed = verb === 'undo' ? 'old\n' : 'new\n';
         expect(await p.here.only(RUN)).toBe(printed);
       }
-      expect([new Set(seconds).size, (await p.play('n1', RUN)).stdout]).toEqual([seconds.length, 'old\n']);
+      expect([new Set(seconds).size, (await p.play('n1', RUN)).stdout]).toEqual([
+        seconds.length,
+        'old\n',
+      ]);
     });
   },
 );

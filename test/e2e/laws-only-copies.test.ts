@@ -91,23 +91,41 @@ describe('a tree on a node of the same kind', () => {
     const ignores = 'printf "dist\\nnode_modules\\n__pycache__\\n" > .gitignore';
     const root = nodes.project(`${ignores}; ln -s source link; mkdir old; echo 1 > old/file`);
     shell(root, `echo stashed >> source; ${GIT} stash -q; echo staged > new; git add new`);
-    await nodes.run(root, `echo two >> source; mv old moved; git add -A; ${GIT} commit -qm job; git tag made`);
-    await nodes.run(root, 'for d in dist __pycache__ node_modules; do mkdir $d; echo x > $d/x; done; git gc -q');
+    await nodes.run(
+      root,
+      `echo two >> source; mv old moved; git add -A; ${GIT} commit -qm job; git tag made`,
+    );
+    await nodes.run(
+      root,
+      'for d in dist __pycache__ node_modules; do mkdir $d; echo x > $d/x; done; git gc -q',
+    );
     shell(root, 'echo three >> source; git add source');
     await nodes.run(root, 'true');
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
   it('goes with a left-out target/ beside a Cargo.toml', async () => {
-    const root = nodes.project('echo target | tee .gitignore > .meshworkignore; mkdir crate; touch crate/Cargo.toml');
+    const root = nodes.project(
+      'echo target | tee .gitignore > .meshworkignore; mkdir crate; touch crate/Cargo.toml',
+    );
     await nodes.run(root, 'mkdir crate/target; echo 1 > crate/target/app.d');
     expect(await nodes.cleanUp(root)).toBe('gone');
   });
 
   it.each([
     ['results in a left-out logs/', LEAVES_OUT_LOGS, WRITES_LOG, ['logs']],
-    ['results in a left-out .runs/', 'echo .runs > .meshworkignore', 'mkdir .runs; echo 1 > .runs/a', ['.runs']],
-    ['a left-out file named like scratch', 'echo "*.tmp" > .meshworkignore', 'echo 1 > a.tmp', ['a.tmp']],
+    [
+      'results in a left-out .runs/',
+      'echo .runs > .meshworkignore',
+      'mkdir .runs; echo 1 > .runs/a',
+      ['.runs'],
+    ],
+    [
+      'a left-out file named like scratch',
+      'echo "*.tmp" > .meshworkignore',
+      'echo 1 > a.tmp',
+      ['a.tmp'],
+    ],
     [
       'results in folders that are only named like those of Cargo and Composer',
       'printf "target\\nvendor\\n" | tee .gitignore > .meshworkignore',
@@ -176,7 +194,9 @@ describe('a tree on a node of the same kind', () => {
     shell(root, `git worktree remove --force ${kept}; git worktree remove --force ${spare}`);
     await nodes.run(root, 'true');
     await until('the spare tree is gone', async () => (await nodes.listed(spare)) === undefined);
-    await until('the results are named', async () => (await nodes.listed(kept))?.only_copies?.includes('logs'));
+    await until('the results are named', async () =>
+      (await nodes.listed(kept))?.only_copies?.includes('logs'),
+    );
     const advice = await nodes.there.must(['workspaces']);
     const source = new RegExp(`of ${kept}: .*? cp (\\S+) \\.`).exec(advice)?.[1] ?? advice;
     await nodes.here.must(['cp', source, '.'], { cwd: root });
@@ -190,8 +210,12 @@ describe('a tree on a node of the same kind', () => {
     await nodes.run(wanted, WRITES_LOG, '--clean');
     for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, '--clean');
     expect(existsSync(`${nodes.treeOf(wanted, '2')}/logs/run.txt`)).toBe(true);
-    expect([nodes.treeOf(wanted, '3'), nodes.treeOf(wanted, '4')]).toEqual([expect.any(String), null]);
-    for (const line of [WRITES_LOG, 'echo two > source']) await nodes.run(unwanted, line, '--no-return');
+    expect([nodes.treeOf(wanted, '3'), nodes.treeOf(wanted, '4')]).toEqual([
+      expect.any(String),
+      null,
+    ]);
+    for (const line of [WRITES_LOG, 'echo two > source'])
+      await nodes.run(unwanted, line, '--no-return');
     expect(nodes.treeOf(unwanted, '3')).toBeNull();
     expect(await nodes.cleanUp(unwanted)).toBe('gone');
   });
@@ -216,7 +240,8 @@ describe('a tree on a node of the same kind', () => {
     await nodes.run(spare, 'echo two > source');
     await nodes.there.must(['workspaces']);
     await Promise.all([nodes.here.down(), nodes.there.down()]);
-    for (const root of [kept, spare]) writeFileSync(`${dirname(nodes.treeOf(root) ?? '')}.slot/slot.json`, '{');
+    for (const root of [kept, spare])
+      writeFileSync(`${dirname(nodes.treeOf(root) ?? '')}.slot/slot.json`, '{');
     await nodes.there.up();
     expect([await nodes.cleanUp(kept), await nodes.cleanUp(spare)]).toEqual([['logs'], 'gone']);
     await nodes.here.up();
@@ -240,16 +265,27 @@ describe('a tree on a node of the same kind', () => {
 
 it('a quota removes trees with builds of another platform, and refuses a command rather than delete results', async () => {
   const env = { there: { MESHWORK_WORKSPACES_QUOTA_BYTES: '1MiB' } };
-  const nodes = await TwoNodes.forThisTest({ env, facts: { there: { os: 'darwin', arch: 'arm64' } } });
+  const nodes = await TwoNodes.forThisTest({
+    env,
+    facts: { there: { os: 'darwin', arch: 'arm64' } },
+  });
   const projectOf = (kib: number, setUp: string): string => {
     const root = nodes.project(setUp);
     writeFileSync(join(root, 'data'), randomBytes(kib * KIB));
     return root;
   };
-  const [kept, spare] = [projectOf(350, LEAVES_OUT_LOGS), projectOf(350, 'echo build > .gitignore')];
+  const [kept, spare] = [
+    projectOf(350, LEAVES_OUT_LOGS),
+    projectOf(350, 'echo build > .gitignore'),
+  ];
   await nodes.run(kept, WRITES_LOG);
-  await nodes.run(spare, 'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d');
-  const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], { cwd: projectOf(900, 'true') });
+  await nodes.run(
+    spare,
+    'mkdir build; printf "\\177ELF" > build/app; echo app: source > build/app.d',
+  );
+  const large = await nodes.here.run(['run', '--on', 'there', '--', 'true'], {
+    cwd: projectOf(900, 'true'),
+  });
   expect(large.stderr.toString()).toContain('quota_bytes');
   expect(nodes.treeOf(spare)).toBeNull();
   expect((await nodes.listed(kept))?.only_copies).toEqual(['logs']);
@@ -262,7 +298,9 @@ it('uninstall and leave --purge refuse on both nodes while results lie in a tree
   await nodes.run(spare, 'echo two > source');
   for (const node of [nodes.here, nodes.there]) {
     for (const words of ['uninstall --yes', 'leave --purge'])
-      expect(await refusalOf(node, words)).toContain(`there has the only copy of logs of ${kept}: `);
+      expect(await refusalOf(node, words)).toContain(
+        `there has the only copy of logs of ${kept}: `,
+      );
   }
   const { removes } = (await nodes.there.json(['uninstall', '--dry-run'])) as { removes: string[] };
   expect(removes).toContain(`the copy of here:${kept}, with files that jobs left only here`);
@@ -304,38 +342,52 @@ it.runIf(thorough)(
     const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
     await nodes.run(kept, WRITES_LOG);
     await nodes.run(spare, 'echo two > source');
-    expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain('it has the only copy of logs');
+    expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain(
+      'it has the only copy of logs',
+    );
     expect([nodes.treeOf(kept), nodes.treeOf(spare)]).toEqual([expect.any(String), null]);
   },
 );
 
-describe.runIf(thorough && hasCommit(FOURTH_RELEASE))('a tree without a record of what was agreed', () => {
-  let release: ReturnType<typeof buildAt>;
-  beforeAll(() => {
-    release = buildAt(FOURTH_RELEASE);
-    return release.remove;
-  });
+describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
+  'a tree without a record of what was agreed',
+  () => {
+    let release: ReturnType<typeof buildAt>;
+    beforeAll(() => {
+      release = buildAt(FOURTH_RELEASE);
+      return release.remove;
+    });
 
-  it.each(['here', 'there'])('stays only for its only copies, if it was made while %s ran 1.0.0', async (old) => {
-    const nodes = await TwoNodes.forThisTest({ builds: { [old]: release.cli }, facts: { there: { arch: 'arm64' } } });
-    const kept = nodes.project(LEAVES_OUT_LOGS);
-    const edited = nodes.project();
-    const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
-    await nodes.run(kept, WRITES_LOG);
-    await nodes.run(edited, 'true');
-    const linked = nodes.project('echo results > .gitignore; ln -s /tmp results');
-    await nodes.run(linked, 'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1');
-    const builds =
-      'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
-    await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
-    await nodes.there.down();
-    shell(nodes.treeOf(edited), `echo two > source; ${GIT} commit -qam hand`);
-    nodes.there.install(null);
-    await nodes.there.up();
-    expect(await nodes.cleanUp(spare)).toBe('gone');
-    expect(await nodes.cleanUp(kept)).toContain('logs');
-    expect(await nodes.cleanUp(linked)).toEqual(['results']);
-    expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
-    takeBackEdit(nodes.treeOf(edited));
-  });
-});
+    it.each(['here', 'there'])(
+      'stays only for its only copies, if it was made while %s ran 1.0.0',
+      async (old) => {
+        const nodes = await TwoNodes.forThisTest({
+          builds: { [old]: release.cli },
+          facts: { there: { arch: 'arm64' } },
+        });
+        const kept = nodes.project(LEAVES_OUT_LOGS);
+        const edited = nodes.project();
+        const spare = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
+        await nodes.run(kept, WRITES_LOG);
+        await nodes.run(edited, 'true');
+        const linked = nodes.project('echo results > .gitignore; ln -s /tmp results');
+        await nodes.run(
+          linked,
+          'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1',
+        );
+        const builds =
+          'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
+        await nodes.run(spare, `${builds}; echo two > source; ${GIT} commit -qam job`);
+        await nodes.there.down();
+        shell(nodes.treeOf(edited), `echo two > source; ${GIT} commit -qam hand`);
+        nodes.there.install(null);
+        await nodes.there.up();
+        expect(await nodes.cleanUp(spare)).toBe('gone');
+        expect(await nodes.cleanUp(kept)).toContain('logs');
+        expect(await nodes.cleanUp(linked)).toEqual(['results']);
+        expect(await nodes.cleanUp(edited)).toEqual(['.git', 'source']);
+        takeBackEdit(nodes.treeOf(edited));
+      },
+    );
+  },
+);

@@ -39,14 +39,18 @@ describe('a file that is open in a build folder', () => {
 
       await p.here.only('sed -i s/0/1/ main.c && cmake --build build');
       const broken = await runThere(p, 'build/app');
-      expect([broken.return_code, broken.notices.filter((one) => one.includes('older'))]).toEqual([1, []]);
+      expect([broken.return_code, broken.notices.filter((one) => one.includes('older'))]).toEqual([
+        1,
+        [],
+      ]);
 
       await runThere(p, 'sed -i s/1/7/ main.c && cmake --build build');
       expect(await p.here.only('build/app || echo $?')).toBe('7\n');
     },
   );
 
-  const build = (version: string): string => `mkdir -p build; printf "$MAGIC ${version}" > build/app`;
+  const build = (version: string): string =>
+    `mkdir -p build; printf "$MAGIC ${version}" > build/app`;
 
   it.each([
     ['was changed on both sides', 'build/report', 'echo here > build/report'],
@@ -83,84 +87,101 @@ describe('a starting command', () => {
     const job = await p.start('n1');
     await job.hold('a', '');
     await p.here.only('rm a');
-    expect((await runThere(p, 'true')).notices).toContainEqual(expect.stringMatching(/^a is missing or older on n1/));
+    expect((await runThere(p, 'true')).notices).toContainEqual(
+      expect.stringMatching(/^a is missing or older on n1/),
+    );
   });
 });
 
-describe.skipIf(lacks('python3'))('a file that is written through a mapping, whose descriptor is closed', () => {
-  const WRITER = readFileSync(join(import.meta.dirname, '../fixtures/write-mapped.py'), 'utf8');
-  const SIZES = [
-    ['small', 4096],
-    ['large', 3_000_000],
-  ] as const;
+describe.skipIf(lacks('python3'))(
+  'a file that is written through a mapping, whose descriptor is closed',
+  () => {
+    const WRITER = readFileSync(join(import.meta.dirname, '../fixtures/write-mapped.py'), 'utf8');
+    const SIZES = [
+      ['small', 4096],
+      ['large', 3_000_000],
+    ] as const;
 
-  const projectWith = (bytes: number): Promise<PlayedProject> =>
-    mesh.project({ 'write.py': WRITER, result: '.'.repeat(bytes) });
+    const projectWith = (bytes: number): Promise<PlayedProject> =>
+      mesh.project({ 'write.py': WRITER, result: '.'.repeat(bytes) });
 
-  async function mapResult({ shell }: Place) {
-    await shell.inside('coproc MAP { exec python3 write.py result 3>&-; }; map=$MAP_PID');
-    return {
-      write: async (word: string): Promise<void> => {
-        const { stdout } = await shell.inside(`echo ${word} >&\${MAP[1]}; read -r out <&\${MAP[0]}; printf %s "$out"`);
-        expect(stdout).toBe('written');
-      },
-      end: () => shell.inside('echo quit >&${MAP[1]}; wait $map'),
-    };
-  }
-
-  const startThere = async (p: PlayedProject): Promise<string> => (await runThere(p, 'head -c 4 result')).stdout;
-
-  it.each(SIZES)('goes there as it is now, while it is mapped and afterwards (%s)', async (_, bytes) => {
-    const p = await projectWith(bytes);
-    const mapped = await mapResult(p.here);
-    for (const word of ['1111', '2222', '3333']) {
-      await mapped.write(word);
-      expect(await startThere(p)).toBe(word);
+    async function mapResult({ shell }: Place) {
+      await shell.inside('coproc MAP { exec python3 write.py result 3>&-; }; map=$MAP_PID');
+      return {
+        write: async (word: string): Promise<void> => {
+          const { stdout } = await shell.inside(
+            `echo ${word} >&\${MAP[1]}; read -r out <&\${MAP[0]}; printf %s "$out"`,
+          );
+          expect(stdout).toBe('written');
+        },
+        end: () => shell.inside('echo quit >&${MAP[1]}; wait $map'),
+      };
     }
-    await mapped.write('last');
-    await mapped.end();
-    expect(await startThere(p)).toBe('last');
-  });
 
-  it.each(SIZES)('comes home as the program left it (%s)', async (_, bytes) => {
-    const p = await projectWith(bytes);
-    const job = await p.start('n1', LIVE);
-    const mapped = await mapResult(job);
-    await mapped.write('half');
-    await job.round();
-    expect(p.text('result')?.slice(0, 4)).toBe('....');
-    await mapped.write('full');
-    await mapped.end();
-    await job.end();
-    expect(p.text('result')?.slice(0, 4)).toBe('full');
-  });
+    const startThere = async (p: PlayedProject): Promise<string> =>
+      (await runThere(p, 'head -c 4 result')).stdout;
 
-  it.runIf(thorough).each(SIZES)('is read again after a restart of the daemon (%s)', async (_, bytes) => {
-    const p = await projectWith(bytes);
-    const mapped = await mapResult(p.here);
-    await mapped.write('half');
-    for (let runs = 0; runs < 2; runs++) expect(await startThere(p)).toBe('half');
-    await mapped.write('full');
-    await mapped.end();
-    await mesh.restart('here', 'in order');
-    expect(await startThere(p)).toBe('full');
-  });
-});
+    it.each(SIZES)(
+      'goes there as it is now, while it is mapped and afterwards (%s)',
+      async (_, bytes) => {
+        const p = await projectWith(bytes);
+        const mapped = await mapResult(p.here);
+        for (const word of ['1111', '2222', '3333']) {
+          await mapped.write(word);
+          expect(await startThere(p)).toBe(word);
+        }
+        await mapped.write('last');
+        await mapped.end();
+        expect(await startThere(p)).toBe('last');
+      },
+    );
+
+    it.each(SIZES)('comes home as the program left it (%s)', async (_, bytes) => {
+      const p = await projectWith(bytes);
+      const job = await p.start('n1', LIVE);
+      const mapped = await mapResult(job);
+      await mapped.write('half');
+      await job.round();
+      expect(p.text('result')?.slice(0, 4)).toBe('....');
+      await mapped.write('full');
+      await mapped.end();
+      await job.end();
+      expect(p.text('result')?.slice(0, 4)).toBe('full');
+    });
+
+    it.runIf(thorough).each(SIZES)(
+      'is read again after a restart of the daemon (%s)',
+      async (_, bytes) => {
+        const p = await projectWith(bytes);
+        const mapped = await mapResult(p.here);
+        await mapped.write('half');
+        for (let runs = 0; runs < 2; runs++) expect(await startThere(p)).toBe('half');
+        await mapped.write('full');
+        await mapped.end();
+        await mesh.restart('here', 'in order');
+        expect(await startThere(p)).toBe('full');
+      },
+    );
+  },
+);
 
 describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => {
-  const FILL = 'create table t(x); insert into t select hex(randomblob(200)) from generate_series(1, 3000)';
+  const FILL =
+    'create table t(x); insert into t select hex(randomblob(200)) from generate_series(1, 3000)';
   const CHANGE = `sqlite3 store 'delete from t where rowid > 100; vacuum'`;
 
   /** Begins a transaction in a reader that keeps little in memory. @returns what asks it for the rows and the health */
   async function beginReading({ shell }: Place, file: string): Promise<() => Promise<string>> {
     await shell.inside(`coproc DB { exec sqlite3 -readonly ${file} 2>&1 3>&-; }`);
     const ask = async (sql: string): Promise<string> =>
-      (await shell.inside(`echo '${sql}' >&\${DB[1]}; read -r out <&\${DB[0]}; printf %s "$out"`)).stdout;
+      (await shell.inside(`echo '${sql}' >&\${DB[1]}; read -r out <&\${DB[0]}; printf %s "$out"`))
+        .stdout;
     expect(await ask('pragma cache_size = 1; begin; select rowid from t limit 1;')).toBe('1');
     return () => ask('select count(*), (select * from pragma_integrity_check) from t;');
   }
 
-  const rowsOf = async (place: Place): Promise<string> => place.only(`sqlite3 store 'select count(*) from t'`);
+  const rowsOf = async (place: Place): Promise<string> =>
+    place.only(`sqlite3 store 'select count(*) from t'`);
 
   it.each([
     ['a source', ''],
@@ -186,7 +207,9 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
 
   it('waits for a reader that shares its -shm, also in a build folder', async () => {
     const p = await mesh.project({ '.gitignore': 'build/\n' });
-    await p.here.only(`mkdir build; cd build; printf "$MAGIC" > app; sqlite3 store 'pragma journal_mode=wal; ${FILL}'`);
+    await p.here.only(
+      `mkdir build; cd build; printf "$MAGIC" > app; sqlite3 store 'pragma journal_mode=wal; ${FILL}'`,
+    );
     await runThere(p, 'true');
     const read = await beginReading(p.here, 'build/store');
     const { changes } = await runThere(p, `cd build; ${CHANGE}`);
@@ -200,6 +223,9 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     const reader = openSync(join(p.root, 'table'), 'r');
     onTestFinished(() => closeSync(reader));
     await runThere(p, 'printf new | dd of=table bs=1 seek=8 conv=notrunc status=none');
-    expect([readFileSync(reader, 'latin1'), p.text('table')]).toEqual(['HEAD\0\0\0\0old', 'HEAD\0\0\0\0new']);
+    expect([readFileSync(reader, 'latin1'), p.text('table')]).toEqual([
+      'HEAD\0\0\0\0old',
+      'HEAD\0\0\0\0new',
+    ]);
   });
 });

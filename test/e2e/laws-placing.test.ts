@@ -6,7 +6,12 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { folderOnOtherDisk } from '../fixtures/other-disk.ts';
-import { LIVE, type Place, type PlayedProject, type ProjectFiles } from '../fixtures/played-project.ts';
+import {
+  LIVE,
+  type Place,
+  type PlayedProject,
+  type ProjectFiles,
+} from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { STEP_MS_MAX } from '../fixtures/step-shell.ts';
@@ -18,7 +23,13 @@ const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
 
 describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', () => {
   it('gets every kind of change back, and `undo` takes them back', async () => {
-    const p = await projectOnOtherDisk({ '.gitignore': 'out/\n', a: 'a\n', b: 'b\n', gone: 'x\n', 'out/o': 'o\n' });
+    const p = await projectOnOtherDisk({
+      '.gitignore': 'out/\n',
+      a: 'a\n',
+      b: 'b\n',
+      gone: 'x\n',
+      'out/o': 'o\n',
+    });
     await p.run('n1', 'echo edited > a');
     expect(p.text('a')).toBe('edited\n');
     const { job_id: job } = await p.run(
@@ -27,7 +38,12 @@ describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', 
     );
     await p.expectOneFolder();
     await p.moveSet('undo', job);
-    expect(['a', 'b', 'gone', 'new'].map((path) => p.text(path))).toEqual(['edited\n', 'b\n', 'x\n', null]);
+    expect(['a', 'b', 'gone', 'new'].map((path) => p.text(path))).toEqual([
+      'edited\n',
+      'b\n',
+      'x\n',
+      null,
+    ]);
     expect(await p.here.only('find . -name ".meshwork-*"')).toBe('');
   });
 
@@ -42,9 +58,12 @@ describe.runIf(thorough)('a project on another file system than MESHWORK_HOME', 
 describe('the only copy of a file', () => {
   it('is on the shelf before `--out` replaces it in a build folder', async () => {
     const p = await mesh.project({ '.gitignore': 'out/\n' });
-    const build = (result: string): string => `mkdir -p out; printf "$MAGIC" > out/sim; echo ${result} > out/result`;
+    const build = (result: string): string =>
+      `mkdir -p out; printf "$MAGIC" > out/sim; echo ${result} > out/result`;
     await p.here.only(build('mine'));
-    const { job_id: job } = await p.run('mac', build('theirs'), { sync: { outputs: ['out/result'] } });
+    const { job_id: job } = await p.run('mac', build('theirs'), {
+      sync: { outputs: ['out/result'] },
+    });
     expect(p.text('out/result')).toBe('theirs\n');
     await p.moveSet('undo', job);
     expect(p.text('out/result')).toBe('mine\n');
@@ -76,7 +95,11 @@ describe('a change arrives as the kind of change that it was', () => {
 
   async function project(): Promise<PlayedProject> {
     const files = Object.fromEntries(PATHS.map((path) => [path, 'the old text\n']));
-    const p = await mesh.project({ ...files, '.gitignore': 'out/\n', large: 'a line\n'.repeat(500_000) });
+    const p = await mesh.project({
+      ...files,
+      '.gitignore': 'out/\n',
+      large: 'a line\n'.repeat(500_000),
+    });
     for (const node of ['n1', 'n2'] as const) await p.run(node, 'true');
     return p;
   }
@@ -107,19 +130,28 @@ describe('a change arrives as the kind of change that it was', () => {
     for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
   });
 
-  it.runIf(thorough)('but not through a hard link from outside, nor into a program that runs', async () => {
-    const p = await mesh.project({ linked: 'old\n' });
-    await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
-    await p.run('n1', 'true');
-    const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
-    onTestFinished(() => void process.kill(Number(pid)));
-    await p.run('n1', 'echo new > linked; echo text > sleep');
-    expect(['linked', '../outside', 'sleep'].map((path) => p.text(path))).toEqual(['new\n', 'old\n', 'text\n']);
-  });
+  it.runIf(thorough)(
+    'but not through a hard link from outside, nor into a program that runs',
+    async () => {
+      const p = await mesh.project({ linked: 'old\n' });
+      await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
+      await p.run('n1', 'true');
+      const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
+      onTestFinished(() => void process.kill(Number(pid)));
+      await p.run('n1', 'echo new > linked; echo text > sleep');
+      expect(['linked', '../outside', 'sleep'].map((path) => p.text(path))).toEqual([
+        'new\n',
+        'old\n',
+        'text\n',
+      ]);
+    },
+  );
 
   /** Starts a program in the background. @returns what waits until it has printed a text */
   async function follow(place: Place, line: string): Promise<(text: string) => Promise<unknown>> {
-    const [output, pid] = (await place.only(`f=$(mktemp); ${line} > $f 2>&1 & echo $f $!`)).trim().split(' ');
+    const [output, pid] = (await place.only(`f=$(mktemp); ${line} > $f 2>&1 & echo $f $!`))
+      .trim()
+      .split(' ');
     const printed = (): Promise<string> => place.only(`cat ${output}`);
     if (place.name === 'here') onTestFinished(() => void process.kill(Number(pid)));
     return (text) => expect.poll(printed).toContain(text);
@@ -162,7 +194,10 @@ describe.runIf(thorough)('a write in place that is cut off is taken back', () =>
     if (victim === 'n1') await p.here.only(line);
     const { ended } = await p.submit('n1', victim === 'here' ? line : 'true');
     const over = Promise.allSettled([ended]);
-    for (const untilMs = Date.now() + STEP_MS_MAX; statSync(written).size === 6 && Date.now() < untilMs;)
+    for (
+      const untilMs = Date.now() + STEP_MS_MAX;
+      statSync(written).size === 6 && Date.now() < untilMs;
+    )
       await setImmediate();
     await mesh.restart(victim, 'killed');
     await over;
@@ -170,11 +205,14 @@ describe.runIf(thorough)('a write in place that is cut off is taken back', () =>
     const sum = `(echo ${path === 'data' ? 'FIRST' : 'first'}; seq 4000000) | cksum`;
     for (const folder of [p.root, p.treeOn('n1')])
       expect((await p.inFolder(folder, `cksum < ${path}`)).stdout).toBe(await p.here.only(sum));
-    expect(p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back])).toEqual([]);
+    expect(
+      p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back]),
+    ).toEqual([]);
   });
 
   it('when the disk fills', async () => {
-    const small = (folder: string): string => `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
+    const small = (folder: string): string =>
+      `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
     const trees = (root: string): string => join(root, 'there/workspaces/for');
     const unshare = ['unshare', '--mount', '--propagation', 'private', 'sh', '-c'];
     const own = await TestMesh.start(['here', 'there'], {
@@ -183,11 +221,15 @@ describe.runIf(thorough)('a write in place that is cut off is taken back', () =>
     onTestFinished(() => own.stop());
     const cwd = own.folder('project');
     const there = async (line: string): Promise<[number | null, string]> => {
-      const { code, stdout } = await own.node('here').run(['run', '--on', 'there', '--', line], { cwd });
+      const { code, stdout } = await own
+        .node('here')
+        .run(['run', '--on', 'there', '--', line], { cwd });
       return [code, stdout.toString()];
     };
     const onItsDisk = (line: string): string =>
-      execFileSync('nsenter', [`--target=${own.node('there').pid}`, '--mount', 'sh', '-c', line], { encoding: 'utf8' });
+      execFileSync('nsenter', [`--target=${own.node('there').pid}`, '--mount', 'sh', '-c', line], {
+        encoding: 'utf8',
+      });
     const added = 'a line\n'.repeat(700_000);
     writeFileSync(join(cwd, '.meshworkignore'), '');
     for (const name of ['data', 'run.log']) writeFileSync(join(cwd, name), 'first\n');

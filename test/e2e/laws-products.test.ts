@@ -18,8 +18,18 @@ describe.runIf(thorough)('a folder that holds a program', () => {
     const p = await mesh.project({ '.gitignore': 'build\n' });
     await p.here.only('mkdir build; cp /bin/echo build/sim');
     const items = Array.from({ length: 12 }, (_, at) => String(at + 1));
-    await p.must('map', '--need', 'label:kind=alike', '--', 'build/sim {} > build/r{}.txt', ':::', ...items);
-    expect(items.map((item) => p.text(`build/r${item}.txt`))).toEqual(items.map((item) => `${item}\n`));
+    await p.must(
+      'map',
+      '--need',
+      'label:kind=alike',
+      '--',
+      'build/sim {} > build/r{}.txt',
+      ':::',
+      ...items,
+    );
+    expect(items.map((item) => p.text(`build/r${item}.txt`))).toEqual(
+      items.map((item) => `${item}\n`),
+    );
   });
 
   it('gets what two nodes wrote into it at once', async () => {
@@ -38,7 +48,10 @@ describe.runIf(thorough)('a folder that holds a program', () => {
     await job.only(WRITE_LARGE);
     await p.here.only('echo mine > out/notes.txt');
     expect((await job.end()).changes.conflicts).toEqual([]);
-    expect([p.text('out/notes.txt'), statSync(join(p.root, 'out/result.dat')).size]).toEqual(['mine\n', LARGE_BYTES]);
+    expect([p.text('out/notes.txt'), statSync(join(p.root, 'out/result.dat')).size]).toEqual([
+      'mine\n',
+      LARGE_BYTES,
+    ]);
   });
 
   it('stays whole if both sides built the program, and `apply` brings the other with its large result', async () => {
@@ -85,7 +98,11 @@ describe.runIf(thorough)("a tool's record", () => {
   });
 
   it('is dropped on both sides if both wrote it, and what else its folder holds stays', async () => {
-    const p = await mesh.project({ ...SOURCES, '.gradle/gradle.properties': 'mine\n', '.gradle/8.5/a': 'old' });
+    const p = await mesh.project({
+      ...SOURCES,
+      '.gradle/gradle.properties': 'mine\n',
+      '.gradle/8.5/a': 'old',
+    });
     const job = await p.start('n1');
     await job.only('echo there > .gradle/8.5/b');
     await p.here.only('echo here > .gradle/8.5/c');
@@ -95,8 +112,15 @@ describe.runIf(thorough)("a tool's record", () => {
   });
 
   it('that is only suspected here goes by way of the shelf', async () => {
-    const p = await mesh.project({ ...SOURCES, ...INSTALLED, 'dist/a.js': 'old', 'node_modules/.cache/new': 'new' });
-    await p.here.only('echo old > node_modules/.cache/download; touch -d yesterday node_modules/.cache/download');
+    const p = await mesh.project({
+      ...SOURCES,
+      ...INSTALLED,
+      'dist/a.js': 'old',
+      'node_modules/.cache/new': 'new',
+    });
+    await p.here.only(
+      'echo old > node_modules/.cache/download; touch -d yesterday node_modules/.cache/download',
+    );
     const { job_id: job } = await p.run('mac', 'cp a.ts dist/a.js');
     expect(await p.here.only('ls node_modules/.cache')).toBe('download\n');
     await p.must('undo', job);
@@ -148,14 +172,18 @@ describe.runIf(thorough)('dependencies', () => {
 describe.runIf(thorough)('what stays on a node', () => {
   it('keeps its tree from being removed as spare, until it is gone', async () => {
     const p = await mesh.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
-    const removeSpare = () => mesh.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));
+    const removeSpare = () =>
+      mesh.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));
     await p.run('n2', 'mkdir runs; echo weights > runs/model');
     await p.run('n2', 'true');
     const model = join(p.treeOn('n2'), 'runs/model');
     await removeSpare();
     expect(existsSync(model)).toBe(true);
     await p.run('n2', 'rm -r runs');
-    await until('the tree is removed', async () => (await removeSpare()) && !existsSync(p.treeOn('n2')));
+    await until(
+      'the tree is removed',
+      async () => (await removeSpare()) && !existsSync(p.treeOn('n2')),
+    );
   });
 
   it('replaces a build here by --out only with a way back', async () => {

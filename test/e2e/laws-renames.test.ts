@@ -10,18 +10,28 @@ import { thorough } from '../fixtures/soak.ts';
 const mesh = new RoundsMesh(['n1']);
 
 const EXPERIMENT = { '.meshworkignore': 'runs/\n', 'exp/train.py': 'train\n', a: 'a\n', b: 'b\n' };
-const API = { '.gitignore': '.cache/\n.tox/\n__pycache__/\n', 'api/main.py': 'main\n', a: 'a\n', b: 'b\n' };
+const API = {
+  '.gitignore': '.cache/\n.tox/\n__pycache__/\n',
+  'api/main.py': 'main\n',
+  a: 'a\n',
+  b: 'b\n',
+};
 const WRITE_MODEL = 'mkdir exp/runs; echo weights > exp/runs/model';
 const DOWNLOAD = 'mkdir api/.cache; echo download > api/.cache/download.bin';
 
 describe('what no round sees in a folder that goes', () => {
   it.runIf(thorough)('stays there after a checkout here, and is named', async () => {
     const p = await mesh.project(EXPERIMENT);
-    await p.here.only('git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main');
+    await p.here.only(
+      'git checkout -qb without; git rm -qr exp; git commit -qm gone; git checkout -q main',
+    );
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git checkout -q without');
     const { stdout, notices } = await p.play('n1', 'ls exp; cat exp/runs/model');
-    expect([stdout, notices.join()]).toEqual(['runs\nweights\n', expect.stringContaining('still there: exp/runs')]);
+    expect([stdout, notices.join()]).toEqual([
+      'runs\nweights\n',
+      expect.stringContaining('still there: exp/runs'),
+    ]);
     expect(await p.here.only('ls')).toBe('a\nb\n');
   });
 
@@ -29,7 +39,9 @@ describe('what no round sees in a folder that goes', () => {
     const p = await mesh.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('rm -r exp; echo file > exp');
-    expect((await p.cli('run', '--on', 'n1', '--', 'true')).stderr).toContain('holds exp/runs on n1');
+    expect((await p.cli('run', '--on', 'n1', '--', 'true')).stderr).toContain(
+      'holds exp/runs on n1',
+    );
     await p.must('run', '--on', 'n1', '--exclude', '/exp', '--', 'mv exp/runs runs');
     expect((await p.play('n1', 'cat exp runs/model')).stdout).toBe('file\nweights\n');
   });
@@ -53,36 +65,51 @@ describe('a renamed folder', () => {
     const p = await mesh.project(EXPERIMENT);
     await p.play('n1', WRITE_MODEL);
     await p.here.only('git mv exp exp1');
-    const { stdout, changes } = await p.play('n1', 'ls; cat exp1/runs/model; git status --short -uno');
-    expect([stdout, changes.held_back]).toEqual(['a\nb\nexp1\nweights\nR  exp/train.py -> exp1/train.py\n', []]);
+    const { stdout, changes } = await p.play(
+      'n1',
+      'ls; cat exp1/runs/model; git status --short -uno',
+    );
+    expect([stdout, changes.held_back]).toEqual([
+      'a\nb\nexp1\nweights\nR  exp/train.py -> exp1/train.py\n',
+      [],
+    ]);
   });
 
   it('takes along a cache and a secret here, also when `undo` takes the rename back', async () => {
     const p = await mesh.project(API);
     await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
     const { changes, job_id: job } = await p.play('n1', 'git mv api server');
-    expect([p.text('server/.cache/download.bin'), existsSync(join(p.root, 'api'))]).toEqual(['download\n', false]);
+    expect([p.text('server/.cache/download.bin'), existsSync(join(p.root, 'api'))]).toEqual([
+      'download\n',
+      false,
+    ]);
     expect(changes).toMatchObject({
       returned: ['.git', 'server/.cache/download.bin', 'server/main.py'],
       deleted: ['api/.cache/download.bin', 'api/main.py'],
     });
-    expect((await p.diffOf(job)).map(({ path }) => path)).toEqual(['api/main.py', 'server/main.py']);
+    expect((await p.diffOf(job)).map(({ path }) => path)).toEqual([
+      'api/main.py',
+      'server/main.py',
+    ]);
     await p.must('undo');
-    expect(await p.here.only('git status --short -uno; ls; cat api/.cache/download.bin api/.env')).toBe(
-      'a\napi\nb\ndownload\nSECRET=1\n',
-    );
+    expect(
+      await p.here.only('git status --short -uno; ls; cat api/.cache/download.bin api/.env'),
+    ).toBe('a\napi\nb\ndownload\nSECRET=1\n');
   });
 
-  it.runIf(thorough)('stays the directory of a command there, whose files come home by the new name', async () => {
-    const p = await mesh.project({ 'app/main.js': 'one\n' });
-    const job = await p.start('n1');
-    await job.shell.inside('cd app; echo early > early');
-    await p.here.only('mv app web');
-    await job.round();
-    expect(await job.only('cat main.js; echo late > late')).toBe('one\n');
-    expect((await job.end()).changes.returned).toEqual(['web/early', 'web/late']);
-    expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
-  });
+  it.runIf(thorough)(
+    'stays the directory of a command there, whose files come home by the new name',
+    async () => {
+      const p = await mesh.project({ 'app/main.js': 'one\n' });
+      const job = await p.start('n1');
+      await job.shell.inside('cd app; echo early > early');
+      await p.here.only('mv app web');
+      await job.round();
+      expect(await job.only('cat main.js; echo late > late')).toBe('one\n');
+      expect((await job.end()).changes.returned).toEqual(['web/early', 'web/late']);
+      expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
+    },
+  );
 
   it('takes back a secret by `undo` even if the job has edited every source in it', async () => {
     const p = await mesh.project({ ...API, '.gitignore': '*.log\n' });
@@ -90,7 +117,9 @@ describe('a renamed folder', () => {
     await p.play('n1', 'mv api server; echo more >> server/main.py');
     expect(p.text('server/.env')).toBe('SECRET=1\n');
     await p.must('undo');
-    expect(await p.here.only('ls . api; cat api/.env')).toBe('.:\na\napi\nb\n\napi:\nmain.py\nrun.log\nSECRET=1\n');
+    expect(await p.here.only('ls . api; cat api/.env')).toBe(
+      '.:\na\napi\nb\n\napi:\nmain.py\nrun.log\nSECRET=1\n',
+    );
   });
 });
 
@@ -115,58 +144,74 @@ describe('`undo`', () => {
   });
 });
 
-describe.skipIf(lacksCaselessDisk())('a folder that is renamed by case alone, on a disk that ignores case,', () => {
-  const FILES = { ...API, 'api/lib/util.py': 'util\n' };
-  const RESPELL = 'mv api API; mv API/lib API/Lib; mv API/main.py API/Main.py';
-  const LIST = 'find . -ipath "./api/*" -type f | LC_ALL=C sort | xargs';
+describe.skipIf(lacksCaselessDisk())(
+  'a folder that is renamed by case alone, on a disk that ignores case,',
+  () => {
+    const FILES = { ...API, 'api/lib/util.py': 'util\n' };
+    const RESPELL = 'mv api API; mv API/lib API/Lib; mv API/main.py API/Main.py';
+    const LIST = 'find . -ipath "./api/*" -type f | LC_ALL=C sort | xargs';
 
-  it('keeps its new spelling if a change in it is held, and gets the old one back by `undo`', async () => {
-    const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
-    await p.here.only('echo SECRET=1 > api/.env; echo SECRET=2 > api/lib/.env');
-    const { changes, job_id: job } = await p.play('n1', `${RESPELL}; echo x > API/.envrc`);
-    expect(changes.held_back).toEqual(['API/.envrc']);
-    expect((await p.play('n1', LIST)).stdout).toBe('./API/Lib/util.py ./API/Main.py\n');
-    expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/.env ./API/Lib/util.py ./API/Main.py\n');
-    await p.must('undo', job);
-    expect(await p.here.only(LIST)).toBe('./api/.env ./api/lib/.env ./api/lib/util.py ./api/main.py\n');
-    expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
-  });
+    it('keeps its new spelling if a change in it is held, and gets the old one back by `undo`', async () => {
+      const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+      await p.here.only('echo SECRET=1 > api/.env; echo SECRET=2 > api/lib/.env');
+      const { changes, job_id: job } = await p.play('n1', `${RESPELL}; echo x > API/.envrc`);
+      expect(changes.held_back).toEqual(['API/.envrc']);
+      expect((await p.play('n1', LIST)).stdout).toBe('./API/Lib/util.py ./API/Main.py\n');
+      expect(await p.here.only(LIST)).toBe(
+        './API/.env ./API/Lib/.env ./API/Lib/util.py ./API/Main.py\n',
+      );
+      await p.must('undo', job);
+      expect(await p.here.only(LIST)).toBe(
+        './api/.env ./api/lib/.env ./api/lib/util.py ./api/main.py\n',
+      );
+      expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
+    });
 
-  it.runIf(thorough)('gets its new spelling by `apply` after its job was cancelled', async () => {
-    const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
-    await p.here.only('echo SECRET=1 > api/.env');
-    const { job_id: job } = await p.runCancelled('n1', RESPELL);
-    await p.must('apply', job);
-    expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
-  });
+    it.runIf(thorough)('gets its new spelling by `apply` after its job was cancelled', async () => {
+      const p = await mesh.project(FILES, join(await caselessDisk(), 'project'));
+      await p.here.only('echo SECRET=1 > api/.env');
+      const { job_id: job } = await p.runCancelled('n1', RESPELL);
+      await p.must('apply', job);
+      expect(await p.here.only(LIST)).toBe('./API/.env ./API/Lib/util.py ./API/Main.py\n');
+    });
 
-  it.runIf(thorough)('is named and loses no file if the new spelling would send what is left out', async () => {
-    const p = await mesh.project(
-      { ...FILES, '.meshworkignore': '/api/private\n' },
-      join(await caselessDisk(), 'project'),
+    it.runIf(thorough)(
+      'is named and loses no file if the new spelling would send what is left out',
+      async () => {
+        const p = await mesh.project(
+          { ...FILES, '.meshworkignore': '/api/private\n' },
+          join(await caselessDisk(), 'project'),
+        );
+        await p.here.only('echo mine > api/private');
+        const { notices } = await p.play('n1', 'mv api API; echo x > API/.envrc');
+        expect(notices.join()).toContain('api keeps its old spelling here');
+        expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
+        expect(await p.here.only(LIST)).toBe('./api/lib/util.py ./api/main.py ./api/private\n');
+      },
     );
-    await p.here.only('echo mine > api/private');
-    const { notices } = await p.play('n1', 'mv api API; echo x > API/.envrc');
-    expect(notices.join()).toContain('api keeps its old spelling here');
-    expect((await p.play('n1', LIST)).stdout).toBe('./api/lib/util.py ./api/main.py\n');
-    expect(await p.here.only(LIST)).toBe('./api/lib/util.py ./api/main.py ./api/private\n');
-  });
-});
+  },
+);
 
-it.runIf(thorough)('a renamed file is the same file on the other side, in both directions', async () => {
-  const p = await mesh.project({ a: 'a\n', b: 'b\n' });
-  await p.run('n1', 'true');
-  // A new file may get the inode of a deleted one, but not its time of birth.
-  const inodes = (here: string, there: string): string[] =>
-    [join(p.root, here), join(p.treeOn('n1'), there)].map(
-      (path) => `${statSync(path).ino} ${statSync(path).birthtimeMs}`,
-    );
-  const before = inodes('a', 'b');
-  await p.here.line('mv b d');
-  expect((await p.run('n1', 'mkdir sub; mv a sub/c')).changes).toMatchObject({ returned: ['sub/c'], deleted: ['a'] });
-  expect(inodes('sub/c', 'd')).toEqual(before);
-  await p.expectOneFolder();
-});
+it.runIf(thorough)(
+  'a renamed file is the same file on the other side, in both directions',
+  async () => {
+    const p = await mesh.project({ a: 'a\n', b: 'b\n' });
+    await p.run('n1', 'true');
+    // A new file may get the inode of a deleted one, but not its time of birth.
+    const inodes = (here: string, there: string): string[] =>
+      [join(p.root, here), join(p.treeOn('n1'), there)].map(
+        (path) => `${statSync(path).ino} ${statSync(path).birthtimeMs}`,
+      );
+    const before = inodes('a', 'b');
+    await p.here.line('mv b d');
+    expect((await p.run('n1', 'mkdir sub; mv a sub/c')).changes).toMatchObject({
+      returned: ['sub/c'],
+      deleted: ['a'],
+    });
+    expect(inodes('sub/c', 'd')).toEqual(before);
+    await p.expectOneFolder();
+  },
+);
 
 it('`apply` and `undo` work from a project that was renamed during the job', async () => {
   const p = await mesh.project({ a: 'a\n' });
@@ -177,7 +222,12 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
   expect((await job.end()).error?.message).toContain(`apply ${job.id}`);
   const inRenamed = async (...words: string[]) => {
     const { code, stderr } = await mesh.node('here').start(words, { cwd: renamed }).done;
-    return { code, stderr: stderr.toString(), a: textAt(join(renamed, 'a')), b: textAt(join(renamed, 'b')) };
+    return {
+      code,
+      stderr: stderr.toString(),
+      a: textAt(join(renamed, 'a')),
+      b: textAt(join(renamed, 'b')),
+    };
   };
   expect(await inRenamed('apply', job.id)).toMatchObject({ code: 0, a: 'a\nthere\n', b: 'new\n' });
   expect((await p.inFolder(renamed, 'git log --format=%s')).stdout).toBe('there\nstart\n');
@@ -194,7 +244,10 @@ it.runIf(thorough)(
     await job.end();
     await project.here.only('echo mine > a.txt');
     const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
-    expect(JSON.parse(String(undone.stdout))).toMatchObject({ notices: [], changes: { deleted: ['b.txt'] } });
+    expect(JSON.parse(String(undone.stdout))).toMatchObject({
+      notices: [],
+      changes: { deleted: ['b.txt'] },
+    });
     expect(project.text('a.txt')).toBe('mine\n');
   },
 );

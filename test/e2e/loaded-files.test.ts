@@ -1,6 +1,14 @@
 import { isUtf8 } from 'node:buffer';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, chownSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
@@ -37,7 +45,10 @@ it('each kind of process has only its own parts', () => {
 it('the build for the quick commands lacks only what other commands import late', () => {
   // The build breaks long strings with a backslash.
   const text = builtText('front-').replaceAll('\\\n', '');
-  const leftOut = Array.from(text.matchAll(/require\(\s*"(\.[^"]*\.ts)"/g), ([, path = '']) => path);
+  const leftOut = Array.from(
+    text.matchAll(/require\(\s*"(\.[^"]*\.ts)"/g),
+    ([, path = '']) => path,
+  );
   const ofMain = readFileSync(new URL('../../src/main.ts', import.meta.url), 'utf8');
   expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual([
     './split-host.ts',
@@ -53,7 +64,9 @@ it('the build has no compiled code', () => {
 
 describe('the cache of compiled code', () => {
   /** Moves the cache into the test's folder, and prints what V8 was given. */
-  const preload = (folder: string): string => `const fs = require('node:fs'), vm = require('node:vm');
+  const preload = (
+    folder: string,
+  ): string => `const fs = require('node:fs'), vm = require('node:vm');
 for (const [name, call] of Object.entries(fs)) if (name.endsWith('Sync'))
   fs[name] = (...args) => call(...args.map((arg) => arg?.replace?.(/^\\/tmp\\/meshwork-code-\\d+/, '${folder}') ?? arg));
 vm.Script = class extends vm.Script {
@@ -65,7 +78,9 @@ vm.Script = class extends vm.Script {
     const [folder, script] = [join(temporary(), 'cache'), join(temporary(), 'preload.cjs')];
     writeFileSync(script, preload(folder));
     const start = (): string | undefined =>
-      /^(\w+)\n.*\d\.\d/.exec(String(execFileSync(process.execPath, ['-r', script, CLI, '--version'])))?.[1];
+      /^(\w+)\n.*\d\.\d/.exec(
+        String(execFileSync(process.execPath, ['-r', script, CLI, '--version'])),
+      )?.[1];
     expect(start()).toBe('none');
     return { folder, file: join(folder, readdirSync(folder).join()), start };
   }
@@ -85,21 +100,27 @@ vm.Script = class extends vm.Script {
     expect([start(), start()]).toEqual(['none', 'taken']);
   });
 
-  it.runIf(thorough)('is not used if other accounts may write to its folder, or if that is a link', () => {
-    const { folder, start } = filled();
-    chmodSync(folder, 0o770);
-    expect(start()).toBe('none');
-    chmodSync(folder, 0o700);
-    renameSync(folder, `${folder}-real`);
-    symlinkSync(`${folder}-real`, folder);
-    expect(start()).toBe('none');
-  });
+  it.runIf(thorough)(
+    'is not used if other accounts may write to its folder, or if that is a link',
+    () => {
+      const { folder, start } = filled();
+      chmodSync(folder, 0o770);
+      expect(start()).toBe('none');
+      chmodSync(folder, 0o700);
+      renameSync(folder, `${folder}-real`);
+      symlinkSync(`${folder}-real`, folder);
+      expect(start()).toBe('none');
+    },
+  );
 
-  it.skipIf(!thorough || lacks('root'))('is not used if its folder belongs to another account', () => {
-    const { folder, start } = filled();
-    chownSync(folder, 1, 1);
-    expect(start()).toBe('none');
-  });
+  it.skipIf(!thorough || lacks('root'))(
+    'is not used if its folder belongs to another account',
+    () => {
+      const { folder, start } = filled();
+      chownSync(folder, 1, 1);
+      expect(start()).toBe('none');
+    },
+  );
 });
 
 it('a command says so if MESHWORK_HOME lies below a file', async () => {

@@ -10,16 +10,33 @@ let runCount = 0;
 beforeAll(async () => void (mesh = await TestMesh.start(['desk', 'tower'])));
 afterAll(() => mesh.stop());
 
-const lockOptions = (locks: readonly string[]): string[] => locks.flatMap((name) => ['--lock', name]);
+const lockOptions = (locks: readonly string[]): string[] =>
+  locks.flatMap((name) => ['--lock', name]);
 
 /** Makes `holder`, which has the lock b until `release`, and `both`, which waits for a and b. */
 async function waitingForTwo(holderDoesLast = 'true') {
   const cwd = mesh.folder(`run-${++runCount}`);
-  const submit = async (origin: string, locks: readonly string[], line: string): Promise<string> => {
-    const words = ['run', '--on', 'tower', '--background', ...lockOptions(locks), '--', `cd ${cwd}; ${line}`];
+  const submit = async (
+    origin: string,
+    locks: readonly string[],
+    line: string,
+  ): Promise<string> => {
+    const words = [
+      'run',
+      '--on',
+      'tower',
+      '--background',
+      ...lockOptions(locks),
+      '--',
+      `cd ${cwd}; ${line}`,
+    ];
     return (await mesh.node(origin).must(words, { cwd })).trim();
   };
-  const holder = await submit('desk', ['b'], `until [ -e go ]; do sleep 0.05; done; ${holderDoesLast}`);
+  const holder = await submit(
+    'desk',
+    ['b'],
+    `until [ -e go ]; do sleep 0.05; done; ${holderDoesLast}`,
+  );
   const both = await submit('desk', ['a', 'b'], 'echo both >> order');
   await waits('desk', both, `has given the lock b to job ${holder}`);
   return {
@@ -31,19 +48,24 @@ async function waitingForTwo(holderDoesLast = 'true') {
 }
 
 const waits = (origin: string, job: string, why: string) =>
-  until(why, async () => (await mesh.node(origin).ask((api) => api.call('job', { job }))).detail.includes(why));
+  until(why, async () =>
+    (await mesh.node(origin).ask((api) => api.call('job', { job }))).detail.includes(why),
+  );
 
 it.each([
   ['its own node', 'desk'],
   ['another node', 'tower'],
-])('a job with two locks runs before a later job of %s that needs only the free one', async (_, origin) => {
-  const { submit, both, release, order } = await waitingForTwo();
-  const later = await submit(origin, ['a'], 'echo later >> order');
-  await waits(origin, later, `keeps the lock a for job ${both}`);
-  release();
-  await mesh.node(origin).must(['wait', later]);
-  expect(order()).toEqual(['both', 'later']);
-});
+])(
+  'a job with two locks runs before a later job of %s that needs only the free one',
+  async (_, origin) => {
+    const { submit, both, release, order } = await waitingForTwo();
+    const later = await submit(origin, ['a'], 'echo later >> order');
+    await waits(origin, later, `keeps the lock a for job ${both}`);
+    release();
+    await mesh.node(origin).must(['wait', later]);
+    expect(order()).toEqual(['both', 'later']);
+  },
+);
 
 it('a nested job gets a lock before a job that waits for its parent', async () => {
   const nested = `'${process.execPath}' '${CLI}' run --local --lock a -- 'echo nested >> order'`;

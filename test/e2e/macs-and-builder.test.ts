@@ -72,7 +72,8 @@ dist/test.js: test.js
 `,
     },
     source: 'test.js',
-    text: (version) => `console.log('v${version} for ' + require('child_process').execSync('launch build/native'));\n`,
+    text: (version) =>
+      `console.log('v${version} for ' + require('child_process').execSync('launch build/native'));\n`,
     build: 'npm run build',
     test: 'npm test',
   },
@@ -108,18 +109,24 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
         const root = project(kind);
         let version = 1;
         for (let pass = 0; pass < sized(8, 2); pass++) {
-          const order = MACHINES.map((machine) => ({ machine, at: random.next() })).sort((a, b) => a.at - b.at);
+          const order = MACHINES.map((machine) => ({ machine, at: random.next() })).sort(
+            (a, b) => a.at - b.at,
+          );
           for (const { machine } of order) {
             if (random.next() < 0.5) writeFileSync(join(root, kind.source), kind.text(++version));
-            const run = async (line: string): Promise<string> => ranOn(machine, await machines.on(machine, root, line));
+            const run = async (line: string): Promise<string> =>
+              ranOn(machine, await machines.on(machine, root, line));
             if (random.next() < 0.5) await run(kind.build);
             expect(await run(kind.test)).toContain(`v${version} for ${platformOf(machine)}`);
             if (pass === 0) await run(kind.build);
           }
         }
-        for (const machine of MACHINES) ranOn(machine, await machines.on(machine, root, kind.build));
+        for (const machine of MACHINES)
+          ranOn(machine, await machines.on(machine, root, kind.build));
         for (const machine of MACHINES) {
-          expect(ranOn(machine, await machines.on(machine, root, kind.build))).not.toContain('Compiling');
+          expect(ranOn(machine, await machines.on(machine, root, kind.build))).not.toContain(
+            'Compiling',
+          );
         }
       },
     );
@@ -137,7 +144,9 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
     )('has %s build and run an image on the builder with %j', async (tool, requires) => {
       const text = `FROM ${JSON.stringify(requires)}\n`;
       const root = machines.project({ Dockerfile: text });
-      expect(ranOn('builder', await machines.bash(root, `${tool} build -t app .`, requires))).toBe('built app\n');
+      expect(ranOn('builder', await machines.bash(root, `${tool} build -t app .`, requires))).toBe(
+        'built app\n',
+      );
       expect(ranOn('builder', await machines.bash(root, `${tool} run app`))).toBe(text);
     });
 
@@ -150,7 +159,9 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
 
     it('keeps a line here that does more to this machine than run a container', async () => {
       const root = machines.project({ Dockerfile: 'FROM x\n' });
-      expect(await machines.bash(root, 'git tag v1 && podman run app')).toMatchObject({ executed_on: 'desk' });
+      expect(await machines.bash(root, 'git tag v1 && podman run app')).toMatchObject({
+        executed_on: 'desk',
+      });
     });
 
     it('sends no large build of the Mac along, and is not held back by it', async () => {
@@ -164,14 +175,18 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
     it('sends large ignored data along if a requirement leads away', async () => {
       const root = machines.project({ '.gitignore': 'data/\n', 'data/set.bin': '' });
       truncateSync(join(root, 'data/set.bin'), LARGE_BYTES);
-      expect(ranOn('builder', await machines.on('builder', root, 'wc -c < data/set.bin'))).toBe(`${LARGE_BYTES}\n`);
+      expect(ranOn('builder', await machines.on('builder', root, 'wc -c < data/set.bin'))).toBe(
+        `${LARGE_BYTES}\n`,
+      );
     });
 
     it('is told what a build left on the builder, and fetches it that way', async () => {
       const root = project(C);
       const run = await machines.on('builder', root, 'make');
       expect(run.changes.left_there).toMatchObject([{ path: 'build' }]);
-      expect(run.notices.join('\n')).toMatch(/build stays on builder, which has another platform: .*outputs/);
+      expect(run.notices.join('\n')).toMatch(
+        /build stays on builder, which has another platform: .*outputs/,
+      );
       expect(run.notices.join('\n')).not.toContain('--out');
       expect(existsSync(join(root, 'build/app'))).toBe(false);
       await machines.bash(root, 'make', { requires_os: 'linux', outputs: ['build/app'] });
@@ -182,9 +197,14 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
 
     it('finds the project at its own path on the builder, also with a build of CMake at the desk', async () => {
       const root = project(C, { 'build/CMakeCache.txt': '' });
-      expect(ranOn('builder', await machines.on('builder', root, 'pwd -P; uname'))).toBe(`${root}\nLinux\n`);
+      expect(ranOn('builder', await machines.on('builder', root, 'pwd -P; uname'))).toBe(
+        `${root}\nLinux\n`,
+      );
       const { nodes } = await machines.mesh.node('desk').status();
-      expect(nodes.filter((node) => node['other_paths'] === true).map(({ name }) => name)).toEqual(['desk', 'laptop']);
+      expect(nodes.filter((node) => node['other_paths'] === true).map(({ name }) => name)).toEqual([
+        'desk',
+        'laptop',
+      ]);
     });
 
     it('keeps variables of toolchains on their platform unless `env` names them, and tells a failed command', async () => {
@@ -200,31 +220,52 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
 
     it('gets a locale that the builder has, unless `env` names one', async () => {
       const root = project(C);
-      expect(ranOn('builder', await machines.on('builder', root, 'locale charmap'))).toBe('UTF-8\n');
-      const named = await machines.on('builder', root, 'echo $LANG $LC_TIME', { env: ['LANG', 'LC_TIME=yy_YY'] });
+      expect(ranOn('builder', await machines.on('builder', root, 'locale charmap'))).toBe(
+        'UTF-8\n',
+      );
+      const named = await machines.on('builder', root, 'echo $LANG $LC_TIME', {
+        env: ['LANG', 'LC_TIME=yy_YY'],
+      });
       expect(named.stdout).toBe('xx_XX.UTF-8 yy_YY\n');
     });
 
     it("leaves git's settings about the disk on each side", async () => {
       const root = project(C);
-      ranOn('desk', await machines.on('desk', root, 'git config core.ignorecase true; git config core.filemode false'));
-      const line = 'git config core.ignorecase; git config core.filemode; git config core.trustctime no';
+      ranOn(
+        'desk',
+        await machines.on(
+          'desk',
+          root,
+          'git config core.ignorecase true; git config core.filemode false',
+        ),
+      );
+      const line =
+        'git config core.ignorecase; git config core.filemode; git config core.trustctime no';
       // Modes arrive as the disk here shows them, so git there has to ignore them, too.
       expect(ranOn('builder', await machines.on('builder', root, line))).toBe('false\n');
-      const here = await machines.on('desk', root, "git config --local --get-regexp 'ignorecase|filemode|trustctime'");
+      const here = await machines.on(
+        'desk',
+        root,
+        "git config --local --get-regexp 'ignorecase|filemode|trustctime'",
+      );
       expect(here.stdout).toBe('core.filemode false\ncore.ignorecase true\n');
     });
 
     describe.skipIf(lacks('cmake', 'root'))('and CMake on both Macs', () => {
       function cmakeProject(ignored: string) {
-        const root = machines.project({ '.gitignore': ignored, 'CMakeLists.txt': CMAKE, 'main.c': 'first\n' });
+        const root = machines.project({
+          '.gitignore': ignored,
+          'CMakeLists.txt': CMAKE,
+          'main.c': 'first\n',
+        });
         const onLaptopsDisk = ['--target', String(machines.mesh.node('laptop').pid), '--mount'];
         return {
           root,
           here: async (line: string) => ranOn('desk', await machines.on('desk', root, line)),
           there: async (line: string) => ranOn('laptop', await machines.on('laptop', root, line)),
           /** Acts as the laptop's owner, with the project's path as `$0`. */
-          owner: (line: string) => String(execFileSync('nsenter', [...onLaptopsDisk, 'sh', '-c', line, root])),
+          owner: (line: string) =>
+            String(execFileSync('nsenter', [...onLaptopsDisk, 'sh', '-c', line, root])),
         };
       }
 
@@ -236,29 +277,43 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
           ],
           1,
         ),
-      )("keeps the laptop's build working when a clone takes the path, and goes again: %s", async (_, ignored) => {
-        const { root, here, there, owner } = cmakeProject(ignored);
-        const first = await machines.on('laptop', root, 'cmake -S "$PWD" -B build && cmake --build build');
-        expect(ranOn('laptop', first)).toContain('first');
-        expect(first.notices.join()).toContain('build stays on laptop, which has the project at another path');
-        expect(existsSync(join(root, 'build'))).toBe(false);
-        expect(owner('cat "$0/main.c"')).toBe('first\n');
+      )(
+        "keeps the laptop's build working when a clone takes the path, and goes again: %s",
+        async (_, ignored) => {
+          const { root, here, there, owner } = cmakeProject(ignored);
+          const first = await machines.on(
+            'laptop',
+            root,
+            'cmake -S "$PWD" -B build && cmake --build build',
+          );
+          expect(ranOn('laptop', first)).toContain('first');
+          expect(first.notices.join()).toContain(
+            'build stays on laptop, which has the project at another path',
+          );
+          expect(existsSync(join(root, 'build'))).toBe(false);
+          expect(owner('cat "$0/main.c"')).toBe('first\n');
 
-        owner(CLONE);
-        await here('echo second > main.c');
-        expect(await there('cmake --build build')).toContain('second');
-        expect(owner('ls -A "$0"; rm -r "$0"')).toBe('main.c\n');
+          owner(CLONE);
+          await here('echo second > main.c');
+          expect(await there('cmake --build build')).toContain('second');
+          expect(owner('ls -A "$0"; rm -r "$0"')).toBe('main.c\n');
 
-        expect(await here('echo third > main.c; cmake -B build && cmake --build build')).toContain('third');
-        expect(await there('cmake --build build')).toContain('third');
-        expect(await here('cmake --build build')).toContain('third');
-      });
+          expect(
+            await here('echo third > main.c; cmake -B build && cmake --build build'),
+          ).toContain('third');
+          expect(await there('cmake --build build')).toContain('third');
+          expect(await here('cmake --build build')).toContain('third');
+        },
+      );
 
       it('keeps what CMake writes among the sources on its side', async () => {
-        const { root, here, there, owner } = cmakeProject('CMakeCache.txt\nCMakeFiles/\nMakefile\n*.cmake\n');
+        const { root, here, there, owner } = cmakeProject(
+          'CMakeCache.txt\nCMakeFiles/\nMakefile\n*.cmake\n',
+        );
         owner(`mkdir -p "\${0%/*}"; ${CLONE}`);
         await here('cmake .');
-        const made = () => ['Makefile', 'cmake_install.cmake'].map((name) => readFileSync(join(root, name), 'utf8'));
+        const made = () =>
+          ['Makefile', 'cmake_install.cmake'].map((name) => readFileSync(join(root, name), 'utf8'));
         const before = made();
         expect(await there('cmake . && make')).toContain('first');
         expect(made()).toEqual(before);
@@ -273,7 +328,9 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       const root = project(C);
       const built = await machines.bash(root, 'make');
       ranOn('desk', built);
-      expect(built.route).toContain('laptop has the project at another path, so what it builds could not come home');
+      expect(built.route).toContain(
+        'laptop has the project at another path, so what it builds could not come home',
+      );
       expect(ranOn('laptop', await machines.bash(root, 'make test'))).toContain('v1 for mac');
     });
 
@@ -281,7 +338,9 @@ describe.skipIf(!thorough || lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       await machines.overload('desk', 'laptop');
       const root = project(C);
       const { route } = await machines.bash(root, 'make test');
-      expect(route).toMatch(/builder .*requires_os="any".*\[route\] os = "any" in \.meshwork\.toml/);
+      expect(route).toMatch(
+        /builder .*requires_os="any".*\[route\] os = "any" in \.meshwork\.toml/,
+      );
       expect(route).not.toContain('--os');
       writeFileSync(join(root, '.meshwork.toml'), '[route]\nos = "any"\n');
       expect(ranOn('builder', await machines.bash(root, 'make test'))).toContain('v1 for linux');

@@ -14,7 +14,10 @@ let builder: TestNode;
 let env: Record<string, string>;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['mac', 'builder'], { facts: { mac: MAC }, upFlags: { builder: ['--slots', '1'] } });
+  mesh = await TestMesh.start(['mac', 'builder'], {
+    facts: { mac: MAC },
+    upFlags: { builder: ['--slots', '1'] },
+  });
   [mac, builder] = [mesh.node('mac'), mesh.node('builder')];
   env = { TMPDIR: mesh.folder('tmp') };
 });
@@ -28,18 +31,27 @@ async function tried(node: string): Promise<Check[]> {
 
 const namesIn = (folder: string): string[] => (existsSync(folder) ? readdirSync(folder) : []);
 const left = (): unknown[] => [
-  ...[mesh.folder('tmp'), join(mac.home, 'workspaces/projects'), join(builder.home, 'workspaces/for')].flatMap(namesIn),
+  ...[
+    mesh.folder('tmp'),
+    join(mac.home, 'workspaces/projects'),
+    join(builder.home, 'workspaces/for'),
+  ].flatMap(namesIn),
   ...processesAt(mesh.folder('tmp')),
 ];
 
 test.runIf(thorough)('doctor --try tries five things on a node, and leaves nothing', async () => {
-  expect(await tried('builder')).toMatchObject(THINGS.map((name) => ({ name, ok: true, remedy: null })));
+  expect(await tried('builder')).toMatchObject(
+    THINGS.map((name) => ({ name, ok: true, remedy: null })),
+  );
   await expect.poll(left).toEqual([]);
 });
 
 test('Ctrl-C leaves nothing either', async () => {
   const doctor = mac.start(['doctor', '--try'], { env });
-  await until('the builder has a tree', () => namesIn(join(builder.home, 'workspaces/for')).length > 0);
+  await until(
+    'the builder has a tree',
+    () => namesIn(join(builder.home, 'workspaces/for')).length > 0,
+  );
   doctor.child.kill('SIGINT');
   expect((await doctor.done).code).toBe(130);
   await expect.poll(left).toEqual([]);
@@ -47,9 +59,13 @@ test('Ctrl-C leaves nothing either', async () => {
 
 test('a node that is drained or full is not tried, and that is no fault', async () => {
   await builder.must(['drain']);
-  expect(await tried('builder')).toMatchObject([{ name: 'trial', ok: true, found: expect.stringMatching(/drained/) }]);
+  expect(await tried('builder')).toMatchObject([
+    { name: 'trial', ok: true, found: expect.stringMatching(/drained/) },
+  ]);
   await builder.must(['undrain']);
-  const job = (await builder.must(['run', '--local', '--background', '--', 'sleep', '600'], { cwd: '/' })).trim();
+  const job = (
+    await builder.must(['run', '--local', '--background', '--', 'sleep', '600'], { cwd: '/' })
+  ).trim();
   // The first steps are light commands, which need no slot.
   expect((await tried('builder')).at(-1)).toMatchObject({
     name: 'trial',
@@ -63,6 +79,11 @@ test('a broken .meshwork.toml of the project is a fault of the settings', async 
   writeFileSync(join(mesh.folder('app'), '.meshwork.toml'), '[route]\narch = "any"\n');
   const { code, stdout } = await mac.run(['--json', 'doctor'], { cwd: mesh.folder('app/src') });
   const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
-  const found = expect.stringMatching(/app\/\.meshwork\.toml: route\.arch is not .*did you mean route\.os\?/) as string;
-  expect([code, checks.filter(({ name }) => name === 'settings')]).toMatchObject([1, [{ ok: false, found }]]);
+  const found = expect.stringMatching(
+    /app\/\.meshwork\.toml: route\.arch is not .*did you mean route\.os\?/,
+  ) as string;
+  expect([code, checks.filter(({ name }) => name === 'settings')]).toMatchObject([
+    1,
+    [{ ok: false, found }],
+  ]);
 });

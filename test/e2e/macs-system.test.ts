@@ -36,7 +36,10 @@ function block(mac: ImitatedMac): () => void {
 function blockable(mac: ImitatedMac, library: string): Record<string, string> {
   // The runner gets none of the daemon's variables. So it is started through a script that sets them.
   const [node, preload] = [join(mac.folder, 'node'), join(mac.folder, 'as-script.cjs')];
-  writeScript(node, `LD_PRELOAD='${library}' BLOCKED_WHILE='${flagOf(mac)}' exec '${process.execPath}' "$@"`);
+  writeScript(
+    node,
+    `LD_PRELOAD='${library}' BLOCKED_WHILE='${flagOf(mac)}' exec '${process.execPath}' "$@"`,
+  );
   writeFileSync(preload, `process.execPath = ${JSON.stringify(node)};`);
   return {
     LD_PRELOAD: library,
@@ -54,7 +57,14 @@ describe.skipIf(!thorough || lacks('cc'))(
 
     beforeAll(async () => {
       library = join(folderOfRun('hold-'), 'hold.so');
-      execFileSync('cc', ['-shared', '-fPIC', '-o', library, 'test/fixtures/blocked-folders.c', '-ldl']);
+      execFileSync('cc', [
+        '-shared',
+        '-fPIC',
+        '-o',
+        library,
+        'test/fixtures/blocked-folders.c',
+        '-ldl',
+      ]);
       machines = await UnlikeMachines.start((mac) => blockable(mac, library));
       root = machines.project({ 'in.txt': 'hello' });
     });
@@ -64,14 +74,22 @@ describe.skipIf(!thorough || lacks('cc'))(
       (await machines.agent.call(tool, args)).document;
     const outputOf = async (job: string): Promise<string> =>
       String((await ask('job_output', { job_id: job }))['output']);
-    const statusOf = async (name: string) => (await machines.status()).nodes.find((node) => node.name === name);
+    const statusOf = async (name: string) =>
+      (await machines.status()).nodes.find((node) => node.name === name);
     async function wholeOutputOf(job: string): Promise<unknown> {
-      await until('the job ends', async () => (await ask('job_output', { job_id: job }))['at_end'] === true);
+      await until(
+        'the job ends',
+        async () => (await ask('job_output', { job_id: job }))['at_end'] === true,
+      );
       return outputOf(job);
     }
 
     it("has no output of ~/.bashrc in a job's, and a locale with UTF-8 on macOS 13", async () => {
-      const ran = await machines.on('laptop', root, 'cp in.txt out.txt; bash -c "echo $LANG $LC_CTYPE"');
+      const ran = await machines.on(
+        'laptop',
+        root,
+        'cp in.txt out.txt; bash -c "echo $LANG $LC_CTYPE"',
+      );
       expect(ranOn('laptop', ran)).toBe('en_US.UTF-8 en_US.UTF-8\n');
       expect(readFileSync(join(root, 'out.txt'), 'utf8')).toBe('hello');
     });
@@ -87,7 +105,9 @@ describe.skipIf(!thorough || lacks('cc'))(
       // The runner goes on looking for processes until the job has ended.
       await wholeOutputOf(job);
       const calls = machines.macs.laptop.takeCalls();
-      expect(calls.filter(({ isBlocking, words }) => isBlocking && words.includes('/ps '))).toEqual([]);
+      expect(calls.filter(({ isBlocking, words }) => isBlocking && words.includes('/ps '))).toEqual(
+        [],
+      );
     });
 
     it('leaves no terminal open after a typed command, for which the runner starts no ps', async () => {
@@ -95,19 +115,26 @@ describe.skipIf(!thorough || lacks('cc'))(
       machines.macs.laptop.takeCalls();
       // No tool of MCP has a terminal.
       const line = `'${process.execPath}' '${CLI}' --home '${desk.home}' run --on laptop -- sh -c 'sleep 1; tty'`;
-      const ran = await startProgram('script', ['-qec', line, '/dev/null'], { input: 'pipe', cwd: root }).done;
+      const ran = await startProgram('script', ['-qec', line, '/dev/null'], {
+        input: 'pipe',
+        cwd: root,
+      }).done;
       expect(ran.stdout.toString()).toContain('/dev/pts/');
       expect(machines.macs.laptop.takeCalls().filter(({ pid }) => pid !== laptop.pid)).toEqual([]);
       const openBy = ({ pid }: { pid: number }) =>
         (ifThere(() => readdirSync(`/proc/${pid}/fd`)) ?? []).map((fd) =>
           ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`)),
         );
-      await expect.poll(() => processesAt(laptop.home).flatMap(openBy).join()).not.toMatch(/\/dev\/pt/);
+      await expect
+        .poll(() => processesAt(laptop.home).flatMap(openBy).join())
+        .not.toMatch(/\/dev\/pt/);
     });
 
     it('finds a Mac overloaded by the pressure on its memory, however full that is', async () => {
       machines.macs.laptop.set({ memory_percent: '88' });
-      await expect.poll(() => statusOf('laptop')).toMatchObject({ status: 'healthy', memory_percent: 88 });
+      await expect
+        .poll(() => statusOf('laptop'))
+        .toMatchObject({ status: 'healthy', memory_percent: 88 });
       machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': '2' });
       await expect.poll(() => statusOf('laptop')).toMatchObject({ status: 'overloaded' });
       machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': '1' });
@@ -133,8 +160,12 @@ describe.skipIf(!thorough || lacks('cc'))(
       const cwd = machines.project({ 'data/blocked/in': 'read\n' });
       ranOn('builder', await machines.on('builder', cwd, 'true'));
       const unblock = block(machines.macs.desk);
-      const { job_id: job } = await machines.on('builder', cwd, 'cat data/*/in', { background: true });
-      await expect.poll(async () => JSON.stringify(await ask('job_list'))).toContain(`waits for ${cwd}/data/blocked,`);
+      const { job_id: job } = await machines.on('builder', cwd, 'cat data/*/in', {
+        background: true,
+      });
+      await expect
+        .poll(async () => JSON.stringify(await ask('job_list')))
+        .toContain(`waits for ${cwd}/data/blocked,`);
       unblock();
       expect(await wholeOutputOf(job)).toBe('read\n');
     });
@@ -142,7 +173,10 @@ describe.skipIf(!thorough || lacks('cc'))(
     it("learns of the laptop's folders that do not answer: in a job's output, or in a refusal", async () => {
       const unblock = block(machines.macs.laptop);
       const env = { PATH: '/blocked/bin:/usr/bin:/bin' };
-      const { job_id: job } = await machines.on('laptop', root, 'echo ran', { env, background: true });
+      const { job_id: job } = await machines.on('laptop', root, 'echo ran', {
+        env,
+        background: true,
+      });
       const refused = await machines.on('laptop', machines.mesh.folder('blocked/peer'), 'true');
       expect(refused.error?.message).toMatch(/laptop: waits for \S*\/blocked\/peer/);
       await expect.poll(() => outputOf(job)).toContain('the command waits for /blocked/bin/bash');
@@ -155,7 +189,11 @@ describe.skipIf(!thorough || lacks('cc'))(
       const laptop = machines.mesh.node('laptop');
       const runner = readFileSync(join(laptop.home, 'runner.lock'), 'utf8');
       await laptop.crash();
-      machines.macs.laptop.set({ hostname: 'dhcp-17.example', timezone: 'PST8', 'kern.bootsessionuuid': 'ANOTHER' });
+      machines.macs.laptop.set({
+        hostname: 'dhcp-17.example',
+        timezone: 'PST8',
+        'kern.bootsessionuuid': 'ANOTHER',
+      });
       await laptop.up();
       await machines.mesh.linked();
       expect(ranOn('laptop', await machines.on('laptop', root, 'cat in.txt'))).toBe('hello');
@@ -178,17 +216,21 @@ describe.skipIf(!thorough || lacks('cc'))(
         { name: 'link', ok: false, found: expect.stringMatching(entry) },
         { name: 'trial', ok: false },
       ]);
-      expect(checks.filter(({ name, ok }) => ok && name === 'cancel').map(({ node }) => node)).toEqual([
-        'desk',
-        'laptop',
-      ]);
+      expect(
+        checks.filter(({ name, ok }) => ok && name === 'cancel').map(({ node }) => node),
+      ).toEqual(['desk', 'laptop']);
       await builder.up();
     });
 
     it('is told why a daemon could not start although a folder of its PATH does not answer', async () => {
       const { desk } = machines.macs;
       block(desk);
-      const env = { ...desk.env, ...blockable(desk, library), PATH: '/usr/bin:/bin:/blocked/bin', SHELL: '/no/shell' };
+      const env = {
+        ...desk.env,
+        ...blockable(desk, library),
+        PATH: '/usr/bin:/bin:/blocked/bin',
+        SHELL: '/no/shell',
+      };
       const words = ['up', '--foreground', ...machines.mesh.node('desk').upFlags];
       const { stderr } = await start(machines.mesh.folder('second'), words, { env }).done;
       expect(stderr.toString()).toContain('[port_in_use]');

@@ -15,8 +15,14 @@ afterAll(() => mesh.stop());
 
 async function map(words: readonly string[], input: string | Uint8Array = '') {
   const cwd = mesh.folder(`map-${++folders}`);
-  const { code, stdout, stderr } = await mesh.node('desk').start(['map', ...words], { cwd, input }).done;
-  return { code, stdout: stdout.toString('latin1'), stderr: stderr.toString(), made: readdirSync(cwd) };
+  const { code, stdout, stderr } = await mesh.node('desk').start(['map', ...words], { cwd, input })
+    .done;
+  return {
+    code,
+    stdout: stdout.toString('latin1'),
+    stderr: stderr.toString(),
+    made: readdirSync(cwd),
+  };
 }
 const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
 
@@ -25,7 +31,10 @@ describe('an argument is text', () => {
     const places = [...PLACES, ...PLACES_OF_BASH];
     const args = [...HOSTILE_ARGUMENTS.map(latin1), "not\xff'UTF-8\xe9"];
     const input = Buffer.from(args.map((arg) => `${arg}\0`).join(''), 'latin1');
-    const { stdout, ...rest } = await map(['-0', '--', places.map(([line]) => line).join('\n')], input);
+    const { stdout, ...rest } = await map(
+      ['-0', '--', places.map(([line]) => line).join('\n')],
+      input,
+    );
     expect(rest).toEqual({ code: 0, stderr: '', made: [] });
     const shown = args.flatMap((arg) => places.map(([, text]) => text.replaceAll('@', () => arg)));
     expect(stdout.split('\0').slice(0, -1)).toEqual(shown);
@@ -38,7 +47,12 @@ describe('an argument is text', () => {
     ['echo "{}', '2', 'syntax error'],
   ])('or nothing runs: %j with %j', async (line, arg, why) => {
     const ran = await map(['--', `touch ran; ${line}`, ':::', '1', arg]);
-    expect(ran).toMatchObject({ code: 125, stdout: '', made: [], stderr: expect.stringContaining(why) });
+    expect(ran).toMatchObject({
+      code: 125,
+      stdout: '',
+      made: [],
+      stderr: expect.stringContaining(why),
+    });
   });
 
   it('or its job alone is refused, if it comes on stdin', async () => {
@@ -62,7 +76,10 @@ describe.runIf(thorough)('lines of stdin', () => {
     ['UTF-16, high byte first', utf16('\uFEFFa\rü b').swap16()],
     ['UTF-16 without a mark', utf16('a\nü b\n')],
   ])('with %s', async (_, input) => {
-    expect(await map(['--', 'echo {#} "<{}>"'], input)).toMatchObject({ code: 0, stdout: latin1('1 <a>\n2 <ü b>\n') });
+    expect(await map(['--', 'echo {#} "<{}>"'], input)).toMatchObject({
+      code: 0,
+      stdout: latin1('1 <a>\n2 <ü b>\n'),
+    });
   });
 
   it('keep a CR within a name, and empty arguments stay with -0 and :::', async () => {
@@ -75,7 +92,19 @@ describe.runIf(thorough)('lines of stdin', () => {
 
 describe("GNU parallel's replacement strings", () => {
   it.skipIf(toolFolder('parallel') === null)('give what parallel gives', async () => {
-    const args = ['a.b/c.tar.gz', '.rc', 'a/.b', '/a', '//a', 'a//b', 'a.', 'a.b/c', '', '..', "../it's a.b"];
+    const args = [
+      'a.b/c.tar.gz',
+      '.rc',
+      'a/.b',
+      '/a',
+      '//a',
+      'a//b',
+      'a.',
+      'a.b/c',
+      '',
+      '..',
+      "../it's a.b",
+    ];
     const words = ['printf "<%s>" {#} {} {.} {/} {//} {/.}; echo', ':::', ...args];
     const { stdout } = spawnSync('parallel', ['--will-cite', '-k', ...words], {
       env: { PATH: process.env['PATH'], HOME: mesh.folder('parallel') },
@@ -83,14 +112,21 @@ describe("GNU parallel's replacement strings", () => {
     expect((await map(['--', ...words])).stdout).toBe(stdout.toString());
   });
 
-  it.runIf(thorough)('give jobs that run at once different slots, and such a batch can be resumed', async () => {
-    const [joblog, locks] = [`${mesh.folder('log')}/joblog`, mesh.folder('locks')];
-    const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
-    const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];
-    const { code, stdout, made } = await map(words, 'x\n'.repeat(12));
-    expect([code, made.length, new Set(stdout.trim().split('\n'))]).toEqual([0, 12, new Set(['1', '2'])]);
-    expect(await map(words, 'x\n'.repeat(12))).toMatchObject({ code: 0, made: [] });
-  });
+  it.runIf(thorough)(
+    'give jobs that run at once different slots, and such a batch can be resumed',
+    async () => {
+      const [joblog, locks] = [`${mesh.folder('log')}/joblog`, mesh.folder('locks')];
+      const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
+      const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];
+      const { code, stdout, made } = await map(words, 'x\n'.repeat(12));
+      expect([code, made.length, new Set(stdout.trim().split('\n'))]).toEqual([
+        0,
+        12,
+        new Set(['1', '2']),
+      ]);
+      expect(await map(words, 'x\n'.repeat(12))).toMatchObject({ code: 0, made: [] });
+    },
+  );
 
   it('stay text within ${…}, and so do the others, with a notice', async () => {
     const { stdout, stderr } = await map(['--', 'set -- x y; echo ${#} {1} a{2}', ':::', 'b', 'c']);

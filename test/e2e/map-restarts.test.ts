@@ -26,7 +26,8 @@ const peer = (): TestNode => mesh.node('peer');
 const project = (): string => new TypedLine(mesh, `project-${++count}`, { 'a.txt': 'a\n' }).root;
 const numbers = (from: number, to: number): string[] =>
   Array.from({ length: to - from + 1 }, (_, at) => `${from + at}`);
-const linesOf = (path: string): string[] => (existsSync(path) ? readFileSync(path, 'utf8').trim().split('\n') : []);
+const linesOf = (path: string): string[] =>
+  existsSync(path) ? readFileSync(path, 'utf8').trim().split('\n') : [];
 
 const STOPS: Readonly<Record<string, () => Promise<unknown>>> = {
   restart: async () => {
@@ -41,52 +42,69 @@ const STOPS: Readonly<Record<string, () => Promise<unknown>>> = {
 it.runIf(thorough).each(someOf(Object.keys(STOPS), 1))(
   'items that come while their node is away after a %s wait for it',
   async (how) => {
-    const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], { cwd: project(), input: 'pipe' });
+    const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], {
+      cwd: project(),
+      input: 'pipe',
+    });
     running.child.stdin?.write('1\n');
     await until('the first item is done', () => running.stdoutSoFar().length > 0);
     await STOPS[how]?.();
     running.child.stdin?.end(numbers(2, 5).join('\n'));
     await peer().up();
     const { code, stdout, stderr } = await running.done;
-    expect([code, stderr.toString(), stdout.toString()]).toEqual([0, '', `${numbers(1, 5).join('\n')}\n`]);
+    expect([code, stderr.toString(), stdout.toString()]).toEqual([
+      0,
+      '',
+      `${numbers(1, 5).join('\n')}\n`,
+    ]);
   },
 );
 
-it.runIf(thorough)('a restart in the middle of a batch costs no item, and runs none twice', async () => {
-  const [cwd, log] = [project(), join(mesh.folder('restart'), 'log')];
-  const input = numbers(1, 40).join('\n');
-  const running = desk().start(['map', '--on', 'peer', '--', `echo {} >> ${log}; : > {}.made`], { cwd, input });
-  await until('it is under way', () => linesOf(log).length >= 8);
-  await STOPS['restart']?.();
-  await peer().up();
-  const { code, stderr } = await running.done;
-  expect(code, stderr.toString()).toBe(0);
-  expect(linesOf(log).sort()).toEqual(numbers(1, 40).sort());
-  expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toHaveLength(40);
-});
+it.runIf(thorough)(
+  'a restart in the middle of a batch costs no item, and runs none twice',
+  async () => {
+    const [cwd, log] = [project(), join(mesh.folder('restart'), 'log')];
+    const input = numbers(1, 40).join('\n');
+    const running = desk().start(['map', '--on', 'peer', '--', `echo {} >> ${log}; : > {}.made`], {
+      cwd,
+      input,
+    });
+    await until('it is under way', () => linesOf(log).length >= 8);
+    await STOPS['restart']?.();
+    await peer().up();
+    const { code, stderr } = await running.done;
+    expect(code, stderr.toString()).toBe(0);
+    expect(linesOf(log).sort()).toEqual(numbers(1, 40).sort());
+    expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toHaveLength(40);
+  },
+);
 
-it.runIf(thorough)('items that have ended before `down` come home whole, also to an origin that is slow', async () => {
-  const [cwd, folder] = [project(), mesh.folder('down')];
-  const line = `echo {} >> ${folder}/log; until [ -e ${folder}/gate ]; do sleep 0.05; done; echo {}; : > {}.made`;
-  const running = desk().start(['map', '--on', 'peer', '--', line, ':::', '1', '2'], { cwd });
-  await until('both run', () => linesOf(`${folder}/log`).length === 2);
-  const ends = (): number => linesOf(join(peer().home, 'audit.log')).filter((one) => one.includes('"end"')).length;
-  const [endsBefore, origin] = [ends(), desk().pid ?? Number.NaN];
-  process.kill(origin, 'SIGSTOP');
-  let down: Promise<string>;
-  try {
-    writeFileSync(`${folder}/gate`, '');
-    await until('both have ended', () => ends() === endsBefore + 2);
-    down = peer().down();
-    await until('the runner is gone', () => !existsSync(join(peer().home, 'runner.sock')));
-  } finally {
-    process.kill(origin, 'SIGCONT');
-  }
-  await down;
-  const { code, stdout, stderr } = await running.done;
-  expect([code, stdout.toString()], stderr.toString()).toEqual([0, '1\n2\n']);
-  expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toEqual(['1.made', '2.made']);
-});
+it.runIf(thorough)(
+  'items that have ended before `down` come home whole, also to an origin that is slow',
+  async () => {
+    const [cwd, folder] = [project(), mesh.folder('down')];
+    const line = `echo {} >> ${folder}/log; until [ -e ${folder}/gate ]; do sleep 0.05; done; echo {}; : > {}.made`;
+    const running = desk().start(['map', '--on', 'peer', '--', line, ':::', '1', '2'], { cwd });
+    await until('both run', () => linesOf(`${folder}/log`).length === 2);
+    const ends = (): number =>
+      linesOf(join(peer().home, 'audit.log')).filter((one) => one.includes('"end"')).length;
+    const [endsBefore, origin] = [ends(), desk().pid ?? Number.NaN];
+    process.kill(origin, 'SIGSTOP');
+    let down: Promise<string>;
+    try {
+      writeFileSync(`${folder}/gate`, '');
+      await until('both have ended', () => ends() === endsBefore + 2);
+      down = peer().down();
+      await until('the runner is gone', () => !existsSync(join(peer().home, 'runner.sock')));
+    } finally {
+      process.kill(origin, 'SIGCONT');
+    }
+    await down;
+    const { code, stdout, stderr } = await running.done;
+    expect([code, stdout.toString()], stderr.toString()).toEqual([0, '1\n2\n']);
+    expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toEqual(['1.made', '2.made']);
+  },
+);
 
 it.each(
   someOf(
@@ -104,17 +122,36 @@ it.each(
   await peer().down();
   await peer().up();
   const { code, stderr } = await running.done;
-  expect([code, stderr.toString()]).toEqual([0, expect.stringContaining('as it went down; it was run again')]);
+  expect([code, stderr.toString()]).toEqual([
+    0,
+    expect.stringContaining('as it went down; it was run again'),
+  ]);
   expect(linesOf(join(cwd, 'made'))).toEqual(['again']);
 });
 
-it.runIf(thorough)('with a full spool, later items that hold all slots let the first one run', async () => {
-  const [cwd, bytes] = [project(), 20_000_000];
-  const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
-  const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
-  // From this run the history knows that the later items take longest, so they are started first.
-  await desk().must(words, { cwd });
-  const withoutDisk = ['-c', 'ulimit -f 0; exec "$@"', 'sh', process.execPath, CLI, '--home', desk().home, ...words];
-  const { code, stdout } = await startProgram('sh', withoutDisk, { cwd }).done;
-  expect([code, stdout.length, stdout.toString().replaceAll('\0', '')]).toEqual([0, 2 * bytes + 6, '1\n2\n3\n']);
-});
+it.runIf(thorough)(
+  'with a full spool, later items that hold all slots let the first one run',
+  async () => {
+    const [cwd, bytes] = [project(), 20_000_000];
+    const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
+    const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
+    // From this run the history knows that the later items take longest, so they are started first.
+    await desk().must(words, { cwd });
+    const withoutDisk = [
+      '-c',
+      'ulimit -f 0; exec "$@"',
+      'sh',
+      process.execPath,
+      CLI,
+      '--home',
+      desk().home,
+      ...words,
+    ];
+    const { code, stdout } = await startProgram('sh', withoutDisk, { cwd }).done;
+    expect([code, stdout.length, stdout.toString().replaceAll('\0', '')]).toEqual([
+      0,
+      2 * bytes + 6,
+      '1\n2\n3\n',
+    ]);
+  },
+);

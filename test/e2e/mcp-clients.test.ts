@@ -3,7 +3,13 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RawMcp } from '../fixtures/mcp-client.ts';
-import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
+import {
+  processesNamed,
+  sleepWords,
+  TestMesh,
+  TREE_GONE_MS_MAX,
+  until,
+} from '../fixtures/nodes.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
 /** What the clients of the market differ in, played as they were seen to behave. */
@@ -46,7 +52,9 @@ describe.runIf(thorough)('the text of a result', () => {
     const texts = ['2025-03-26', '2025-06-18'].map(async (version) => {
       const raw = new RawMcp(mesh.node('origin').home, folder);
       await raw.initialize('old', {}, version);
-      const { result } = await raw.answer(raw.send('tools/call', { name: 'cluster_status', arguments: {} }));
+      const { result } = await raw.answer(
+        raw.send('tools/call', { name: 'cluster_status', arguments: {} }),
+      );
       const content = (result?.['content'] ?? []) as { text: string }[];
       await raw.end();
       return { told: JSON.parse(content[0]?.text ?? ''), document: result?.['structuredContent'] };
@@ -76,7 +84,14 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
   it('is the only root that it names, and any of several may be named', async () => {
     const { raw, pwd, userHome, one, two } = await inHome({ roots: { listChanged: true } });
     const gone = pathToFileURL(join(userHome, 'gone')).href;
-    await raw.giveRoots(pathToFileURL(one).href, gone, 'vscode-vfs://github/a/b', 'file:///a%2Fb', 'file://host/a', 7);
+    await raw.giveRoots(
+      pathToFileURL(one).href,
+      gone,
+      'vscode-vfs://github/a/b',
+      'file:///a%2Fb',
+      'file://host/a',
+      7,
+    );
     expect(await pwd()).toBe(one);
     expect(await pwd(one)).toBe(one);
     expect(await pwd(two)).toBe('cwd_not_allowed');
@@ -99,7 +114,8 @@ describe("a client's project, without CLAUDE_PROJECT_DIR", () => {
 });
 
 describe.runIf(thorough)('a call that its client gives up', () => {
-  const living = (words: string): number => processesNamed(words).filter(({ args }) => args === words).length;
+  const living = (words: string): number =>
+    processesNamed(words).filter(({ args }) => args === words).length;
 
   it.each([
     ['SdkError: Request timed out', 'goes on'],
@@ -113,16 +129,30 @@ describe.runIf(thorough)('a call that its client gives up', () => {
     const words = sleepWords();
     const go = join(folder, words.replace(' ', '-'));
     const command = `${words} & until [ -e ${go} ]; do sleep 0.1; done; echo whole; exit 3`;
-    const requestId = raw.send('tools/call', { name: 'cluster_bash', arguments: { command, wait_s: 110 } });
+    const requestId = raw.send('tools/call', {
+      name: 'cluster_bash',
+      arguments: { command, wait_s: 110 },
+    });
     await until('it runs', () => living(words) === 1);
-    raw.line(JSON.stringify({ jsonrpc: '2.0', method: 'notifications/cancelled', params: { requestId, reason } }));
+    raw.line(
+      JSON.stringify({
+        jsonrpc: '2.0',
+        method: 'notifications/cancelled',
+        params: { requestId, reason },
+      }),
+    );
     const listed = async (): Promise<Record<string, unknown> | undefined> => {
       const { jobs } = await raw.call('job_list', {});
-      return (jobs as Record<string, unknown>[]).find((job) => String(job['command']).includes(words));
+      return (jobs as Record<string, unknown>[]).find((job) =>
+        String(job['command']).includes(words),
+      );
     };
     if (then === 'ends') {
       await until('it is gone', () => living(words) === 0, TREE_GONE_MS_MAX);
-      await until('it counts as cancelled', async () => (await listed())?.['reason'] === 'cancelled');
+      await until(
+        'it counts as cancelled',
+        async () => (await listed())?.['reason'] === 'cancelled',
+      );
       await raw.end();
       return;
     }

@@ -2,7 +2,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
+import {
+  processesNamed,
+  sleepWords,
+  TestMesh,
+  TREE_GONE_MS_MAX,
+  until,
+} from '../fixtures/nodes.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /** However a call ends, nothing of its tree stays; however the daemon ends, the server goes on. */
@@ -21,7 +27,8 @@ function tree(): { readonly line: string; readonly words: string } {
   const words = sleepWords();
   return { words, line: `${words} & (setsid ${words} &) ; echo up; wait` };
 }
-const living = (words: string): number => processesNamed(words).filter(({ args }) => args === words).length;
+const living = (words: string): number =>
+  processesNamed(words).filter(({ args }) => args === words).length;
 const up = (words: string): Promise<unknown> => until(`${words} runs`, () => living(words) === 2);
 const gone = (words: string): Promise<unknown> =>
   until(`${words} is gone`, () => living(words) === 0, TREE_GONE_MS_MAX);
@@ -44,29 +51,38 @@ describe.runIf(thorough)('the end of a call', () => {
     controller.abort();
     await refused;
     await gone(words);
-    expect((await session.call('cluster_bash', { command: 'echo on' })).document['stdout']).toBe('on\n');
+    expect((await session.call('cluster_bash', { command: 'echo on' })).document['stdout']).toBe(
+      'on\n',
+    );
     await session.close();
   });
 
-  it.runIf(soak)('by the cancellation of a batch ends all of it, and starts no more of it', async () => {
-    const session = await McpSession.start(mesh.node('origin').home, folder);
-    const { words } = tree();
-    const controller = new AbortController();
-    const commands = Array.from({ length: 100 }, () => words);
-    const call = session.call('parallel_execute', { commands, wait_s: CALL_S }, { signal: controller.signal });
-    const refused = expect(call).rejects.toThrow();
-    await until('some run', () => living(words) > 1);
-    controller.abort();
-    await refused;
-    await gone(words);
-    await until('none waits', async () => {
-      const status = await session.call('cluster_status', {});
-      const nodes = status.document['nodes'] as { jobs_queued: number; jobs_running: number }[];
-      return nodes.every(({ jobs_queued, jobs_running }) => jobs_queued + jobs_running === 0);
-    });
-    expect(living(words)).toBe(0);
-    await session.close();
-  });
+  it.runIf(soak)(
+    'by the cancellation of a batch ends all of it, and starts no more of it',
+    async () => {
+      const session = await McpSession.start(mesh.node('origin').home, folder);
+      const { words } = tree();
+      const controller = new AbortController();
+      const commands = Array.from({ length: 100 }, () => words);
+      const call = session.call(
+        'parallel_execute',
+        { commands, wait_s: CALL_S },
+        { signal: controller.signal },
+      );
+      const refused = expect(call).rejects.toThrow();
+      await until('some run', () => living(words) > 1);
+      controller.abort();
+      await refused;
+      await gone(words);
+      await until('none waits', async () => {
+        const status = await session.call('cluster_status', {});
+        const nodes = status.document['nodes'] as { jobs_queued: number; jobs_running: number }[];
+        return nodes.every(({ jobs_queued, jobs_running }) => jobs_queued + jobs_running === 0);
+      });
+      expect(living(words)).toBe(0);
+      await session.close();
+    },
+  );
 
   it.each(someOf(['SIGTERM', 'SIGINT', 'SIGKILL', 'a closed stdin'] as const, 1))(
     'by %s ends the remote tree',
@@ -115,24 +131,27 @@ describe.runIf(thorough)('the end of the daemon', () => {
     await mine.stop();
   });
 
-  it.runIf(soak)('by `down` cancels what is under way; the next call finds none and starts one', async () => {
-    const mine = await TestMesh.start(['alone']);
-    const alone = mine.node('alone');
-    const cwd = mine.folder('project');
-    const session = await McpSession.start(alone.home, cwd, {
-      MESHWORK_MDNS: 'false',
-      MESHWORK_LISTEN: '127.0.0.1:0',
-      MESHWORK_FACTS_FILE: alone.factsPath,
-    });
-    const { words } = tree();
-    const call = session.call('cluster_bash', { command: words, wait_s: CALL_S });
-    await until('it runs', () => living(words) === 1);
-    await alone.down();
-    expect(await call).toMatchObject({ isError: true, document: { success: false } });
-    await gone(words);
-    const after = await session.call('cluster_bash', { command: 'echo again' });
-    expect(after).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
-    await session.close();
-    await mine.stop();
-  });
+  it.runIf(soak)(
+    'by `down` cancels what is under way; the next call finds none and starts one',
+    async () => {
+      const mine = await TestMesh.start(['alone']);
+      const alone = mine.node('alone');
+      const cwd = mine.folder('project');
+      const session = await McpSession.start(alone.home, cwd, {
+        MESHWORK_MDNS: 'false',
+        MESHWORK_LISTEN: '127.0.0.1:0',
+        MESHWORK_FACTS_FILE: alone.factsPath,
+      });
+      const { words } = tree();
+      const call = session.call('cluster_bash', { command: words, wait_s: CALL_S });
+      await until('it runs', () => living(words) === 1);
+      await alone.down();
+      expect(await call).toMatchObject({ isError: true, document: { success: false } });
+      await gone(words);
+      const after = await session.call('cluster_bash', { command: 'echo again' });
+      expect(after).toMatchObject({ isError: false, document: { stdout: 'again\n' } });
+      await session.close();
+      await mine.stop();
+    },
+  );
 });

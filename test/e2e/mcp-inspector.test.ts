@@ -26,9 +26,20 @@ beforeAll(async () => {
   writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
   // A package of its own, so that npm installs here and nowhere above.
   writeFileSync(join(root, 'package.json'), '{"name":"inspector-test","private":true}');
-  const install = ['install', '--ignore-scripts', '--no-audit', '--no-fund', '--fetch-retries=1', INSPECTOR];
+  const install = [
+    'install',
+    '--ignore-scripts',
+    '--no-audit',
+    '--no-fund',
+    '--fetch-retries=1',
+    INSPECTOR,
+  ];
   try {
-    const ran = await startProgram('npm', install, { cwd: root, timeoutMs: INSTALL_MS_MAX, env: npmSettings }).done;
+    const ran = await startProgram('npm', install, {
+      cwd: root,
+      timeoutMs: INSTALL_MS_MAX,
+      env: npmSettings,
+    }).done;
     if (ran.code !== 0) missing = `npm could not install it: ${ran.stderr.toString().slice(-500)}`;
   } catch (error) {
     missing = String(error);
@@ -56,7 +67,13 @@ async function inspect(...args: string[]): Promise<Inspected> {
 }
 
 const call = (name: string, ...args: string[]): Promise<Inspected> =>
-  inspect('--method', 'tools/call', '--tool-name', name, ...args.flatMap((arg) => ['--tool-arg', arg]));
+  inspect(
+    '--method',
+    'tools/call',
+    '--tool-name',
+    name,
+    ...args.flatMap((arg) => ['--tool-arg', arg]),
+  );
 
 describe('MCP Inspector', () => {
   it('lists and calls every tool', async (context) => {
@@ -74,11 +91,18 @@ describe('MCP Inspector', () => {
       await call('cluster_bash', command),
       await call('offload_to', command, `node_id=${node?.name}`),
     ]) {
-      expect(ran).toMatchObject({ isError: false, structuredContent: { return_code: 2, stdout: 'hi\n' } });
+      expect(ran).toMatchObject({
+        isError: false,
+        structuredContent: { return_code: 2, stdout: 'hi\n' },
+      });
     }
     const batch = await call('parallel_execute', 'commands=["echo a","exit 3"]');
     expect(batch.structuredContent).toMatchObject({ succeeded: 1, failed: 1 });
-    expect((await call('explain_route', 'command=git push')).structuredContent).toMatchObject({ class: 'bound' });
-    expect(await call('cluster_bash', 'command=ls', 'timeout_s=-1')).toMatchObject({ isError: true });
+    expect((await call('explain_route', 'command=git push')).structuredContent).toMatchObject({
+      class: 'bound',
+    });
+    expect(await call('cluster_bash', 'command=ls', 'timeout_s=-1')).toMatchObject({
+      isError: true,
+    });
   });
 });

@@ -2,7 +2,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession, RawMcp } from '../fixtures/mcp-client.ts';
-import { processesNamed, sleepWords, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
+import {
+  processesNamed,
+  sleepWords,
+  TestMesh,
+  TREE_GONE_MS_MAX,
+  until,
+} from '../fixtures/nodes.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
@@ -36,7 +42,8 @@ function held(before: string, after: string) {
   const line = `${before}; ${words} & for i in $(seq ${GIVE_UP_S * 10}); do [ -e ${file} ] && break; sleep 0.1; done; ${after}`;
   return { line, words, release: () => writeFileSync(file, '') };
 }
-const living = (words: string): number => processesNamed(words).filter(({ args }) => args === words).length;
+const living = (words: string): number =>
+  processesNamed(words).filter(({ args }) => args === words).length;
 const gone = (words: string): Promise<unknown> =>
   until(`${words} is gone`, () => living(words) === 0, TREE_GONE_MS_MAX);
 
@@ -48,7 +55,12 @@ async function follow(job_id: unknown, from: { stream: string; offset: unknown }
   let { offset } = from;
   let text = '';
   for (let calls = 0; calls < 100; calls++) {
-    const { document, isError } = await by.call('job_output', { job_id, stream: from.stream, offset, wait_s: 20 });
+    const { document, isError } = await by.call('job_output', {
+      job_id,
+      stream: from.stream,
+      offset,
+      wait_s: 20,
+    });
     if (isError) throw new Error(`job_output: ${JSON.stringify(document)}`);
     text += document['output'] as string;
     offset = document['next_offset'];
@@ -62,7 +74,10 @@ describe.runIf(thorough)('a call that waits no longer', () => {
     const job = held('echo é >&2; seq 1 2000', 'seq 2001 20000; exit 7');
     const { document, isError, text } = await onPeer(job.line, { wait_s: 2 });
     expect(isError).toBe(false);
-    expect(JSON.parse(text)).toMatchObject({ state: document['state'], next: expect.stringContaining('job_output') });
+    expect(JSON.parse(text)).toMatchObject({
+      state: document['state'],
+      next: expect.stringContaining('job_output'),
+    });
     expect(document).toMatchObject({
       state: expect.not.stringMatching('finished'),
       return_code: null,
@@ -77,16 +92,30 @@ describe.runIf(thorough)('a call that waits no longer', () => {
     expect(document['stdout_bytes']).toBe(String(document['stdout']).length);
     const job_id = document['job_id'];
     const early = await until('it has said half', async () => {
-      const { document: told } = await session.call('job_output', { job_id, stream: 'stdout', wait_s: 1 });
+      const { document: told } = await session.call('job_output', {
+        job_id,
+        stream: 'stdout',
+        wait_s: 1,
+      });
       return told['next_offset'] === lines(1, 2000).length ? told : null;
     });
     expect(early).toMatchObject({ output: lines(1, 2000), state: 'running', at_end: false });
     const stderr = await session.call('job_output', { job_id, stream: 'stderr', wait_s: 20 });
-    expect(stderr.document).toMatchObject({ output: 'é\n', next_offset: 3, state: 'running', at_end: false });
+    expect(stderr.document).toMatchObject({
+      output: 'é\n',
+      next_offset: 3,
+      state: 'running',
+      at_end: false,
+    });
     job.release();
     const rest = await follow(job_id, { stream: 'stdout', offset: document['stdout_bytes'] });
     expect(String(document['stdout']) + rest.text).toBe(lines(1, 20_000));
-    expect(rest.document).toMatchObject({ return_code: 7, success: false, reason: 'exited', executed_on: 'peer' });
+    expect(rest.document).toMatchObject({
+      return_code: 7,
+      success: false,
+      reason: 'exited',
+      executed_on: 'peer',
+    });
     await gone(job.words);
     const whole = await follow(job_id, { stream: 'merged', offset: 0 });
     expect(whole.text.length).toBe(`${lines(1, 20_000)}é\n`.length);
@@ -94,7 +123,10 @@ describe.runIf(thorough)('a call that waits no longer', () => {
 
   it('gives a link to the job, which can be read and is listed', async () => {
     const job = held('echo up', 'echo down');
-    const result = await session.client.callTool({ name: 'cluster_bash', arguments: { command: job.line, wait_s: 1 } });
+    const result = await session.client.callTool({
+      name: 'cluster_bash',
+      arguments: { command: job.line, wait_s: 1 },
+    });
     const content = result.content as { type: string; uri?: string; text?: string }[];
     expect(content.map(({ type }) => type)).toEqual(['text', 'resource_link']);
     const uri = content[1]?.uri ?? '';
@@ -119,7 +151,10 @@ describe.runIf(thorough)('a call that waits no longer', () => {
     const { document } = await onPeer(job.line, { wait_s: 1 });
     await until('it runs', () => living(job.words) === 1);
     const cancelled = await session.call('job_cancel', { job_id: document['job_id'] });
-    expect(cancelled).toMatchObject({ isError: false, document: { state: 'finished', reason: 'cancelled' } });
+    expect(cancelled).toMatchObject({
+      isError: false,
+      document: { state: 'finished', reason: 'cancelled' },
+    });
     await gone(job.words);
     expect((await follow(document['job_id'], { stream: 'stdout', offset: 0 })).text).toBe('up\n');
     const again = await session.call('job_cancel', { job_id: document['job_id'] });
@@ -139,12 +174,17 @@ describe.runIf(thorough)('a job in the background', () => {
     // A node that does not answer at once is left out, which the list says.
     const found = await until('it is listed there', async () => {
       const { document: list } = await other.call('job_list', {});
-      return (list['jobs'] as Record<string, unknown>[]).find(({ job_id }) => job_id === document['job_id']);
+      return (list['jobs'] as Record<string, unknown>[]).find(
+        ({ job_id }) => job_id === document['job_id'],
+      );
     });
     expect(found).toMatchObject({ submitted_at: 'origin' });
     job.release();
     const end = await follow(document['job_id'], { stream: 'merged', offset: 0 }, other);
-    expect(end).toMatchObject({ text: 'up\nend\n', document: { return_code: 5, executed_on: 'peer' } });
+    expect(end).toMatchObject({
+      text: 'up\nend\n',
+      document: { return_code: 5, executed_on: 'peer' },
+    });
     await other.close();
     await gone(job.words);
   });
@@ -168,7 +208,10 @@ describe.runIf(thorough)('a job in the background', () => {
       const handedOut = held('echo up', 'exit 3');
       const waitedFor = held('echo up', 'true');
       const call = (command: string, args: Record<string, unknown>): number =>
-        raw.send('tools/call', { name: 'offload_to', arguments: { command, node_id: 'peer', ...args } });
+        raw.send('tools/call', {
+          name: 'offload_to',
+          arguments: { command, node_id: 'peer', ...args },
+        });
       const id = call(handedOut.line, { wait_s: 1 });
       call(waitedFor.line, { wait_s: CALL_S });
       const answer = await raw.answer(id);
@@ -179,7 +222,9 @@ describe.runIf(thorough)('a job in the background', () => {
       await gone(waitedFor.words);
       expect(living(handedOut.words)).toBe(1);
       handedOut.release();
-      expect((await follow(job_id, { stream: 'stdout', offset: 0 })).document).toMatchObject({ return_code: 3 });
+      expect((await follow(job_id, { stream: 'stdout', offset: 0 })).document).toMatchObject({
+        return_code: 3,
+      });
     },
   );
 });
@@ -196,30 +241,49 @@ describe.runIf(thorough)('job_output', () => {
       [{ job_id, stream: 'both' }, 'bad_argument'],
     ] as const) {
       const refused = await session.call('job_output', args);
-      expect(refused, JSON.stringify(args)).toMatchObject({ isError: true, document: { error: { code } } });
+      expect(refused, JSON.stringify(args)).toMatchObject({
+        isError: true,
+        document: { error: { code } },
+      });
     }
     const read = await session.call('job_output', { job_id, offset: 3 });
-    expect(read.document).toMatchObject({ output: '45', next_offset: 5, at_end: true, return_code: 0 });
+    expect(read.document).toMatchObject({
+      output: '45',
+      next_offset: 5,
+      at_end: true,
+      return_code: 0,
+    });
     const { document: end } = await session.call('job_output', { job_id, offset: 5 });
     expect(end).toMatchObject({ output: '', next_offset: 5, at_end: true });
   });
 
-  it.runIf(soak)('reads a long output in pieces that fit, from the offset that the result named', async () => {
-    const { document } = await session.call('cluster_bash', { command: 'seq 1 30000 | sed s/$/é/' });
-    const notice = (document['notices'] as string[]).find((line) => line.startsWith('stdout')) ?? '';
-    const offset = Number(/offset (\d+) reads on/.exec(notice)?.[1]);
-    const whole = Array.from({ length: 30_000 }, (_, at) => `${at + 1}é\n`).join('');
-    const rest = await follow(document['job_id'], { stream: 'stdout', offset });
-    expect(rest.text).toBe(Buffer.from(whole).subarray(offset).toString());
-    expect(String(document['stdout']).startsWith(Buffer.from(whole).subarray(0, offset).toString())).toBe(true);
-  });
+  it.runIf(soak)(
+    'reads a long output in pieces that fit, from the offset that the result named',
+    async () => {
+      const { document } = await session.call('cluster_bash', {
+        command: 'seq 1 30000 | sed s/$/é/',
+      });
+      const notice =
+        (document['notices'] as string[]).find((line) => line.startsWith('stdout')) ?? '';
+      const offset = Number(/offset (\d+) reads on/.exec(notice)?.[1]);
+      const whole = Array.from({ length: 30_000 }, (_, at) => `${at + 1}é\n`).join('');
+      const rest = await follow(document['job_id'], { stream: 'stdout', offset });
+      expect(rest.text).toBe(Buffer.from(whole).subarray(offset).toString());
+      expect(
+        String(document['stdout']).startsWith(Buffer.from(whole).subarray(0, offset).toString()),
+      ).toBe(true);
+    },
+  );
 });
 
 describe.runIf(thorough)('parallel_execute', () => {
   it('returns what is done and the ids of what goes on', async () => {
     const job = held('echo up', 'exit 9');
     const commands = ['echo quick', job.line, 'exit 4'];
-    const { document, text, isError } = await session.call('parallel_execute', { commands, wait_s: QUICK_S });
+    const { document, text, isError } = await session.call('parallel_execute', {
+      commands,
+      wait_s: QUICK_S,
+    });
     expect(isError).toBe(false);
     expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(document).toMatchObject({ succeeded: 1, failed: 1, unfinished: 1 });
@@ -249,7 +313,11 @@ describe.runIf(thorough)('parallel_execute', () => {
     // In which order they get their slots is not said: one that comes before both of these run makes room for them.
     const other = `[ ! -e ${begun} ] || [ ! -e ${up} ] || sleep ${GIVE_UP_S}`;
     const commands = [job.line, failing, ...Array.from({ length: 100 }, () => other)];
-    const { document } = await session.call('parallel_execute', { commands, halt: 'now,fail=1', wait_s: CALL_S });
+    const { document } = await session.call('parallel_execute', {
+      commands,
+      halt: 'now,fail=1',
+      wait_s: CALL_S,
+    });
     const [first, second, ...others] = document['results'] as Record<string, unknown>[];
     expect(second).toMatchObject({ return_code: 3 });
     expect(first).toMatchObject({ reason: 'cancelled' });
@@ -262,26 +330,35 @@ describe.runIf(thorough)('parallel_execute', () => {
 });
 
 describe('progress', () => {
-  it.runIf(soak)('says where a command runs and what it wrote last, and why one waits', async () => {
-    const busy = held('true', 'true');
-    const { nodes } = await mesh.node('peer').status();
-    const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
-    await Promise.all(Array.from({ length: slots }, () => onPeer(busy.line, { background: true })));
-    await until('every slot is taken', () => living(busy.words) === slots);
-    const told: string[] = [];
-    const job = held('echo working', 'true');
-    const call = session.call(
-      'offload_to',
-      { command: job.line, node_id: 'peer', wait_s: CALL_S },
-      { onprogress: ({ message }) => told.push(message ?? '') },
-    );
-    await until('it says why it waits', () => told.some((message) => /slot|full|queue/.test(message)));
-    busy.release();
-    await until('it says what it does', () => told.some((message) => /on peer.*working/.test(message)));
-    job.release();
-    expect((await call).document).toMatchObject({ return_code: 0 });
-    expect(told.every((message) => message.length <= 200)).toBe(true);
-  });
+  it.runIf(soak)(
+    'says where a command runs and what it wrote last, and why one waits',
+    async () => {
+      const busy = held('true', 'true');
+      const { nodes } = await mesh.node('peer').status();
+      const slots = Number(nodes.find(({ name }) => name === 'peer')?.['slots']);
+      await Promise.all(
+        Array.from({ length: slots }, () => onPeer(busy.line, { background: true })),
+      );
+      await until('every slot is taken', () => living(busy.words) === slots);
+      const told: string[] = [];
+      const job = held('echo working', 'true');
+      const call = session.call(
+        'offload_to',
+        { command: job.line, node_id: 'peer', wait_s: CALL_S },
+        { onprogress: ({ message }) => told.push(message ?? '') },
+      );
+      await until('it says why it waits', () =>
+        told.some((message) => /slot|full|queue/.test(message)),
+      );
+      busy.release();
+      await until('it says what it does', () =>
+        told.some((message) => /on peer.*working/.test(message)),
+      );
+      job.release();
+      expect((await call).document).toMatchObject({ return_code: 0 });
+      expect(told.every((message) => message.length <= 200)).toBe(true);
+    },
+  );
 });
 
 describe.runIf(thorough)('a restart of the daemon', () => {

@@ -38,7 +38,9 @@ describe('stdio', () => {
         'io.modelcontextprotocol/protocolVersion': '2026-07-28',
         'io.modelcontextprotocol/clientCapabilities': {},
       };
-      expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(-32_601);
+      expect((await raw.answer(raw.send('server/discover', { _meta: meta }))).error?.code).toBe(
+        -32_601,
+      );
       const call = { name: 'cluster_bash', arguments: { command: 'echo served' }, _meta: meta };
       const { result } = await raw.answer(raw.send('tools/call', call));
       expect(result?.['structuredContent']).toMatchObject({ stdout: 'served\n' });
@@ -55,7 +57,10 @@ describe('stdio', () => {
     raw.line('[]');
     raw.line('');
     const hello = await raw.initialize();
-    expect(hello.result).toMatchObject({ serverInfo: { name: 'meshwork' }, capabilities: { tools: {} } });
+    expect(hello.result).toMatchObject({
+      serverInfo: { name: 'meshwork' },
+      capabilities: { tools: {} },
+    });
     expect((await raw.answer(unknown)).error?.code).toBe(-32_601);
     const answers = [
       raw.send('tools/call', {
@@ -72,13 +77,18 @@ describe('stdio', () => {
     ];
     const [ran, ...others] = await Promise.all(answers.map((id) => raw.answer(id)));
     expect(ran?.result).toMatchObject({ isError: false, structuredContent: { stdout: 'hello\n' } });
-    expect(others[1]?.result).toMatchObject({ isError: true, structuredContent: { error: { code: 'bad_argument' } } });
+    expect(others[1]?.result).toMatchObject({
+      isError: true,
+      structuredContent: { error: { code: 'bad_argument' } },
+    });
     for (const at of [0, 2, 3, 4, 5]) expect(others[at]?.error?.message).toMatch(/./);
     expect(others[6]?.result).toEqual({});
     raw.running.child.stdin?.end();
     const { code } = await raw.running.done;
     expect(code).toBe(0);
-    expect(raw.messages().every((message) => message.id !== undefined || message.method !== undefined)).toBe(true);
+    expect(
+      raw.messages().every((message) => message.id !== undefined || message.method !== undefined),
+    ).toBe(true);
   });
 
   it('answers what was asked before stdin ended', async () => {
@@ -99,7 +109,9 @@ describe('stdio', () => {
 describe.runIf(thorough)('a server that finds no daemon', () => {
   it('starts one, and lists its tools meanwhile', async () => {
     const session = await McpSession.start(home, project);
-    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe('up\n');
+    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
+      'up\n',
+    );
     await session.close();
     expect((await run(home, ['status'])).code).toBe(0);
   });
@@ -108,12 +120,19 @@ describe.runIf(thorough)('a server that finds no daemon', () => {
     writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\nslotz = 4\n');
     const session = await McpSession.start(home, project);
     for (const name of ['cluster_bash', 'cluster_status'] as const) {
-      const { document, isError } = await session.call(name, name === 'cluster_bash' ? { command: 'ls' } : {});
+      const { document, isError } = await session.call(
+        name,
+        name === 'cluster_bash' ? { command: 'ls' } : {},
+      );
       expect(isError).toBe(true);
-      expect(document).toMatchObject({ error: { code: 'bad_config', message: expect.stringContaining('slots') } });
+      expect(document).toMatchObject({
+        error: { code: 'bad_config', message: expect.stringContaining('slots') },
+      });
     }
     writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n');
-    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe('up\n');
+    expect((await session.call('cluster_bash', { command: 'echo up' })).document['stdout']).toBe(
+      'up\n',
+    );
     await session.close();
   });
 });
@@ -127,12 +146,17 @@ describe.runIf(thorough)('a server that was started without the MESHWORK_HOME of
     const raw = new RawMcp(null, project, env);
     await raw.initialize();
     const { error } = await raw.call('cluster_bash', { command: 'touch never' });
-    expect(error).toMatchObject({ message: expect.stringContaining(`["--home", "${home}", "mcp"]`) });
+    expect(error).toMatchObject({
+      message: expect.stringContaining(`["--home", "${home}", "mcp"]`),
+    });
     // Tools whose versions the daemon asks for may make folders of their own.
     expect(readdirSync(userHome)).not.toContain('.local');
-    const here = (...words: string[]) => startProgram(process.execPath, [CLI, ...words], { env }).done;
+    const here = (...words: string[]) =>
+      startProgram(process.execPath, [CLI, ...words], { env }).done;
     expect((await here('up')).code).toBe(0);
-    expect(await raw.call('cluster_bash', { command: 'echo up' })).toMatchObject({ stdout: 'up\n' });
+    expect(await raw.call('cluster_bash', { command: 'echo up' })).toMatchObject({
+      stdout: 'up\n',
+    });
     await raw.end();
     await here('down');
   });
@@ -146,7 +170,8 @@ describe.runIf(thorough)('the project, and the settings', () => {
     const settings = `mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\nroots = ["${rooted}"]\n`;
     writeFileSync(join(home, 'config.toml'), settings);
     const session = await McpSession.start(home, project, { CLAUDE_PROJECT_DIR: other });
-    const pwd = async (cwd?: string) => (await session.call('cluster_bash', { command: 'pwd', cwd })).document;
+    const pwd = async (cwd?: string) =>
+      (await session.call('cluster_bash', { command: 'pwd', cwd })).document;
     expect(await pwd()).toMatchObject({ stdout: `${other}\n`, cwd: other });
     expect(await pwd(rooted)).toMatchObject({ stdout: `${rooted}\n` });
     expect(await pwd(project)).toMatchObject({ error: { code: 'cwd_not_allowed' } });
@@ -154,7 +179,10 @@ describe.runIf(thorough)('the project, and the settings', () => {
   });
 
   it.runIf(soak)('has the time limit of the settings', async () => {
-    writeFileSync(join(home, 'config.toml'), 'mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\ntimeout_s = 1\n');
+    writeFileSync(
+      join(home, 'config.toml'),
+      'mdns = false\nlisten = "127.0.0.1:0"\n[mcp]\ntimeout_s = 1\n',
+    );
     const session = await McpSession.start(home, project);
     const { document } = await session.call('cluster_bash', { command: 'sleep 1000' });
     expect(document).toMatchObject({ reason: 'timeout', return_code: 124 });
@@ -176,7 +204,9 @@ describe.runIf(thorough)('the project, and the settings', () => {
     expect(refused.document).toMatchObject({ error: { code: 'worktree_ambiguous' } });
     for (const tree of [project, linked]) {
       expect(JSON.stringify(refused.document['error'])).toContain(tree);
-      expect((await session.call('cluster_bash', { command: 'pwd', cwd: tree })).document['stdout']).toBe(`${tree}\n`);
+      expect(
+        (await session.call('cluster_bash', { command: 'pwd', cwd: tree })).document['stdout'],
+      ).toBe(`${tree}\n`);
     }
     await session.close();
   });

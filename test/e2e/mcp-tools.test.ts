@@ -17,7 +17,10 @@ let session: McpSession;
 beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer']);
   folder = mesh.folder('project');
-  writeFileSync(join(folder, 'a.test.mjs'), "import { writeFileSync } from 'node:fs';\nwriteFileSync('tested', '');\n");
+  writeFileSync(
+    join(folder, 'a.test.mjs'),
+    "import { writeFileSync } from 'node:fs';\nwriteFileSync('tested', '');\n",
+  );
   session = await McpSession.start(mesh.node('origin').home, folder, {
     LANG: 'C.UTF-8',
     GIVEN: 'by name',
@@ -34,11 +37,22 @@ const bash = (command: string, args: Record<string, unknown> = {}) =>
   session.call('cluster_bash', { command, ...args });
 
 describe('cluster_bash', () => {
-  it.runIf(thorough)('runs a shell line here or there, with its own exit code and both outputs', async () => {
-    const { document, isError } = await bash('cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7');
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({ return_code: 7, stdout: '/\nA B\n', stderr: 'no\n', success: false, cwd: folder });
-  });
+  it.runIf(thorough)(
+    'runs a shell line here or there, with its own exit code and both outputs',
+    async () => {
+      const { document, isError } = await bash(
+        'cd / && pwd && echo "a b" | tr a-z A-Z; echo no >&2; exit 7',
+      );
+      expect(isError).toBe(false);
+      expect(document).toMatchObject({
+        return_code: 7,
+        stdout: '/\nA B\n',
+        stderr: 'no\n',
+        success: false,
+        cwd: folder,
+      });
+    },
+  );
 
   it('keeps nothing between calls', async () => {
     await bash('cd / && export KEPT=1');
@@ -51,7 +65,9 @@ describe('cluster_bash', () => {
 
   it.runIf(thorough)('stays here with auto_route false, whatever the load', async () => {
     mesh.node('origin').setFacts({ cpu_percent: 95 });
-    await mesh.node('origin').sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
+    await mesh
+      .node('origin')
+      .sees('its own load', ({ nodes }) => nodes.some((node) => node.status === 'overloaded'));
     const away = await until('the peer answers in time', async () => {
       const { document } = await session.call('explain_route', { command: HEAVY });
       if (document['would_run_on'] !== 'peer') return null;
@@ -62,23 +78,38 @@ describe('cluster_bash', () => {
     const here = await bash(HEAVY, { auto_route: false });
     expect(here.document).toMatchObject({ executed_on: 'origin', auto_routed: false });
     mesh.node('origin').setFacts({});
-    await mesh.node('origin').sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
+    await mesh
+      .node('origin')
+      .sees('its load gone', ({ nodes }) => nodes.every((node) => node.status === 'healthy'));
   });
 
   it("gives the server's environment here, and over it what is named", async () => {
     const line = 'echo "$LANG|$GIVEN|$SET|$SECRET"';
-    expect((await bash(line, { env: { SET: 'x y' } })).document['stdout']).toBe('C.UTF-8|by name|x y|no\n');
-    expect((await bash(line, { env: ['GIVEN', 'SET=1=2'] })).document['stdout']).toBe('C.UTF-8|by name|1=2|no\n');
+    expect((await bash(line, { env: { SET: 'x y' } })).document['stdout']).toBe(
+      'C.UTF-8|by name|x y|no\n',
+    );
+    expect((await bash(line, { env: ['GIVEN', 'SET=1=2'] })).document['stdout']).toBe(
+      'C.UTF-8|by name|1=2|no\n',
+    );
   });
 
   it.runIf(thorough)('ends a command after timeout_s, with its tree', async () => {
-    const { document, isError } = await bash('echo before; sleep 600 & wait', { timeout_s: PATIENT_LIMIT_S });
+    const { document, isError } = await bash('echo before; sleep 600 & wait', {
+      timeout_s: PATIENT_LIMIT_S,
+    });
     expect(isError).toBe(false);
-    expect(document).toMatchObject({ reason: 'timeout', return_code: 124, stdout: 'before\n', success: false });
+    expect(document).toMatchObject({
+      reason: 'timeout',
+      return_code: 124,
+      stdout: 'before\n',
+      success: false,
+    });
   });
 
   it('shows control characters and escape sequences, and what is not UTF-8, without harm', async () => {
-    const { document, text } = await bash(String.raw`printf 'a\033[31mred\033[0m\r\nb\tc\000\377\302\233'`);
+    const { document, text } = await bash(
+      String.raw`printf 'a\033[31mred\033[0m\r\nb\tc\000\377\302\233'`,
+    );
     expect(document['stdout']).toBe('a\\u001b[31mred\\u001b[0m\\u000d\nb\tc\\u0000\uFFFD\\u009b');
     expect(JSON.parse(text)).toMatchObject({ stdout: document['stdout'] });
   });
@@ -143,10 +174,16 @@ describe('cluster_bash', () => {
     const go = join(folder, 'told');
     const call = session.call(
       'cluster_bash',
-      { command: `echo working; until [ -e ${go} ]; do sleep 0.05; done; echo ${'x'.repeat(400)}`, wait_s: 110 },
+      {
+        command: `echo working; until [ -e ${go} ]; do sleep 0.05; done; echo ${'x'.repeat(400)}`,
+        wait_s: 110,
+      },
       { onprogress: ({ progress, message }) => told.push({ progress, message }) },
     );
-    await until('it was told twice', () => told.filter(({ message }) => message?.includes('working')).length >= 2);
+    await until(
+      'it was told twice',
+      () => told.filter(({ message }) => message?.includes('working')).length >= 2,
+    );
     writeFileSync(go, '');
     const { document } = await call;
     expect(document['return_code']).toBe(0);
@@ -160,47 +197,78 @@ describe('cluster_bash', () => {
 describe.runIf(thorough)('offload_to', () => {
   it('runs on the node that is named, by its name or the start of its id', async () => {
     const named = await session.call('offload_to', { command: 'pwd', node_id: 'PEER' });
-    expect(named.document).toMatchObject({ executed_on: 'peer', stdout: `${folder}\n`, auto_routed: false });
+    expect(named.document).toMatchObject({
+      executed_on: 'peer',
+      stdout: `${folder}\n`,
+      auto_routed: false,
+    });
     const id = String(named.document['executed_on_id']);
     const byId = await session.call('offload_to', { command: 'true', node_id: id.slice(0, 10) });
     expect(byId.document).toMatchObject({ executed_on: 'peer', return_code: 0 });
   });
 
-  it.each(['nobody', '../etc/passwd', 'b; rm -rf /', '-oProxyCommand=touch x', ' '])('refuses %j', async (node_id) => {
-    const { document, isError } = await session.call('offload_to', { command: 'touch offloaded', node_id });
-    expect(isError).toBe(true);
-    expect(document).toMatchObject({ reason: 'refused', error: { code: 'unknown_node' } });
-  });
+  it.each(['nobody', '../etc/passwd', 'b; rm -rf /', '-oProxyCommand=touch x', ' '])(
+    'refuses %j',
+    async (node_id) => {
+      const { document, isError } = await session.call('offload_to', {
+        command: 'touch offloaded',
+        node_id,
+      });
+      expect(isError).toBe(true);
+      expect(document).toMatchObject({ reason: 'refused', error: { code: 'unknown_node' } });
+    },
+  );
 });
 
 describe('parallel_execute', () => {
-  it.runIf(thorough)('gives results in order; one bad command spoils only its own entry', async () => {
-    const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
-    const { document, isError } = await session.call('parallel_execute', { commands, env: { SET: 'set' } });
-    expect(isError).toBe(false);
-    expect(document).toMatchObject({ succeeded: 3, failed: 2 });
-    const results = document['results'] as Record<string, unknown>[];
-    expect(results.map((entry) => entry['command'])).toEqual(commands);
-    expect(results.map((entry) => entry['stdout'])).toEqual(['first\n', 'second\n', '', '', 'set\n']);
-    expect(results.map((entry) => entry['return_code'])).toEqual([0, 0, 4, null, 0]);
-    expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
-  });
+  it.runIf(thorough)(
+    'gives results in order; one bad command spoils only its own entry',
+    async () => {
+      const commands = ['sleep 0.3; echo first', 'echo second', 'exit 4', '', 'echo "$SET"'];
+      const { document, isError } = await session.call('parallel_execute', {
+        commands,
+        env: { SET: 'set' },
+      });
+      expect(isError).toBe(false);
+      expect(document).toMatchObject({ succeeded: 3, failed: 2 });
+      const results = document['results'] as Record<string, unknown>[];
+      expect(results.map((entry) => entry['command'])).toEqual(commands);
+      expect(results.map((entry) => entry['stdout'])).toEqual([
+        'first\n',
+        'second\n',
+        '',
+        '',
+        'set\n',
+      ]);
+      expect(results.map((entry) => entry['return_code'])).toEqual([0, 0, 4, null, 0]);
+      expect(results[3]).toMatchObject({ error: { code: 'bad_command' } });
+    },
+  );
 
   it.runIf(thorough)('runs more commands in one call than a result can show', async () => {
     const [commandCount, failed] = [sized(1000, 240), [59, 119, 179, 239]];
     const commands = Array.from({ length: commandCount }, (_, at) =>
       failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
     );
-    const { document, text, isError } = await session.call('parallel_execute', { commands, wait_s: 110 });
+    const { document, text, isError } = await session.call('parallel_execute', {
+      commands,
+      wait_s: 110,
+    });
     expect(isError).toBe(false);
-    expect(document).toMatchObject({ succeeded: commandCount - failed.length, failed: failed.length });
+    expect(document).toMatchObject({
+      succeeded: commandCount - failed.length,
+      failed: failed.length,
+    });
     expect(text.length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const results = document['results'] as Record<string, unknown>[];
     const failures = results.filter((entry) => entry['return_code'] === 1);
     expect(failures.map((entry) => entry['stderr'])).toEqual(failed.map((at) => `bad ${at}\n`));
-    const path = / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
+    const path =
+      / in (\S+) on this machine/.exec((document['notices'] as string[]).join())?.[1] ?? '';
     const lines = readFileSync(path, 'utf8').trimEnd().split('\n');
-    expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(commands);
+    expect(lines.map((line) => (JSON.parse(line) as { command: string }).command)).toEqual(
+      commands,
+    );
   });
 
   it('refuses a whole call that makes no sense', async () => {
@@ -236,13 +304,17 @@ describe.runIf(thorough)("a project's files", () => {
       changes: { deleted: [], conflicts: [], held_back: ['.mcp.json'] },
     });
     expect(document['stdout']).toBe(`${project}\n`);
-    const { returned, left_there: left } = document['changes'] as { returned: string[]; left_there: unknown[] };
+    const { returned, left_there: left } = document['changes'] as {
+      returned: string[];
+      left_there: unknown[];
+    };
     expect([...returned].sort()).toEqual(expect.arrayContaining(['dist/p', 'out']));
     expect(left).toHaveLength(1);
     expect((document['notices'] as string[]).join('\n')).toMatch(
       /\.mcp\.json.*meshwork apply[^]*products stayed on peer/,
     );
-    for (const path of ['out', 'dist/p']) expect(readFileSync(join(project, path), 'utf8')).toBe('as it is now\n');
+    for (const path of ['out', 'dist/p'])
+      expect(readFileSync(join(project, path), 'utf8')).toBe('as it is now\n');
     for (const path of ['dist/q', '.mcp.json']) expect(existsSync(join(project, path))).toBe(false);
   });
 
@@ -264,7 +336,10 @@ describe('cluster_status and explain_route', () => {
     expect(text.match(/"tool:node"/g)).toHaveLength(1);
     const nodes = document['nodes'] as Record<string, unknown>[];
     expect(nodes.map(({ name }) => name).sort()).toEqual(['origin', 'peer']);
-    expect(nodes.find(({ id }) => id === document['local_node'])).toMatchObject({ name: 'origin', reachable: true });
+    expect(nodes.find(({ id }) => id === document['local_node'])).toMatchObject({
+      name: 'origin',
+      reachable: true,
+    });
   });
 
   it('says where a command would run and runs nothing', async () => {
@@ -280,6 +355,8 @@ describe('cluster_status and explain_route', () => {
     expect(document).toMatchObject({ class: 'heavy', rejected: [], expected: { source: 'class' } });
     expect(document['candidates']).toHaveLength(2);
     expect(existsSync(join(folder, 'tested'))).toBe(false);
-    expect((await session.call('explain_route', { command: 'git push' })).document['class']).toBe('bound');
+    expect((await session.call('explain_route', { command: 'git push' })).document['class']).toBe(
+      'bound',
+    );
   });
 });

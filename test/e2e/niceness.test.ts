@@ -15,7 +15,10 @@ let project: string;
 
 function useMesh(buildOfTower?: () => string): void {
   beforeAll(async () => {
-    mesh = await TestMesh.start(['desk', 'tower'], buildOfTower && { builds: { tower: buildOfTower() } });
+    mesh = await TestMesh.start(
+      ['desk', 'tower'],
+      buildOfTower && { builds: { tower: buildOfTower() } },
+    );
     project = mesh.folder('app');
     writeScript(join(mesh.folder('bin'), 'mw'), `exec '${process.execPath}' '${CLI}' "$@"`);
     writeTree(project, {
@@ -28,7 +31,10 @@ function useMesh(buildOfTower?: () => string): void {
 }
 
 async function typed(line: string) {
-  const env = { MESHWORK_HOME: mesh.node('desk').home, PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}` };
+  const env = {
+    MESHWORK_HOME: mesh.node('desk').home,
+    PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}`,
+  };
   const { stdout, stderr } = await startProgram('bash', ['-c', line], { cwd: project, env }).done;
   return { printed: stdout.toString().trim().split('\n').map(Number), said: stderr.toString() };
 }

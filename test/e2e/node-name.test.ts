@@ -40,13 +40,17 @@ it('`up --name` succeeds with a notice if config.toml cannot take the name, and 
   const config = join(node.home, 'config.toml');
   await node.down();
   writeFileSync(config, 'name = """\nlong"""\n');
-  expect(await node.must([...UP, '--name', 'fifth'])).toContain('! the name fifth may not hold at the next start');
+  expect(await node.must([...UP, '--name', 'fifth'])).toContain(
+    '! the name fifth may not hold at the next start',
+  );
 
   await node.down();
   const dotfile = join(mesh.folder('dotfiles'), 'meshwork.toml');
   writeFileSync(dotfile, 'name = "mine"\n');
   rmSync(config);
   symlinkSync(dotfile, config);
-  expect(await node.must([...UP, '--name', 'sixth'])).toContain('is a link to settings that name it mine');
+  expect(await node.must([...UP, '--name', 'sixth'])).toContain(
+    'is a link to settings that name it mine',
+  );
   expect(readFileSync(config, 'utf8')).toBe('name = "mine"\n');
 });

@@ -27,7 +27,13 @@ b.o: b.c inc.h
 clean:
 \t@rm -f a.o b.o app
 `;
-const MAKE = { Makefile: MAKEFILE, 'a.c': 'a1\n', 'b.c': 'b1\n', 'inc.h': 'h1\n', '.gitignore': '*.o\napp\n' };
+const MAKE = {
+  Makefile: MAKEFILE,
+  'a.c': 'a1\n',
+  'b.c': 'b1\n',
+  'inc.h': 'h1\n',
+  '.gitignore': '*.o\napp\n',
+};
 const CMAKE = {
   'CMakeLists.txt':
     'cmake_minimum_required(VERSION 3.10)\nproject(p C)\nenable_testing()\nadd_executable(app a.c)\nadd_test(NAME t COMMAND app)\n',
@@ -42,7 +48,8 @@ const CARGO = {
 };
 const CONFIGURE = {
   configure: '#!/bin/sh\necho "VALUE=$(pwd)" > config.mk; echo configured\n',
-  Makefile: 'include config.mk\nout.txt: in.txt config.mk\n\t@echo MAKE; { echo $(VALUE); cat in.txt; } > out.txt\n',
+  Makefile:
+    'include config.mk\nout.txt: in.txt config.mk\n\t@echo MAKE; { echo $(VALUE); cat in.txt; } > out.txt\n',
   'in.txt': 'one\n',
   '.gitignore': 'config.mk\nout.txt\n',
 };
@@ -198,21 +205,30 @@ describe.runIf(thorough).each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['
       await mesh.node('there').sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
       await mesh
         .node('here')
-        .sees('own paths', ({ nodes }) => nodes.every((node) => node.reachable && !node.other_paths));
+        .sees('own paths', ({ nodes }) =>
+          nodes.every((node) => node.reachable && !node.other_paths),
+        );
     });
     afterAll(async () => mesh.stop().finally(() => slurm?.stop()));
 
     const env = ENV as Record<string, string>;
     const onThere = (line: string, root: string) =>
       mesh.node('here').run(['run', '--on', 'there', '--', line], { cwd: root, env });
-    const locally = (line: string, root: string) => startProgram('bash', ['-c', line], { cwd: root, env }).done;
+    const locally = (line: string, root: string) =>
+      startProgram('bash', ['-c', line], { cwd: root, env }).done;
 
     /** Runs the steps; where `isShared`, those that are to be there on the other node. @returns what each line printed */
-    async function play(root: string, steps: readonly Step[], isShared: boolean): Promise<string[]> {
+    async function play(
+      root: string,
+      steps: readonly Step[],
+      isShared: boolean,
+    ): Promise<string[]> {
       const said: string[] = [];
       const there = isShared ? onThere : locally;
       const note = (step: string, { stdout, stderr, code }: Ran): void => {
-        said.push(`${step}\n${stdout.toString()}${stderr.toString()}exit ${code}`.replaceAll(root, 'ROOT'));
+        said.push(
+          `${step}\n${stdout.toString()}${stderr.toString()}exit ${code}`.replaceAll(root, 'ROOT'),
+        );
       };
       let underWay: Promise<Ran> | null = null;
       for (const [kind, line, content] of steps) {
@@ -221,8 +237,12 @@ describe.runIf(thorough).each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['
         if (kind === 'edit') writeFileSync(join(root, line), content ?? '');
         else if (kind === 'begin there') {
           underWay = there(line, root);
-          await until('the command has begun', async () => (await there('test -e begun', root)).code === 0);
-        } else if (kind !== 'end') note(`${kind}: ${line}`, await (kind === 'here' ? locally : there)(line, root));
+          await until(
+            'the command has begun',
+            async () => (await there('test -e begun', root)).code === 0,
+          );
+        } else if (kind !== 'end')
+          note(`${kind}: ${line}`, await (kind === 'here' ? locally : there)(line, root));
         else if (underWay !== null) note('what had begun', await underWay);
       }
       return [...said, readdirSync(root).sort().join(' ')];

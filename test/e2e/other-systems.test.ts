@@ -16,7 +16,8 @@ const BUSYBOX = '/usr/bin/busybox';
 /** The words that start a daemon for which /usr/bin has only BusyBox's `programs`, git and Node.js, and /usr/sbin nothing. */
 function withOnly(folder: string, programs: readonly string[], path = '/usr/bin'): string[] {
   mkdirSync(folder, { recursive: true });
-  for (const file of [BUSYBOX, '/usr/bin/git']) copyFileSync(file, join(folder, file.slice('/usr/bin/'.length)));
+  for (const file of [BUSYBOX, '/usr/bin/git'])
+    copyFileSync(file, join(folder, file.slice('/usr/bin/'.length)));
   for (const name of programs) symlinkSync('busybox', join(folder, name));
   writeFileSync(join(folder, 'node'), '');
   const steps = `mount --bind "$1" "$0/node"; mount -t tmpfs tmpfs /usr/sbin; mount --rbind "$0" /usr/bin; PATH=${path} exec "$@"`;
@@ -52,21 +53,30 @@ describe.skipIf(!thorough || lacks('busybox'))('a node with the programs of anot
   });
   afterAll(async () => mesh.stop());
 
-  it.each(['alpine', 'nixos'])('runs a command at the own path of its project: %s', async (node) => {
-    const line = `cd sub; mw 'pwd -P; echo "$PWD"; read -r a < a.txt; echo "$a" > b.txt; exit 3'`;
-    expect(await project.play(line, ['--on', node])).toEqual(await project.play(line, null));
-  });
+  it.each(['alpine', 'nixos'])(
+    'runs a command at the own path of its project: %s',
+    async (node) => {
+      const line = `cd sub; mw 'pwd -P; echo "$PWD"; read -r a < a.txt; echo "$a" > b.txt; exit 3'`;
+      expect(await project.play(line, ['--on', node])).toEqual(await project.play(line, null));
+    },
+  );
 
   it('wraps a container tool under BusyBox', async () => {
     const docker = `printf '#!/bin/sh\\necho "$*"\\n' > docker; chmod +x docker; export PATH="$PWD:$PATH"`;
-    const { stdout } = await project.play(`${docker}; mw 'docker run -v "$PWD:/src" image'`, ['--on', 'alpine']);
+    const { stdout } = await project.play(`${docker}; mw 'docker run -v "$PWD:/src" image'`, [
+      '--on',
+      'alpine',
+    ]);
     expect(stdout).toMatch(new RegExp(`^run -v ${mesh.node('alpine').home}/.*:/src image\n$`));
   });
 
   it('does not claim views that it can make but not enter', async () => {
     const { stdout } = await mesh.node('closed').run(['doctor']);
     expect(stdout.toString()).toContain('no command can enter one: nsenter: no entry');
-    expect(await project.play(`mw 'cat sub/a.txt'`, ['--on', 'closed'])).toMatchObject({ code: 0, stdout: 'one\n' });
+    expect(await project.play(`mw 'cat sub/a.txt'`, ['--on', 'closed'])).toMatchObject({
+      code: 0,
+      stdout: 'one\n',
+    });
   });
 });
 
@@ -78,7 +88,9 @@ it.runIf(thorough).each(SHELLS)(
     const lines = `'${process.execPath}' '${CLI}' --home '${folderOfRun('home-')}' shims ${shell}`;
     const line = shell === 'fish' ? `${lines} | source` : `eval "$(${lines})"`;
     const said = async (env: Record<string, string>): Promise<string> =>
-      (await startProgram(join(toolFolder(shell) ?? '', shell), ['-c', line], { env }).done).stderr.toString();
+      (
+        await startProgram(join(toolFolder(shell) ?? '', shell), ['-c', line], { env }).done
+      ).stderr.toString();
     const [mac, loader] = [new ImitatedMac().env, { DYLD_LIBRARY_PATH: '/lib' }];
     expect(await said({ ...mac, ...loader })).toContain('DYLD_*');
     expect([await said(mac), await said(loader)]).toEqual(['', '']);

@@ -33,7 +33,10 @@ describe.runIf(thorough)('a command on another node', () => {
 
   beforeAll(async () => {
     mesh = await TestMesh.start(['here', 'there', 'third'], {
-      launcherOf: (root) => ({ there: hidden(join(root, 'work')), third: hidden(join(root, 'work')) }),
+      launcherOf: (root) => ({
+        there: hidden(join(root, 'work')),
+        third: hidden(join(root, 'work')),
+      }),
     });
     project = mesh.folder('project/sub').replace(/\/sub$/, '');
     writeFileSync(join(project, '.meshworkignore'), '');
@@ -68,7 +71,9 @@ describe.runIf(thorough)('a command on another node', () => {
   it.each(['', '--on third'])(
     'may call meshwork, whose directories are those that the command sees: run %s',
     async (on) => {
-      const inner = await there([`node ${CLI} run ${on} --cwd sub -- 'pwd; cat ../in.txt; echo nested > out.txt'`]);
+      const inner = await there([
+        `node ${CLI} run ${on} --cwd sub -- 'pwd; cat ../in.txt; echo nested > out.txt'`,
+      ]);
       expect([inner.code, inner.stdout.toString(), inner.stderr.toString()]).toEqual([
         0,
         `${project}/sub\nhello\n`,
@@ -80,7 +85,10 @@ describe.runIf(thorough)('a command on another node', () => {
 
   it('finds a folder beside the project that --sync adds, and nothing else there', async () => {
     const dep = mesh.folder('dep');
-    writeFileSync(join(dep, 'part.mk'), 'all:\n\t@cat ../dep/name.txt; echo made > ../dep/made.txt; ls ..\n');
+    writeFileSync(
+      join(dep, 'part.mk'),
+      'all:\n\t@cat ../dep/name.txt; echo made > ../dep/made.txt; ls ..\n',
+    );
     writeFileSync(join(dep, 'name.txt'), 'dep\n');
     writeFileSync(join(project, 'Makefile'), 'include ../dep/part.mk\n');
     const ran = await mesh
@@ -89,7 +97,9 @@ describe.runIf(thorough)('a command on another node', () => {
     expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nproject\n']);
     expect(readFileSync(join(dep, 'made.txt'), 'utf8')).toBe('made\n');
     const explained = async (...options: string[]): Promise<string> =>
-      (await mesh.node('here').run(['explain', ...options, '--', 'make'], { cwd: project })).stdout.toString();
+      (
+        await mesh.node('here').run(['explain', ...options, '--', 'make'], { cwd: project })
+      ).stdout.toString();
     expect(await explained()).toContain('it writes ../dep/made.txt, outside the project');
     expect(await explained('--sync', '../dep')).not.toContain('outside the project');
   });
@@ -100,7 +110,9 @@ describe.runIf(thorough)('a command on another node', () => {
     const line = `pwd; pwd -P; node -p "process.cwd()"; cat ${link}/../in.txt; cd ..; pwd`;
     const env = { PWD: link };
     const local = await startProgram('bash', ['-c', line], { cwd: link, env }).done;
-    const ran = await mesh.node('here').run(['run', '--on', 'there', '--', line], { cwd: link, env });
+    const ran = await mesh
+      .node('here')
+      .run(['run', '--on', 'there', '--', line], { cwd: link, env });
     expect([ran.code, ran.stdout.toString()]).toEqual([0, local.stdout.toString()]);
     expect(ran.stdout.toString()).toContain(`${link}\n${project}/sub\n${project}/sub\nhello\n`);
   });
@@ -117,7 +129,10 @@ describe('a command on a node that can make no namespaces', () => {
 
   beforeAll(async () => {
     mesh = await TestMesh.start(['here', 'apart', 'beside'], {
-      launcherOf: (root) => ({ apart: [...hidden(join(root, 'work')), ...WITHOUT_VIEWS], beside: WITHOUT_VIEWS }),
+      launcherOf: (root) => ({
+        apart: [...hidden(join(root, 'work')), ...WITHOUT_VIEWS],
+        beside: WITHOUT_VIEWS,
+      }),
     });
     project = mesh.folder('project/sub').replace(/\/sub$/, '');
     writeFileSync(join(project, '.meshworkignore'), '');
@@ -126,7 +141,8 @@ describe('a command on a node that can make no namespaces', () => {
   });
   afterAll(async () => mesh.stop());
 
-  const run = (words: readonly string[], cwd = project): Promise<Ran> => mesh.node('here').run(words, { cwd });
+  const run = (words: readonly string[], cwd = project): Promise<Ran> =>
+    mesh.node('here').run(words, { cwd });
 
   it('is told by status', async () => {
     const { nodes } = JSON.parse((await run(['status', '--json'])).stdout.toString()) as {
@@ -151,7 +167,11 @@ describe('a command on a node that can make no namespaces', () => {
     ];
     it.runIf(thorough).each(someOf(lines, 2))('%s', async (line) => {
       const ran = await run(['run', '--on', node, '--', line.replaceAll('$PROJECT', project)]);
-      expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([0, 'hello\n', expect.anything()]);
+      expect([ran.code, ran.stdout.toString(), ran.stderr.toString()]).toEqual([
+        0,
+        'hello\n',
+        expect.anything(),
+      ]);
     });
 
     it.runIf(thorough)('has a folder beside the project that --sync adds', async () => {
@@ -161,15 +181,23 @@ describe('a command on a node that can make no namespaces', () => {
       expect([ran.code, ran.stdout.toString()]).toEqual([0, 'dep\ndep\nhello\n']);
     });
 
-    it.runIf(thorough)('brings back what the command writes at an absolute path of the project', async () => {
-      expect((await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code).toBe(0);
-      expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe(`${node}\n`);
-    });
+    it.runIf(thorough)(
+      'brings back what the command writes at an absolute path of the project',
+      async () => {
+        expect(
+          (await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code,
+        ).toBe(0);
+        expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe(`${node}\n`);
+      },
+    );
   });
 
   it('is refused with a build tree that would work on what lies at the path of the project', async () => {
     mkdirSync(join(project, 'build'));
-    writeFileSync(join(project, 'build/CMakeCache.txt'), `CMAKE_HOME_DIRECTORY:INTERNAL=${project}\n`);
+    writeFileSync(
+      join(project, 'build/CMakeCache.txt'),
+      `CMAKE_HOME_DIRECTORY:INTERNAL=${project}\n`,
+    );
     const line = 'grep -o "/.*" build/CMakeCache.txt | xargs ls';
     const apart = await run(['run', '--on', 'apart', '--', line]);
     expect([apart.code, apart.stdout.toString()], apart.stderr.toString()).toEqual([
@@ -181,14 +209,18 @@ describe('a command on a node that can make no namespaces', () => {
     expect(beside.stderr.toString()).toContain(`build/CMakeCache.txt works at ${project} only`);
   });
 
-  it.runIf(thorough)('stays here under automatic routing where it needs the project at its own path', async () => {
-    mesh.node('here').setFacts({ cpu_percent: 99 });
-    const explained = async (line: string): Promise<string> => (await run(['explain', '--', line])).stdout.toString();
-    expect(await explained(`make -C ${project}/sub`)).toContain(
-      `has the project at another path, and the command names ${project}`,
-    );
-    expect(await explained('cmake --build build')).toContain(
-      `has the project at another path, and build/CMakeCache.txt was made for ${project}`,
-    );
-  });
+  it.runIf(thorough)(
+    'stays here under automatic routing where it needs the project at its own path',
+    async () => {
+      mesh.node('here').setFacts({ cpu_percent: 99 });
+      const explained = async (line: string): Promise<string> =>
+        (await run(['explain', '--', line])).stdout.toString();
+      expect(await explained(`make -C ${project}/sub`)).toContain(
+        `has the project at another path, and the command names ${project}`,
+      );
+      expect(await explained('cmake --build build')).toContain(
+        `has the project at another path, and build/CMakeCache.txt was made for ${project}`,
+      );
+    },
+  );
 });

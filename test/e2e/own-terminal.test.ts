@@ -14,13 +14,22 @@ let cwd: string;
 beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'tower']);
   cwd = mesh.folder('work');
-  writeFileSync(join(cwd, 'mw'), `#!/bin/sh\nexec '${process.execPath}' '${CLI}' "$@"\n`, { mode: 0o755 });
-  writeFileSync(join(cwd, 'Makefile'), 'test:\n\t@echo begun; until [ -e gate ]; do sleep 0.05; done; echo over\n');
+  writeFileSync(join(cwd, 'mw'), `#!/bin/sh\nexec '${process.execPath}' '${CLI}' "$@"\n`, {
+    mode: 0o755,
+  });
+  writeFileSync(
+    join(cwd, 'Makefile'),
+    'test:\n\t@echo begun; until [ -e gate ]; do sleep 0.05; done; echo over\n',
+  );
 });
 afterAll(() => mesh.stop());
 
 const terminal = (): Promise<Tmux> =>
-  Tmux.open((line) => startProgram('sh', ['-c', line], { cwd, env: { MESHWORK_HOME: mesh.node('desk').home } }).done);
+  Tmux.open(
+    (line) =>
+      startProgram('sh', ['-c', line], { cwd, env: { MESHWORK_HOME: mesh.node('desk').home } })
+        .done,
+  );
 const shells = async () =>
   (await mesh.node('desk').ask((api) => api.call('jobs', { all: false }))).jobs.filter(
     ({ command, state }) => command === 'shell' && state !== 'finished',
@@ -50,17 +59,24 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     },
   );
 
-  it.runIf(thorough)('are asked about at each possible prompt, and the output keeps its order meanwhile', async () => {
-    const tmux = await terminal();
-    tmux.enter(`./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`);
-    await tmux.shows(/code 0/);
-    expect(tmux.screen).toContain(Array.from({ length: 60 }, (_, at) => `${at + 1},`).join(''));
-  });
+  it.runIf(thorough)(
+    'are asked about at each possible prompt, and the output keeps its order meanwhile',
+    async () => {
+      const tmux = await terminal();
+      tmux.enter(
+        `./mw run --on tower -- 'for i in $(seq 60); do printf $i,; sleep 0.002; done; echo'; echo code $?`,
+      );
+      await tmux.shows(/code 0/);
+      expect(tmux.screen).toContain(Array.from({ length: 60 }, (_, at) => `${at + 1},`).join(''));
+    },
+  );
 
   it('reach a command that asks late, and its password is not shown', async () => {
     rmSync(join(cwd, 'gate'), { force: true });
     const tmux = await terminal();
-    tmux.enter(`./mw run --on tower -- 'make; read a; stty -echo; printf word:; read b; echo "$a \${#b}"'`);
+    tmux.enter(
+      `./mw run --on tower -- 'make; read a; stty -echo; printf word:; read b; echo "$a \${#b}"'`,
+    );
     await tmux.shows(/begun/);
     tmux.enter('early');
     writeFileSync(join(cwd, 'gate'), '');
@@ -71,7 +87,9 @@ describe.runIf(process.platform === 'linux')('keys', () => {
 
   it('Ctrl-C reaches a command that reads nothing, whose own exit code counts, and three end the job', async () => {
     const tmux = await terminal();
-    tmux.enter(`./mw run --on tower -- 'trap "exit 7" INT; echo ready; while :; do sleep 0.05; done'; echo code $?`);
+    tmux.enter(
+      `./mw run --on tower -- 'trap "exit 7" INT; echo ready; while :; do sleep 0.05; done'; echo code $?`,
+    );
     await tmux.shows(/\nready$/);
     tmux.press('C-c');
     await tmux.shows(/code 7/);
@@ -84,7 +102,9 @@ describe.runIf(process.platform === 'linux')('keys', () => {
 
 it("a job's terminal has the settings of the user's", async () => {
   const tmux = await terminal();
-  tmux.enter(`stty iutf8 erase ^H; ./mw run --tty --on tower -- 'echo ready; head -n 1 | od -An -tx1'`);
+  tmux.enter(
+    `stty iutf8 erase ^H; ./mw run --tty --on tower -- 'echo ready; head -n 1 | od -An -tx1'`,
+  );
   await tmux.shows(/\nready$/);
   tmux.press('-H', 'c3', 'a9', '08', '65', '0d');
   await tmux.shows(/\n +65 +0a\n/);
@@ -98,7 +118,9 @@ describe('a shell', () => {
       expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
       first.closeWindow();
       await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
-      const server = (await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })).trim();
+      const server = (
+        await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })
+      ).trim();
 
       const second = await openShell();
       expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
@@ -120,7 +142,10 @@ describe('a shell', () => {
     const [{ job } = { job: '' }] = await shells();
     for (const node of mesh.nodes) {
       const { stdout, stderr } = await node.run(['logs', job]);
-      expect([stdout.toString(), stderr.toString()]).toEqual(['', expect.stringContaining('--no-record')]);
+      expect([stdout.toString(), stderr.toString()]).toEqual([
+        '',
+        expect.stringContaining('--no-record'),
+      ]);
     }
     tmux.press('C-p', 'C-q');
     await tmux.shows(/goes on.*\nhere\$$/);
@@ -129,6 +154,8 @@ describe('a shell', () => {
     tmux.press('C-u');
     tmux.enter('echo private$kept again; exit 3');
     await tmux.shows(/private42 again[^]*code 3/);
-    expect(spawnSync('grep', ['-rlD', 'skip', 'private42', mesh.root], { encoding: 'utf8' }).stdout).toBe('');
+    expect(
+      spawnSync('grep', ['-rlD', 'skip', 'private42', mesh.root], { encoding: 'utf8' }).stdout,
+    ).toBe('');
   });
 });

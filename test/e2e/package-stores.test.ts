@@ -49,11 +49,21 @@ class User {
   constructor(account: ServiceAccount, programs: readonly string[]) {
     this.#account = account;
     this.home = account.home;
-    const folders = [...programs, 'bin'].map((folder) => (folder.startsWith('/') ? folder : join(this.home, folder)));
+    const folders = [...programs, 'bin'].map((folder) =>
+      folder.startsWith('/') ? folder : join(this.home, folder),
+    );
     const path = [...folders, barePath].join(':');
     const facts = mesh.node('desk').factsPath;
-    this.#env = { PATH: path, SHELL: '/bin/sh', PNPM_HOME: join(this.home, 'pnpm'), MESHWORK_FACTS_FILE: facts };
-    writeTree(this.home, { '.profile': `PATH='${path}'\n`, '.config/pnpm/rc': 'update-notifier=false\n' });
+    this.#env = {
+      PATH: path,
+      SHELL: '/bin/sh',
+      PNPM_HOME: join(this.home, 'pnpm'),
+      MESHWORK_FACTS_FILE: facts,
+    };
+    writeTree(this.home, {
+      '.profile': `PATH='${path}'\n`,
+      '.config/pnpm/rc': 'update-notifier=false\n',
+    });
     onTestFinished(async () => {
       await account.run(['sh', '-c', 'meshwork down'], this.#env);
       await account.close();
@@ -61,7 +71,10 @@ class User {
   }
 
   async must(line: string): Promise<string> {
-    const { code, stdout, stderr } = await this.#account.run(['sh', '-ec', `cd; ${line}`], this.#env);
+    const { code, stdout, stderr } = await this.#account.run(
+      ['sh', '-ec', `cd; ${line}`],
+      this.#env,
+    );
     expect(code, `${line}: ${stdout.toString()}${stderr.toString()}`).toBe(0);
     return stdout.toString().trim();
   }
@@ -78,8 +91,11 @@ class User {
   async upgradeFromDesk(): Promise<string> {
     const desk = mesh.node('desk');
     await this.must(`meshwork join ${await desk.token()}`);
-    const id = (JSON.parse(await this.must('meshwork status --json')) as { local_node: string }).local_node;
-    await desk.sees('the new node', ({ nodes }) => nodes.some((node) => node.id === id && node.reachable));
+    const id = (JSON.parse(await this.must('meshwork status --json')) as { local_node: string })
+      .local_node;
+    await desk.sees('the new node', ({ nodes }) =>
+      nodes.some((node) => node.id === id && node.reachable),
+    );
     const { code, stdout } = await desk.run(['upgrade', id]);
     await this.must('meshwork leave');
     return `${code}: ${stdout.toString()}`;
@@ -91,14 +107,17 @@ describe.runIf(thorough).each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s',
   const tools = [toolFolder(name), ...(name === 'pnpm-11' ? [toolFolder('node-24')] : [])];
   const found = tools.filter((folder) => folder !== null);
   const isLacking = found.length < tools.length;
-  const newUser = async (): Promise<User> => new User(await mockedAccount(), ['pnpm', 'pnpm/bin', ...found]);
+  const newUser = async (): Promise<User> =>
+    new User(await mockedAccount(), ['pnpm', 'pnpm/bin', ...found]);
 
   it.skipIf(isLacking)(
     'the service, the shims and the agents lead to the next version once the store is pruned',
     async () => {
       const user = await newUser();
       await user.addByPnpm(CLI, 'earlier');
-      await user.must(`${UP}; meshwork service install; meshwork setup claude --yes; meshwork setup codex --yes`);
+      await user.must(
+        `${UP}; meshwork service install; meshwork setup claude --yes; meshwork setup codex --yes`,
+      );
       await user.must('meshwork shims bash; meshwork down');
       await user.addByPnpm(CLI, 'later');
       await user.must('pnpm store prune');
@@ -111,21 +130,27 @@ describe.runIf(thorough).each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s',
         join(named('.codex/hooks.json', /\/[^"']+\/codex-hook/), '../cli.js'),
         join(realpathSync(join(user.home, '.claude/skills/meshwork')), '../../dist/cli.js'),
       ];
-      for (const program of programs) expect(readFileSync(program, 'utf8'), program).toContain('// later');
+      for (const program of programs)
+        expect(readFileSync(program, 'utf8'), program).toContain('// later');
     },
   );
 
-  it.skipIf(isLacking)("`upgrade` leaves the store alone, and it and `uninstall` name pnpm's commands", async () => {
-    const user = await newUser();
-    await user.addByPnpm(CLI, 'earlier');
-    await user.must(UP);
-    expect(await user.upgradeFromDesk()).toBe(
-      `1: tower was installed by pnpm, which alone may replace it. Copy the package there and run: ${PNPM_ADD} && meshwork restart\n`,
-    );
-    const line = (await user.must('meshwork uninstall --yes')).split('\n').at(-1) ?? '';
-    expect(line).toBe('pnpm remove -g meshwork');
-    expect(await user.must(`${line} >/dev/null; hash -r; command -v meshwork || true`)).not.toContain(user.home);
-  });
+  it.skipIf(isLacking)(
+    "`upgrade` leaves the store alone, and it and `uninstall` name pnpm's commands",
+    async () => {
+      const user = await newUser();
+      await user.addByPnpm(CLI, 'earlier');
+      await user.must(UP);
+      expect(await user.upgradeFromDesk()).toBe(
+        `1: tower was installed by pnpm, which alone may replace it. Copy the package there and run: ${PNPM_ADD} && meshwork restart\n`,
+      );
+      const line = (await user.must('meshwork uninstall --yes')).split('\n').at(-1) ?? '';
+      expect(line).toBe('pnpm remove -g meshwork');
+      expect(
+        await user.must(`${line} >/dev/null; hash -r; command -v meshwork || true`),
+      ).not.toContain(user.home);
+    },
+  );
 });
 
 it.runIf(thorough && NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
@@ -151,7 +176,10 @@ it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's comma
   symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(user.home, image, 'bin/meshwork'));
   // The line has to name the file of the version that is offered, so this node has an earlier one.
   const dist = join(user.home, image, 'lib/node_modules/meshwork/dist');
-  for (const file of [...readdirSync(dist).filter((name) => name.endsWith('.cjs')), '../package.json']) {
+  for (const file of [
+    ...readdirSync(dist).filter((name) => name.endsWith('.cjs')),
+    '../package.json',
+  ]) {
     const path = join(dist, file);
     writeFileSync(path, readFileSync(path, 'utf8').replaceAll(`"${VERSION}"`, '"0.9.0"'));
   }

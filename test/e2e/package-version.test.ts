@@ -6,7 +6,8 @@ import { thorough } from '../fixtures/soak.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-const SOURCES = 'src scripts integrations docs README.md package.json package-lock.json tsconfig.json'.split(' ');
+const SOURCES =
+  'src scripts integrations docs README.md package.json package-lock.json tsconfig.json'.split(' ');
 const NEXT = '71.0.1';
 
 it.runIf(thorough)(
@@ -25,9 +26,13 @@ it.runIf(thorough)(
 
     const packed = (path: string): string => readFileSync(join(checkout, 'package', path), 'utf8');
     expect(sh(`'${process.execPath}' package/dist/cli.js --version`).split('\n')[0]).toBe(NEXT);
-    expect(sh(`'${process.execPath}' package/dist/cli.js restart --help`)).toContain(`meshwork-${NEXT}.tgz`);
+    expect(sh(`'${process.execPath}' package/dist/cli.js restart --help`)).toContain(
+      `meshwork-${NEXT}.tgz`,
+    );
     expect(packed('dist/meshwork.1')).toContain(NEXT);
-    expect(JSON.parse(packed('integrations/claude/.claude-plugin/plugin.json'))).toMatchObject({ version: NEXT });
+    expect(JSON.parse(packed('integrations/claude/.claude-plugin/plugin.json'))).toMatchObject({
+      version: NEXT,
+    });
     expect(packed('README.md')).toContain(`meshwork-${NEXT}.tgz`);
     expect(sh('git status --porcelain --untracked-files=no')).toBe('');
   },

@@ -1,4 +1,11 @@
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -29,9 +36,18 @@ const clone = join(folder, 'clone');
 const fromGit = join(folder, 'from-git');
 
 /** Starts a program that is looked for in `bin`, beside the Node.js that runs these tests, and on the PATH. */
-const startIn = (bin: string, program: string, args: readonly string[], options: RunOptions = {}): Running => {
+const startIn = (
+  bin: string,
+  program: string,
+  args: readonly string[],
+  options: RunOptions = {},
+): Running => {
   const path = [bin, dirname(process.execPath), process.env['PATH']].join(delimiter);
-  return startProgram(program, args, { cwd: folder, env: { ...npmSettings, PATH: path }, ...options });
+  return startProgram(program, args, {
+    cwd: folder,
+    env: { ...npmSettings, PATH: path },
+    ...options,
+  });
 };
 
 const must = async (program: string, args: readonly string[], cwd = folder): Promise<void> => {
@@ -40,10 +56,15 @@ const must = async (program: string, args: readonly string[], cwd = folder): Pro
 };
 
 async function installPacked(): Promise<void> {
-  await must('npm', ['pack', '--ignore-scripts', ...FLAGS, '--pack-destination', folder], process.cwd());
+  await must(
+    'npm',
+    ['pack', '--ignore-scripts', ...FLAGS, '--pack-destination', folder],
+    process.cwd(),
+  );
   const file = readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '';
   // As the README says it: with a prefix of the user's own, since npm's global folder may belong to root.
-  const [, words = ''] = /^npm ci .* npm (install .*~\/\.local) /m.exec(readFileSync('README.md', 'utf8')) ?? [];
+  const [, words = ''] =
+    /^npm ci .* npm (install .*~\/\.local) /m.exec(readFileSync('README.md', 'utf8')) ?? [];
   const install = words.split(' ').map((word) => (word === '~/.local' ? packed : word));
   await must('npm', [...install, ...FLAGS, join(folder, file)]);
 }
@@ -82,7 +103,9 @@ describe.each(
   it.runIf(thorough)('is both meshwork and mw', async () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     for (const name of ['meshwork', 'mw']) {
-      expect((await startIn(bin, name, ['--version']).done).stdout.toString()).toContain(`${version}\ncommit `);
+      expect((await startIn(bin, name, ['--version']).done).stdout.toString()).toContain(
+        `${version}\ncommit `,
+      );
     }
   });
 
@@ -91,15 +114,23 @@ describe.each(
     expect(up.stderr.toString()).toBe('');
     expect(up.stdout.toString()).toMatch(/^started: /);
     const ran = await meshwork(['run', '--', 'echo "from $PWD"; exit 3']).done;
-    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({ code: 3, stdout: `from ${folder}\n` });
+    expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({
+      code: 3,
+      stdout: `from ${folder}\n`,
+    });
     const mcp = meshwork(['mcp'], { input: 'pipe' });
     const clientInfo = { name: 'test', version: '1' };
     const params = { protocolVersion: '2025-06-18', capabilities: {}, clientInfo };
-    mcp.child.stdin?.write(`${JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'initialize', params })}\n`);
+    mcp.child.stdin?.write(
+      `${JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'initialize', params })}\n`,
+    );
     await until('it answers', () => mcp.stdoutSoFar().includes('\n'));
     mcp.child.stdin?.end();
     const [answer = ''] = (await mcp.done).stdout.toString().split('\n');
-    expect(JSON.parse(answer)).toMatchObject({ id: 1, result: { serverInfo: { name: 'meshwork' } } });
+    expect(JSON.parse(answer)).toMatchObject({
+      id: 1,
+      result: { serverInfo: { name: 'meshwork' } },
+    });
   });
 
   it.runIf(thorough && install === installPacked)(
@@ -118,7 +149,9 @@ describe.each(
     writeFileSync(node, `#!/bin/sh\nexec ${emulated} "$@"\n`, { mode: 0o755 });
     const said = async (...args: string[]): Promise<string> => {
       const words = [join(bin, 'meshwork'), '--home', `${home}-arm`, ...args];
-      const { stdout, stderr, code } = await startIn(bin, node, words, { timeoutMs: EMULATED_MS_MAX }).done;
+      const { stdout, stderr, code } = await startIn(bin, node, words, {
+        timeoutMs: EMULATED_MS_MAX,
+      }).done;
       expect(code, String(stderr)).toBe(0);
       return String(stdout);
     };

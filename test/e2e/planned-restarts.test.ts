@@ -18,7 +18,8 @@ afterAll(() => mesh.stop());
 
 const desk = () => mesh.node('desk');
 const recordOf = (job: string): Promise<JobRecord> => desk().ask((api) => api.call('job', { job }));
-const gated = (gate: string): string => `touch ${gate}.begun; until [ -e ${gate} ]; do sleep 0.05; done`;
+const gated = (gate: string): string =>
+  `touch ${gate}.begun; until [ -e ${gate} ]; do sleep 0.05; done`;
 
 async function submit(flags: readonly string[], line: string): Promise<string> {
   return (await desk().must(['run', '--background', ...flags, '--', line], { cwd })).trim();
@@ -78,7 +79,9 @@ it('a node that restarts is called so by run, jobs, status, explain and doctor',
   await until('run says that it is over', () => said.includes('is back'));
   writeFileSync(join(cwd, 'second'), '');
   expect((await run.done).code).toBe(0);
-  expect(said).toBe('meshwork: tower is restarting its daemon; its jobs go on\nmeshwork: tower is back\n');
+  expect(said).toBe(
+    'meshwork: tower is restarting its daemon; its jobs go on\nmeshwork: tower is back\n',
+  );
   for (const text of shown) expect(text).toContain('restarting');
   expect(shown.join('\n')).not.toMatch(/unreachable|meshwork up\b/);
 });

@@ -18,7 +18,10 @@ afterAll(() => mesh.stop());
 function put(root: string, files: Readonly<Record<string, string | object>>): void {
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(join(root, path, '..'), { recursive: true });
-    writeFileSync(join(root, path), typeof content === 'string' ? content : `${JSON.stringify(content, null, 2)}\n`);
+    writeFileSync(
+      join(root, path),
+      typeof content === 'string' ? content : `${JSON.stringify(content, null, 2)}\n`,
+    );
   }
 }
 
@@ -54,18 +57,25 @@ interface Answer {
 }
 
 async function onPeer(root: string, line: string, ...flags: readonly string[]): Promise<Answer> {
-  const ran = await mesh.node('origin').run(['run', '--json', '--on', 'peer', ...flags, '--', line], { cwd: root });
+  const ran = await mesh
+    .node('origin')
+    .run(['run', '--json', '--on', 'peer', ...flags, '--', line], { cwd: root });
   return JSON.parse(ran.stdout.toString()) as Answer;
 }
 
-const prepared = (answer: Answer): readonly string[] => answer.notices.filter((notice) => notice.includes('prepared'));
+const prepared = (answer: Answer): readonly string[] =>
+  answer.notices.filter((notice) => notice.includes('prepared'));
 
 describe.runIf(thorough)('node_modules', () => {
   it('appears by preparation, survives, and is made again for another lockfile and by --clean', async () => {
     const root = npmProject('npm');
     const words = 'node -p "require(\'word-a\')" && ls -a node_modules';
     const first = await onPeer(root, `${words} && touch node_modules/marker`);
-    expect(first).toMatchObject({ return_code: 0, executed_on: 'peer', stdout: expect.stringMatching(/^a\n/) });
+    expect(first).toMatchObject({
+      return_code: 0,
+      executed_on: 'peer',
+      stdout: expect.stringMatching(/^a\n/),
+    });
     expect(first.stdout).toContain('.package-lock.json');
     expect(prepared(first)).toEqual([expect.stringMatching(/`npm ci`/)]);
 
@@ -74,7 +84,10 @@ describe.runIf(thorough)('node_modules', () => {
     expect(prepared(second)).toEqual([]);
 
     here(root, 'npm', 'install', './b');
-    const changed = await onPeer(root, `${words} && node -p "require('word-b')" && touch node_modules/marker`);
+    const changed = await onPeer(
+      root,
+      `${words} && node -p "require('word-b')" && touch node_modules/marker`,
+    );
     expect(changed.stdout).toMatch(/\nb\n$/);
     expect(changed.stdout).not.toContain('marker');
     expect(prepared(changed)).toHaveLength(1);
@@ -85,16 +98,22 @@ describe.runIf(thorough)('node_modules', () => {
     expect(prepared(clean)).toHaveLength(1);
   });
 
-  it.runIf(soak)('is not made where this side has none, nor before a command that makes it', async () => {
-    const root = npmProject('npm-itself');
-    const itself = await onPeer(root, 'npm ci && ls node_modules');
-    expect(itself).toMatchObject({ return_code: 0, stdout: expect.stringContaining('word-a') });
-    expect(prepared(itself)).toEqual([]);
-    rmSync(join(root, 'node_modules'), { recursive: true });
-    const without = await onPeer(root, 'ls', '--clean');
-    expect(without).toMatchObject({ return_code: 0, stdout: expect.not.stringContaining('node_modules') });
-    expect(prepared(without)).toEqual([]);
-  });
+  it.runIf(soak)(
+    'is not made where this side has none, nor before a command that makes it',
+    async () => {
+      const root = npmProject('npm-itself');
+      const itself = await onPeer(root, 'npm ci && ls node_modules');
+      expect(itself).toMatchObject({ return_code: 0, stdout: expect.stringContaining('word-a') });
+      expect(prepared(itself)).toEqual([]);
+      rmSync(join(root, 'node_modules'), { recursive: true });
+      const without = await onPeer(root, 'ls', '--clean');
+      expect(without).toMatchObject({
+        return_code: 0,
+        stdout: expect.not.stringContaining('node_modules'),
+      });
+      expect(prepared(without)).toEqual([]);
+    },
+  );
 });
 
 describe.runIf(thorough)('a new work tree', () => {
@@ -117,7 +136,9 @@ describe.runIf(thorough)('a new work tree', () => {
     ]);
     const kept = async (): Promise<readonly string[]> => {
       const listed = await mesh.node('peer').run(['workspaces', '--json']);
-      const { workspaces } = JSON.parse(listed.stdout.toString()) as { workspaces: { root: string }[] };
+      const { workspaces } = JSON.parse(listed.stdout.toString()) as {
+        workspaces: { root: string }[];
+      };
       return workspaces.map((workspace) => workspace.root);
     };
     expect(await kept()).toEqual(expect.arrayContaining([root, linked]));
@@ -144,22 +165,29 @@ describe.skipIf(!thorough || isLacking('Rust', rust === '' ? 'install the packag
       put(root, {
         '.gitignore': 'target\n',
         '.cargo/config.toml': `[source.crates-io]\nreplace-with = "here"\n[source.here]\ndirectory = "${crates}"\n`,
-        'Cargo.toml': '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\nword = "1"\n',
+        'Cargo.toml':
+          '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\nword = "1"\n',
         'src/main.rs': 'fn main() { println!("{} main", word::word()); }\n',
       });
       const git = (...words: readonly string[]): string =>
         here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
       git('init', '-q');
-      const build = (cwd: string): Promise<Answer> => onPeer(cwd, `PATH=${rust}/bin:$PATH cargo run --offline 2>&1`);
+      const build = (cwd: string): Promise<Answer> =>
+        onPeer(cwd, `PATH=${rust}/bin:$PATH cargo run --offline 2>&1`);
       const first = await build(root);
-      expect(first).toMatchObject({ return_code: 0, stdout: expect.stringMatching(/Compiling word.*1 main/s) });
+      expect(first).toMatchObject({
+        return_code: 0,
+        stdout: expect.stringMatching(/Compiling word.*1 main/s),
+      });
       git('add', '-A');
       git('commit', '-q', '-m', 'first');
       const linked = join(mesh.folder('rust-linked'), 'feature');
       git('worktree', 'add', '-q', '-b', 'feature', linked);
       put(linked, { 'src/main.rs': 'fn main() { println!("{} edit", word::word()); }\n' });
       const second = await build(linked);
-      expect(second.notices).toContainEqual(expect.stringMatching(/^copied there from another work tree: target \(/));
+      expect(second.notices).toContainEqual(
+        expect.stringMatching(/^copied there from another work tree: target \(/),
+      );
       expect(second.stdout).toMatch(/Compiling app.*1 edit/s);
       expect(second.stdout).not.toContain('Compiling word');
     });
@@ -177,34 +205,48 @@ describe.runIf(thorough)('what cannot be prepared', () => {
     expect(existsSync(join(root, 'ran'))).toBe(false);
   });
 
-  it.runIf(soak)('is left to another node where the package manager is missing: here, at last', async () => {
-    const root = npmProject('no-npm');
-    const peerTools = (status: StatusJson): string =>
-      JSON.stringify(status.nodes.find(({ name }) => name === 'peer')?.['capabilities']);
-    mesh.node('peer').setFacts({ tools: { make: '4', git: '2' } });
-    try {
-      await mesh.node('origin').sees('the peer has no npm', (status) => !peerTools(status).includes('tool:npm'));
-      const named = await onPeer(root, 'ls node_modules');
-      expect(named.error).toMatchObject({ code: 'needs_prepare', message: expect.stringContaining('needs npm') });
-      mesh.node('origin').setFacts({ cpu_percent: 99 });
-      await mesh.node('origin').sees('it is overloaded', (status) => JSON.stringify(status).includes('"overloaded"'));
-      // One that is too busy to answer is passed over.
-      const answer = await until('the peer has answered', async () => {
-        const ran = await mesh.node('origin').run(['run', '--json', '--', 'ls node_modules'], { cwd: root });
-        const end = JSON.parse(ran.stdout.toString()) as Answer;
-        return end.route.includes('for peer, ') ? end : null;
-      });
-      expect(answer).toMatchObject({
-        executed_on: 'origin',
-        stdout: 'word-a\n',
-        route: expect.stringMatching(/for peer, `npm ci` needs npm, which this node has not$/),
-      });
-    } finally {
-      mesh.node('peer').setFacts({});
-      mesh.node('origin').setFacts({});
-      await mesh.node('origin').sees('the peer has npm again', (status) => peerTools(status).includes('tool:npm'));
-    }
-  });
+  it.runIf(soak)(
+    'is left to another node where the package manager is missing: here, at last',
+    async () => {
+      const root = npmProject('no-npm');
+      const peerTools = (status: StatusJson): string =>
+        JSON.stringify(status.nodes.find(({ name }) => name === 'peer')?.['capabilities']);
+      mesh.node('peer').setFacts({ tools: { make: '4', git: '2' } });
+      try {
+        await mesh
+          .node('origin')
+          .sees('the peer has no npm', (status) => !peerTools(status).includes('tool:npm'));
+        const named = await onPeer(root, 'ls node_modules');
+        expect(named.error).toMatchObject({
+          code: 'needs_prepare',
+          message: expect.stringContaining('needs npm'),
+        });
+        mesh.node('origin').setFacts({ cpu_percent: 99 });
+        await mesh
+          .node('origin')
+          .sees('it is overloaded', (status) => JSON.stringify(status).includes('"overloaded"'));
+        // One that is too busy to answer is passed over.
+        const answer = await until('the peer has answered', async () => {
+          const ran = await mesh
+            .node('origin')
+            .run(['run', '--json', '--', 'ls node_modules'], { cwd: root });
+          const end = JSON.parse(ran.stdout.toString()) as Answer;
+          return end.route.includes('for peer, ') ? end : null;
+        });
+        expect(answer).toMatchObject({
+          executed_on: 'origin',
+          stdout: 'word-a\n',
+          route: expect.stringMatching(/for peer, `npm ci` needs npm, which this node has not$/),
+        });
+      } finally {
+        mesh.node('peer').setFacts({});
+        mesh.node('origin').setFacts({});
+        await mesh
+          .node('origin')
+          .sees('the peer has npm again', (status) => peerTools(status).includes('tool:npm'));
+      }
+    },
+  );
 
   it('is refused where no lockfile tells how, until .meshwork.toml does', async () => {
     const root = npmProject('no-lock');
@@ -213,7 +255,10 @@ describe.runIf(thorough)('what cannot be prepared', () => {
     expect(answer.error?.message).toMatch(/node_modules is ignored, so not sent.*\.meshwork\.toml/);
 
     put(root, { '.meshwork.toml': '[prepare]\nrun = "mkdir -p node_modules/made"\n' });
-    expect(await onPeer(root, 'ls node_modules')).toMatchObject({ return_code: 0, stdout: 'made\n' });
+    expect(await onPeer(root, 'ls node_modules')).toMatchObject({
+      return_code: 0,
+      stdout: 'made\n',
+    });
 
     put(root, { '.meshwork.toml': '[prepare]\nrun = false\n' });
     expect(await onPeer(root, 'ls', '--clean')).toMatchObject({
@@ -222,7 +267,9 @@ describe.runIf(thorough)('what cannot be prepared', () => {
     });
 
     put(root, { '.meshwork.toml': '[prepare]\nrnu = false\n' });
-    expect((await onPeer(root, 'ls')).error?.message).toMatch(/prepare\.rnu is not a setting.*did you mean/);
+    expect((await onPeer(root, 'ls')).error?.message).toMatch(
+      /prepare\.rnu is not a setting.*did you mean/,
+    );
   });
 });
 
@@ -230,7 +277,9 @@ describe.runIf(thorough)('while it is prepared', () => {
   const slow = (name: string, line: string): { readonly root: string; readonly trace: string } => {
     const root = npmProject(name);
     const trace = join(mesh.folder(`${name}-trace`), 'pids');
-    put(root, { '.meshwork.toml': `[prepare]\nrun = ["echo $$ >> ${trace}", "${line}", "mkdir -p node_modules"]\n` });
+    put(root, {
+      '.meshwork.toml': `[prepare]\nrun = ["echo $$ >> ${trace}", "${line}", "mkdir -p node_modules"]\n`,
+    });
     return { root, trace };
   };
   /** Of whole lines: the file is there before its first one. */
@@ -245,11 +294,17 @@ describe.runIf(thorough)('while it is prepared', () => {
   });
 
   it('says so, and ends with all it started on Ctrl-C; the next job prepares again', async () => {
-    const { root, trace } = slow('interrupted', 'echo waiting for $HOLD; [ -z \\"$HOLD\\" ] || sleep 1000');
+    const { root, trace } = slow(
+      'interrupted',
+      'echo waiting for $HOLD; [ -z \\"$HOLD\\" ] || sleep 1000',
+    );
     const args = ['run', '--on', 'peer', '--env', 'HOLD=it', '--', 'ls node_modules; echo never'];
     const running = mesh.node('origin').start(args, { cwd: root });
-    const [pid = ''] = await until('it is being prepared', () => (pids(trace).length > 0 ? pids(trace) : null));
-    const jobs = async (): Promise<string> => (await mesh.node('origin').run(['jobs', '--json'])).stdout.toString();
+    const [pid = ''] = await until('it is being prepared', () =>
+      pids(trace).length > 0 ? pids(trace) : null,
+    );
+    const jobs = async (): Promise<string> =>
+      (await mesh.node('origin').run(['jobs', '--json'])).stdout.toString();
     await until('it is said', async () => /"state": ?"preparing"/.test(await jobs()));
     running.child.kill('SIGINT');
     expect(await running.done).toMatchObject({ code: 130 });
@@ -258,20 +313,25 @@ describe.runIf(thorough)('while it is prepared', () => {
     expect(pids(trace)).toHaveLength(2);
   });
 
-  it.runIf(soak)('the daemon there dies: another ends what it began, and prepares again', async () => {
-    const { root, trace } = slow('crash', 'x');
-    // The first one hangs, and takes no notice of TERM.
-    const line = `trap '' TERM; echo $$ >> ${trace}; [ $(wc -l < ${trace}) -gt 1 ] || while :; do sleep 1; done`;
-    put(root, { '.meshwork.toml': `[prepare]\nrun = '''${line}'''\n` });
-    const running = mesh
-      .node('origin')
-      .start(['run', '--on', 'peer', '--', 'test -d node_modules; echo done'], { cwd: root });
-    const [pid = ''] = await until('it is being prepared', () => (pids(trace).length > 0 ? pids(trace) : null));
-    await mesh.node('peer').crash();
-    await mesh.node('peer').up();
-    expect(await running.done).toMatchObject({ code: 0, stdout: Buffer.from('done\n') });
-    // A link that takes the place of another just then has it prepared once more.
-    expect(pids(trace).length).toBeGreaterThanOrEqual(2);
-    await until('the first one is gone', () => isGone(pid), TREE_GONE_MS_MAX);
-  });
+  it.runIf(soak)(
+    'the daemon there dies: another ends what it began, and prepares again',
+    async () => {
+      const { root, trace } = slow('crash', 'x');
+      // The first one hangs, and takes no notice of TERM.
+      const line = `trap '' TERM; echo $$ >> ${trace}; [ $(wc -l < ${trace}) -gt 1 ] || while :; do sleep 1; done`;
+      put(root, { '.meshwork.toml': `[prepare]\nrun = '''${line}'''\n` });
+      const running = mesh
+        .node('origin')
+        .start(['run', '--on', 'peer', '--', 'test -d node_modules; echo done'], { cwd: root });
+      const [pid = ''] = await until('it is being prepared', () =>
+        pids(trace).length > 0 ? pids(trace) : null,
+      );
+      await mesh.node('peer').crash();
+      await mesh.node('peer').up();
+      expect(await running.done).toMatchObject({ code: 0, stdout: Buffer.from('done\n') });
+      // A link that takes the place of another just then has it prepared once more.
+      expect(pids(trace).length).toBeGreaterThanOrEqual(2);
+      await until('the first one is gone', () => isGone(pid), TREE_GONE_MS_MAX);
+    },
+  );
 });

@@ -41,12 +41,19 @@ function newProject(settings = ''): string {
 /** Runs a line as the owner of the node, outside of any view. */
 const asOwner = (node: string, line: string): Promise<string> =>
   mesh.node(node).must(['run', '--local', '--', line], { cwd: '/' });
-const cloneAnew = (path: string): string => `rm -rf ${path} && mkdir -p ${path} && echo own > ${path}/file`;
+const cloneAnew = (path: string): string =>
+  `rm -rf ${path} && mkdir -p ${path} && echo own > ${path}/file`;
 const runOn = (node: string, project: string, line: string): Promise<Ran> =>
-  mesh.node('desk').run(['run', '--on', node, '--', line], { cwd: project, env: { HOME: dirname(project) } });
+  mesh
+    .node('desk')
+    .run(['run', '--on', node, '--', line], { cwd: project, env: { HOME: dirname(project) } });
 
 /** A place at which a shell line stops until the test lets it pass. */
-function newGate(): { readonly line: string; readonly reached: () => Promise<unknown>; readonly open: () => void } {
+function newGate(): {
+  readonly line: string;
+  readonly reached: () => Promise<unknown>;
+  readonly open: () => void;
+} {
   const path = join(mesh.root, `gate-${++gateCount}`);
   return {
     line: `touch ${path}.reached; until [ -e ${path} ]; do sleep 0.05; done`,
@@ -58,16 +65,23 @@ function newGate(): { readonly line: string; readonly reached: () => Promise<unk
 it.each([
   ['builder', 'cloned anew', cloneAnew],
   ['ordinary', 'cloned anew', cloneAnew],
-  ['builder', 'renamed and cloned anew', (path: string) => `mv ${path} ${path}.old && ${cloneAnew(path)}`],
-])("a job on %s leaves the node's own checkout alone after that was %s", async (node, _, replace) => {
-  const project = newProject();
-  await asOwner(node, cloneAnew(project));
-  expect((await runOn(node, project, 'cat file')).stdout.toString()).toBe('project\n');
-  await asOwner(node, replace(project));
-  const ran = await runOn(node, project, `cat file ${project}/file && rm file`);
-  expect([ran.code, ran.stdout.toString()]).toEqual([0, 'project\nproject\n']);
-  expect(await asOwner(node, `cat ${project}/file`)).toBe('own\n');
-});
+  [
+    'builder',
+    'renamed and cloned anew',
+    (path: string) => `mv ${path} ${path}.old && ${cloneAnew(path)}`,
+  ],
+])(
+  "a job on %s leaves the node's own checkout alone after that was %s",
+  async (node, _, replace) => {
+    const project = newProject();
+    await asOwner(node, cloneAnew(project));
+    expect((await runOn(node, project, 'cat file')).stdout.toString()).toBe('project\n');
+    await asOwner(node, replace(project));
+    const ran = await runOn(node, project, `cat file ${project}/file && rm file`);
+    expect([ran.code, ran.stdout.toString()]).toEqual([0, 'project\nproject\n']);
+    expect(await asOwner(node, `cat ${project}/file`)).toBe('own\n');
+  },
+);
 
 it("a job gets a new view once the folder at the project's path is gone", async () => {
   const project = newProject();
@@ -93,7 +107,11 @@ it.each(['builder', 'ordinary'])(
     const gate = newGate();
     await asOwner(node, cloneAnew(project));
     const untilMended = `for n in $(seq 400); do grep -q project ${project}/file && break; sleep 0.05; done`;
-    const running = runOn(node, project, `${gate.line}; cat file; ${untilMended}; cat ${project}/file`);
+    const running = runOn(
+      node,
+      project,
+      `${gate.line}; cat file; ${untilMended}; cat ${project}/file`,
+    );
     await gate.reached();
     await asOwner(node, cloneAnew(project));
     gate.open();
@@ -104,26 +122,36 @@ it.each(['builder', 'ordinary'])(
 it.each([
   [
     'builder',
-    (path: string) => `rm -r ${path} && mkdir ${path}.own && echo own > ${path}.own/file && ln -s ${path}.own ${path}`,
+    (path: string) =>
+      `rm -r ${path} && mkdir ${path}.own && echo own > ${path}.own/file && ln -s ${path}.own ${path}`,
   ],
   ['mac', cloneAnew],
-])('a command on %s is refused if its path is taken while its dependencies are installed', async (node, replace) => {
-  const gate = newGate();
-  const project = newProject(`[prepare]\nrun = "${gate.line}"\n`);
-  writeTree(project, { 'build.sh': `rm ${project}/file\n` });
-  const running = runOn(node, project, 'sh build.sh');
-  await gate.reached();
-  await asOwner(node, replace(project));
-  gate.open();
-  const { code, stderr } = await running;
-  expect([code, stderr.toString()]).toEqual([125, expect.stringMatching(/no longer leads to .* Nothing was run/)]);
-  expect(await asOwner(node, `cat ${project}/file`)).toBe('own\n');
-});
+])(
+  'a command on %s is refused if its path is taken while its dependencies are installed',
+  async (node, replace) => {
+    const gate = newGate();
+    const project = newProject(`[prepare]\nrun = "${gate.line}"\n`);
+    writeTree(project, { 'build.sh': `rm ${project}/file\n` });
+    const running = runOn(node, project, 'sh build.sh');
+    await gate.reached();
+    await asOwner(node, replace(project));
+    gate.open();
+    const { code, stderr } = await running;
+    expect([code, stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/no longer leads to .* Nothing was run/),
+    ]);
+    expect(await asOwner(node, `cat ${project}/file`)).toBe('own\n');
+  },
+);
 
 it("a node without views leaves a link that its owner has put at the project's path", async () => {
   const project = newProject();
   await runOn('mac', project, 'true');
-  await asOwner('mac', `rm ${project} && ${cloneAnew(`${project}.own`)} && ln -s ${project}.own ${project}`);
+  await asOwner(
+    'mac',
+    `rm ${project} && ${cloneAnew(`${project}.own`)} && ln -s ${project}.own ${project}`,
+  );
   expect((await runOn('mac', project, `cat ${project}/file`)).stdout.toString()).toBe('project\n');
   // A node tidies up when it goes down. This descriptor keeps its disk in sight.
   const namespace = openSync(`/proc/${mesh.node('mac').pid}/ns/mnt`, 'r');

@@ -12,12 +12,19 @@ let folder: string;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['here', 'there'], {
-    env: { there: { MESHWORK_EXEC_ENV_ALLOW: 'LANG,MODE', MESHWORK_JOBS_OUTPUT_MAX_BYTES: String(LOG_BYTES_MAX) } },
+    env: {
+      there: {
+        MESHWORK_EXEC_ENV_ALLOW: 'LANG,MODE',
+        MESHWORK_JOBS_OUTPUT_MAX_BYTES: String(LOG_BYTES_MAX),
+      },
+    },
     // That node has none of the folders in which commands are run here.
     launcherOf: (root) => {
       const work = join(root, 'work');
       const script = `mkdir -p ${work} && mount -t tmpfs tmpfs ${work} && exec "$@"`;
-      return { there: ['unshare', '--mount', '--propagation', 'private', 'sh', '-c', script, 'sh'] };
+      return {
+        there: ['unshare', '--mount', '--propagation', 'private', 'sh', '-c', script, 'sh'],
+      };
     },
   });
   folder = mesh.folder('plain');
@@ -28,7 +35,11 @@ const run = (...args: readonly string[]): Promise<Ran> => mesh.node('here').run(
 const atTerminal = (...args: readonly string[]) => {
   const words = [process.execPath, CLI, '--home', mesh.node('here').home, ...args];
   const line = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
-  return startProgram('script', ['-qec', line, '/dev/null'], { cwd: '/', input: 'pipe', env: { TERM: 'xterm' } });
+  return startProgram('script', ['-qec', line, '/dev/null'], {
+    cwd: '/',
+    input: 'pipe',
+    env: { TERM: 'xterm' },
+  });
 };
 
 it.runIf(thorough)('what still writes when the command has ended is not cut off', async () => {
@@ -50,7 +61,10 @@ it.runIf(thorough)('the bound of a log holds for a command in the foreground, to
   const bytes = (): number =>
     readdirSync(jobs, { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.log'))
-      .reduce((sum, name) => sum + (statSync(join(jobs, name), { throwIfNoEntry: false })?.size ?? 0), 0);
+      .reduce(
+        (sum, name) => sum + (statSync(join(jobs, name), { throwIfNoEntry: false })?.size ?? 0),
+        0,
+      );
   await until('the log is within its bound', () => bytes() < LOG_BYTES_MAX + 256 * 1024);
 });
 
@@ -58,7 +72,10 @@ it.runIf(thorough)('a variable that a node does not take is a reason against it'
   const taken = await run('run', '--on', 'there', '--env', 'MODE=fast', '--', 'echo "$MODE"');
   expect([taken.code, taken.stdout.toString()]).toEqual([0, 'fast\n']);
   const ran = await run('run', '--on', 'there', '--env', 'FOO=1', '--', 'true');
-  expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('set FOO (exec.env_allow)')]);
+  expect([ran.code, ran.stderr.toString()]).toEqual([
+    125,
+    expect.stringContaining('set FOO (exec.env_allow)'),
+  ]);
 });
 
 it.runIf(thorough)('a folder in no project is told as such, with what to do', async () => {
@@ -75,14 +92,23 @@ it.runIf(thorough)('explain has one estimate in seconds, and calls a score a sco
   expect(text).toMatch(/ done in about [\d.]+/);
 });
 
-it.runIf(thorough)('a terminal shows why a command waits, and the bytes of the command as they are', async () => {
-  const { nodes } = JSON.parse((await run('status', '--json')).stdout.toString()) as { nodes: { cores: number }[] };
-  const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
-  const first = mesh.node('here').start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });
-  await until('it runs', () => first.stdoutSoFar().toString() === 'up\n');
-  const waiting = atTerminal(...all, String.raw`stty -onlcr; printf "abc\ndef"`);
-  await until('the terminal says why', () => /queue|waits|cpus/.test(waiting.stdoutSoFar().toString()));
-  first.child.stdin?.end('\n');
-  await first.done;
-  expect((await waiting.done).stdout.toString()).toContain('abc\ndef');
-});
+it.runIf(thorough)(
+  'a terminal shows why a command waits, and the bytes of the command as they are',
+  async () => {
+    const { nodes } = JSON.parse((await run('status', '--json')).stdout.toString()) as {
+      nodes: { cores: number }[];
+    };
+    const all = ['run', '--local', '--cpus', String(nodes[0]?.cores), '--'];
+    const first = mesh
+      .node('here')
+      .start([...all, 'echo up; read line'], { cwd: '/', input: 'pipe' });
+    await until('it runs', () => first.stdoutSoFar().toString() === 'up\n');
+    const waiting = atTerminal(...all, String.raw`stty -onlcr; printf "abc\ndef"`);
+    await until('the terminal says why', () =>
+      /queue|waits|cpus/.test(waiting.stdoutSoFar().toString()),
+    );
+    first.child.stdin?.end('\n');
+    await first.done;
+    expect((await waiting.done).stdout.toString()).toContain('abc\ndef');
+  },
+);

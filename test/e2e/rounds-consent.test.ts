@@ -5,7 +5,14 @@ import { thorough } from '../fixtures/soak.ts';
 
 /** What came from a node never decides what is sent, where git pushes to, or what tools here obey. */
 const mesh = new RoundsMesh(['n1']);
-const FILES = { '.env.example': 'A=example\n', 'app/a': '1\n', 'app/b': '2\n', 'tests/t': '3\n', c: '4\n', d: '5\n' };
+const FILES = {
+  '.env.example': 'A=example\n',
+  'app/a': '1\n',
+  'app/b': '2\n',
+  'tests/t': '3\n',
+  c: '4\n',
+  d: '5\n',
+};
 
 async function there(p: PlayedProject, line: string) {
   const result = await (await p.submit('n1', `set -e; ${line}`)).ended;
@@ -13,7 +20,8 @@ async function there(p: PlayedProject, line: string) {
   return result;
 }
 
-const privateThere = async (p: PlayedProject): Promise<string> => (await there(p, 'grep -rl PRIVATE . || :')).stdout;
+const privateThere = async (p: PlayedProject): Promise<string> =>
+  (await there(p, 'grep -rl PRIVATE . || :')).stdout;
 
 describe.runIf(thorough)('an entry of the index from a node', () => {
   it('does not beat a decision, and neither does one of the user', async () => {
@@ -24,7 +32,9 @@ describe.runIf(thorough)('an entry of the index from a node', () => {
     expect(notices).toContainEqual(expect.stringMatching(/added to git's index .*: \.env; /));
     expect(await privateThere(p)).toBe('');
     const advice = /`(git rm .*) FILE`/.exec(notices.join('\n'))?.[1];
-    expect(await p.here.only(`${advice} .env >/dev/null; git ls-files .env; cat .env`)).toBe('A=PRIVATE\n');
+    expect(await p.here.only(`${advice} .env >/dev/null; git ls-files .env; cat .env`)).toBe(
+      'A=PRIVATE\n',
+    );
     await p.here.only('git add -f .env');
     expect(await privateThere(p)).toBe('');
   });
@@ -60,14 +70,19 @@ describe.runIf(thorough)('an entry of the index from a node', () => {
 });
 
 describe.runIf(thorough)('a looser rule from a node waits until the user applies it', () => {
-  const LEFT_OUT = "echo '*.csv' > .meshworkignore; mkdir private; echo PRIVATE > private/patients.csv";
+  const LEFT_OUT =
+    "echo '*.csv' > .meshworkignore; mkdir private; echo PRIVATE > private/patients.csv";
   const IGNORED = "echo '*.key' >> .gitignore; echo PRIVATE > tests/a.key";
   const EXCLUDED = String.raw`printf '[ship]\n' > .meshwork.toml; git add -A; git commit -qm 2; echo 'exclude = ["p"]' >> .meshwork.toml; echo PRIVATE > p`;
 
   it.each([
     ['git clean -fd', LEFT_OUT, '.meshworkignore'],
     ['git stash -u', LEFT_OUT, '.meshworkignore'],
-    ["mkdir -p private; echo '!*.csv' > private/.meshworkignore", LEFT_OUT, 'private/.meshworkignore'],
+    [
+      "mkdir -p private; echo '!*.csv' > private/.meshworkignore",
+      LEFT_OUT,
+      'private/.meshworkignore',
+    ],
     ['sed -i /key/d .gitignore', IGNORED, '.gitignore'],
     ["echo '!*.key' > tests/.gitignore", IGNORED, 'tests/.gitignore'],
     ['git checkout -q .', EXCLUDED, '.meshwork.toml'],
@@ -84,7 +99,8 @@ describe.runIf(thorough)('a looser rule from a node waits until the user applies
 
   it('and one in info/exclude, a new repository or a rename takes no file from under its rule', async () => {
     const p = await mesh.project(FILES);
-    await p.here.only(`mkdir -p .git/info; echo '*.key' > .git/info/exclude; echo PRIVATE > tests/a.key
+    await p.here
+      .only(`mkdir -p .git/info; echo '*.key' > .git/info/exclude; echo PRIVATE > tests/a.key
       echo p > app/.meshworkignore; echo PRIVATE > app/p`);
     const { notices } = await there(p, ': > .git/info/exclude; git init -q tests; mv app web');
     expect(notices.join()).toMatch(/a looser info\/exclude/);
@@ -116,7 +132,10 @@ describe.runIf(thorough)('settings of git from a node', () => {
       await p.moveSet('undo', job);
       expect(await p.here.only(SETTINGS), line).toBe(before);
     }
-    const { stdout } = await there(p, 'git config branch.new.remote origin; git config remote.origin.url');
+    const { stdout } = await there(
+      p,
+      'git config branch.new.remote origin; git config remote.origin.url',
+    );
     expect([stdout, await p.here.only('git config branch.new.remote')]).toEqual([
       'https://example.invalid/x\n',
       'origin\n',
@@ -125,14 +144,29 @@ describe.runIf(thorough)('settings of git from a node', () => {
 });
 
 describe.runIf(thorough)('files that steer tools', () => {
-  const WAITING = `AGENTS.override.md .agents/skills/a/SKILL.md lefthook.toml lefthook.json .lefthook-local.yml
-    .cargo/config.toml .nvim.lua .github/hooks/a.json app/.unheard-of/settings.yaml .newrules`.split(/\s+/);
-  const COMING = ['.changeset/a.md', '.build-stamp', '.done', '.results/a.csv', '.out/config.json', 'app/config.json'];
+  const WAITING =
+    `AGENTS.override.md .agents/skills/a/SKILL.md lefthook.toml lefthook.json .lefthook-local.yml
+    .cargo/config.toml .nvim.lua .github/hooks/a.json app/.unheard-of/settings.yaml .newrules`.split(
+      /\s+/,
+    );
+  const COMING = [
+    '.changeset/a.md',
+    '.build-stamp',
+    '.done',
+    '.results/a.csv',
+    '.out/config.json',
+    'app/config.json',
+  ];
 
   it('wait, while stamps, data and products come home', async () => {
     const make = `for f in ${[...WAITING, ...COMING].join(' ')}; do mkdir -p "$(dirname $f)"; echo "1 $f" > $f; done
       mkdir .tool; echo x > .tool/run; chmod +x .tool/run; echo 'runner = x' > .tool/main; ln -s app .linked; rm .oldrc`;
-    const p = await mesh.project({ ...FILES, '.gitignore': '.out\n', 'make.sh': make, '.oldrc': 'old\n' });
+    const p = await mesh.project({
+      ...FILES,
+      '.gitignore': '.out\n',
+      'make.sh': make,
+      '.oldrc': 'old\n',
+    });
     const { changes, job_id: job } = await there(p, 'sh make.sh');
     expect(changes.held_back.toSorted()).toEqual(
       [...WAITING, '.tool/run', '.tool/main', '.linked', '.oldrc'].toSorted(),

@@ -13,12 +13,19 @@ const CSS = 'src/my App.css';
 
 async function withBranch(): Promise<PlayedProject> {
   const project = await mesh.project({ 'a.txt': 'main\n', 'b.txt': 'b\n' });
-  await project.here.only('git checkout -qb next; echo next > a.txt; git commit -qam next; git checkout -q main');
+  await project.here.only(
+    'git checkout -qb next; echo next > a.txt; git commit -qam next; git checkout -q main',
+  );
   return project;
 }
 
 /** Changes a file on both sides. The job keeps it open meanwhile, so that no round carries either version too early. */
-async function conflict(project: PlayedProject, job: DrivenJob, path: string, mark: string): Promise<void> {
+async function conflict(
+  project: PlayedProject,
+  job: DrivenJob,
+  path: string,
+  mark: string,
+): Promise<void> {
   await job.shell.inside(`exec 7<>'${path}'; echo 'there ${mark}' >&7`);
   await project.here.only(`echo 'here ${mark}' > '${path}'`);
   await job.shell.inside('exec 7>&-');
@@ -51,13 +58,18 @@ it.runIf(thorough)(
     logs.child.stderr?.on('data', (bytes: Buffer) => (said += String(bytes)));
     await server.only('echo changed > b.txt');
     await project.here.only('git checkout -q next');
-    const why = /no files go to or from n1 for now: .* different branches, and b\.txt changed there/;
+    const why =
+      /no files go to or from n1 for now: .* different branches, and b\.txt changed there/;
     await until('logs -f says why', () => why.test(said));
     const mcp = await McpSession.start(mesh.node('here').home, project.root);
     onTestFinished(() => mcp.close());
-    expect(JSON.stringify(await mcp.call('job_output', { job_id: server.id, wait_s: 0 }))).toMatch(why);
+    expect(JSON.stringify(await mcp.call('job_output', { job_id: server.id, wait_s: 0 }))).toMatch(
+      why,
+    );
     await project.here.only('git checkout -q main');
-    await until('logs -f says that it is over', () => said.includes('files go to and from n1 again'));
+    await until('logs -f says that it is over', () =>
+      said.includes('files go to and from n1 again'),
+    );
     expect((await server.end()).changes.returned).toEqual(['b.txt']);
     expect(String((await logs.done).stderr).match(/for now/g)).toHaveLength(1);
   },
@@ -66,7 +78,11 @@ it.runIf(thorough)(
 it.runIf(thorough)(
   'tells each conflict of a running job, and follows its advice and undo while that job and a server run',
   async () => {
-    const project = await mesh.project({ [CSS]: 'start\n', [`docs/${CSS}`]: 'start\n', 'a.txt': 'start\n' });
+    const project = await mesh.project({
+      [CSS]: 'start\n',
+      [`docs/${CSS}`]: 'start\n',
+      'a.txt': 'start\n',
+    });
     const server = await project.start('n1', LIVE);
     await server.only('echo server > a.txt');
     await until("the server's file is here", () => project.text('a.txt') === 'server\n');
@@ -74,46 +90,68 @@ it.runIf(thorough)(
     for (const mark of ['1', '2']) await conflict(project, shell, CSS, mark);
     const [advice] = (await until('both conflicts are told', async () => {
       const { notices } = await mesh.node('here').ask((api) => api.call('job', { job: shell.id }));
-      const told = notices.flatMap((notice) => /`meshwork (apply .*?)(?: --home .*)?`/.exec(notice)?.[1] ?? []);
+      const told = notices.flatMap(
+        (notice) => /`meshwork (apply .*?)(?: --home .*)?`/.exec(notice)?.[1] ?? [],
+      );
       return told.length === 2 && told;
     })) as string[];
     expect(advice).toBe(`apply ${shell.id} '${CSS}'`);
 
-    const namesake = await mesh.node('here').run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });
+    const namesake = await mesh
+      .node('here')
+      .run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });
     expect([namesake.code, project.text(CSS)]).toEqual([125, 'here 2\n']);
-    const applied = await mesh.node('here').run(['apply', shell.id, CSS], { cwd: join(project.root, 'src') });
+    const applied = await mesh
+      .node('here')
+      .run(['apply', shell.id, CSS], { cwd: join(project.root, 'src') });
     expect([applied.code, project.text(CSS)]).toEqual([0, 'there 2\n']);
     await until('the applied version is there', () => shell.text(CSS) === 'there 2\n');
     await project.must('undo');
     await until('the undone version is there', () => shell.text(CSS) === 'here 2\n');
     expect([project.text(CSS), project.text('a.txt')]).toEqual(['here 2\n', 'server\n']);
-    expect((await project.diffOf(shell.id)).map(({ patch }) => patch).join('')).toMatch(/\+there 1[^]*\+there 2/);
+    expect((await project.diffOf(shell.id)).map(({ patch }) => patch).join('')).toMatch(
+      /\+there 1[^]*\+there 2/,
+    );
   },
 );
 
-it.runIf(thorough)('keeps both versions if a job changes a file while it is undone here', async () => {
-  const project = await mesh.project({ 'a.txt': 'start\n' });
-  const job = await project.start('n1', LIVE);
-  await job.only('echo first > a.txt');
-  await until('it is here', () => project.text('a.txt') === 'first\n');
-  await job.shell.inside('exec 7<>a.txt; echo second >&7');
-  await project.must('undo', job.id);
-  await job.shell.inside('exec 7>&-');
-  expect((await job.end()).changes.conflicts).toEqual(['a.txt']);
-  expect(project.text('a.txt')).toBe('start\n');
-  await project.must('apply', job.id, 'a.txt');
-  expect(project.text('a.txt')).toBe('second\n');
-});
+it.runIf(thorough)(
+  'keeps both versions if a job changes a file while it is undone here',
+  async () => {
+    const project = await mesh.project({ 'a.txt': 'start\n' });
+    const job = await project.start('n1', LIVE);
+    await job.only('echo first > a.txt');
+    await until('it is here', () => project.text('a.txt') === 'first\n');
+    await job.shell.inside('exec 7<>a.txt; echo second >&7');
+    await project.must('undo', job.id);
+    await job.shell.inside('exec 7>&-');
+    expect((await job.end()).changes.conflicts).toEqual(['a.txt']);
+    expect(project.text('a.txt')).toBe('start\n');
+    await project.must('apply', job.id, 'a.txt');
+    expect(project.text('a.txt')).toBe('second\n');
+  },
+);
 
 it.runIf(thorough)('prints a notice in a shell at once, but not over vim', async () => {
-  const project = await mesh.project({ 'a.txt': 'start\n', 'b.txt': 'start\n', 'note.txt': 'my note\n' });
+  const project = await mesh.project({
+    'a.txt': 'start\n',
+    'b.txt': 'start\n',
+    'note.txt': 'my note\n',
+  });
   const other = await project.start('n1', LIVE);
   const env = { MESHWORK_HOME: mesh.node('here').home };
-  const tmux = await Tmux.open((line) => startProgram('sh', ['-c', line], { cwd: project.root, env }).done, 120);
-  tmux.enter(`'${process.execPath}' '${CLI}' run --on n1 -- env 'PS1=there$ ' HISTFILE=/dev/null bash --norc`);
+  const tmux = await Tmux.open(
+    (line) => startProgram('sh', ['-c', line], { cwd: project.root, env }).done,
+    120,
+  );
+  tmux.enter(
+    `'${process.execPath}' '${CLI}' run --on n1 -- env 'PS1=there$ ' HISTFILE=/dev/null bash --norc`,
+  );
   await tmux.shows(/\nthere\$$/);
   await conflict(project, other, 'a.txt', '1');
-  await tmux.shows(/\nmeshwork: a\.txt changed both here and on n1.* `meshwork apply \w{14} a\.txt /);
+  await tmux.shows(
+    /\nmeshwork: a\.txt changed both here and on n1.* `meshwork apply \w{14} a\.txt /,
+  );
 
   tmux.enter(`${VIM} note.txt`);
   await tmux.shows(/^my note\n~/);

@@ -30,18 +30,24 @@ const NODES = ['n1', 'n2', 'mac'] as const;
 const mesh = new RoundsMesh(NODES);
 const counts: Record<string, number> = {};
 
-afterAll(() => console.log(`Sequences by what happened in them and is allowed: ${JSON.stringify(counts)}`));
+afterAll(() =>
+  console.log(`Sequences by what happened in them and is allowed: ${JSON.stringify(counts)}`),
+);
 
 async function play(seed: number, kind: Kind): Promise<Verdict> {
   if (kind === 'accounts')
-    return new Accounts(mesh, await mesh.project(ACCOUNTED), new Dice(seed)).play(STEPS_OF_ACCOUNTS);
+    return new Accounts(mesh, await mesh.project(ACCOUNTED), new Dice(seed)).play(
+      STEPS_OF_ACCOUNTS,
+    );
   const project = await mesh.project(BUILT);
   const draw = new Draw(project, seed, kind);
   if (kind === 'in a row') return new InARow(mesh, project, draw).play(STEPS_IN_A_ROW);
   return new Overlapping(mesh, project, draw).play(STEPS);
 }
 
-it.runIf(thorough).each(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ?? 'mixed'] as const))(
+it
+  .runIf(thorough)
+  .each(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ?? 'mixed'] as const))(
   'MESHWORK_SEED=%i, %s: no content is lost, no product is stale or foreign, and every difference has a name',
   async (seed, kind) => {
     // What is registered first runs last: after the project has been checked and closed.
@@ -49,6 +55,7 @@ it.runIf(thorough).each(SEEDS.map((seed) => [seed, KINDS[seed % KINDS.length] ??
     const { wrong, allowed } = await play(seed, kind);
     // Vitest shows the message at once, and the list only when all sequences have run.
     expect(wrong, wrong.join('; ')).toEqual([]);
-    for (const what of new Set(allowed.length === 0 ? ['none'] : allowed)) counts[what] = (counts[what] ?? 0) + 1;
+    for (const what of new Set(allowed.length === 0 ? ['none'] : allowed))
+      counts[what] = (counts[what] ?? 0) + 1;
   },
 );

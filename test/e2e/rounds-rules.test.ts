@@ -18,12 +18,20 @@ import { contentsOf, namesIn } from '../fixtures/folder-state.ts';
 import { until } from '../fixtures/nodes.ts';
 import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
-import { BUILT, expectFreshBuilds, LETTERS, rowsAt, Sqlite, VERSIONED } from '../fixtures/small-projects.ts';
+import {
+  BUILT,
+  expectFreshBuilds,
+  LETTERS,
+  rowsAt,
+  Sqlite,
+  VERSIONED,
+} from '../fixtures/small-projects.ts';
 import { sized, thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 
-const sortedLines = (text: string | null): string[] => (text ?? '').split('\n').slice(0, -1).toSorted();
+const sortedLines = (text: string | null): string[] =>
+  (text ?? '').split('\n').slice(0, -1).toSorted();
 
 /** A long command begins, a short one begins and ends in the same tree, and the long one goes on and ends. */
 async function meanwhile(p: PlayedProject, long: readonly string[], short: string): Promise<void> {
@@ -166,7 +174,10 @@ describe.runIf(thorough)('commands at the same time', () => {
     await p.here.only(String.raw`printf 'zero\none\ntwo\n' > run.log`);
     await job.hold('run.log', 'three\n');
     await job.close('run.log');
-    expect([(await job.end()).changes.conflicts, p.text('run.log')]).toEqual([[], 'zero\none\ntwo\nthree\n']);
+    expect([(await job.end()).changes.conflicts, p.text('run.log')]).toEqual([
+      [],
+      'zero\none\ntwo\nthree\n',
+    ]);
   });
 
   it('see at their start what a command that still runs on another node has written and staged', async () => {
@@ -208,28 +219,36 @@ describe.runIf(thorough)('commands at the same time', () => {
 });
 
 describe('times, links and folders', () => {
-  it.runIf(thorough)('keeps old times that `touch` and `cp -p` gave here while a command ran', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    await job.line('echo 2 > a');
-    await p.here.line('echo old > $KEEP; touch -d @1557014400 b $KEEP; cp -p $KEEP c');
-    await job.end();
-    const times = 'stat -c %Y b c';
-    expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
-      '1557014400\n1557014400\n',
-      '1557014400\n1557014400\n',
-    ]);
-  });
+  it.runIf(thorough)(
+    'keeps old times that `touch` and `cp -p` gave here while a command ran',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const job = await p.start('n1');
+      await job.line('echo 2 > a');
+      await p.here.line('echo old > $KEEP; touch -d @1557014400 b $KEEP; cp -p $KEEP c');
+      await job.end();
+      const times = 'stat -c %Y b c';
+      expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
+        '1557014400\n1557014400\n',
+        '1557014400\n1557014400\n',
+      ]);
+    },
+  );
 
-  it.runIf(thorough)('follows a folder that becomes a link and a folder again, with new modes', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
-    await p.run('n1', 'mv d x; ln -s x d');
-    expect((await p.run('n2', 'cat d/e/f; rm d; mkdir d; mv x/e d; chmod 700 d/e/f; rmdir x')).stdout).toBe('1\n');
-    const { stdout, alone } = await p.run('n1', 'find d x | sort; stat -c %a d/e/f');
-    expect(stdout).toBe(alone.stdout);
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    'follows a folder that becomes a link and a folder again, with new modes',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
+      await p.run('n1', 'mv d x; ln -s x d');
+      expect(
+        (await p.run('n2', 'cat d/e/f; rm d; mkdir d; mv x/e d; chmod 700 d/e/f; rmdir x')).stdout,
+      ).toBe('1\n');
+      const { stdout, alone } = await p.run('n1', 'find d x | sort; stat -c %a d/e/f');
+      expect(stdout).toBe(alone.stdout);
+      await p.expectOneFolder();
+    },
+  );
 
   it.runIf(thorough)(
     'keeps a file made here in a folder that a command replaces by a file, and shelves that file',
@@ -306,53 +325,65 @@ describe.runIf(thorough)('while a command runs', () => {
 });
 
 describe('files that are open for writing', () => {
-  it.runIf(thorough)('a half-written product waits for its end, and a log comes as it grows', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1', LIVE);
-    await job.hold('build/x', 'half');
-    await job.hold('run.log', 'one\n');
-    await job.round();
-    expect([p.text('build/x'), p.text('run.log')]).toEqual([null, 'one\n']);
-    await job.hold('run.log', 'two\n');
-    await job.end();
-    expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    'a half-written product waits for its end, and a log comes as it grows',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const job = await p.start('n1', LIVE);
+      await job.hold('build/x', 'half');
+      await job.hold('run.log', 'one\n');
+      await job.round();
+      expect([p.text('build/x'), p.text('run.log')]).toEqual([null, 'one\n']);
+      await job.hold('run.log', 'two\n');
+      await job.end();
+      expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
+      await p.expectOneFolder();
+    },
+  );
 
-  it.runIf(thorough)('a file that is closed only after the last job has ended still comes home', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    await job.line('mkdir build');
-    // What a job leaves running is ended with it, so the writer is this process.
-    const descriptor = openSync(join(job.folder, 'build/x'), 'a');
-    writeSync(descriptor, 'half');
-    await job.end();
-    writeSync(descriptor, ' and more');
-    closeSync(descriptor);
-    await p.inFolder(p.one, "printf 'half and more' > build/x");
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    'a file that is closed only after the last job has ended still comes home',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const job = await p.start('n1');
+      await job.line('mkdir build');
+      // What a job leaves running is ended with it, so the writer is this process.
+      const descriptor = openSync(join(job.folder, 'build/x'), 'a');
+      writeSync(descriptor, 'half');
+      await job.end();
+      writeSync(descriptor, ' and more');
+      closeSync(descriptor);
+      await p.inFolder(p.one, "printf 'half and more' > build/x");
+      await p.expectOneFolder();
+    },
+  );
 
-  it.runIf(thorough)('a source that a live job has emptied by opening it comes home once it is closed', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.here.line('echo uncommitted >> a');
-    const job = await p.start('n1', LIVE);
-    await job.hold('a', '');
-    await job.line(': > a');
-    await job.round();
-    expect(p.text('a')).toBe('1\nuncommitted\n');
-    await job.hold('a', 'new\n');
-    await job.close('a');
-    await job.end();
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    'a source that a live job has emptied by opening it comes home once it is closed',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      await p.here.line('echo uncommitted >> a');
+      const job = await p.start('n1', LIVE);
+      await job.hold('a', '');
+      await job.line(': > a');
+      await job.round();
+      expect(p.text('a')).toBe('1\nuncommitted\n');
+      await job.hold('a', 'new\n');
+      await job.close('a');
+      await job.end();
+      await p.expectOneFolder();
+    },
+  );
 
-  it.runIf(thorough)('an ignored file that a program here keeps open is there for a command', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.run('n1', 'true');
-    await p.here.hold('build/db', 'x');
-    expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
-  });
+  it.runIf(thorough)(
+    'an ignored file that a program here keeps open is there for a command',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      await p.run('n1', 'true');
+      await p.here.hold('build/db', 'x');
+      expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
+    },
+  );
 
   it.runIf(thorough)('a file that is open there is not replaced under its writer', async () => {
     const p = await mesh.project(LETTERS);
@@ -420,7 +451,10 @@ describe('the shelf', () => {
     'holds a file that makes programs run things until `apply`, and the rest comes at once',
     async () => {
       const p = await mesh.project(LETTERS);
-      const { job_id: id, changes } = await p.run('n1', 'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a');
+      const { job_id: id, changes } = await p.run(
+        'n1',
+        'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a',
+      );
       expect([p.text('.vscode/tasks.json'), p.text('a')]).toEqual([null, '2\n']);
       expect(changes.held_back).toContain('.vscode/tasks.json');
       await p.must('apply', id);
@@ -428,18 +462,28 @@ describe('the shelf', () => {
     },
   );
 
-  it.runIf(thorough)('holds the edit, the commit and the stash of a cancelled job, whose log comes home', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    await job.line('echo half > a; git commit -qam half; echo s > b; git stash -q; echo x > x; echo one > run.log');
-    await job.round();
-    expect((await job.cancel()).changes.held_back).toEqual(expect.arrayContaining(['a', 'x']));
-    expect([p.text('a'), job.text('a'), p.text('x'), p.text('run.log')]).toEqual(['1\n', '1\n', null, 'one\n']);
-    expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
-    await p.expectAlike();
-    await p.must('apply', job.id);
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    'holds the edit, the commit and the stash of a cancelled job, whose log comes home',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const job = await p.start('n1');
+      await job.line(
+        'echo half > a; git commit -qam half; echo s > b; git stash -q; echo x > x; echo one > run.log',
+      );
+      await job.round();
+      expect((await job.cancel()).changes.held_back).toEqual(expect.arrayContaining(['a', 'x']));
+      expect([p.text('a'), job.text('a'), p.text('x'), p.text('run.log')]).toEqual([
+        '1\n',
+        '1\n',
+        null,
+        'one\n',
+      ]);
+      expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
+      await p.expectAlike();
+      await p.must('apply', job.id);
+      await p.expectOneFolder();
+    },
+  );
 
   it.runIf(thorough)(
     'holds nothing of a cancelled job that shared its tree with another one, or was live',
@@ -460,7 +504,10 @@ describe('the shelf', () => {
     const { job_id: id } = await p.runCancelled('n1', 'echo first >> results.txt; rm old.txt');
     await p.run('n1', 'echo second >> results.txt; echo second >> old.txt');
     await p.cli('apply', id);
-    expect([p.text('results.txt'), p.text('old.txt')]).toEqual(['0\nsecond\nfirst\n', '0\nsecond\n']);
+    expect([p.text('results.txt'), p.text('old.txt')]).toEqual([
+      '0\nsecond\nfirst\n',
+      '0\nsecond\n',
+    ]);
   });
 
   it.runIf(thorough)(
@@ -478,19 +525,28 @@ describe('the shelf', () => {
     },
   );
 
-  it.runIf(thorough)('holds the deletion of most sources, but not of what a command moves or names', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
-    expect((await job.end()).changes.held_back.toSorted()).toEqual(['a', 'b', 'c', 'lines.txt', 'old.txt']);
-    expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
-    await p.must('apply', job.id);
-    await p.expectOneFolder();
-    await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
-    await p.run('n1', 'mv d e');
-    await p.run('n1', 'rm -rf e');
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    'holds the deletion of most sources, but not of what a command moves or names',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      const job = await p.start('n1');
+      await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
+      expect((await job.end()).changes.held_back.toSorted()).toEqual([
+        'a',
+        'b',
+        'c',
+        'lines.txt',
+        'old.txt',
+      ]);
+      expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
+      await p.must('apply', job.id);
+      await p.expectOneFolder();
+      await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
+      await p.run('n1', 'mv d e');
+      await p.run('n1', 'rm -rf e');
+      await p.expectOneFolder();
+    },
+  );
 
   it.runIf(thorough)(
     'holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones',
@@ -524,7 +580,12 @@ describe('the shelf', () => {
       await p.here.line("sed -i 's/^1$/later/' lines.txt; git gc -q --prune=now");
       await p.must('undo', id);
       expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
-      expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual(['new\n', '1\n', null, ['start']]);
+      expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual([
+        'new\n',
+        '1\n',
+        null,
+        ['start'],
+      ]);
       await p.expectAlike();
       await p.here.line('git gc -q --prune=now');
       await p.must('apply', id);
@@ -567,8 +628,12 @@ describe.runIf(thorough)('a tree that changes without a job', () => {
     await p.run('n1', 'true');
     const line = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
     await p.stranger('n1', line);
-    expect((await p.run('n1', 'cat Makefile; git gc -q --prune=now')).stdout).not.toContain('planted');
-    expect(await p.here.only('git gc -q --prune=now; cat Makefile; git log --all')).not.toContain('planted');
+    expect((await p.run('n1', 'cat Makefile; git gc -q --prune=now')).stdout).not.toContain(
+      'planted',
+    );
+    expect(await p.here.only('git gc -q --prune=now; cat Makefile; git log --all')).not.toContain(
+      'planted',
+    );
     await p.settle();
     await p.must('apply', jobToApply(p));
     await p.inFolder(p.one, line);
@@ -641,7 +706,10 @@ describe.runIf(thorough)('faults', () => {
     await p.run('n2', 'echo newer >> results.txt; echo 2 > a; make -s');
     await mesh.mend();
     await job.end();
-    expect([sortedLines(p.text('results.txt')), p.text('app')]).toEqual([['0', 'newer', 'older'], '2\n1\n']);
+    expect([sortedLines(p.text('results.txt')), p.text('app')]).toEqual([
+      ['0', 'newer', 'older'],
+      '2\n1\n',
+    ]);
   });
 
   /** So many files take a round long enough to be killed in the middle of them. */
@@ -666,9 +734,13 @@ describe.runIf(thorough)('faults', () => {
       await p.run('n1', eachFile('echo later >> d/$i'));
       await p.settle();
       const lines = (root: string): Record<string, string[]> =>
-        Object.fromEntries(Object.entries(contentsOf(root)).map(([path, text]) => [path, sortedLines(text)]));
+        Object.fromEntries(
+          Object.entries(contentsOf(root)).map(([path, text]) => [path, sortedLines(text)]),
+        );
       expect(lines(p.root)).toEqual(lines(p.one));
-      expect(p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back])).toEqual([]);
+      expect(
+        p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back]),
+      ).toEqual([]);
     },
   );
 
@@ -702,7 +774,8 @@ describe.runIf(thorough)('faults', () => {
 describe.runIf(thorough)('commits and stashes', () => {
   it('two commits, one after the other, are both in the branch', async () => {
     const p = await mesh.project(LETTERS);
-    for (const file of ['a', 'b']) await p.run('n1', `echo 2 >> ${file} && git commit -qm "change ${file}" ${file}`);
+    for (const file of ['a', 'b'])
+      await p.run('n1', `echo 2 >> ${file} && git commit -qm "change ${file}" ${file}`);
     expect(await p.log()).toEqual(['change b', 'change a', 'start']);
     await p.expectOneFolder();
   });
@@ -752,7 +825,8 @@ describe.runIf(thorough)('commits and stashes', () => {
     await first.end();
     const told = (await second.end()).notices.join('\n');
     expect(await p.log()).toEqual(['two', 'one', 'start']);
-    for (const hash of [old, await p.here.only('git rev-parse HEAD')]) expect(told).toContain(hash.slice(0, 7));
+    for (const hash of [old, await p.here.only('git rev-parse HEAD')])
+      expect(told).toContain(hash.slice(0, 7));
     await p.expectOneFolder();
   });
 
@@ -779,32 +853,42 @@ describe.runIf(thorough)('commits and stashes', () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
     const add = 'git update-index --add --cacheinfo 100755,$(git rev-parse :a),$name';
-    await job.only(`for name in .-/x .gis/hooks/post-checkout; do ${add}; done; echo new > d; git add d`);
+    await job.only(
+      `for name in .-/x .gis/hooks/post-checkout; do ${add}; done; echo new > d; git add d`,
+    );
     // Git refuses to write such names, so they replace harmless ones that sort at the same place.
     const index = join(job.folder, '.git/index');
-    const entries = readFileSync(index, 'latin1').slice(0, -20).replace('.-/x', '../x').replace('.gis/', '.git/');
+    const entries = readFileSync(index, 'latin1')
+      .slice(0, -20)
+      .replace('.-/x', '../x')
+      .replace('.gis/', '.git/');
     const bytes = Buffer.from(entries, 'latin1');
     writeFileSync(index, Buffer.concat([bytes, createHash('sha1').update(bytes).digest()]));
     await job.end();
     expect(sortedLines(await p.here.only('git ls-files; git restore .'))).toEqual(
       [...Object.keys(LETTERS), 'd'].toSorted(),
     );
-    expect(['.git/hooks/post-checkout', '../x'].filter((path) => existsSync(join(p.root, path)))).toEqual([]);
+    expect(
+      ['.git/hooks/post-checkout', '../x'].filter((path) => existsSync(join(p.root, path))),
+    ).toEqual([]);
   });
 });
 
 describe('branches and work trees', () => {
-  it.runIf(thorough)('`git checkout -` goes back to the branch that was left on the other side', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.run('n1', 'git checkout -q -b side; echo 2 > a; git commit -qam two');
-    await p.here.line('git checkout -q -');
-    const { stdout, alone } = await p.run(
-      'n1',
-      'git checkout -q -; git branch --show-current; git checkout -q --detach; git status',
-    );
-    expect(stdout).toBe(alone.stdout);
-    await p.expectOneFolder();
-  });
+  it.runIf(thorough)(
+    '`git checkout -` goes back to the branch that was left on the other side',
+    async () => {
+      const p = await mesh.project(LETTERS);
+      await p.run('n1', 'git checkout -q -b side; echo 2 > a; git commit -qam two');
+      await p.here.line('git checkout -q -');
+      const { stdout, alone } = await p.run(
+        'n1',
+        'git checkout -q -; git branch --show-current; git checkout -q --detach; git status',
+      );
+      expect(stdout).toBe(alone.stdout);
+      await p.expectOneFolder();
+    },
+  );
 
   it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
     const p = await mesh.project(LETTERS);
@@ -814,7 +898,9 @@ describe('branches and work trees', () => {
     await p.here.only('git checkout -q other');
     await mesh.roundsPass();
     await job.end();
-    expect(await p.here.only('git status -sb; cat a; git log -1 --format=%s main')).toBe('## other\n1\nthere\n');
+    expect(await p.here.only('git status -sb; cat a; git log -1 --format=%s main')).toBe(
+      '## other\n1\nthere\n',
+    );
     await p.expectAlike();
     await p.here.only('git checkout -q main');
     await p.must('apply', job.id);
@@ -882,7 +968,9 @@ describe.runIf(thorough)('git at work', () => {
 
   it('no half of a checkout comes home from a live job while index.lock exists', async () => {
     const p = await mesh.project(LETTERS);
-    await p.here.line('git checkout -qb other; echo 2 > a; echo 2 > b; git commit -qam o; git checkout -q main');
+    await p.here.line(
+      'git checkout -qb other; echo 2 > a; echo 2 > b; git commit -qam o; git checkout -q main',
+    );
     const job = await p.start('n1', LIVE);
     await job.only('touch .git/index.lock; echo 2 > a');
     await mesh.roundsPass();
@@ -942,7 +1030,11 @@ describe.runIf(thorough)('build folders', () => {
     await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
     const before = contentsOf(join(p.root, 'build'));
     await job.end();
-    expect([contentsOf(join(p.root, 'build')), p.text('gen/t'), p.text('gen/h')]).toEqual([before, 't\n', 'h\n']);
+    expect([contentsOf(join(p.root, 'build')), p.text('gen/t'), p.text('gen/h')]).toEqual([
+      before,
+      't\n',
+      'h\n',
+    ]);
     await expectFreshBuilds(p, 'here');
   });
 });

@@ -16,7 +16,8 @@ let root: string;
 let projects = 0;
 let edits = 0;
 
-const git = (folder: string, ...args: string[]): string => gitRunner(gitEnvironment(link.mesh.root))(folder, ...args);
+const git = (folder: string, ...args: string[]): string =>
+  gitRunner(gitEnvironment(link.mesh.root))(folder, ...args);
 const runIn = (cwd: string, ...words: string[]): Promise<Counted> =>
   link.count(['run', '--on', 'there', '--', ...words], { cwd });
 const textOf = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -31,7 +32,8 @@ function newProject(): string {
   }
   writeFileSync(join(folder, 'Makefile'), MAKEFILE);
   writeFileSync(join(folder, '.gitignore'), 'build/\n');
-  for (const words of ['init -q -b main', 'add .', 'commit -qm start']) git(folder, ...words.split(' '));
+  for (const words of ['init -q -b main', 'add .', 'commit -qm start'])
+    git(folder, ...words.split(' '));
   return folder;
 }
 
@@ -42,7 +44,11 @@ async function make(): Promise<Counted> {
 }
 
 const ROWS: readonly (readonly [work: string, trips: number, count: () => Promise<Counted>])[] = [
-  ['`true` without files', 2, () => link.count(['run', '--on', 'there', '--no-sync', '--', 'true'], { cwd: '/' })],
+  [
+    '`true` without files',
+    2,
+    () => link.count(['run', '--on', 'there', '--no-sync', '--', 'true'], { cwd: '/' }),
+  ],
   ['`true` in an unchanged project', 3, () => runIn(root, 'true')],
   [
     'an edit and `make`, whose product comes home',
@@ -90,7 +96,9 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
     await link.here.must(['run', '--on', 'there', '--', 'touch', 'blocked'], { cwd: root });
     const cwd = join(root, 'blocked');
     mkdirSync(cwd);
-    const ran = await link.here.run(['run', '--on', 'there', '--sync', root, '--', 'echo', 'ran'], { cwd });
+    const ran = await link.here.run(['run', '--on', 'there', '--sync', root, '--', 'echo', 'ran'], {
+      cwd,
+    });
     expect(ran.stdout.toString()).toBe('');
     expect(ran.stderr.toString()).toContain('blocked is not a folder');
   });
@@ -102,10 +110,15 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
   });
 
   it('are measured, and `status` and `explain` show how long one takes', async () => {
-    const json = async (...words: string[]) => JSON.parse(await link.here.must(['--json', ...words]));
+    const json = async (...words: string[]) =>
+      JSON.parse(await link.here.must(['--json', ...words]));
     const measured = expect.objectContaining({ name: 'there', rtt_ms: expect.any(Number) });
-    await until('the third pong', async () => JSON.stringify(await json('status')).includes('rtt_ms'));
+    await until('the third pong', async () =>
+      JSON.stringify(await json('status')).includes('rtt_ms'),
+    );
     expect((await json('status')).nodes).toContainEqual(measured);
-    expect((await json('explain', '--on', 'there', '--cwd', root, '--', 'true')).candidates).toEqual([measured]);
+    expect(
+      (await json('explain', '--on', 'there', '--cwd', root, '--', 'true')).candidates,
+    ).toEqual([measured]);
   });
 });

@@ -89,7 +89,9 @@ describe.runIf(thorough)('builds', () => {
     expect((await p.run('apart', 'make -s; build/app root')).stdout).toBe(there.stdout);
   });
 
-  it('of cargo on such a node do not make `cargo run` here use the other path', async ({ skip }) => {
+  it('of cargo on such a node do not make `cargo run` here use the other path', async ({
+    skip,
+  }) => {
     skip(lacks('cargo'));
     const p = await mesh.project({
       'Cargo.toml': '[package]\nname="app"\nversion="0.1.0"\nedition="2021"\n',
@@ -112,28 +114,43 @@ describe.runIf(thorough)('commands that overlap', () => {
     expect([reason, changes.held_back.toSorted()]).toEqual(['timeout', ['a', 'b', 'old.txt']]);
     await p.run('n1', 'echo second > a; echo second > old.txt');
     expect((await p.cli('apply', job.id)).code).toBe(1);
-    expect([p.text('a'), p.text('b'), p.text('old.txt')]).toEqual(['second\n', 'first\n', 'second\n']);
+    expect([p.text('a'), p.text('b'), p.text('old.txt')]).toEqual([
+      'second\n',
+      'first\n',
+      'second\n',
+    ]);
     expect(await p.must('diff', job.id)).toContain('+first');
   });
 
-  it.each(['results.txt', 'run.log'])('`map` on two nodes appends each of its lines to %s', async (file) => {
-    const p = await mesh.project(LETTERS);
-    const words = Array.from({ length: 12 }, (_, at) => `line${at}`);
-    await p.must('map', ...ON_ALIKE, '--', `echo {} >> ${file}`, ':::', ...words);
-    expect(
-      p
-        .text(file)
-        ?.match(/line\d+/g)
-        ?.toSorted(),
-    ).toEqual(words.toSorted());
-  });
+  it.each(['results.txt', 'run.log'])(
+    '`map` on two nodes appends each of its lines to %s',
+    async (file) => {
+      const p = await mesh.project(LETTERS);
+      const words = Array.from({ length: 12 }, (_, at) => `line${at}`);
+      await p.must('map', ...ON_ALIKE, '--', `echo {} >> ${file}`, ':::', ...words);
+      expect(
+        p
+          .text(file)
+          ?.match(/line\d+/g)
+          ?.toSorted(),
+      ).toEqual(words.toSorted());
+    },
+  );
 
   it('`diff` and `undo` after a `map` on two nodes take all its items, and nothing from before it', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'echo before > all.txt');
     const words = Array.from({ length: 12 }, (_, at) => `item${at}`);
     const made = (): string[] => words.filter((word) => p.text(`${word}.txt`) !== null);
-    await p.must('map', '-j3', ...ON_ALIKE, '--', 'echo {} | tee {}.txt >> all.txt', ':::', ...words);
+    await p.must(
+      'map',
+      '-j3',
+      ...ON_ALIKE,
+      '--',
+      'echo {} | tee {}.txt >> all.txt',
+      ':::',
+      ...words,
+    );
     expect((await p.must('diff')).match(/^\+\+\+ b\/item/gm)).toHaveLength(words.length);
     const [, batch = ''] = /apply (\w+)/.exec(await p.must('undo')) ?? [];
     expect([made(), p.text('all.txt')]).toEqual([[], 'before\n']);
@@ -145,16 +162,19 @@ describe.runIf(thorough)('commands that overlap', () => {
     ['a restart here', (): Promise<void> => mesh.restart('here', 'in order')],
     ['a restart there', (): Promise<void> => mesh.restart('n1', 'in order')],
     ['a quiet while', (): Promise<void> => mesh.roundsPass()],
-  ])('the long one writes a file after the short one, with %s between, and its result stays', async (_, between) => {
-    const p = await mesh.project(LETTERS);
-    const long = await p.start('n1');
-    await p.run('n1', 'echo short > results.txt');
-    await between();
-    await long.line('echo long > results.txt');
-    await long.end();
-    expect(p.text('results.txt')).toBe('long\n');
-    await p.expectOneFolder();
-  });
+  ])(
+    'the long one writes a file after the short one, with %s between, and its result stays',
+    async (_, between) => {
+      const p = await mesh.project(LETTERS);
+      const long = await p.start('n1');
+      await p.run('n1', 'echo short > results.txt');
+      await between();
+      await long.line('echo long > results.txt');
+      await long.end();
+      expect(p.text('results.txt')).toBe('long\n');
+      await p.expectOneFolder();
+    },
+  );
 
   it('a commit there needs no `apply`, which changes nothing after `git add`, `git gc` and a commit here', async () => {
     const p = await mesh.project(LETTERS);
@@ -222,15 +242,24 @@ describe.runIf(thorough)('a disk here that ignores case', () => {
   it.skipIf(isSkipped)('takes a change of spelling there as a rename', async () => {
     const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
     const { changes } = await p.run('n1', 'mv boot.c Boot.c');
-    expect([namesIn(p.root).filter((name) => name.endsWith('.c')), changes.conflicts]).toEqual([['Boot.c'], []]);
+    expect([namesIn(p.root).filter((name) => name.endsWith('.c')), changes.conflicts]).toEqual([
+      ['Boot.c'],
+      [],
+    ]);
     expect((await p.run('n1', 'ls *.c; cat Boot.c')).stdout).toBe('Boot.c\nc\n');
   });
 
-  it.skipIf(isSkipped)('leaves boot.s beside boot.S there, names it, and deletes neither', async () => {
-    const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
-    expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
-    expect([(await p.run('n1', 'cat boot.S boot.s')).stdout, p.text('boot.S')]).toEqual(['source\nmade\n', 'source\n']);
-  });
+  it.skipIf(isSkipped)(
+    'leaves boot.s beside boot.S there, names it, and deletes neither',
+    async () => {
+      const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
+      expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
+      expect([(await p.run('n1', 'cat boot.S boot.s')).stdout, p.text('boot.S')]).toEqual([
+        'source\nmade\n',
+        'source\n',
+      ]);
+    },
+  );
 });
 
 describe.runIf(thorough)('`undo`', () => {
@@ -249,19 +278,24 @@ describe.runIf(thorough)('`undo`', () => {
 
   async function withWork(): Promise<PlayedProject> {
     const p = await mesh.project(SOURCES);
-    await p.here.line('echo uncommitted >> src/old/x.c; echo untracked > src/old/new; chmod 755 src/old/deep/y.c');
+    await p.here.line(
+      'echo uncommitted >> src/old/x.c; echo untracked > src/old/new; chmod 755 src/old/deep/y.c',
+    );
     return p;
   }
 
-  it.each(someOf(JOBS, 1))('after %s leaves the project as it was, here and there', async (_, line) => {
-    const p = await withWork();
-    const before = await p.stateOf(p.root);
-    await p.run('n1', line);
-    expect(await p.stateOf(p.root)).not.toEqual(before);
-    await p.must('undo');
-    expect(await p.stateOf(p.root)).toEqual(before);
-    await p.expectAlike();
-  });
+  it.each(someOf(JOBS, 1))(
+    'after %s leaves the project as it was, here and there',
+    async (_, line) => {
+      const p = await withWork();
+      const before = await p.stateOf(p.root);
+      await p.run('n1', line);
+      expect(await p.stateOf(p.root)).not.toEqual(before);
+      await p.must('undo');
+      expect(await p.stateOf(p.root)).toEqual(before);
+      await p.expectAlike();
+    },
+  );
 
   it.each(JOBS)('after %s and an edit here keeps that edit', async (_, line) => {
     const p = await withWork();
@@ -331,14 +365,20 @@ describe.runIf(thorough)('commands that keep running', () => {
     });
     const port = await ownPort();
     const vite = resolve('node_modules/.bin/vite');
-    const { handle, ended } = await p.submit('n1', `${vite} --host 127.0.0.1 --port ${port} --strictPort`);
+    const { handle, ended } = await p.submit(
+      'n1',
+      `${vite} --host 127.0.0.1 --port ${port} --strictPort`,
+    );
     const served = (): Promise<string> =>
       fetch(`http://127.0.0.1:${port}/main.js`).then((answer) => answer.text(), String);
     await expect.poll(served).toContain('"old"');
     await p.here.only(`echo 'alert("new")' > main.js`);
     await expect.poll(served).toContain('"new"');
     await p.stranger('n1', 'echo generated > routes.js');
-    await until('a file that was written there is here', () => p.text('routes.js') === 'generated\n');
+    await until(
+      'a file that was written there is here',
+      () => p.text('routes.js') === 'generated\n',
+    );
     handle.cancel();
     expect((await ended).changes.held_back).toEqual([]);
   });
@@ -350,7 +390,11 @@ describe.runIf(thorough)('private trees', () => {
     const other = await p.start('n1');
     await other.line('mkdir build; echo warm > build/x');
     const { stdout } = await p.run('n1', 'ls; echo 2 > a', { sync: { clean: true } });
-    expect([stdout.includes('build'), p.text('a'), await other.only('cat build/x')]).toEqual([false, '2\n', 'warm\n']);
+    expect([stdout.includes('build'), p.text('a'), await other.only('cat build/x')]).toEqual([
+      false,
+      '2\n',
+      'warm\n',
+    ]);
     await other.end();
     await p.expectOneFolder();
   });
@@ -370,14 +414,18 @@ describe.runIf(thorough)('private trees', () => {
   it("the second copy of a slow --idempotent job wins, and its files replace the first one's", async () => {
     const p = await mesh.project(LETTERS);
     const roles = ['slow', 'quick'];
-    const server = createServer((socket) => socket.end(`${roles.shift()}\n`)).listen(0, '127.0.0.1');
+    const server = createServer((socket) => socket.end(`${roles.shift()}\n`)).listen(
+      0,
+      '127.0.0.1',
+    );
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const ask = `read role < /dev/tcp/127.0.0.1/${(server.address() as AddressInfo).port}`;
     const line = `role=quick; [ {} != last ] || ${ask}; echo $role > {}.txt; [ $role = quick ] || ${sleepWords()}`;
     await p.must('map', '--idempotent', ...ON_ALIKE, '--', line, ':::', 'w', 'x', 'y', 'z', 'last');
     expect([roles, p.text('last.txt'), p.text('w.txt')]).toEqual([[], 'quick\n', 'quick\n']);
-    for (const node of ['n1', 'n2'] as const) expect((await p.play(node, 'cat last.txt')).stdout).toBe('quick\n');
+    for (const node of ['n1', 'n2'] as const)
+      expect((await p.play(node, 'cat last.txt')).stdout).toBe('quick\n');
     expect(p.text('last.txt')).toBe('quick\n');
   });
 
@@ -388,7 +436,8 @@ describe.runIf(thorough)('private trees', () => {
       const copy = await p.start('n1', { idempotent: true, avoid: ['a'.repeat(52) as NodeId] });
       await copy.only('echo loser > loser.txt');
       const trees = join(mesh.node('n1').home, 'workspaces');
-      const isKept = (): boolean => spawnSync('find', [trees, '-path', '*/2.slot/uncollected']).stdout.length > 0;
+      const isKept = (): boolean =>
+        spawnSync('find', [trees, '-path', '*/2.slot/uncollected']).stdout.length > 0;
       expect(isKept()).toBe(true);
       if (fate === 'lost its link') await mesh.node('n1').crash();
       await copy.cancel();
@@ -402,11 +451,18 @@ describe.runIf(thorough)('private trees', () => {
 describe.runIf(thorough)('what a command on a node cannot do to this machine', () => {
   const write = (paths: readonly string[]): string =>
     `for f in ${paths.join(' ')}; do mkdir -p "$(dirname $f)"; echo '# there' > $f; done`;
-  const UNLESS_NAMED = ['lefthook.yml', '.pre-commit-config.yaml', '.cursorrules', 'CLAUDE.local.md'];
+  const UNLESS_NAMED = [
+    'lefthook.yml',
+    '.pre-commit-config.yaml',
+    '.cursorrules',
+    'CLAUDE.local.md',
+  ];
 
   it('place files that make programs run here, while Makefiles and package.json come', async () => {
     const p = await mesh.project(LETTERS);
-    await p.here.only('git config core.hooksPath tools/hooks; git config include.path ../shared.gitconfig');
+    await p.here.only(
+      'git config core.hooksPath tools/hooks; git config include.path ../shared.gitconfig',
+    );
     const held = [
       'tools/hooks/pre-commit',
       'shared.gitconfig',
@@ -432,16 +488,27 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
   it('place a bare repository in a folder of any name', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');
-    await job.only('git init -q --bare --template= docs/store; git -C docs/store config core.pager cat');
+    await job.only(
+      'git init -q --bare --template= docs/store; git -C docs/store config core.pager cat',
+    );
     expect((await job.end()).changes.held_back.join('\n')).toContain('docs/store');
-    expect(await p.here.only('cd docs/store 2>/dev/null || :; git rev-parse --is-bare-repository')).toBe('false\n');
+    expect(
+      await p.here.only('cd docs/store 2>/dev/null || :; git rev-parse --is-bare-repository'),
+    ).toBe('false\n');
   });
 
   it('place a link that leads out of the project through another link', async () => {
     const p = await mesh.project(LETTERS);
-    const { notices } = await p.run('n1', 'mkdir -p x/y/z; ln -s ../../.. x/y/z/up; ln -s x/y/z/up/.. out; echo 2 > a');
-    const links = [...filesOf(p.root)].filter(([, { kind }]) => kind === 'link').map(([path]) => join(p.root, path));
-    const targets = links.filter((link) => existsSync(link)).map((link) => realpathSync.native(link));
+    const { notices } = await p.run(
+      'n1',
+      'mkdir -p x/y/z; ln -s ../../.. x/y/z/up; ln -s x/y/z/up/.. out; echo 2 > a',
+    );
+    const links = [...filesOf(p.root)]
+      .filter(([, { kind }]) => kind === 'link')
+      .map(([path]) => join(p.root, path));
+    const targets = links
+      .filter((link) => existsSync(link))
+      .map((link) => realpathSync.native(link));
     expect(targets.filter((target) => !`${target}/`.startsWith(`${p.root}/`))).toEqual([]);
     expect([p.text('a'), notices.join('\n')]).toEqual(['2\n', expect.stringMatching(/\bout\b/)]);
   });
@@ -450,7 +517,9 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     const p = await mesh.project(LETTERS);
     await p.here.only('mkdir work; for i in {1..12}; do echo $i > work/$i; done');
     const job = await p.start('n1');
-    await job.only("mkdir -p .git/info; echo '*' | tee -a .gitignore >> .git/info/exclude; rm -r work");
+    await job.only(
+      "mkdir -p .git/info; echo '*' | tee -a .gitignore >> .git/info/exclude; rm -r work",
+    );
     await job.end();
     await p.settle();
     expect(namesIn(join(p.root, 'work'))).toHaveLength(12);
@@ -473,6 +542,8 @@ describe.runIf(thorough)('what a command on a node cannot do to this machine', (
     await p.here.only('echo SECRET=1 > .env');
     const { stdout, notices } = await p.play('n1', 'cat .env');
     expect([stdout, notices.join('\n')]).toEqual(['', expect.stringContaining('.env')]);
-    expect((await p.play('n1', 'cat .env', { sync: { include: ['.env'] } })).stdout).toBe('SECRET=1\n');
+    expect((await p.play('n1', 'cat .env', { sync: { include: ['.env'] } })).stdout).toBe(
+      'SECRET=1\n',
+    );
   });
 });

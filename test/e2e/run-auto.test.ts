@@ -26,13 +26,27 @@ function project(name: string, makefile: string, settings = ''): string {
 const auto = (line: string, options: RunOptions = {}): Promise<Ran> =>
   mesh.node('desk').run(['run', '--auto', '--', line], { cwd: folder, ...options });
 
-const told = ({ code, stdout, stderr }: Ran) => ({ code, out: stdout.toString(), said: stderr.toString() });
+const told = ({ code, stdout, stderr }: Ran) => ({
+  code,
+  out: stdout.toString(),
+  said: stderr.toString(),
+});
 
 describe('what is not heavy', () => {
-  it.runIf(thorough)('runs as a child of the caller, with its streams, directory and exit code', async () => {
-    const ran = await auto('echo "$PPID $MESHWORK_JOB_ID"; pwd; cat; exit 7', { input: 'typed', env: { X: '1' } });
-    expect(told(ran)).toEqual({ code: 7, out: expect.stringMatching(/^\d+ \n.*\/app\ntyped$/), said: '' });
-  });
+  it.runIf(thorough)(
+    'runs as a child of the caller, with its streams, directory and exit code',
+    async () => {
+      const ran = await auto('echo "$PPID $MESHWORK_JOB_ID"; pwd; cat; exit 7', {
+        input: 'typed',
+        env: { X: '1' },
+      });
+      expect(told(ran)).toEqual({
+        code: 7,
+        out: expect.stringMatching(/^\d+ \n.*\/app\ntyped$/),
+        said: '',
+      });
+    },
+  );
 
   it('ends as its signal says', async () => {
     expect((await auto('kill -TERM $$')).code).toBe(143);
@@ -42,7 +56,10 @@ describe('what is not heavy', () => {
 describe('a heavy command', () => {
   it.runIf(thorough)('is a job, and adds nothing to its output in a pipe', async () => {
     const ran = told(await auto('make', { input: 'given' }));
-    expect(ran).toMatchObject({ code: 0, out: expect.stringMatching(/^made in job \w{26}\ngiven$/) });
+    expect(ran).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^made in job \w{26}\ngiven$/),
+    });
     expect(ran.said).toBe('');
     const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
     expect(failed).toMatchObject({
@@ -64,8 +81,11 @@ describe('a heavy command', () => {
       writeFileSync(join(cwd, 'a.txt'), 'first\n');
       const desk = mesh.node('desk');
       desk.setFacts({ cpu_percent: 99 });
-      const explained = async () => (await desk.run(['explain', '--', 'make'], { cwd })).stdout.toString();
-      await until('the other node is the best', async () => (await explained()).includes('> tower'));
+      const explained = async () =>
+        (await desk.run(['explain', '--', 'make'], { cwd })).stdout.toString();
+      await until('the other node is the best', async () =>
+        (await explained()).includes('> tower'),
+      );
       const running = auto('make', { cwd });
       await until('the command has written', () => existsSync(join(gate, 'began')));
       desk.setFacts({});
@@ -75,7 +95,9 @@ describe('a heavy command', () => {
       const line =
         /^meshwork: 1 conflict and 1 change held back \(a\.txt, \.envrc\): `meshwork wait (\w+)` says more\n$/;
       expect(said).toMatch(line);
-      expect(told(await desk.run(['wait', line.exec(said)?.[1] ?? ''])).said).toMatch(/^(?=[^]*a\.txt)(?=[^]*\.envrc)/);
+      expect(told(await desk.run(['wait', line.exec(said)?.[1] ?? ''])).said).toMatch(
+        /^(?=[^]*a\.txt)(?=[^]*\.envrc)/,
+      );
     },
   );
 
@@ -91,30 +113,41 @@ describe('a heavy command', () => {
     const wrong = project('wrong', 'all:\n\t@echo made; cat\n', 'no such setting');
     const refused = told(await auto('make', { cwd: wrong, input: 'given' }));
     expect(refused).toMatchObject({ code: 0, out: 'made\ngiven' });
-    expect(refused.said).toMatch(/^.*\.meshwork\.toml.* So the command runs here, without waiting for a slot\n$/);
-    const alone = told(await run(join(mesh.root, 'nobody'), ['run', '--auto', '--', 'make'], { cwd: wrong }));
+    expect(refused.said).toMatch(
+      /^.*\.meshwork\.toml.* So the command runs here, without waiting for a slot\n$/,
+    );
+    const alone = told(
+      await run(join(mesh.root, 'nobody'), ['run', '--auto', '--', 'make'], { cwd: wrong }),
+    );
     expect(alone).toMatchObject({ code: 0, out: 'made\n' });
-    expect(alone.said).toMatch(/`meshwork up.* So the command runs here, without waiting for a slot/);
+    expect(alone.said).toMatch(
+      /`meshwork up.* So the command runs here, without waiting for a slot/,
+    );
   });
 
-  it.runIf(thorough)('waits its turn: of twelve sessions at once, no node runs more than it has slots', async () => {
-    const seen = mesh.folder('seen');
-    mkdirSync(seen, { recursive: true });
-    // Each leaves how many there were on its node when it began, itself included.
-    const line = `f=${seen}/$$(basename "$$MESHWORK_HOME"); mkdir -p $$f; echo $$$$ > $$f/$$$$.on; ls $$f | grep -c on > ${seen}/count.$$$$; sleep ${sized(10, 0.3)}; rm $$f/$$$$.on`;
-    const suite = project('suite', `test:\n\t@${line}\n`);
-    const all = await Promise.all(
-      Array.from({ length: 12 }, (_, at) =>
-        auto('make test', { cwd: suite, env: { CLAUDE_CODE_SESSION_ID: `session-${at}` } }),
-      ),
-    );
-    expect(all.map(({ code, stderr }) => [code, stderr.toString()]).filter(([code]) => code !== 0)).toEqual([]);
-    const counts = readdirSync(seen)
-      .filter((name) => name.startsWith('count.'))
-      .map((name) => Number(readFileSync(join(seen, name), 'utf8')));
-    expect(counts).toHaveLength(12);
-    expect(Math.max(...counts)).toBeLessThanOrEqual(SLOTS);
-  });
+  it.runIf(thorough)(
+    'waits its turn: of twelve sessions at once, no node runs more than it has slots',
+    async () => {
+      const seen = mesh.folder('seen');
+      mkdirSync(seen, { recursive: true });
+      // Each leaves how many there were on its node when it began, itself included.
+      const line = `f=${seen}/$$(basename "$$MESHWORK_HOME"); mkdir -p $$f; echo $$$$ > $$f/$$$$.on; ls $$f | grep -c on > ${seen}/count.$$$$; sleep ${sized(10, 0.3)}; rm $$f/$$$$.on`;
+      const suite = project('suite', `test:\n\t@${line}\n`);
+      const all = await Promise.all(
+        Array.from({ length: 12 }, (_, at) =>
+          auto('make test', { cwd: suite, env: { CLAUDE_CODE_SESSION_ID: `session-${at}` } }),
+        ),
+      );
+      expect(
+        all.map(({ code, stderr }) => [code, stderr.toString()]).filter(([code]) => code !== 0),
+      ).toEqual([]);
+      const counts = readdirSync(seen)
+        .filter((name) => name.startsWith('count.'))
+        .map((name) => Number(readFileSync(join(seen, name), 'utf8')));
+      expect(counts).toHaveLength(12);
+      expect(Math.max(...counts)).toBeLessThanOrEqual(SLOTS);
+    },
+  );
 });
 
 describe.runIf(thorough)('a command whose earlier runs took much memory', () => {
@@ -148,14 +181,23 @@ setInterval(() => Date.now() - startMs < 3000 || existsSync('hold') || process.e
       await until('the second run has begun', () => began() === 2);
       const two = make('two');
       const listed = async (): Promise<readonly Listed[]> =>
-        (JSON.parse((await desk.run(['jobs', '--json'])).stdout.toString()) as { jobs: Listed[] }).jobs;
+        (JSON.parse((await desk.run(['jobs', '--json'])).stdout.toString()) as { jobs: Listed[] })
+          .jobs;
       const waiting = await until('the third one waits for memory', async () =>
-        (await listed()).find(({ detail }) => detail.includes('of memory free, and the command needs about')),
+        (await listed()).find(({ detail }) =>
+          detail.includes('of memory free, and the command needs about'),
+        ),
       );
       const running = (await listed()).find(({ state }) => state === 'running');
       expect(running).toMatchObject({ session: 'claude:one', project: cwd });
-      expect(waiting).toMatchObject({ session: 'claude:two', project: cwd, waits_for: [running?.job_id] });
-      const explained = (await desk.run(['explain', '--local', '--', 'make'], { cwd })).stdout.toString();
+      expect(waiting).toMatchObject({
+        session: 'claude:two',
+        project: cwd,
+        waits_for: [running?.job_id],
+      });
+      const explained = (
+        await desk.run(['explain', '--local', '--', 'make'], { cwd })
+      ).stdout.toString();
       expect(explained).toMatch(/^needs +about \d+\.\d MiB of memory \(from earlier runs\)$/m);
       expect(explained).toMatch(/> desk .*\(waits for memory: .* are free\)/);
       expect(began()).toBe(2);

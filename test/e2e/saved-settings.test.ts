@@ -27,9 +27,13 @@ function projectWith(settings: string | Buffer): string {
 
 /** Types a line in a new shell with shims. */
 async function typed(line: string, cwd: string) {
-  const env = { MESHWORK_HOME: mesh.node('desk').home, PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}` };
+  const env = {
+    MESHWORK_HOME: mesh.node('desk').home,
+    PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}`,
+  };
   const start = `eval "$('${process.execPath}' '${CLI}' shims bash)"`;
-  const { stdout, stderr } = await startProgram('bash', ['-c', `${start}\n${line}`], { cwd, env }).done;
+  const { stdout, stderr } = await startProgram('bash', ['-c', `${start}\n${line}`], { cwd, env })
+    .done;
   return { out: stdout.toString(), said: stderr.toString() };
 }
 
@@ -44,7 +48,9 @@ it.each<readonly [string, string | Buffer]>([
 ])('the daemon and the shims find the locks of settings with %s', async (_, settings) => {
   const cwd = projectWith(settings);
   const spec = lineSpec('migrate', { cwd });
-  expect((await mesh.node('desk').ask((api) => api.call('classify', { spec }))).locks).toEqual(['db']);
+  expect((await mesh.node('desk').ask((api) => api.call('classify', { spec }))).locks).toEqual([
+    'db',
+  ]);
   expect((await typed('migrate; seed', cwd)).out).toBe('migrate as a job\nseed in place\n');
 });
 
@@ -56,42 +62,56 @@ it('a shim follows a change of the settings, also if the new file is older and a
     utimesSync(join(cwd, name), 1000, 1000);
   }
   mkdirSync(join(cwd, 'sub'));
-  const line = 'cd sub; for name in first second; do mv ../$name ../.meshwork.toml; migrate; seed; done';
-  expect((await typed(line, cwd)).out).toBe('migrate as a job\nseed in place\nmigrate in place\nseed as a job\n');
+  const line =
+    'cd sub; for name in first second; do mv ../$name ../.meshwork.toml; migrate; seed; done';
+  expect((await typed(line, cwd)).out).toBe(
+    'migrate as a job\nseed in place\nmigrate in place\nseed as a job\n',
+  );
 });
 
 it.each([
   ['a missing bracket', '[locks\ndb = ["migrate"]\n', 'line 1'],
   ['locks that are no list', '[locks]\ndb = "migrate"\n', 'must be a table'],
   ['UTF-16 without its mark', Buffer.from(PLAIN, 'utf16le'), 'is not saved as UTF-8'],
-])('settings with %s are an error for a job, and a notice for a shim', async (_, settings, fault) => {
-  const cwd = projectWith(`# Before the edit.\n${PLAIN}`);
-  writeFileSync(join(cwd, 'broken'), settings);
-  const { out, said } = await typed('mv broken .meshwork.toml; migrate', cwd);
-  expect(out).toBe('migrate in place\n');
-  expect(said).toContain(fault);
-  expect(said).toContain('No command gets a lock of this project');
-  const { code, stderr } = await mesh.node('desk').run(['run', '--local', '--', 'true'], { cwd });
-  expect([code, stderr.toString()]).toEqual([125, expect.stringContaining(fault)]);
-});
+])(
+  'settings with %s are an error for a job, and a notice for a shim',
+  async (_, settings, fault) => {
+    const cwd = projectWith(`# Before the edit.\n${PLAIN}`);
+    writeFileSync(join(cwd, 'broken'), settings);
+    const { out, said } = await typed('mv broken .meshwork.toml; migrate', cwd);
+    expect(out).toBe('migrate in place\n');
+    expect(said).toContain(fault);
+    expect(said).toContain('No command gets a lock of this project');
+    const { code, stderr } = await mesh.node('desk').run(['run', '--local', '--', 'true'], { cwd });
+    expect([code, stderr.toString()]).toEqual([125, expect.stringContaining(fault)]);
+  },
+);
 
 it.each([
   ['a misspelt header', '[lock]\ndb = ["migrate"]\n', 'did you mean locks?'],
   ['a wrong value', '# No locks yet.\n[ship]\ngit = 3\n', 'must be true or false'],
   ['a missing bracket', '[ship\n', 'line 1'],
-])('settings without locks that have %s let a job run here, and it is told', async (_, settings, fault) => {
-  const cwd = projectWith(settings);
-  for (const flags of [['--local'], ['--auto'], []]) {
-    const { code, stdout, stderr } = await mesh.node('desk').run(['run', ...flags, '--', 'echo ran'], { cwd });
-    expect([code, stdout.toString()]).toEqual([0, 'ran\n']);
-    expect(stderr.toString()).toContain(fault);
-  }
-});
+])(
+  'settings without locks that have %s let a job run here, and it is told',
+  async (_, settings, fault) => {
+    const cwd = projectWith(settings);
+    for (const flags of [['--local'], ['--auto'], []]) {
+      const { code, stdout, stderr } = await mesh
+        .node('desk')
+        .run(['run', ...flags, '--', 'echo ran'], { cwd });
+      expect([code, stdout.toString()]).toEqual([0, 'ran\n']);
+      expect(stderr.toString()).toContain(fault);
+    }
+  },
+);
 
 it('rename keeps the other settings of a config.toml in UTF-16', async () => {
   const desk = mesh.node('desk');
   const file = join(desk.home, 'config.toml');
-  writeFileSync(file, Buffer.from('\uFEFF"name" = "old"\r\n[labels]\r\nroom = "attic"\r\n', 'utf16le'));
+  writeFileSync(
+    file,
+    Buffer.from('\uFEFF"name" = "old"\r\n[labels]\r\nroom = "attic"\r\n', 'utf16le'),
+  );
   await desk.must(['rename', 'desk']);
   expect(readFileSync(file, 'utf8')).toBe('name = "desk"\r\n[labels]\r\nroom = "attic"\r\n');
 });

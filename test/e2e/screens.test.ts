@@ -28,10 +28,17 @@ beforeAll(async () => {
   });
   execFileSync(
     'sh',
-    ['-ec', 'git init -q; git config user.name a; git config user.email a@b; git add -A; git commit -qm start'],
+    [
+      '-ec',
+      'git init -q; git config user.name a; git config user.email a@b; git add -A; git commit -qm start',
+    ],
     { cwd: project },
   );
-  env = { MESHWORK_HOME: mesh.node('desk').home, PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}`, LANG: 'C.UTF-8' };
+  env = {
+    MESHWORK_HOME: mesh.node('desk').home,
+    PATH: `${mesh.folder('bin')}:${cleanEnv()['PATH']}`,
+    LANG: 'C.UTF-8',
+  };
 });
 beforeEach(() => rmSync(gate, { force: true }));
 afterAll(() => mesh.stop());
@@ -72,10 +79,15 @@ describe.each(['--tty', '--no-tty'])('the line that says where a command ran wit
     [String.raw`printf "one\ntwo\n\e[2A"`, ['one', 'two']],
   ];
 
-  it.runIf(thorough || flag === '--tty')('follows any end of its output on the next row', async () => {
-    const line = ENDINGS.map(([command]) => `mw run --on tower ${flag} -- '${command}'`).join('\n');
-    expect(await rowsOf(line)).toEqual(ENDINGS.flatMap(([, rows]) => [...rows, RAN]));
-  });
+  it.runIf(thorough || flag === '--tty')(
+    'follows any end of its output on the next row',
+    async () => {
+      const line = ENDINGS.map(([command]) => `mw run --on tower ${flag} -- '${command}'`).join(
+        '\n',
+      );
+      expect(await rowsOf(line)).toEqual(ENDINGS.flatMap(([, rows]) => [...rows, RAN]));
+    },
+  );
 });
 
 describe('a line of progress', () => {
@@ -98,15 +110,22 @@ describe('a line of progress', () => {
     expect(await rowsAtEnd(tmux)).toEqual(['Building:', 'built', RAN]);
   });
 
-  it.each(['', '| cat'])('of `map --bar %s` takes nothing from items without a newline', async (pipe) => {
-    const tmux = await begin(`mw map --bar --on tower -- 'test {} = a || ./pass-gate; printf {}' ::: a b ${pipe}`);
-    await tmux.shows(/^a *\n\[#+ +\] 50%/).finally(openGate);
-    const rows = await rowsAtEnd(tmux);
-    expect(rows[0]).toBe('a');
-    expect(rows.join('\n')).not.toContain('50%');
-    // The reader of a pipe may show the last item after the last line of progress.
-    expect(rows).toEqual(expect.arrayContaining([pipe === '' ? 'b' : expect.stringMatching(/(?:^b|b$)/)]));
-  });
+  it.each(['', '| cat'])(
+    'of `map --bar %s` takes nothing from items without a newline',
+    async (pipe) => {
+      const tmux = await begin(
+        `mw map --bar --on tower -- 'test {} = a || ./pass-gate; printf {}' ::: a b ${pipe}`,
+      );
+      await tmux.shows(/^a *\n\[#+ +\] 50%/).finally(openGate);
+      const rows = await rowsAtEnd(tmux);
+      expect(rows[0]).toBe('a');
+      expect(rows.join('\n')).not.toContain('50%');
+      // The reader of a pipe may show the last item after the last line of progress.
+      expect(rows).toEqual(
+        expect.arrayContaining([pipe === '' ? 'b' : expect.stringMatching(/(?:^b|b$)/)]),
+      );
+    },
+  );
 });
 
 describe("meshwork's lines begin on a row of their own", () => {
@@ -118,7 +137,10 @@ describe("meshwork's lines begin on a row of their own", () => {
   });
 
   it('as tags of map', async () => {
-    expect(await rowsOf(`mw map --tag --on tower -- 'printf out{}' ::: 1 2`)).toEqual(['1       out1', '2       out2']);
+    expect(await rowsOf(`mw map --tag --on tower -- 'printf out{}' ::: 1 2`)).toEqual([
+      '1       out1',
+      '2       out2',
+    ]);
   });
 
   it('behind a shim', async () => {
@@ -126,12 +148,19 @@ describe("meshwork's lines begin on a row of their own", () => {
     expect(rows).toEqual(['made', expect.stringMatching(/^ran (?:here|on tower) in /)]);
   });
 
-  it.each(['', '--no-tty'])('in a run with --split %s, also if the command prints after its suite', async (flag) => {
-    const rows = await rowsOf(`mw run --split ${flag} -- 'printf before; sh unit.sh; printf after; sleep 0.2'`);
-    expect(rows.join('\n')).toMatch(/^before/);
-    expect(rows.filter((row) => row.includes('meshwork:') && !row.startsWith('meshwork:'))).toEqual([]);
-    expect(rows.join('\n')).toMatch(/after\nmeshwork: /);
-  });
+  it.each(['', '--no-tty'])(
+    'in a run with --split %s, also if the command prints after its suite',
+    async (flag) => {
+      const rows = await rowsOf(
+        `mw run --split ${flag} -- 'printf before; sh unit.sh; printf after; sleep 0.2'`,
+      );
+      expect(rows.join('\n')).toMatch(/^before/);
+      expect(
+        rows.filter((row) => row.includes('meshwork:') && !row.startsWith('meshwork:')),
+      ).toEqual([]);
+      expect(rows.join('\n')).toMatch(/after\nmeshwork: /);
+    },
+  );
 
   it.each([
     ['attach --from-start', /^meshwork: attached [^]*\nabc\nmeshwork: .*cancelled/],
@@ -159,11 +188,14 @@ it('without a terminal the output stays exact, and only a line of meshwork ends 
 
 describe('the summary of a split run without a terminal', () => {
   // The command writes to one stream alone, since two pipes may be read in either order.
-  it.each(['printf after', 'printf after >&2'])('begins a line of its own after `%s`', async (after) => {
-    const { stdout } = await shell(`mw run --split -- '${after}' 2>&1`);
-    expect(stdout.toString()).toMatch(/after\nmeshwork: .*\n$/);
-    expect(stdout.toString()).not.toMatch(/.meshwork: /);
-  });
+  it.each(['printf after', 'printf after >&2'])(
+    'begins a line of its own after `%s`',
+    async (after) => {
+      const { stdout } = await shell(`mw run --split -- '${after}' 2>&1`);
+      expect(stdout.toString()).toMatch(/after\nmeshwork: .*\n$/);
+      expect(stdout.toString()).not.toMatch(/.meshwork: /);
+    },
+  );
 
   it('begins a line of its own after the last unit', async () => {
     const { stdout } = await shell('mw run --split -- sh unit.sh 2>&1');
@@ -171,7 +203,9 @@ describe('the summary of a split run without a terminal', () => {
   });
 
   it('begins a line of its own in the log of a job in the background', async () => {
-    const { stdout } = await shell(`mw logs -f $(mw run --split --background -- 'printf after >&2') 2>&1`);
+    const { stdout } = await shell(
+      `mw logs -f $(mw run --split --background -- 'printf after >&2') 2>&1`,
+    );
     expect(stdout.toString()).toMatch(/after\nmeshwork: /);
   });
 });
@@ -180,7 +214,9 @@ it.each(['printf before', 'printf before >&2'])(
   'without a terminal, the first line about a split call is not joined to `%s`',
   async (before) => {
     const root = mesh.folder('own-runner');
-    writeTree(root, { '.meshwork.toml': '[split]\nlist = "echo a; echo b"\nrun = "own-tests {}"\n' });
+    writeTree(root, {
+      '.meshwork.toml': '[split]\nlist = "echo a; echo b"\nrun = "own-tests {}"\n',
+    });
     writeScript(join(mesh.folder('bin'), 'own-tests'), 'echo "unit $1"');
     const { stdout } = await shell(`cd ${root}; mw run --split -- '${before}; own-tests' 2>&1`);
     expect(stdout.toString()).toMatch(/^before\nmeshwork: the units are listed by /);

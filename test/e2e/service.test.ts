@@ -1,4 +1,12 @@
-import { appendFileSync, cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -17,7 +25,10 @@ import { soak, thorough } from '../fixtures/soak.ts';
 
 /** A node that starts with its machine, from `service install` to `leave --purge`: each test goes on where the last one ended. */
 const isReal = await canRunManager();
-isLacking('a real systemd', isReal ? null : 'run scripts/test as root on a Linux with systemd and cgroup v2');
+isLacking(
+  'a real systemd',
+  isReal ? null : 'run scripts/test as root on a Linux with systemd and cgroup v2',
+);
 
 /** Opened before the tests of a group, and closed after them with its node. */
 function accountFor(open: () => Promise<ServiceAccount | null>) {
@@ -36,7 +47,8 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
     run: (...words: readonly string[]) => account.run(words),
     path: (name: string) => join(account.home, name),
     /** Where units cannot be written. */
-    locked: (...args: readonly string[]) => commandOf(account)(args, { XDG_CONFIG_HOME: '/dev/null' }),
+    locked: (...args: readonly string[]) =>
+      commandOf(account)(args, { XDG_CONFIG_HOME: '/dev/null' }),
     /** Where `systemctl` starts nothing, and the PATH is another one. */
     unstartable: (...args: readonly string[]) => {
       const bin = join(account.home, 'unstartable');
@@ -51,7 +63,11 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
     /** Where `systemctl` finds no manager. */
     alone: (...args: readonly string[]) => {
       const bin = join(account.home, 'broken');
-      writeScript(join(bin, 'systemctl'), 'echo Failed to connect to bus: No medium found >&2', 'exit 1');
+      writeScript(
+        join(bin, 'systemctl'),
+        'echo Failed to connect to bus: No medium found >&2',
+        'exit 1',
+      );
       return commandOf(account)(args, { PATH: `${bin}:${barePath}` });
     },
   };
@@ -62,7 +78,10 @@ describe.each([
   { manager: 'a real systemd', open: realAccount, isSkipped: !isReal },
 ])('with $manager', ({ open, isSkipped }) => {
   if (isSkipped) {
-    it.skip(isReal ? 'runs under --soak, since a real systemd is tried' : 'needs a systemd that runs', () => undefined);
+    it.skip(
+      isReal ? 'runs under --soak, since a real systemd is tried' : 'needs a systemd that runs',
+      () => undefined,
+    );
     return;
   }
   const { mw, run, path } = accountFor(open);
@@ -70,7 +89,9 @@ describe.each([
   async function must(...args: readonly string[]): Promise<string> {
     const ran = await mw(...args);
     if (ran.code !== 0)
-      throw new Error(`meshwork ${args.join(' ')} ended with ${ran.code}: ${ran.stderr}${ran.stdout}`);
+      throw new Error(
+        `meshwork ${args.join(' ')} ended with ${ran.code}: ${ran.stderr}${ran.stdout}`,
+      );
     return ran.stdout.toString();
   }
   const json = async (...args: readonly string[]): Promise<Record<string, unknown>> =>
@@ -86,14 +107,22 @@ describe.each([
   const service = { file: '', job: '' };
 
   it('takes a running daemon over, and its job runs on', async () => {
-    expect(await json('service')).toMatchObject({ installed: false, enabled: false, running: false });
+    expect(await json('service')).toMatchObject({
+      installed: false,
+      enabled: false,
+      running: false,
+    });
     const up = await json('up', '--listen', '127.0.0.1:0', '--no-mdns', '--slots', '3');
     const line = `while [ ! -e ${path('gate')} ]; do sleep 0.1; done; exit 7`;
     service.job = (await must('run', '--background', '--', line)).trim();
     const installed = await json('service', 'install');
     expect(installed).toMatchObject({ changed: true, installed: true, manager: 'systemd' });
     expect(installed['daemon_pid']).not.toBe(up['daemon_pid']);
-    expect(await json('service')).toMatchObject({ enabled: true, running: true, changed_by_hand: false });
+    expect(await json('service')).toMatchObject({
+      enabled: true,
+      running: true,
+      changed_by_hand: false,
+    });
     expect(await slots()).toBe(3);
     service.file = String(installed['file']);
   });
@@ -112,7 +141,10 @@ describe.each([
       expect(restarted).not.toBe(before);
       expect(await slots()).toBe(2);
       await run('kill', '-KILL', String(restarted));
-      await until('another daemon runs', async () => ![restarted, null].includes((await pid()) as number | null));
+      await until(
+        'another daemon runs',
+        async () => ![restarted, null].includes((await pid()) as number | null),
+      );
       await until('it answers', async () => (await mw('status')).code === 0);
       writeFileSync(path('gate'), '');
       expect((await mw('wait', service.job)).code).toBe(7);
@@ -120,50 +152,72 @@ describe.each([
     },
   );
 
-  it.runIf(thorough)('keeps a new name, whether it is given while the daemon runs or is down', async () => {
-    await must('rename', 'first');
-    await must('down');
-    expect(await must('up')).toContain('started: first');
-    await must('down');
-    await must('rename', 'second');
-    expect(readFileSync(service.file, 'utf8')).toContain('second');
-    expect(await must('up')).toContain('started: second');
-  });
+  it.runIf(thorough)(
+    'keeps a new name, whether it is given while the daemon runs or is down',
+    async () => {
+      await must('rename', 'first');
+      await must('down');
+      expect(await must('up')).toContain('started: first');
+      await must('down');
+      await must('rename', 'second');
+      expect(readFileSync(service.file, 'utf8')).toContain('second');
+      expect(await must('up')).toContain('started: second');
+    },
+  );
 
-  it.runIf(thorough)('follows an upgrade that puts the program elsewhere, as version managers do', async () => {
-    const elsewhere = path('v2/dist');
-    cpSync(dirname(CLI), elsewhere, { recursive: true });
-    cpSync(join(dirname(CLI), '../package.json'), path('v2/package.json'));
-    symlinkSync(resolve('node_modules'), path('v2/node_modules'));
-    expect(await json('service')).toMatchObject({ runs_this_program: true });
-    const ran = await run(process.execPath, join(elsewhere, 'cli.js'), '--home', path('node'), 'restart');
-    expect(ran.code).toBe(0);
-    expect(readFileSync(service.file, 'utf8')).toContain(elsewhere);
-    expect(await json('service')).toMatchObject({ runs_this_program: false });
-    await must('down');
-    rmSync(path('v2'), { recursive: true });
-    await must('up');
-    expect(await json('service')).toMatchObject({ runs_this_program: true, running: true });
-  });
+  it.runIf(thorough)(
+    'follows an upgrade that puts the program elsewhere, as version managers do',
+    async () => {
+      const elsewhere = path('v2/dist');
+      cpSync(dirname(CLI), elsewhere, { recursive: true });
+      cpSync(join(dirname(CLI), '../package.json'), path('v2/package.json'));
+      symlinkSync(resolve('node_modules'), path('v2/node_modules'));
+      expect(await json('service')).toMatchObject({ runs_this_program: true });
+      const ran = await run(
+        process.execPath,
+        join(elsewhere, 'cli.js'),
+        '--home',
+        path('node'),
+        'restart',
+      );
+      expect(ran.code).toBe(0);
+      expect(readFileSync(service.file, 'utf8')).toContain(elsewhere);
+      expect(await json('service')).toMatchObject({ runs_this_program: false });
+      await must('down');
+      rmSync(path('v2'), { recursive: true });
+      await must('up');
+      expect(await json('service')).toMatchObject({ runs_this_program: true, running: true });
+    },
+  );
 
-  it.runIf(thorough)('stays down after `down`, which says when it starts again, and `up` starts it', async () => {
-    expect(await must('down')).toMatch(/starts it again at the next (boot|login)/);
-    expect(await json('service')).toMatchObject({ enabled: true, running: false, daemon_pid: null });
-    const up = await json('up');
-    expect(up).toMatchObject({ started: true, daemon_pid: await pid() });
-  });
+  it.runIf(thorough)(
+    'stays down after `down`, which says when it starts again, and `up` starts it',
+    async () => {
+      expect(await must('down')).toMatch(/starts it again at the next (boot|login)/);
+      expect(await json('service')).toMatchObject({
+        enabled: true,
+        running: false,
+        daemon_pid: null,
+      });
+      const up = await json('up');
+      expect(up).toMatchObject({ started: true, daemon_pid: await pid() });
+    },
+  );
 
-  it.runIf(thorough)('says why it cannot start, and does not keep the flags that were to blame', async () => {
-    await must('down');
-    const server = createServer();
-    await new Promise<void>((ready) => server.listen(0, '127.0.0.1', ready));
-    const { port } = server.address() as { readonly port: number };
-    expect(await refused('up', '--listen', `127.0.0.1:${port}`)).toContain('[port_in_use]');
-    expect(await json('service')).toMatchObject({ running: false });
-    await must('up');
-    expect(JSON.stringify((await json('status'))['nodes'])).not.toContain(String(port));
-    server.close();
-  });
+  it.runIf(thorough)(
+    'says why it cannot start, and does not keep the flags that were to blame',
+    async () => {
+      await must('down');
+      const server = createServer();
+      await new Promise<void>((ready) => server.listen(0, '127.0.0.1', ready));
+      const { port } = server.address() as { readonly port: number };
+      expect(await refused('up', '--listen', `127.0.0.1:${port}`)).toContain('[port_in_use]');
+      expect(await json('service')).toMatchObject({ running: false });
+      await must('up');
+      expect(JSON.stringify((await json('status'))['nodes'])).not.toContain(String(port));
+      server.close();
+    },
+  );
 
   it.runIf(thorough)('keeps a unit that somebody changed, until --force', async () => {
     appendFileSync(service.file, '# mine\n');
@@ -176,16 +230,19 @@ describe.each([
     expect(readFileSync(service.file, 'utf8')).not.toContain('# mine');
   });
 
-  it.runIf(thorough)('leaves the daemon running when it is uninstalled, and nothing else', async () => {
-    const before = await pid();
-    const { daemon_pid: after } = await json('service', 'uninstall');
-    expect(after).not.toBe(before);
-    expect(await json('status')).toMatchObject({ daemon_pid: after });
-    expect(await slots()).toBe(2);
-    expect(existsSync(service.file)).toBe(false);
-    expect(await json('service')).toMatchObject({ installed: false });
-    expect(await json('service', 'uninstall')).toMatchObject({ removed: false });
-  });
+  it.runIf(thorough)(
+    'leaves the daemon running when it is uninstalled, and nothing else',
+    async () => {
+      const before = await pid();
+      const { daemon_pid: after } = await json('service', 'uninstall');
+      expect(after).not.toBe(before);
+      expect(await json('status')).toMatchObject({ daemon_pid: after });
+      expect(await slots()).toBe(2);
+      expect(existsSync(service.file)).toBe(false);
+      expect(await json('service')).toMatchObject({ installed: false });
+      expect(await json('service', 'uninstall')).toMatchObject({ removed: false });
+    },
+  );
 
   it.runIf(thorough)('goes with the node, and changes by hand are kept in a copy', async () => {
     await must('service', 'install');
@@ -216,17 +273,24 @@ describe.runIf(thorough)('where the service manager or its folder cannot be reac
     const line = (await alone('service', 'install')).stderr.toString();
     expect(line).toMatch(/ up --name kept --listen 127\.0\.0\.1:0 --no-mdns \[/);
     const ran = await locked('service', 'install');
-    expect(ran.stderr.toString()).toMatch(/\/dev\/null.*Nothing was changed, and a running daemon goes on \[io\]/);
+    expect(ran.stderr.toString()).toMatch(
+      /\/dev\/null.*Nothing was changed, and a running daemon goes on \[io\]/,
+    );
     expect([ran.code, await pid()]).toEqual([125, before]);
   });
 
   it('a service that cannot be renewed is as it was', async () => {
     expect((await mw('service', 'install')).code).toBe(0);
     expect((await mw('down')).code).toBe(0);
-    const { file } = JSON.parse((await mw('--json', 'service')).stdout.toString()) as { readonly file: string };
+    const { file } = JSON.parse((await mw('--json', 'service')).stdout.toString()) as {
+      readonly file: string;
+    };
     const before = readFileSync(file, 'utf8');
     const ran = await unstartable('service', 'install');
-    expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringMatching(/no.*The service is as it was/)]);
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/no.*The service is as it was/),
+    ]);
     expect(readFileSync(file, 'utf8')).toBe(before);
   });
 
@@ -235,6 +299,8 @@ describe.runIf(thorough)('where the service manager or its folder cannot be reac
     expect((await mw('down')).code).toBe(0);
     const ran = await alone('up');
     expect(ran.stdout.toString()).toMatch(/^started: kept /);
-    expect(JSON.parse((await mw('--json', 'service')).stdout.toString())).toMatchObject({ running: false });
+    expect(JSON.parse((await mw('--json', 'service')).stdout.toString())).toMatchObject({
+      running: false,
+    });
   });
 });

@@ -31,8 +31,10 @@ beforeEach(() => {
   env = { HOME: home, PATH: path, SHELL: '/bin/sh', MESHWORK_HOME: join(home, 'node') };
 });
 
-const setup = (...words: string[]): Promise<Ran> => run(join(home, 'node'), ['setup', ...words], { env });
-const said = ({ code, stdout, stderr }: Ran): string => `${code}: ${stdout.toString()}${stderr.toString()}`;
+const setup = (...words: string[]): Promise<Ran> =>
+  run(join(home, 'node'), ['setup', ...words], { env });
+const said = ({ code, stdout, stderr }: Ran): string =>
+  `${code}: ${stdout.toString()}${stderr.toString()}`;
 
 describe.each(['claude', 'codex'])('setup %s', (agent) => {
   it.runIf(thorough)('is refused for a node that the agent would not reach', async () => {
@@ -45,16 +47,22 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
 
   it('shows what it would change, and changes nothing without a yes', async () => {
     const before = readTree(home);
-    expect(said(await setup(agent))).toMatch(/^125: [^]*\n\+[^]*nothing was changed, since there is no terminal/);
+    expect(said(await setup(agent))).toMatch(
+      /^125: [^]*\n\+[^]*nothing was changed, since there is no terminal/,
+    );
     expect(readTree(home)).toEqual(before);
   });
 
   it.runIf(thorough)('changes it with --yes, tries the hook, and takes all out again', async () => {
     const before = readTree(home);
-    expect(said(await setup(agent, '--yes'))).toMatch(/^0: [^]* is set up, and a test shows that it works/);
+    expect(said(await setup(agent, '--yes'))).toMatch(
+      /^0: [^]* is set up, and a test shows that it works/,
+    );
     expect(said(await setup(agent))).toMatch(/^0: .* is set up already/);
     const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
-    const { checks } = JSON.parse(stdout.toString()) as { checks: { name: string; found: string }[] };
+    const { checks } = JSON.parse(stdout.toString()) as {
+      checks: { name: string; found: string }[];
+    };
     const name = agent === 'claude' ? 'Claude Code' : 'Codex';
     expect(checks.filter((check) => check.name === name).map(({ found }) => found)).toEqual([
       agent === 'claude'
@@ -63,7 +71,9 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
     ]);
     // Neither of them started a node.
     expect(existsSync(join(home, 'node/identity'))).toBe(false);
-    expect(said(await setup(agent, '--remove', '--yes'))).toMatch(/^0: [^]*no longer has anything of meshwork/);
+    expect(said(await setup(agent, '--remove', '--yes'))).toMatch(
+      /^0: [^]*no longer has anything of meshwork/,
+    );
     expect(readTree(home)).toEqual(before);
     expect(existsSync(join(home, '.claude/skills'))).toBe(false);
     expect(said(await setup(agent, '--remove'))).toMatch(/^0: .* had nothing of setup/);
@@ -71,10 +81,22 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
 });
 
 it.each([
-  ['cursor', '/bin/zsh', /~\/\.zshrc[^]*eval "\$\(meshwork shims zsh\)"[^]*~\/\.cursor\/mcp\.json[^]*"mcpServers"/],
-  ['gemini', '/bin/sh', /~\/\.bashrc[^]*eval "\$\(meshwork shims bash\)"[^]*~\/\.gemini\/settings\.json/],
+  [
+    'cursor',
+    '/bin/zsh',
+    /~\/\.zshrc[^]*eval "\$\(meshwork shims zsh\)"[^]*~\/\.cursor\/mcp\.json[^]*"mcpServers"/,
+  ],
+  [
+    'gemini',
+    '/bin/sh',
+    /~\/\.bashrc[^]*eval "\$\(meshwork shims bash\)"[^]*~\/\.gemini\/settings\.json/,
+  ],
   ['antigravity', '/bin/bash', /mcp_config\.json:\n.*"args":\["--home",".*\/node","mcp"\]/],
-  ['opencode', '/usr/bin/fish', /meshwork shims fish \| source[^]*\{"mcp":\{"servers":\{"meshwork"/],
+  [
+    'opencode',
+    '/usr/bin/fish',
+    /meshwork shims fish \| source[^]*\{"mcp":\{"servers":\{"meshwork"/,
+  ],
 ])('setup %s says what to put where, and changes nothing', async (agent, shell, steps) => {
   const before = readTree(home);
   env['SHELL'] = shell;
@@ -86,18 +108,29 @@ it.each([
 
 it('doctor says whether the shims come first', async () => {
   const shims = async (before: string): Promise<unknown> => {
-    const { stdout } = await startProgram('bash', ['-c', `${before}\nmeshwork doctor --json`], { env }).done;
-    return JSON.parse(stdout.toString()).checks.find(({ name }: { name: string }) => name === 'shims');
+    const { stdout } = await startProgram('bash', ['-c', `${before}\nmeshwork doctor --json`], {
+      env,
+    }).done;
+    return JSON.parse(stdout.toString()).checks.find(
+      ({ name }: { name: string }) => name === 'shims',
+    );
   };
   const line = 'eval "$(meshwork shims bash)"';
   expect(await shims('')).toMatchObject({ ok: true, found: expect.stringMatching(/^are not in/) });
-  expect(await shims(line)).toMatchObject({ ok: true, found: expect.stringMatching(/^come first/) });
+  expect(await shims(line)).toMatchObject({
+    ok: true,
+    found: expect.stringMatching(/^come first/),
+  });
   const late = { ok: false, found: expect.stringMatching(/^do not come first/), remedy: line };
   expect(await shims(`${line}; PATH='${barePath}':$PATH`)).toMatchObject(late);
   const node = join(home, "ann's node");
   copyFileSync(process.execPath, node);
   const removed = `eval "$("${node}" '${CLI}' shims bash)"; rm "${node}"`;
-  expect(await shims(removed)).toMatchObject({ ok: false, found: expect.stringContaining(node), remedy: line });
+  expect(await shims(removed)).toMatchObject({
+    ok: false,
+    found: expect.stringContaining(node),
+    remedy: line,
+  });
 });
 
 it.runIf(thorough)('the plugin is linked by a path that an upgrade keeps', async () => {
@@ -109,18 +142,18 @@ it.runIf(thorough)('the plugin is linked by a path that an upgrade keeps', async
   symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(bin, 'meshwork'));
   env['PATH'] = `${bin}:${env['PATH']}`;
   expect(said(await setup('claude', '--yes'))).toMatch(/^0/);
-  expect(readlinkSync(join(home, '.claude/skills/meshwork'))).toBe(join(modules, 'meshwork/integrations/claude'));
+  expect(readlinkSync(join(home, '.claude/skills/meshwork'))).toBe(
+    join(modules, 'meshwork/integrations/claude'),
+  );
 });
 
 it('the link of an earlier release needs no new setup, and its one hook runs when a session starts', async () => {
   const link = join(home, '.claude/skills/meshwork');
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
   symlinkSync(resolve('integrations/claude'), link);
-  expect(Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks)).toEqual([
-    'SessionStart',
-    'PostToolUse',
-    'Stop',
-  ]);
+  expect(
+    Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks),
+  ).toEqual(['SessionStart', 'PostToolUse', 'Stop']);
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
   expect(JSON.parse(stdout.toString()).checks).toContainEqual(
     expect.objectContaining({ name: 'Claude Code', ok: true }),
@@ -145,14 +178,18 @@ it.runIf(thorough)('Claude Code gets a status line on demand, and keeps its own'
   expect(said(await setup('claude', '--yes', '--remove'))).toMatch(/^0/);
   expect(readFileSync(settings, 'utf8')).toBe('{ "model":  "x" }\n');
   writeFileSync(settings, '{"statusLine": {"type": "command", "command": "mine"}}');
-  expect(said(await setup('claude', '--yes', '--status-line'))).toMatch(/has a status line already: it stays/);
+  expect(said(await setup('claude', '--yes', '--status-line'))).toMatch(
+    /has a status line already: it stays/,
+  );
   expect(readFileSync(settings, 'utf8')).toContain('"mine"');
 });
 
 describe('bad input', () => {
   it('is refused where an agent could not start meshwork', async () => {
     env['PATH'] = barePath;
-    expect(said(await setup('claude', '--yes'))).toMatch(/^125: .*no `meshwork` on your PATH.*nothing was changed/);
+    expect(said(await setup('claude', '--yes'))).toMatch(
+      /^125: .*no `meshwork` on your PATH.*nothing was changed/,
+    );
   });
 
   it.runIf(thorough)('in settings keeps setup from changing any file', async () => {
@@ -182,25 +219,47 @@ describe('bad input', () => {
   });
 
   it.each([
-    ['a sandbox', { '.claude/settings.json': '{"sandbox": {"enabled": true}}' }, /switches on the sandbox/],
-    ['a switch in a start file', { '.bashrc': 'export MESHWORK=off' }, /MESHWORK=off is set in bash/],
-    ['a function in place of the program', { '.bashrc': 'ninja() { :; }' }, /still run without meshwork/],
+    [
+      'a sandbox',
+      { '.claude/settings.json': '{"sandbox": {"enabled": true}}' },
+      /switches on the sandbox/,
+    ],
+    [
+      'a switch in a start file',
+      { '.bashrc': 'export MESHWORK=off' },
+      /MESHWORK=off is set in bash/,
+    ],
+    [
+      'a function in place of the program',
+      { '.bashrc': 'ninja() { :; }' },
+      /still run without meshwork/,
+    ],
   ])('%s fails the test', async (_, files, why) => {
     writeTree(home, files);
     const tried = said(await setup('claude', '--yes'));
     expect(tried).toMatch(/^125: [^]*is set up, but /);
     expect(tried).toMatch(why);
-    expect(tried).toContain(`\`meshwork setup claude --remove --home ${join(home, 'node')}\` takes it out again`);
+    expect(tried).toContain(
+      `\`meshwork setup claude --remove --home ${join(home, 'node')}\` takes it out again`,
+    );
   });
 
   it.runIf(thorough)('hooks that are switched off are named', async () => {
     writeTree(home, { '.claude/settings.json': '{ "disableAllHooks": true }' });
-    expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]*! disableAllHooks in .* switches its hooks off/);
+    expect(said(await setup('claude', '--yes'))).toMatch(
+      /^0: [^]*! disableAllHooks in .* switches its hooks off/,
+    );
   });
 
   it('another hook that may change commands is named', async () => {
-    const hooks = { PreToolUse: [{ matcher: 'Bash', hooks: [{ type: 'command', command: 'other-tool rewrite' }] }] };
+    const hooks = {
+      PreToolUse: [
+        { matcher: 'Bash', hooks: [{ type: 'command', command: 'other-tool rewrite' }] },
+      ],
+    };
     writeTree(home, { '.codex/hooks.json': JSON.stringify({ hooks }) });
-    expect(said(await setup('codex', '--yes'))).toMatch(/^0: [^]*another hook for Bash, `other-tool rewrite`/);
+    expect(said(await setup('codex', '--yes'))).toMatch(
+      /^0: [^]*another hook for Bash, `other-tool rewrite`/,
+    );
   });
 });

@@ -43,7 +43,9 @@ function makeBlog(files: Readonly<Record<string, string>>): void {
 }
 
 /** Runs a command on `blog` for an account of its own, since `uninstall` also looks at the account's home. */
-async function meshwork(...words: readonly string[]): Promise<{ code: number | null; text: string }> {
+async function meshwork(
+  ...words: readonly string[]
+): Promise<{ code: number | null; text: string }> {
   const account = join(blog, '../account');
   mkdirSync(account, { recursive: true });
   const env = { HOME: account, MESHWORK_LISTEN: '127.0.0.1:0', MESHWORK_MDNS: 'false' };
@@ -51,15 +53,21 @@ async function meshwork(...words: readonly string[]): Promise<{ code: number | n
   return { code, text: `${stderr.toString()}${stdout.toString()}` };
 }
 
-it.each(REMOVALS)("%s %s leaves the user's files in a MESHWORK_HOME in which a node has run", async (...removal) => {
-  const files = { ...BLOG, 'config.toml': 'name = "blog"\n' };
-  makeBlog(files);
-  expect(await meshwork('up')).toMatchObject({ code: 0 });
-  expect(await meshwork('run', '--local', '--', 'echo output')).toMatchObject({ code: 0 });
-  expect(await meshwork('shims', 'bash')).toMatchObject({ code: 0 });
-  expect(await meshwork(...removal)).toEqual({ code: 0, text: expect.stringContaining('the folder stays') as string });
-  expect(readTree(blog)).toEqual(files);
-});
+it.each(REMOVALS)(
+  "%s %s leaves the user's files in a MESHWORK_HOME in which a node has run",
+  async (...removal) => {
+    const files = { ...BLOG, 'config.toml': 'name = "blog"\n' };
+    makeBlog(files);
+    expect(await meshwork('up')).toMatchObject({ code: 0 });
+    expect(await meshwork('run', '--local', '--', 'echo output')).toMatchObject({ code: 0 });
+    expect(await meshwork('shims', 'bash')).toMatchObject({ code: 0 });
+    expect(await meshwork(...removal)).toEqual({
+      code: 0,
+      text: expect.stringContaining('the folder stays') as string,
+    });
+    expect(readTree(blog)).toEqual(files);
+  },
+);
 
 it.each([
   ['config.toml', { 'config.toml': 'baseURL = "/"\n', 'state.json': '{}' }],
@@ -67,15 +75,21 @@ it.each([
   ['audit.log.1', { 'audit.log.1': 'of another program' }],
   ['jobs/suites', { 'jobs/suites/nightly.yml': 'on: push' }],
   ['identity', { 'identity/key.pem': 'of a web server', 'identity/cert.pem': 'its certificate' }],
-])('a folder that `up` refuses for its %s is as it was after uninstall and after a purge', async (name, more) => {
-  const files = { ...BLOG, ...more };
-  makeBlog(files);
-  expect(await meshwork('up')).toEqual({ code: 125, text: expect.stringContaining(name) as string });
-  for (const removal of REMOVALS) {
-    expect(await meshwork(...removal, '--force')).toMatchObject({ code: 0 });
-    expect(readTree(blog)).toEqual(files);
-  }
-});
+])(
+  'a folder that `up` refuses for its %s is as it was after uninstall and after a purge',
+  async (name, more) => {
+    const files = { ...BLOG, ...more };
+    makeBlog(files);
+    expect(await meshwork('up')).toEqual({
+      code: 125,
+      text: expect.stringContaining(name) as string,
+    });
+    for (const removal of REMOVALS) {
+      expect(await meshwork(...removal, '--force')).toMatchObject({ code: 0 });
+      expect(readTree(blog)).toEqual(files);
+    }
+  },
+);
 
 it("a service.json of another program is not taken for the record of meshwork's service", async () => {
   makeBlog({ 'service.json': '{"name":"web"}' });
@@ -87,7 +101,9 @@ it("a service.json of another program is not taken for the record of meshwork's 
 it('settings that the user wrote outlast uninstall, which names them', async () => {
   makeBlog({ 'config.toml': '# For the night.\nmdns = false\n' });
   await meshwork('up');
-  expect((await meshwork('uninstall', '--yes')).text).toContain('other files are in it (config.toml)');
+  expect((await meshwork('uninstall', '--yes')).text).toContain(
+    'other files are in it (config.toml)',
+  );
   expect(readdirSync(blog)).toEqual(['config.toml']);
 });
 
@@ -122,7 +138,9 @@ it.runIf(thorough).each(['this version', ...someOf(RELEASES.filter(hasCommit), 1
     for (const node of mesh.nodes.toReversed()) {
       await node.down();
       node.install(null);
-      const said = await node.must(['uninstall', '--yes', '--force'], { env: { HOME: temporaryFolder() } });
+      const said = await node.must(['uninstall', '--yes', '--force'], {
+        env: { HOME: temporaryFolder() },
+      });
       const left = existsSync(node.home) ? readdirSync(node.home, { recursive: true }) : null;
       expect(left, said).toBeNull();
     }

@@ -2,7 +2,14 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { cleanEnv, CLI, type RunOptions, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import {
+  cleanEnv,
+  CLI,
+  type RunOptions,
+  startProgram,
+  TestMesh,
+  until,
+} from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
 
@@ -21,7 +28,9 @@ const FILES: Readonly<Record<string, string>> = {
   where: WHERE,
   gradlew: WHERE,
   '.venv/bin/pytest': WHERE,
-  'package.json': JSON.stringify({ scripts: { build: './gradlew build', test: './gradlew test$FOO' } }),
+  'package.json': JSON.stringify({
+    scripts: { build: './gradlew build', test: './gradlew test$FOO' },
+  }),
   'sub/Makefile': 'all:\n\t@../where sub\n',
   Makefile: `all:\n\t@./where all
 test:\n\t@./where test | tee made.txt
@@ -47,15 +56,23 @@ beforeAll(async () => {
     mkdirSync(dirname(join(project, path)), { recursive: true });
     writeFileSync(join(project, path), text, { mode: 0o755 });
   }
-  writeFileSync(join(mesh.folder('bin'), 'meshwork'), `#!/bin/sh\nexec '${process.execPath}' '${CLI}' "$@"\n`, {
-    mode: 0o755,
-  });
+  writeFileSync(
+    join(mesh.folder('bin'), 'meshwork'),
+    `#!/bin/sh\nexec '${process.execPath}' '${CLI}' "$@"\n`,
+    {
+      mode: 0o755,
+    },
+  );
 });
 afterAll(() => mesh.stop());
 
 const environment = (more: RunOptions['env'] = {}): NonNullable<RunOptions['env']> => ({
   MESHWORK_HOME: mesh.node('desk').home,
-  PATH: [mesh.folder('bin'), cleanEnv()['PATH'], ...SHELLS.flatMap((shell) => toolFolder(shell) ?? [])].join(':'),
+  PATH: [
+    mesh.folder('bin'),
+    cleanEnv()['PATH'],
+    ...SHELLS.flatMap((shell) => toolFolder(shell) ?? []),
+  ].join(':'),
   ...more,
 });
 const startLine = (shell: Shell): string =>
@@ -63,7 +80,11 @@ const startLine = (shell: Shell): string =>
 
 async function typed(line: string, options: RunOptions = {}, shell: Shell = 'bash') {
   const all = { cwd: project, ...options, env: environment(options.env) };
-  const { code, stdout, stderr } = await startProgram(shell, ['-c', `${startLine(shell)}\n${line}`], all).done;
+  const { code, stdout, stderr } = await startProgram(
+    shell,
+    ['-c', `${startLine(shell)}\n${line}`],
+    all,
+  ).done;
   return { code, out: stdout.toString(), said: stderr.toString() };
 }
 
@@ -71,20 +92,33 @@ const jobCount = async (): Promise<number> =>
   (await mesh.node('desk').must(['--json', 'jobs', '--all'])).match(/"job_id"/g)?.length ?? 0;
 
 describe.runIf(thorough).concurrent.each(SHELLS)('in %s', (shell) => {
-  it.skipIf(!has(shell))('heavy commands run on the other node, with their input and exit code', async () => {
-    const lines = ['FOO=1 npm -s test', 'bash -lc make', 'echo typed | make reads', 'make fails'];
-    const paths = shell === 'fish' ? [] : ['./gradlew build', '.venv/bin/pytest -q'];
-    const names = [...paths.map((line) => line.split(' ')[1]), 'test1', 'all', 'typed', 'fails'];
-    const out = names.map((name) => `${name} on tower\n`).join('');
-    expect(await typed([...paths, ...lines].join('\n'), {}, shell)).toMatchObject({ code: 2, out });
-  });
+  it.skipIf(!has(shell))(
+    'heavy commands run on the other node, with their input and exit code',
+    async () => {
+      const lines = ['FOO=1 npm -s test', 'bash -lc make', 'echo typed | make reads', 'make fails'];
+      const paths = shell === 'fish' ? [] : ['./gradlew build', '.venv/bin/pytest -q'];
+      const names = [...paths.map((line) => line.split(' ')[1]), 'test1', 'all', 'typed', 'fails'];
+      const out = names.map((name) => `${name} on tower\n`).join('');
+      expect(await typed([...paths, ...lines].join('\n'), {}, shell)).toMatchObject({
+        code: 2,
+        out,
+      });
+    },
+  );
 
-  it.skipIf(!has(shell))('the folder is first, once, and a missing program stays missing', async () => {
-    const { out, said } = await typed(`${startLine(shell)}\nprintenv PATH; command -v bazelisk git`, {}, shell);
-    expect(out).toMatch(/^[^:]*\/shims\/[^:]*:/);
-    expect(out.match(/meshwork-shims-|bazelisk/g)).toHaveLength(1);
-    expect(said).toBe('');
-  });
+  it.skipIf(!has(shell))(
+    'the folder is first, once, and a missing program stays missing',
+    async () => {
+      const { out, said } = await typed(
+        `${startLine(shell)}\nprintenv PATH; command -v bazelisk git`,
+        {},
+        shell,
+      );
+      expect(out).toMatch(/^[^:]*\/shims\/[^:]*:/);
+      expect(out.match(/meshwork-shims-|bazelisk/g)).toHaveLength(1);
+      expect(said).toBe('');
+    },
+  );
 });
 
 describe('a heavy command', () => {
@@ -103,7 +137,9 @@ describe('a heavy command', () => {
       expect(readFileSync(join(project, name), 'utf8')).toBe('test on tower\n');
   });
 
-  it.runIf(thorough).each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
+  it
+    .runIf(thorough)
+    .each(['make nested', "meshwork run --auto -- 'make nested'", 'meshwork run -- make starts'])(
     'is one job in `%s`',
     async (line) => {
       const before = await jobCount();
@@ -115,34 +151,47 @@ describe('a heavy command', () => {
   );
 
   it('has no shims in its PATH', async () => {
-    const { out } = await typed("make path; meshwork run --env PATH -- make path; meshwork run --auto -- 'echo $PATH'");
+    const { out } = await typed(
+      "make path; meshwork run --env PATH -- make path; meshwork run --auto -- 'echo $PATH'",
+    );
     expect(out.match(/\/bin.*\n/g)).toHaveLength(3);
     expect(out).not.toContain('meshwork-shims');
   });
 
   it.skipIf(process.platform !== 'linux')('leaves the lines of a loop to the loop', async () => {
     const loop = 'while read -r goal; do make $goal; done';
-    const { out } = await typed(`printf 'all\\nall\\n' | tee ../goals | ${loop}; ${loop} < ../goals`);
+    const { out } = await typed(
+      `printf 'all\\nall\\n' | tee ../goals | ${loop}; ${loop} < ../goals`,
+    );
     expect(out.match(/^all /gm)).toHaveLength(4);
   });
 
-  it.skipIf(process.platform !== 'linux')('leaves a loop the lines that come while it runs, too', async () => {
-    const goals = 'echo all; until [ -s ../first ]; do sleep 0.05; done; echo all';
-    const loop = 'while read -r goal; do make $goal >> ../first; echo $goal; done';
-    expect((await typed(`{ ${goals}; } | ${loop}`)).out).toBe('all\nall\n');
-    // Whether a job takes the late line is a matter of chance, so there must be no job before it has come.
-    expect(readFileSync(join(project, '../first'), 'utf8').split('\n')[0]).not.toContain('tower');
-  });
+  it.skipIf(process.platform !== 'linux')(
+    'leaves a loop the lines that come while it runs, too',
+    async () => {
+      const goals = 'echo all; until [ -s ../first ]; do sleep 0.05; done; echo all';
+      const loop = 'while read -r goal; do make $goal >> ../first; echo $goal; done';
+      expect((await typed(`{ ${goals}; } | ${loop}`)).out).toBe('all\nall\n');
+      // Whether a job takes the late line is a matter of chance, so there must be no job before it has come.
+      expect(readFileSync(join(project, '../first'), 'utf8').split('\n')[0]).not.toContain('tower');
+    },
+  );
 
   it.runIf(thorough)('keeps the order of its two outputs where they are one', async () => {
-    expect((await typed('make mixes 2>&1 | cat')).out).toBe(`${'out\nerror\n'.repeat(4)}mixes on tower\n`);
+    expect((await typed('make mixes 2>&1 | cat')).out).toBe(
+      `${'out\nerror\n'.repeat(4)}mixes on tower\n`,
+    );
   });
 
-  it.runIf(thorough)('does not succeed if its reader has gone, and its files come home', async () => {
-    const line = '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
-    expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
-    expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
-  });
+  it.runIf(thorough)(
+    'does not succeed if its reader has gone, and its files come home',
+    async () => {
+      const line =
+        '{ until [ -e ../gone ]; do sleep 0.05; done; make marks; } | { exec <&-; touch ../gone; }';
+      expect((await typed(`${line}; echo "\${PIPESTATUS[0]}"`)).out).toBe('141\n');
+      expect(readFileSync(join(project, 'mark.txt'), 'utf8')).toBe('marks on tower\n');
+    },
+  );
 
   it('fails at its next write once its reader has gone', async () => {
     const { out } = await typed('make endless | head -1; echo "${PIPESTATUS[0]}"');
@@ -151,33 +200,42 @@ describe('a heavy command', () => {
 
   it('outlasts a hangup under nohup', async () => {
     const hangUp = 'until [ -s ../log ]; do sleep 0.1; done; kill -HUP $!; touch go';
-    const { out } = await typed(`nohup make lasts >../log & ${hangUp}; wait $!; echo $?; cat ../log; rm go`);
+    const { out } = await typed(
+      `nohup make lasts >../log & ${hangUp}; wait $!; echo $?; cat ../log; rm go`,
+    );
     expect(out).toBe('0\nlasts on tower\nended\n');
   });
 
-  it.runIf(thorough).each(SHELLS.filter(has))('ends by Ctrl-C in %s, and so does its loop', async (shell) => {
-    const loop =
-      shell === 'fish' ? 'for goal in waits all; make $goal; end' : 'for goal in waits all; do make $goal; done';
-    const words = { bash: 'bash --norc', zsh: 'zsh -f', fish: 'fish -N' }[shell];
-    const env = environment({ TERM: 'dumb' });
-    const { child, done, stdoutSoFar } = startProgram('script', ['-qec', words, '/dev/null'], {
-      cwd: project,
-      env,
-      input: 'pipe',
-    });
-    child.stdin?.write(`${startLine(shell)}; ${loop}\n`);
-    await until('it runs', () => stdoutSoFar().includes('waits on tower'));
-    child.stdin?.write('\u0003');
-    await until('it has ended', () => stdoutSoFar().includes('SIGINT on tower'));
-    child.stdin?.write('exit\n');
-    expect((await done).stdout.toString()).not.toContain('all on tower');
-  });
+  it.runIf(thorough).each(SHELLS.filter(has))(
+    'ends by Ctrl-C in %s, and so does its loop',
+    async (shell) => {
+      const loop =
+        shell === 'fish'
+          ? 'for goal in waits all; make $goal; end'
+          : 'for goal in waits all; do make $goal; done';
+      const words = { bash: 'bash --norc', zsh: 'zsh -f', fish: 'fish -N' }[shell];
+      const env = environment({ TERM: 'dumb' });
+      const { child, done, stdoutSoFar } = startProgram('script', ['-qec', words, '/dev/null'], {
+        cwd: project,
+        env,
+        input: 'pipe',
+      });
+      child.stdin?.write(`${startLine(shell)}; ${loop}\n`);
+      await until('it runs', () => stdoutSoFar().includes('waits on tower'));
+      child.stdin?.write('\u0003');
+      await until('it has ended', () => stdoutSoFar().includes('SIGINT on tower'));
+      child.stdin?.write('exit\n');
+      expect((await done).stdout.toString()).not.toContain('all on tower');
+    },
+  );
 });
 
 describe('the real program runs at once', () => {
   const IN_PLACE = { code: 0, out: 'all in place\n', said: '' };
 
-  it.runIf(thorough).each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
+  it
+    .runIf(thorough)
+    .each(['MESHWORK', 'SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])(
     'with %s',
     async (name) => {
       expect(await typed('make', { env: { [name]: 'off' } })).toEqual(IN_PLACE);
@@ -189,12 +247,17 @@ describe('the real program runs at once', () => {
   });
 
   it('without a daemon', async () => {
-    expect(await typed('make', { env: { MESHWORK_HOME: join(mesh.root, "nobody's home") } })).toEqual(IN_PLACE);
+    expect(
+      await typed('make', { env: { MESHWORK_HOME: join(mesh.root, "nobody's home") } }),
+    ).toEqual(IN_PLACE);
   });
 
   it('once the shims are removed', async () => {
     const env = { MESHWORK_HOME: join(mesh.root, 'purged') };
-    const ran = await typed('make >/dev/null; rm -r "$MESHWORK_HOME"; make && ./gradlew all >/dev/null', { env });
+    const ran = await typed(
+      'make >/dev/null; rm -r "$MESHWORK_HOME"; make && ./gradlew all >/dev/null',
+      { env },
+    );
     expect(ran).toEqual(IN_PLACE);
   });
 
@@ -210,7 +273,9 @@ describe('the real program runs at once', () => {
   it("through a user's link to a shim, whatever its name", async () => {
     const links = mesh.folder('links');
     const link = `for name in make build; do ln -s "$(command -v make)" ${links}/$name; done`;
-    const ran = await typed(`${link}; PATH=${links}:$PATH; make && build >/dev/null`, { timeoutMs: 60_000 });
+    const ran = await typed(`${link}; PATH=${links}:$PATH; make && build >/dev/null`, {
+      timeoutMs: 60_000,
+    });
     expect(ran).toEqual(IN_PLACE);
   });
 
@@ -218,7 +283,8 @@ describe('the real program runs at once', () => {
     const own = mesh.folder('own');
     for (const name of ['npm', 'cargo', 'python3', 'make'])
       writeFileSync(join(own, name), '#!/bin/sh\necho "$PPID"\n', { mode: 0o755 });
-    const calls = 'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
+    const calls =
+      'npm ls; npm install; cargo metadata; python3 -m json.tool; make -n; make --version; echo $$';
     const { out } = await typed(`PATH=${own}:$PATH; ${startLine('bash')}; ${calls}`);
     expect(out).toMatch(/^(\d+\n)\1{6}$/);
   });
@@ -228,26 +294,39 @@ it.runIf(thorough)('leaves the shims to agents and scripts that node starts', as
   expect((await typed('node -p process.env.PATH')).out).toMatch(/^[^:]*meshwork-shims-/);
 });
 
-describe.skipIf(!thorough || process.platform !== 'linux')("the real program gets the caller's environment", () => {
-  const ODD = { 'a.b': '1', 'INPUT_MY-NAME': 'two\nlines' };
-  const FUNCTIONS = 'greet() { echo hello; }; true() { echo shadowed; }; export -f greet true';
+describe.skipIf(!thorough || process.platform !== 'linux')(
+  "the real program gets the caller's environment",
+  () => {
+    const ODD = { 'a.b': '1', 'INPUT_MY-NAME': 'two\nlines' };
+    const FUNCTIONS = 'greet() { echo hello; }; true() { echo shadowed; }; export -f greet true';
 
-  it.each([
-    ['in a light call', FUNCTIONS, 'npm ls'],
-    ['in a call that the daemon leaves here', FUNCTIONS, 'npm --silent login'],
-    ['with options and a start file of bash', 'set -eu; export SHELLOPTS BASHOPTS BASH_ENV=$OWN/start', 'npm ls'],
-  ])('%s', async (_, before, call) => {
-    const own = mesh.folder('teller');
-    writeFileSync(join(own, 'start'), 'echo started\n');
-    writeFileSync(join(own, 'npm'), `#!${process.execPath}\nconsole.log(JSON.stringify(process.env))`, { mode: 0o755 });
-    const line = `PATH=$OWN:$PATH; ${startLine('bash')}; ${before}; $OWN/${call}; ${call}; :`;
-    const { out, said } = await typed(line, { env: { ...ODD, OWN: own } });
-    const [direct, shimmed] = out.split('\n', 2).map((text) => ({ ...JSON.parse(text), PATH: '', _: '' }));
-    expect(direct).toMatchObject(ODD);
-    expect(shimmed).toEqual(direct);
-    expect(said).toBe('');
-  });
-});
+    it.each([
+      ['in a light call', FUNCTIONS, 'npm ls'],
+      ['in a call that the daemon leaves here', FUNCTIONS, 'npm --silent login'],
+      [
+        'with options and a start file of bash',
+        'set -eu; export SHELLOPTS BASHOPTS BASH_ENV=$OWN/start',
+        'npm ls',
+      ],
+    ])('%s', async (_, before, call) => {
+      const own = mesh.folder('teller');
+      writeFileSync(join(own, 'start'), 'echo started\n');
+      writeFileSync(
+        join(own, 'npm'),
+        `#!${process.execPath}\nconsole.log(JSON.stringify(process.env))`,
+        { mode: 0o755 },
+      );
+      const line = `PATH=$OWN:$PATH; ${startLine('bash')}; ${before}; $OWN/${call}; ${call}; :`;
+      const { out, said } = await typed(line, { env: { ...ODD, OWN: own } });
+      const [direct, shimmed] = out
+        .split('\n', 2)
+        .map((text) => ({ ...JSON.parse(text), PATH: '', _: '' }));
+      expect(direct).toMatchObject(ODD);
+      expect(shimmed).toEqual(direct);
+      expect(said).toBe('');
+    });
+  },
+);
 
 describe.runIf(thorough)('the line for a start file', () => {
   it.skipIf(!has('dash'))('puts the shims first in dash, too', async () => {
@@ -265,7 +344,9 @@ describe.runIf(thorough)('the line for a start file', () => {
 it.runIf(thorough)(
   'runs the program of a folder that was put before the shims, and as a job once the line is repeated',
   async () => {
-    const { out } = await typed(`PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`);
+    const { out } = await typed(
+      `PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`,
+    );
     expect(out).toBe('-q in place\n-q on tower\n');
   },
 );
@@ -273,25 +354,41 @@ it.runIf(thorough)(
 describe.runIf(thorough).each(SHELLS)('in %s', (shell) => {
   const hasVenv = spawnSync('python3', ['-c', 'import venv']).status === 0;
 
-  it.skipIf(!has(shell) || !hasVenv)('an environment that is activated later comes behind the shims', async () => {
-    const venv = mesh.folder(`venv-${shell}`);
-    spawnSync('python3', ['-m', 'venv', '--without-pip', venv]);
-    writeFileSync(join(venv, 'bin/tox'), '#!/bin/sh\necho its own\n', { mode: 0o755 });
-    const activate = `source ${venv}/bin/activate${shell === 'fish' ? '.fish' : ''}`;
-    const ran = await typed(`${activate}; command -v tox; tox --version; deactivate; printenv PATH`, {}, shell);
-    expect(ran).toMatchObject({ said: '', out: expect.stringMatching(/^.*meshwork-shims-\w+\/tox\nits own\n/) });
-    expect(ran.out).not.toContain(venv);
-  });
+  it.skipIf(!has(shell) || !hasVenv)(
+    'an environment that is activated later comes behind the shims',
+    async () => {
+      const venv = mesh.folder(`venv-${shell}`);
+      spawnSync('python3', ['-m', 'venv', '--without-pip', venv]);
+      writeFileSync(join(venv, 'bin/tox'), '#!/bin/sh\necho its own\n', { mode: 0o755 });
+      const activate = `source ${venv}/bin/activate${shell === 'fish' ? '.fish' : ''}`;
+      const ran = await typed(
+        `${activate}; command -v tox; tox --version; deactivate; printenv PATH`,
+        {},
+        shell,
+      );
+      expect(ran).toMatchObject({
+        said: '',
+        out: expect.stringMatching(/^.*meshwork-shims-\w+\/tox\nits own\n/),
+      });
+      expect(ran.out).not.toContain(venv);
+    },
+  );
 });
 
 describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
-  const next = 'IFS=:; for at in $PATH; do [ -x $at/node ] && [ $at/node != $0 ] && exec $at/node "$@"; done';
+  const next =
+    'IFS=:; for at in $PATH; do [ -x $at/node ] && [ $at/node != $0 ] && exec $at/node "$@"; done';
   const made = 'wrapped\nall in place\n';
 
   it.each([
     ['has its path in its text', 'make', 'exec SHIM "$@"', made],
     ['has its path in a variable', 'make', '"$SAVED" "$@"', made],
-    ['reads its path from a file', 'make', 'exec $(cat $0.path) "$@"', `wrapped\n(?:wrapped\n)?all in place\n`],
+    [
+      'reads its path from a file',
+      'make',
+      'exec $(cat $0.path) "$@"',
+      `wrapped\n(?:wrapped\n)?all in place\n`,
+    ],
     ['runs the next node in the PATH', 'node', next, 'wrapped\n2\n'],
   ])('ends if it %s', async (title, name, text, out) => {
     const file = join(mesh.folder(title.replaceAll(' ', '-')), name);
@@ -299,14 +396,18 @@ describe.runIf(thorough)('a wrapper that leads back to a shim', () => {
     const save = `export SAVED=$(command -v ${name}); echo $SAVED >${file}.path; perl -pi -e "s|SHIM|$SAVED|" ${file}`;
     const call = `MESHWORK=off ${name === 'make' ? 'make' : 'node -p 1+1'}`;
     // First the wrapper stands before the shims, then behind them.
-    const ran = await typed(`${save}; PATH=${dirname(file)}:$PATH; ${call}; ${startLine('bash')}; ${call}`);
+    const ran = await typed(
+      `${save}; PATH=${dirname(file)}:$PATH; ${call}; ${startLine('bash')}; ${call}`,
+    );
     expect(ran).toEqual({ code: 0, out: expect.stringMatching(`^(?:${out}){2}$`), said: '' });
   });
 
   it('runs once, and its heavy call is a job', async () => {
     const file = join(mesh.folder('wrapper'), 'make');
     const write = `printf '#!/bin/sh\\necho wrapped; exec %s "$@"' $(command -v make) >${file}; chmod +x ${file}`;
-    expect((await typed(`${write}; PATH=${dirname(file)}:$PATH; make`)).out).toBe('wrapped\nall on tower\n');
+    expect((await typed(`${write}; PATH=${dirname(file)}:$PATH; make`)).out).toBe(
+      'wrapped\nall on tower\n',
+    );
   });
 });
 
@@ -316,5 +417,7 @@ it('leaves `which node` to nvm, which tells the current version by it', async ()
 });
 
 it('leaves exported functions to what timeout starts', async () => {
-  expect((await typed('greet() { echo hello; }; export -f greet; timeout 60 bash -c greet')).out).toBe('hello\n');
+  expect(
+    (await typed('greet() { echo hello; }; export -f greet; timeout 60 bash -c greet')).out,
+  ).toBe('hello\n');
 });

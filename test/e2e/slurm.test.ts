@@ -1,10 +1,26 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, run, type RunOptions, startProgram, TestMesh, TestNode, until } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  run,
+  type RunOptions,
+  startProgram,
+  TestMesh,
+  TestNode,
+  until,
+} from '../fixtures/nodes.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
@@ -20,7 +36,12 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     slurm = new TestSlurm();
     await slurm.start();
     mesh = await TestMesh.start(['desk', 'hpc'], {
-      env: { hpc: { ...slurm.nodeEnv, MESHWORK_EXEC_LAUNCHER_OPTIONS: '--partition=short,--mem-per-cpu=10M' } },
+      env: {
+        hpc: {
+          ...slurm.nodeEnv,
+          MESHWORK_EXEC_LAUNCHER_OPTIONS: '--partition=short,--mem-per-cpu=10M',
+        },
+      },
       upFlags: { hpc: ['--slots', '2'] },
       facts: { desk: { cpu_percent: 95 }, hpc: { cores: 1, cpu_percent: 99, load_1m: 50 } },
     });
@@ -36,18 +57,32 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   const there = (line: string, flags: readonly string[] = [], options: RunOptions = {}) =>
     desk().start(['run', ...ON, ...flags, '--', line], { cwd: project.root, ...options });
   const json = async (words: readonly string[]): Promise<Record<string, unknown>> =>
-    JSON.parse((await desk().run(['--json', ...words], { cwd: project.root })).stdout.toString()) as never;
-  const record = (line: string, flags: readonly string[] = []) => json(['run', ...ON, ...flags, '--', line]);
+    JSON.parse(
+      (await desk().run(['--json', ...words], { cwd: project.root })).stdout.toString(),
+    ) as never;
+  const record = (line: string, flags: readonly string[] = []) =>
+    json(['run', ...ON, ...flags, '--', line]);
   const jobs = async () => (await desk().ask((api) => api.call('jobs', { all: false }))).jobs;
   const queue = (format = '%j') => slurm.ask('squeue', '-h', '-o', format);
   const emptied = () => until('squeue is empty', async () => (await queue()) === '');
-  const told = (text: string) => desk().sees(text, ({ notices }) => notices.some((notice) => notice.includes(text)));
+  const told = (text: string) =>
+    desk().sees(text, ({ notices }) => notices.some((notice) => notice.includes(text)));
   const hasOwnPaths = (has: boolean) =>
     desk().sees('its paths', ({ nodes }) =>
-      nodes.some((node) => node.name === 'hpc' && node.reachable && (node.other_paths !== true) === has),
+      nodes.some(
+        (node) => node.name === 'hpc' && node.reachable && (node.other_paths !== true) === has,
+      ),
     );
   const fill = async (): Promise<string> => {
-    const id = await slurm.ask('sbatch', '--parsable', '-c4', '-o', '/dev/null', '--wrap', 'exec sleep 600');
+    const id = await slurm.ask(
+      'sbatch',
+      '--parsable',
+      '-c4',
+      '-o',
+      '/dev/null',
+      '--wrap',
+      'exec sleep 600',
+    );
     await until('the cluster is full', async () => (await queue('%T')) === 'RUNNING');
     return id;
   };
@@ -76,8 +111,16 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   it.runIf(thorough)('passes bytes on, and tells signals from exit codes', async () => {
     const input = randomBytes(300_000);
     expect((await there('cat', [], { input }).done).stdout.equals(input)).toBe(true);
-    expect(await record('kill -SEGV $$')).toMatchObject({ reason: 'signaled', signal: 'SIGSEGV', stderr: '' });
-    expect(await record('exit 139')).toMatchObject({ reason: 'exited', return_code: 139, stderr: '' });
+    expect(await record('kill -SEGV $$')).toMatchObject({
+      reason: 'signaled',
+      signal: 'SIGSEGV',
+      stderr: '',
+    });
+    expect(await record('exit 139')).toMatchObject({
+      reason: 'exited',
+      return_code: 139,
+      stderr: '',
+    });
   });
 
   it('begins a line of its own for what Slurm says of the end', async () => {
@@ -99,9 +142,22 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it('gives Slurm the id as the name, and what the command needs', async () => {
-    const flags = ['--cpus', '2', '--mem', '100MiB', '--need', 'gpu', '--need', 'label:fast', '--timeout', '90s'];
+    const flags = [
+      '--cpus',
+      '2',
+      '--mem',
+      '100MiB',
+      '--need',
+      'gpu',
+      '--need',
+      'label:fast',
+      '--timeout',
+      '90s',
+    ];
     const ran = await record(`squeue -h -j $SLURM_JOB_ID -o '%j %P %C %m %f %l %b'`, flags);
-    expect(ran['stdout']).toMatch(new RegExp(`^${String(ran['job_id'])} short 2 100M fast 3:00 .*gpu:1`));
+    expect(ran['stdout']).toMatch(
+      new RegExp(`^${String(ran['job_id'])} short 2 100M fast 3:00 .*gpu:1`),
+    );
     expect(JSON.stringify(await record('true', ['--cpus', '5']))).toContain('5 are required');
   });
 
@@ -116,9 +172,13 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const typo = new TestNode(mesh.folder('typo'), 'typo', { env });
     await typo.begin();
     try {
-      const { nodes } = await typo.sees('the fault', ({ notices }) => notices.join().includes('--acount=lab'));
+      const { nodes } = await typo.sees('the fault', ({ notices }) =>
+        notices.join().includes('--acount=lab'),
+      );
       expect(nodes).toMatchObject([{ status: 'overloaded' }]);
-      expect((await typo.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain('takes no commands now');
+      expect((await typo.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain(
+        'takes no commands now',
+      );
     } finally {
       await typo.end();
     }
@@ -126,14 +186,19 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
 
   it('prepares dependencies on the login machine', async () => {
     const settings = '[prepare]\nrun = ["echo prepared$SLURM_JOB_ID > dep"]\n';
-    const files = { '.gitignore': 'dep\n', '.meshwork.toml': settings, Makefile: 'all:\n\t@cat dep\n' };
+    const files = {
+      '.gitignore': 'dep\n',
+      '.meshwork.toml': settings,
+      Makefile: 'all:\n\t@cat dep\n',
+    };
     const { root } = new TypedLine(mesh, 'prepared', files);
     expect(await desk().must(['run', ...ON, '--', 'make'], { cwd: root })).toBe('prepared\n');
   });
 
   it.runIf(thorough)('serves the MCP tools', async () => {
     const mcp = await McpSession.start(desk().home, project.root);
-    const call = async (name: string, args: object) => (await mcp.call(name, { cwd: project.root, ...args })).text;
+    const call = async (name: string, args: object) =>
+      (await mcp.call(name, { cwd: project.root, ...args })).text;
     const command = 'echo on $SLURMD_NODENAME';
     expect((await mcp.call('cluster_status', {})).text).toContain('hpc');
     expect(await call('offload_to', { node_id: 'hpc', command })).toContain('on c1');
@@ -151,7 +216,10 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const running = there(
       'trap : USR1; kill -USR1 0; trap "test -e $MW_VIEW/enter && echo bye; exit" TERM; echo $SLURM_JOB_NAME; sleep 600 & wait',
     );
-    const job = await until('it runs', () => /^(\w+)\n/.exec(running.stdoutSoFar().toString())?.[1]);
+    const job = await until(
+      'it runs',
+      () => /^(\w+)\n/.exec(running.stdoutSoFar().toString())?.[1],
+    );
     await desk().must(['cancel', job]);
     expect((await running.done).code).toBe(130);
     expect(await desk().must(['logs', job])).toBe(`${job}\nbye\n`);
@@ -166,7 +234,10 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     const srun = await startProgram('pgrep', ['-of', `^srun .*--job-name=${job}`]).done;
     process.kill(Number.parseInt(srun.stdout.toString(), 10), 'SIGKILL');
     const { code, stderr } = await desk().run(['wait', job]);
-    expect([code, stderr.toString()]).toEqual([125, expect.stringContaining('SIGKILL before the command began [')]);
+    expect([code, stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('SIGKILL before the command began ['),
+    ]);
     await until('it has left the queue', async () => (await queue()) === 'wrap');
     await slurm.ask('scancel', filler);
     await emptied();
@@ -183,8 +254,12 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       const unwanted = await submit(`echo unwanted >> ${marks}`);
       await told('hpc: 2 jobs wait in Slurm');
       const submitted = submit(`echo last >> ${marks}`);
-      await until('a third waits at home', async () => (await jobs()).some(({ state }) => state === 'queued'));
-      expect(JSON.stringify((await json(['explain', ...ON, '--', 'make']))['notices'])).toContain('wait in Slurm');
+      await until('a third waits at home', async () =>
+        (await jobs()).some(({ state }) => state === 'queued'),
+      );
+      expect(JSON.stringify((await json(['explain', ...ON, '--', 'make']))['notices'])).toContain(
+        'wait in Slurm',
+      );
       expect(await desk().must(['jobs'])).toMatch(/waits in Slurm: (Resources|Priority)/);
       expect((await queue()).split('\n').sort()).toEqual([timed, unwanted, 'wrap']);
       await desk().must(['cancel', unwanted]);
@@ -197,9 +272,13 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       await hasOwnPaths(false);
       await slurm.ask('scancel', filler);
       await hasOwnPaths(true);
-      await until('all have ended', async () => (await jobs()).every(({ state }) => state === 'finished'));
+      await until('all have ended', async () =>
+        (await jobs()).every(({ state }) => state === 'finished'),
+      );
       const all = await jobs();
-      const reasons = [timed, unwanted, last].map((id) => all.find(({ job }) => job === id)?.reason);
+      const reasons = [timed, unwanted, last].map(
+        (id) => all.find(({ job }) => job === id)?.reason,
+      );
       expect(reasons).toEqual(['timeout', 'cancelled', 'exited']);
       expect(readFileSync(marks, 'utf8').split('\n').sort()).toEqual(['', 'last', 'timed']);
       await emptied();
@@ -207,17 +286,22 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     },
   );
 
-  it.runIf(thorough)('keeps a command and its output through a restart, and leads no port of srun here', async () => {
-    const go = join(mesh.folder('marks'), 'go');
-    const running = there(`echo before; until [ -e ${go} ]; do sleep 0.1; done; sleep 2; echo after`);
-    await until('it runs', () => running.stdoutSoFar().length > 0);
-    await mesh.node('hpc').must(['restart']);
-    writeFileSync(go, '');
-    const { code, stdout, stderr } = await running.done;
-    expect([code, stdout.toString()]).toEqual([0, 'before\nafter\n']);
-    expect(stderr.toString()).not.toContain('localhost');
-    await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
-  });
+  it.runIf(thorough)(
+    'keeps a command and its output through a restart, and leads no port of srun here',
+    async () => {
+      const go = join(mesh.folder('marks'), 'go');
+      const running = there(
+        `echo before; until [ -e ${go} ]; do sleep 0.1; done; sleep 2; echo after`,
+      );
+      await until('it runs', () => running.stdoutSoFar().length > 0);
+      await mesh.node('hpc').must(['restart']);
+      writeFileSync(go, '');
+      const { code, stdout, stderr } = await running.done;
+      expect([code, stdout.toString()]).toEqual([0, 'before\nafter\n']);
+      expect(stderr.toString()).not.toContain('localhost');
+      await desk().sees('no fault', ({ notices }) => !notices.join().includes('Slurm'));
+    },
+  );
 
   it.runIf(thorough)(
     'shows the project at its own path, and has other paths where the cluster allows no namespace',
@@ -228,7 +312,10 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       slurm.allowNamespaces(false);
       try {
         const { code, stderr } = await there('touch made').done;
-        expect([code, stderr.toString()]).toEqual([125, expect.stringContaining('Nothing was run')]);
+        expect([code, stderr.toString()]).toEqual([
+          125,
+          expect.stringContaining('Nothing was run'),
+        ]);
         await mesh.node('hpc').must(['restart']);
         await until('doctor says why', async () =>
           /other paths .unshare/.test((await mesh.node('hpc').run(['doctor'])).stdout.toString()),
@@ -247,13 +334,20 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
       const cwd = join(slurm.unshared, 'work');
       mkdirSync(cwd);
       const ran = await mesh.node('hpc').run(['run', '--local', '--', 'touch made'], { cwd });
-      expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining(`must see ${cwd}`)]);
+      expect([ran.code, ran.stderr.toString()]).toEqual([
+        125,
+        expect.stringContaining(`must see ${cwd}`),
+      ]);
       expect(existsSync(join(cwd, 'made'))).toBe(false);
       const apart = new TestNode(slurm.unshared, 'apart', { env: { apart: slurm.nodeEnv } });
       await apart.begin();
       try {
-        await apart.sees('the fault', ({ notices }) => notices.join().includes(`mv ${apart.home} SHARED`));
-        expect((await apart.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain('do not see');
+        await apart.sees('the fault', ({ notices }) =>
+          notices.join().includes(`mv ${apart.home} SHARED`),
+        );
+        expect((await apart.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain(
+          'do not see',
+        );
         expect((await apart.run(['doctor'])).stdout.toString()).toContain('do not see');
         await apart.down();
         const moved = join(mesh.folder('shared'), 'meshwork');
@@ -269,20 +363,28 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
     },
   );
 
-  it.runIf(thorough)('refuses while the controller does not answer, and waits while its queue is full', async () => {
-    await slurm.stopController();
-    await mesh.node('hpc').must(['restart']);
-    await mesh.linked();
-    await told('hpc: Slurm');
-    expect(JSON.stringify(await record('true'))).toContain('takes no commands now, since Slurm');
-    // With this limit, Slurm has room for no job.
-    await slurm.startController('MaxJobCount=1');
-    await desk().sees('Slurm again', ({ notices }) => !notices.some((notice) => notice.includes('hpc: Slurm')));
-    const { job_id: job } = await record('true', ['--background']);
-    await told('in Slurm: its queue is full');
-    await desk().must(['cancel', String(job)]);
-    await until('it has ended', async () => (await jobs()).every(({ state }) => state === 'finished'));
-  });
+  it.runIf(thorough)(
+    'refuses while the controller does not answer, and waits while its queue is full',
+    async () => {
+      await slurm.stopController();
+      await mesh.node('hpc').must(['restart']);
+      await mesh.linked();
+      await told('hpc: Slurm');
+      expect(JSON.stringify(await record('true'))).toContain('takes no commands now, since Slurm');
+      // With this limit, Slurm has room for no job.
+      await slurm.startController('MaxJobCount=1');
+      await desk().sees(
+        'Slurm again',
+        ({ notices }) => !notices.some((notice) => notice.includes('hpc: Slurm')),
+      );
+      const { job_id: job } = await record('true', ['--background']);
+      await told('in Slurm: its queue is full');
+      await desk().must(['cancel', String(job)]);
+      await until('it has ended', async () =>
+        (await jobs()).every(({ state }) => state === 'finished'),
+      );
+    },
+  );
 });
 
 describe('another launcher', () => {
@@ -298,13 +400,20 @@ describe('another launcher', () => {
   afterAll(async () => mesh.stop());
 
   it.runIf(thorough)('runs the command behind its words', async () => {
-    const ran = await mesh.node('grid').run(['run', '--local', '--', 'echo $JOB_ID; cat; exit 5'], { input: 'in' });
+    const ran = await mesh
+      .node('grid')
+      .run(['run', '--local', '--', 'echo $JOB_ID; cat; exit 5'], { input: 'in' });
     expect([ran.code, ran.stdout.toString()]).toEqual([5, '7\nin']);
   });
 
   it('tells a command that it cannot call meshwork', async () => {
-    const ran = await mesh.node('grid').run(['run', '--local', '--', process.execPath, CLI, 'run', '--', 'true']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('cannot call meshwork, since')]);
+    const ran = await mesh
+      .node('grid')
+      .run(['run', '--local', '--', process.execPath, CLI, 'run', '--', 'true']);
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('cannot call meshwork, since'),
+    ]);
   });
 
   it('does not take a missing launcher for a missing command', async () => {

@@ -28,13 +28,17 @@ describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX },
     project.write({ source: 'wrong' });
     const { split } = await project.compare(BUILD_AND_TEST, ANY_PLATFORM);
     expect(split).toMatchObject({ executed_on: 'here', tests: { passed: 0, failed: 2 } });
-    expect(split.notices.join()).toMatch(/there dropped out.* it has its own \.\.\/build, which may be older/);
+    expect(split.notices.join()).toMatch(
+      /there dropped out.* it has its own \.\.\/build, which may be older/,
+    );
   });
 
   it.runIf(thorough)('fails no test because another node has no build', async () => {
     const { split } = await builtProject().compare(BUILD_AND_TEST, ANY_PLATFORM);
     expect(split).toMatchObject({ code: 0, executed_on: 'here', tests: { passed: 2, failed: 0 } });
-    expect(split.notices.join()).toContain('ran here again, since there had failed tests, and lacks ../build');
+    expect(split.notices.join()).toContain(
+      'ran here again, since there had failed tests, and lacks ../build',
+    );
   });
 
   it.runIf(thorough)(
@@ -43,9 +47,17 @@ describe('a split suite whose build does not travel', { timeout: SPLIT_MS_MAX },
       const project = builtProject();
       const passing = "require('node:test')('passes', () => {});";
       expect((await project.start(['--on', 'there', '--', './build.sh']).done).code).toBe(0);
-      project.write({ '.meshworkignore': 'build\n', 'test/a.test.js': passing, 'test/b.test.js': passing });
+      project.write({
+        '.meshworkignore': 'build\n',
+        'test/a.test.js': passing,
+        'test/b.test.js': passing,
+      });
       const split = await project.split(BUILD_AND_TEST, ANY_PLATFORM);
-      expect([split.code, split.executed_on, nodesOf(split)]).toEqual([0, 'here, there', ['here', 'there']]);
+      expect([split.code, split.executed_on, nodesOf(split)]).toEqual([
+        0,
+        'here, there',
+        ['here', 'there'],
+      ]);
     },
   );
 });

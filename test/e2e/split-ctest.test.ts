@@ -26,7 +26,11 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     );
     const command = 'ctest --test-dir checks --output-junit all.xml';
     const { split } = await project.compare(command, { differing: /all\.xml$/ });
-    expect(split).toMatchObject({ code: 8, notices: [], tests: { passed: 4, failed: 1, skipped: 1 } });
+    expect(split).toMatchObject({
+      code: 8,
+      notices: [],
+      tests: { passed: 4, failed: 1, skipped: 1 },
+    });
     expect(split.changes).toMatchObject({ conflicts: [], left_there: [] });
     expect([nodesOf(split), project.ran.length]).toEqual([['here', 'there'], 4]);
     expect(readJunit(project.text('checks/all.xml'))).toHaveLength(6);
@@ -34,27 +38,42 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     const [failure] = split.tests.failures;
     expect(failure).toMatchObject({ name: FAILING, message: 'boom <&>' });
     const alone = await project.plain(failure?.rerun ?? '');
-    expect([alone.code, alone.stdout.toString()]).toEqual([8, expect.stringMatching(/boom <&>[^]*out of 1\n/)]);
+    expect([alone.code, alone.stdout.toString()]).toEqual([
+      8,
+      expect.stringMatching(/boom <&>[^]*out of 1\n/),
+    ]);
   });
 
-  it.runIf(thorough)('runs connected tests on one node, also after a plain job has left its logs there', async () => {
-    const project = projectOf(
-      hooked('first'),
-      hooked('setup', 'FIXTURES_SETUP F'),
-      hooked('both', 'FIXTURES_REQUIRED F DEPENDS first'),
-      ...['x', 'y', 'z'].map((name) => hooked(name)),
-    );
-    expect((await project.start(['--on', 'there', '--', 'cd checks && ctest']).done).code).toBe(0);
-    project.forgetWhatRan();
-    const { split } = await project.compare('cd checks && ctest');
-    expect(split).toMatchObject({ tests: { passed: 6 }, changes: { conflicts: [], left_there: [] } });
-    const tied = project.ran.filter((line) => /^(?:first|setup|both) /.test(line)).map((line) => line.split(' ')[1]);
-    expect([nodesOf(split), tied.length, new Set(tied).size]).toEqual([['here', 'there'], 3, 1]);
-  });
+  it.runIf(thorough)(
+    'runs connected tests on one node, also after a plain job has left its logs there',
+    async () => {
+      const project = projectOf(
+        hooked('first'),
+        hooked('setup', 'FIXTURES_SETUP F'),
+        hooked('both', 'FIXTURES_REQUIRED F DEPENDS first'),
+        ...['x', 'y', 'z'].map((name) => hooked(name)),
+      );
+      expect((await project.start(['--on', 'there', '--', 'cd checks && ctest']).done).code).toBe(
+        0,
+      );
+      project.forgetWhatRan();
+      const { split } = await project.compare('cd checks && ctest');
+      expect(split).toMatchObject({
+        tests: { passed: 6 },
+        changes: { conflicts: [], left_there: [] },
+      });
+      const tied = project.ran
+        .filter((line) => /^(?:first|setup|both) /.test(line))
+        .map((line) => line.split(' ')[1]);
+      expect([nodesOf(split), tied.length, new Set(tied).size]).toEqual([['here', 'there'], 3, 1]);
+    },
+  );
 
   it('says nothing of logs that the other node has from an earlier job', async () => {
     const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
-    expect((await project.start(['--on', 'there', '--', 'ctest --test-dir checks']).done).code).toBe(0);
+    expect(
+      (await project.start(['--on', 'there', '--', 'ctest --test-dir checks']).done).code,
+    ).toBe(0);
     const split = await project.split('ctest --test-dir checks');
     expect(split).toMatchObject({
       executed_on: 'here, there',
@@ -63,27 +82,35 @@ describe.skipIf(lacks('ctest'))('a suite of ctest', { timeout: SPLIT_MS_MAX }, (
     });
   });
 
-  it.runIf(thorough)('says nothing of the logs that a large project sends while its tests are listed', async () => {
-    const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
-    project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
-    expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
-    const split = await project.split('ctest --test-dir checks');
-    expect(split).toMatchObject({
-      executed_on: 'here, there',
-      notices: [],
-      changes: { conflicts: [], left_there: [] },
-    });
-  });
+  it.runIf(thorough)(
+    'says nothing of the logs that a large project sends while its tests are listed',
+    async () => {
+      const project = projectOf(...['a', 'b', 'c', 'd'].map((name) => hooked(name)));
+      project.write({ 'large.txt': 'x'.repeat(3 * MIB) });
+      expect((await project.plain('ctest --test-dir checks')).code).toBe(0);
+      const split = await project.split('ctest --test-dir checks');
+      expect(split).toMatchObject({
+        executed_on: 'here, there',
+        notices: [],
+        changes: { conflicts: [], left_there: [] },
+      });
+    },
+  );
 
-  it.runIf(thorough)('fails for tests that skip themselves elsewhere, crash or have no program', async () => {
-    const needsKey = '[ -n "$SHOP_API_KEY" ] || exit 7; exit 1';
-    const project = projectOf(
-      ...['a', 'b', 'c', 'd'].map((name) => test(name, needsKey, 'SKIP_RETURN_CODE 7')),
-      test('crash', 'kill -9 $$'),
-      'add_test(missing ./nope)\n',
-    );
-    const { split } = await project.compare('ctest --test-dir checks', { env: { SHOP_API_KEY: 'secret' } });
-    expect(split.tests).toMatchObject({ passed: 0, failed: 6, skipped: 0 });
-    expect(split.notices).toContainEqual(expect.stringContaining('ran here again'));
-  });
+  it.runIf(thorough)(
+    'fails for tests that skip themselves elsewhere, crash or have no program',
+    async () => {
+      const needsKey = '[ -n "$SHOP_API_KEY" ] || exit 7; exit 1';
+      const project = projectOf(
+        ...['a', 'b', 'c', 'd'].map((name) => test(name, needsKey, 'SKIP_RETURN_CODE 7')),
+        test('crash', 'kill -9 $$'),
+        'add_test(missing ./nope)\n',
+      );
+      const { split } = await project.compare('ctest --test-dir checks', {
+        env: { SHOP_API_KEY: 'secret' },
+      });
+      expect(split.tests).toMatchObject({ passed: 0, failed: 6, skipped: 0 });
+      expect(split.notices).toContainEqual(expect.stringContaining('ran here again'));
+    },
+  );
 });

@@ -24,7 +24,8 @@ function ownProject(settings: string, run = './test.sh {}'): SplitProject {
   return mesh.project({ 'test.sh': SCRIPT, units: 'a\nb\nc\nd\n', '.meshwork.toml': toml });
 }
 
-const unitsThatRan = ({ ran }: SplitProject): string[] => ran.map((line) => line.split(' ')[0] ?? '');
+const unitsThatRan = ({ ran }: SplitProject): string[] =>
+  ran.map((line) => line.split(' ')[0] ?? '');
 
 describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
   it('says its list line first and once, prints failures last, and leaves one merged report', async () => {
@@ -42,7 +43,9 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     ]);
     expect(code).toBe(3);
     expect(stdout.toString()).toMatch(/ran b\n(ran .\n)?$/);
-    expect(['a', 'b', 'c', 'd'].map((unit) => project.text(`${unit}.snap`))).toEqual(Array(4).fill('new\n'));
+    expect(['a', 'b', 'c', 'd'].map((unit) => project.text(`${unit}.snap`))).toEqual(
+      Array(4).fill('new\n'),
+    );
     expect(readJunit(project.text('report.xml'))).toHaveLength(4);
   });
 
@@ -70,20 +73,34 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
   it.runIf(thorough)('runs whole if a unit is in no report, and if the list is empty', async () => {
     const project = ownProject('junit = "report.xml"');
     const { split } = await project.compare('./test.sh', { env: { FORGET: 'c' } });
-    expect(split.notices).toContainEqual(expect.stringMatching(/^the suite runs whole: .* has no result for c/));
+    expect(split.notices).toContainEqual(
+      expect.stringMatching(/^the suite runs whole: .* has no result for c/),
+    );
     project.write({ units: '' });
     const empty = await project.compare('./test.sh', { env: FAIL });
-    expect(empty.split.notices).toEqual([LISTING, 'the suite runs whole: its runner lists no unit']);
+    expect(empty.split.notices).toEqual([
+      LISTING,
+      'the suite runs whole: its runner lists no unit',
+    ]);
   });
 
-  it.runIf(thorough)('merges the reports that a pattern names, and sends the other files that fit it', async () => {
-    const project = ownProject('junit = "*.xml"', 'test -f pom.xml && ./test.sh {}');
-    project.write({ 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' });
-    const { split } = await project.compare('./test.sh', { env: FAIL, differing: /^report\.xml$/ });
-    expect(split).toMatchObject({ notices: [LISTING], tests: { passed: 3, failed: 1 } });
-    expect(split.changes).toMatchObject({ conflicts: [], left_there: [] });
-    expect([nodesOf(split), readJunit(project.text('report.xml')).length]).toEqual([['here', 'there'], 4]);
-  });
+  it.runIf(thorough)(
+    'merges the reports that a pattern names, and sends the other files that fit it',
+    async () => {
+      const project = ownProject('junit = "*.xml"', 'test -f pom.xml && ./test.sh {}');
+      project.write({ 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' });
+      const { split } = await project.compare('./test.sh', {
+        env: FAIL,
+        differing: /^report\.xml$/,
+      });
+      expect(split).toMatchObject({ notices: [LISTING], tests: { passed: 3, failed: 1 } });
+      expect(split.changes).toMatchObject({ conflicts: [], left_there: [] });
+      expect([nodesOf(split), readJunit(project.text('report.xml')).length]).toEqual([
+        ['here', 'there'],
+        4,
+      ]);
+    },
+  );
 
   it.runIf(thorough)('replaces another command only if `command` names it', async () => {
     const makefile = { Makefile: 'check:\n\t./test.sh\n' };
@@ -96,29 +113,41 @@ describe("a project's own runner", { timeout: SPLIT_MS_MAX }, () => {
     expect(nodesOf(await named.split('make check'))).toEqual(['here', 'there']);
   });
 
-  it.runIf(thorough)('is caught by its name in a script, whose other commands still run', async () => {
-    const project = ownProject('junit = "report.xml"', 'own-tests {}');
-    const bin = mesh.project({ 'own-tests': SCRIPT }).root;
-    const command = 'own-tests && own-tests e && echo linted >lint.txt';
-    const { split } = await project.compare(command, { env: { PATH: `${bin}:${mesh.path}` }, differing: /^report/ });
-    expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
-    expect(project.text('lint.txt')).toBe('linted\n');
-  });
+  it.runIf(thorough)(
+    'is caught by its name in a script, whose other commands still run',
+    async () => {
+      const project = ownProject('junit = "report.xml"', 'own-tests {}');
+      const bin = mesh.project({ 'own-tests': SCRIPT }).root;
+      const command = 'own-tests && own-tests e && echo linted >lint.txt';
+      const { split } = await project.compare(command, {
+        env: { PATH: `${bin}:${mesh.path}` },
+        differing: /^report/,
+      });
+      expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
+      expect(project.text('lint.txt')).toBe('linted\n');
+    },
+  );
 
-  it.runIf(thorough)('is caught in node_modules behind `npm test`, which still runs its other commands', async () => {
-    const project = ownProject('junit = "report.xml"\n[ship]\nignored = ["node_modules"]', 'npx own-tests {}');
-    const scripts = { pretest: 'own-tests e', test: 'own-tests && echo linted >lint.txt' };
-    project.write({
-      '.gitignore': 'node_modules\n',
-      'package.json': JSON.stringify({ scripts }),
-      'node_modules/.bin/own-tests': `#!/usr/bin/env node
+  it.runIf(thorough)(
+    'is caught in node_modules behind `npm test`, which still runs its other commands',
+    async () => {
+      const project = ownProject(
+        'junit = "report.xml"\n[ship]\nignored = ["node_modules"]',
+        'npx own-tests {}',
+      );
+      const scripts = { pretest: 'own-tests e', test: 'own-tests && echo linted >lint.txt' };
+      project.write({
+        '.gitignore': 'node_modules\n',
+        'package.json': JSON.stringify({ scripts }),
+        'node_modules/.bin/own-tests': `#!/usr/bin/env node
         const ran = require('node:child_process').spawnSync('./test.sh', process.argv.slice(2), { stdio: 'inherit' });
         process.exitCode = ran.status;\n`,
-    });
-    const { split } = await project.compare('npm test', { differing: /^report/ });
-    expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
-    expect([nodesOf(split), project.text('lint.txt')]).toEqual([['here', 'there'], 'linted\n']);
-  });
+      });
+      const { split } = await project.compare('npm test', { differing: /^report/ });
+      expect([split.tests.passed, unitsThatRan(project)]).toEqual([4, ['a', 'b', 'c', 'd', 'e']]);
+      expect([nodesOf(split), project.text('lint.txt')]).toEqual([['here', 'there'], 'linted\n']);
+    },
+  );
 
   it.runIf(thorough)('runs only on nodes that have the tools of its `run` line', async () => {
     const project = ownProject('junit = "report.xml"', 'only-here && ./test.sh {}');

@@ -4,7 +4,13 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
+import {
+  type Files,
+  nodesOf,
+  SPLIT_MS_MAX,
+  SplitMesh,
+  type SplitProject,
+} from '../fixtures/split-mesh.ts';
 
 const GO_FOLDER = toolFolder('go');
 /** It outlasts the test, since compiling Go's own library takes longer than all else here. */
@@ -26,11 +32,20 @@ const hooked = (name: string): string =>
 
 /** Each of the packages `a` and `b` has the test `TestWorks` and these, so that the other node gets one of them. */
 function projectWith(tests = '', files: Files = {}): SplitProject {
-  const packages = ['a', 'b'].map((name) => [`${name}/p_test.go`, `${HEADER}${hooked(name)}${tests}\n`] as const);
-  return mesh.project({ 'go.mod': 'module example.invalid/m\ngo 1.20\n', ...Object.fromEntries(packages), ...files });
+  const packages = ['a', 'b'].map(
+    (name) => [`${name}/p_test.go`, `${HEADER}${hooked(name)}${tests}\n`] as const,
+  );
+  return mesh.project({
+    'go.mod': 'module example.invalid/m\ngo 1.20\n',
+    ...Object.fromEntries(packages),
+    ...files,
+  });
 }
 
-const inBoth = (name: string, text: string): Files => ({ [`a/${name}`]: text, [`b/${name}`]: text });
+const inBoth = (name: string, text: string): Files => ({
+  [`a/${name}`]: text,
+  [`b/${name}`]: text,
+});
 
 /** Parts end in any order, and each that fails has a last line of its own. */
 const linesWithoutTimes = (output: string): string[] =>
@@ -53,22 +68,32 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
       'untested/p.go': 'package p\n',
       Makefile: `test:\n\t@${GO_TEST} ./...\n`,
     });
-    const { split, plainOutput } = await project.compare('make test 2>/dev/null', { env: { FAIL: '1' } });
+    const { split, plainOutput } = await project.compare('make test 2>/dev/null', {
+      env: { FAIL: '1' },
+    });
     expect(nodesOf(split)).toEqual(['here', 'there']);
     expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
     expect(split.tests).toMatchObject({ passed: 3, failed: 2, skipped: 0 });
     expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
     const [failure] = split.tests.failures;
-    expect(failure).toMatchObject({ name: 'TestCart/adds_(tax)', message: expect.stringContaining('got 119') });
+    expect(failure).toMatchObject({
+      name: 'TestCart/adds_(tax)',
+      message: expect.stringContaining('got 119'),
+    });
     expect(failure?.message).not.toContain('=== RUN');
     const alone = await project.plain(`${failure?.rerun} -v`, { FAIL: '1' });
     expect(alone.code).toBe(1);
-    expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual(['TestCart', 'TestCart/adds_(tax)']);
+    expect(alone.stdout.toString().match(/(?<==== RUN +)\S+/g)).toEqual([
+      'TestCart',
+      'TestCart/adds_(tax)',
+    ]);
   });
 
   describe.runIf(thorough)('also', () => {
     it('passes with -v although output lacks a newline, and heeds -run and -count', async () => {
-      const { split, plainOutput } = await projectWith(SUBTESTS).compare(`${GO_TEST} -v -count 2 ./... -run Cart`);
+      const { split, plainOutput } = await projectWith(SUBTESTS).compare(
+        `${GO_TEST} -v -count 2 ./... -run Cart`,
+      );
       expect([split.code, nodesOf(split)]).toEqual([0, ['here', 'there']]);
       expect(split.tests).toMatchObject({ passed: 12, failed: 0 });
       expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
@@ -82,19 +107,29 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
     });
 
     it.each([
-      ['a test skips itself', 'func TestShop(t *testing.T) { if key == "" { t.Skip() }; t.Error("refused") }'],
-      ['TestMain runs nothing', 'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }'],
+      [
+        'a test skips itself',
+        'func TestShop(t *testing.T) { if key == "" { t.Skip() }; t.Error("refused") }',
+      ],
+      [
+        'TestMain runs nothing',
+        'func TestMain(m *testing.M) { if key != "" { m.Run(); os.Exit(1) } }',
+      ],
     ])('fails if %s on a node that is not sent a secret', async (_, test) => {
       const library = 'package p\nimport "os"\nvar key = os.Getenv("SHOP_API_KEY")\n';
       const project = projectWith(test, inBoth('p.go', library));
       const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
       expect(split.code).toBe(1);
       expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
-      expect(split.notices).toContainEqual(expect.stringContaining('ran here again, since there skipped tests'));
+      expect(split.notices).toContainEqual(
+        expect.stringContaining('ran here again, since there skipped tests'),
+      );
     });
 
     it('runs packages here whose tests name a secret, since they may return early elsewhere', async () => {
-      const project = projectWith('func TestShop(t *testing.T) { if os.Getenv("SHOP_API_KEY") != "" { t.Fail() } }');
+      const project = projectWith(
+        'func TestShop(t *testing.T) { if os.Getenv("SHOP_API_KEY") != "" { t.Fail() } }',
+      );
       const split = await project.split(`${GO_TEST} ./...`, { env: { SHOP_API_KEY: 'k' } });
       expect([split.code, split.tests.failed, project.ran]).toEqual([1, 2, ['a here', 'b here']]);
     });
@@ -102,17 +137,26 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
     it('runs a test here that another node does not compile, and merges only the events and coverage that count', async () => {
       const project = projectWith('', {
         ...inBoth('p.go', 'package p\nfunc F() int { return 1 }\n'),
-        ...inBoth('native_test.go', `//go:build native\n\n${HEADER}func TestNative(t *testing.T) { F(); t.Fail() }`),
+        ...inBoth(
+          'native_test.go',
+          `//go:build native\n\n${HEADER}func TestNative(t *testing.T) { F(); t.Fail() }`,
+        ),
         // This go stands for one that has a C compiler on only one of the nodes.
         'bin/go': `#!/bin/sh\ncase $MESHWORK_HOME in */there) ;; *) export GOFLAGS=-tags=native ;; esac\nexec ${GO_FOLDER}/go "$@"\n`,
       });
       const command = `${GO_TEST} -json -coverprofile c.out ./...`;
-      const split = await project.split(command, { env: { PATH: `${project.root}/bin:${mesh.path}` } });
+      const split = await project.split(command, {
+        env: { PATH: `${project.root}/bin:${mesh.path}` },
+      });
       expect(split.tests).toMatchObject({ passed: 2, failed: 2 });
-      expect(split.notices).toContainEqual(expect.stringContaining('since there found other tests'));
+      expect(split.notices).toContainEqual(
+        expect.stringContaining('since there found other tests'),
+      );
       const events = split.stdout.trim().split('\n');
       const ends = events.map((line) => JSON.parse(line) as { Action: string; Test?: string });
-      expect(ends.filter(({ Test, Action }) => Test === 'TestWorks' && Action === 'pass')).toHaveLength(2);
+      expect(
+        ends.filter(({ Test, Action }) => Test === 'TestWorks' && Action === 'pass'),
+      ).toHaveLength(2);
       expect(split.stderr).toBe('');
       const [mode, ...blocks] = project.text('c.out').trim().split('\n');
       expect([mode, ...blocks.toSorted()]).toEqual([
@@ -128,7 +172,9 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
         'b/z_test.go': `${HEADER}func TestDies(t *testing.T) { p, _ := os.FindProcess(os.Getpid()); p.Kill(); select {} }`,
       });
       const { split } = await project.compare(`${GO_TEST} ./...`);
-      expect(split.tests.failures.toSorted((one, other) => one.file.localeCompare(other.file))).toMatchObject([
+      expect(
+        split.tests.failures.toSorted((one, other) => one.file.localeCompare(other.file)),
+      ).toMatchObject([
         { name: 'example.invalid/m/a', message: expect.stringContaining('undefined: missing') },
         { name: 'TestDies', message: expect.stringContaining('killed') },
       ]);
@@ -136,13 +182,17 @@ describe.skipIf(GO_FOLDER === null)('a split run of go test', { timeout: SPLIT_M
 
     it('does not count what -failfast has kept from running as failed', async () => {
       const failing = `${HEADER}func TestFirst(t *testing.T) { t.Error("no") }`;
-      const { split } = await projectWith('', inBoth('a_test.go', failing)).compare(`${GO_TEST} -failfast ./...`);
+      const { split } = await projectWith('', inBoth('a_test.go', failing)).compare(
+        `${GO_TEST} -failfast ./...`,
+      );
       expect(new Set(split.tests.failures.map(({ name }) => name))).toEqual(new Set(['TestFirst']));
       expect([split.tests.passed, nodesOf(split)]).toEqual([0, ['here', 'there']]);
     });
 
     it('counts the tests of the one package in the folder of -C, and passes other commands of go on', async () => {
-      const { split, plainOutput } = await projectWith(SUBTESTS).compare('go help test | wc -l; go -C a test -vet=off');
+      const { split, plainOutput } = await projectWith(SUBTESTS).compare(
+        'go help test | wc -l; go -C a test -vet=off',
+      );
       expect([split.code, split.tests.passed]).toEqual([0, 4]);
       expect(linesWithoutTimes(split.stdout)).toEqual(linesWithoutTimes(plainOutput));
     });

@@ -54,7 +54,8 @@ function jestProject(files: Files, settings = '', script = NEWEST): SplitProject
 const namesIn = (ran: readonly string[]): string[] => ran.map((line) => line.split(' ')[0] ?? '');
 
 /** The runner is installed outside of these projects, of which the other node's parts take notice. */
-const noticesOf = ({ notices }: SplitRan): string[] => notices.filter((one) => !one.includes('outside the project'));
+const noticesOf = ({ notices }: SplitRan): string[] =>
+  notices.filter((one) => !one.includes('outside the project'));
 
 describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () => {
   it('runs each file once, and names a failed test with a line that runs it alone', async () => {
@@ -63,83 +64,112 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
     expect(plainOutput).toContain('1 failed, 1 todo, 3 passed');
     expect(split).toMatchObject({ code: 1, tests: { passed: 3, failed: 1, skipped: 1 } });
     expect(noticesOf(split)).toEqual([]);
-    expect(split.tests.failures).toMatchObject([{ name: FAILING, message: expect.stringContaining('boom <&>') }]);
+    expect(split.tests.failures).toMatchObject([
+      { name: FAILING, message: expect.stringContaining('boom <&>') },
+    ]);
     expect(nodesOf(split)).toEqual(BOTH);
     expect(namesIn(project.ran)).toEqual(['a', 'b', 'c']);
 
     const alone = await project.plain(split.tests.failures[0]?.rerun ?? '', { FAIL: '1' });
-    expect(alone.stderr.toString()).toMatch(/Tests: +1 failed, (?:2 skipped|1 skipped, 1 todo), 3 total/);
+    expect(alone.stderr.toString()).toMatch(
+      /Tests: +1 failed, (?:2 skipped|1 skipped, 1 todo), 3 total/,
+    );
   });
 
   it.runIf(thorough).each([
     ['the newest jest', NEWEST, 'babel'],
     ['the oldest jest', OLDEST, 'babel'],
     ['V8', NEWEST, 'v8'],
-  ])('gives reporters, processor and thresholds the results of all parts, with %s', async (_, script, provider) => {
-    const reporter = `module.exports = class {
+  ])(
+    'gives reporters, processor and thresholds the results of all parts, with %s',
+    async (_, script, provider) => {
+      const reporter = `module.exports = class {
       cases = 0;
       onTestCaseResult() { this.cases += 1; }
       onRunComplete(_, all) { require('node:fs').appendFileSync('reported', this.cases + ' ' + all.numPassedTests); }
     };`;
-    const processor = `module.exports = (all) => {
+      const processor = `module.exports = (all) => {
       require('node:fs').appendFileSync('processed', JSON.stringify(all.coverageMap.getCoverageSummary()));
       return all;
     };`;
-    const settings = `collectCoverage: !!process.env.COVER, coverageProvider: '${provider}', collectCoverageFrom: ['lib/*'],
+      const settings = `collectCoverage: !!process.env.COVER, coverageProvider: '${provider}', collectCoverageFrom: ['lib/*'],
       coverageReporters: ['lcovonly'], coverageThreshold: { global: { functions: 60 } },
       reporters: ['default', './reporter.js'], testResultsProcessor: './processor.js'`;
-    const project = jestProject({ ...COVERED, 'reporter.js': reporter, 'processor.js': processor }, settings, script);
-    const { split } = await project.compare('./jest', { env: { COVER: '1' } });
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
-    expect(project.text('reported')).toBe('2 2');
-    expect(nodesOf(split)).toEqual(BOTH);
-  });
+      const project = jestProject(
+        { ...COVERED, 'reporter.js': reporter, 'processor.js': processor },
+        settings,
+        script,
+      );
+      const { split } = await project.compare('./jest', { env: { COVER: '1' } });
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+      expect(project.text('reported')).toBe('2 2');
+      expect(nodesOf(split)).toEqual(BOTH);
+    },
+  );
 
   it.runIf(thorough)('fails if a reporter sets the exit code although all tests pass', async () => {
-    const reporter = 'module.exports = class { onRunComplete(_, all) { process.exitCode = all.numPassedTests + 5; } };';
-    const project = jestProject({ ...TWO_FILES, 'reporter.js': reporter }, "reporters: ['./reporter.js']");
+    const reporter =
+      'module.exports = class { onRunComplete(_, all) { process.exitCode = all.numPassedTests + 5; } };';
+    const project = jestProject(
+      { ...TWO_FILES, 'reporter.js': reporter },
+      "reporters: ['./reporter.js']",
+    );
     const { split } = await project.compare('./jest');
     expect(split).toMatchObject({ code: 7, tests: { passed: 2, failed: 1 } });
     expect(nodesOf(split)).toEqual(BOTH);
   });
 
-  it.runIf(thorough)('brings the snapshots of -u home, for modules and a file that two projects run', async () => {
-    const snapshot = (name: string): string =>
-      `test('${name}', () => expect(import.meta.url.at(-9)).toMatchSnapshot());`;
-    const files = {
-      'package.json': '{ "type": "module" }',
-      'jest.config.js': `const project = (displayName, name) => ({ displayName, transform: {}, testMatch: ['**/' + name] });
+  it.runIf(thorough)(
+    'brings the snapshots of -u home, for modules and a file that two projects run',
+    async () => {
+      const snapshot = (name: string): string =>
+        `test('${name}', () => expect(import.meta.url.at(-9)).toMatchSnapshot());`;
+      const files = {
+        'package.json': '{ "type": "module" }',
+        'jest.config.js': `const project = (displayName, name) => ({ displayName, transform: {}, testMatch: ['**/' + name] });
         // jest crashes if two projects both remove one obsolete snapshot.
         const one = { ...project('one', 'a.test.js'), modulePathIgnorePatterns: ['gone.test'] };
         export default { watchman: false, maxWorkers: 1, projects: [project('all', '*.test.js'), one] };`,
-      'a.test.js': snapshot('a'),
-      'b.test.js': snapshot('b'),
-      '__snapshots__/gone.test.js.snap': '',
-    };
-    const project = jestProject(files);
-    const { split } = await project.compare('NODE_OPTIONS=--experimental-vm-modules ./jest -u');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 3, failed: 0 } });
-    expect(noticesOf(split)).toEqual([]);
-    expect(nodesOf(split)).toEqual(BOTH);
-    expect(project.text('__snapshots__/b.test.js.snap')).toContain('"b"');
-  });
+        'a.test.js': snapshot('a'),
+        'b.test.js': snapshot('b'),
+        '__snapshots__/gone.test.js.snap': '',
+      };
+      const project = jestProject(files);
+      const { split } = await project.compare('NODE_OPTIONS=--experimental-vm-modules ./jest -u');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 3, failed: 0 } });
+      expect(noticesOf(split)).toEqual([]);
+      expect(nodesOf(split)).toEqual(BOTH);
+      expect(project.text('__snapshots__/b.test.js.snap')).toContain('"b"');
+    },
+  );
 
-  it.runIf(thorough)('runs a test here that skips itself without a secret, but not one that -t skips', async () => {
-    const paying = "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
-    const shop = { 'shop.js': 'exports.key = process.env.SHOP_API_KEY;' };
-    const project = jestProject({ ...shop, 'a.test.js': testOf('a') + paying, 'b.test.js': testOf('b') + paying });
-    const env = { SHOP_API_KEY: 'sk-test-123456' };
-    const { split } = await project.compare('./jest', { env });
-    expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 0 } });
+  it.runIf(thorough)(
+    'runs a test here that skips itself without a secret, but not one that -t skips',
+    async () => {
+      const paying =
+        "(require('./shop.js').key ? test : test.skip)('pays', () => { throw new Error('declined'); });";
+      const shop = { 'shop.js': 'exports.key = process.env.SHOP_API_KEY;' };
+      const project = jestProject({
+        ...shop,
+        'a.test.js': testOf('a') + paying,
+        'b.test.js': testOf('b') + paying,
+      });
+      const env = { SHOP_API_KEY: 'sk-test-123456' };
+      const { split } = await project.compare('./jest', { env });
+      expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 0 } });
 
-    project.forgetWhatRan();
-    const filtered = await project.split('./jest -t works', { env });
-    expect(filtered).toMatchObject({ code: 0, tests: { passed: 2, skipped: 2 } });
-    expect(project.ran.map((line) => line.split(' ')[1]).toSorted()).toEqual(BOTH);
-  });
+      project.forgetWhatRan();
+      const filtered = await project.split('./jest -t works', { env });
+      expect(filtered).toMatchObject({ code: 0, tests: { passed: 2, skipped: 2 } });
+      expect(project.ran.map((line) => line.split(' ')[1]).toSorted()).toEqual(BOTH);
+    },
+  );
 
   it.runIf(thorough)('counts no failure for the files that --bail keeps from running', async () => {
-    const failing = ['a', 'b', 'c', 'd'].map((name) => [`${name}.test.js`, testOf(name, "throw new Error('boom');")]);
+    const failing = ['a', 'b', 'c', 'd'].map((name) => [
+      `${name}.test.js`,
+      testOf(name, "throw new Error('boom');"),
+    ]);
     const split = await jestProject(Object.fromEntries(failing) as Files).split('./jest --bail');
     expect(split).toMatchObject({ code: 1 });
     expect(noticesOf(split)).toEqual([]);
@@ -148,7 +178,10 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
   });
 
   it.runIf(thorough)('names the files that cannot be loaded', async () => {
-    const project = jestProject({ 'a.test.js': "require('./missing');", 'b.test.js': '// no test' });
+    const project = jestProject({
+      'a.test.js': "require('./missing');",
+      'b.test.js': '// no test',
+    });
     const { split } = await project.compare('./jest');
     expect(split.tests.failures.toSorted((a, b) => a.file.localeCompare(b.file))).toMatchObject([
       { file: 'a.test.js', message: expect.stringContaining('./missing') },
@@ -158,22 +191,35 @@ describe.skipIf(lacksJest)('a split run of jest', { timeout: SPLIT_MS_MAX }, () 
 
   it.runIf(thorough)('passes if --onlyChanged or --passWithNoTests finds no test', async () => {
     const project = jestProject(TWO_FILES);
-    await project.plain('git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first');
+    await project.plain(
+      'git add -A && git -c user.name=a -c user.email=a@example.com commit -qm first',
+    );
     for (const command of ['./jest --onlyChanged', './jest --passWithNoTests nothing'])
-      expect(await project.split(command)).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
+      expect(await project.split(command)).toMatchObject({
+        code: 0,
+        tests: { passed: 0, failed: 0 },
+      });
   });
 
-  it.runIf(thorough)('runs whole, with counts, if a sequencer of the project orders the files', async () => {
-    const sequencer = 'module.exports = class { sort(tests) { return tests; } cacheResults() {} };';
-    const project = jestProject({ ...TWO_FILES, 'order.js': sequencer }, "testSequencer: './order.js'");
-    const split = await project.split('./jest');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(noticesOf(split)).toEqual([expect.stringContaining('testSequencer')]);
-    expect(project.ran).toEqual(['a here', 'b here']);
-  });
+  it.runIf(thorough)(
+    'runs whole, with counts, if a sequencer of the project orders the files',
+    async () => {
+      const sequencer =
+        'module.exports = class { sort(tests) { return tests; } cacheResults() {} };';
+      const project = jestProject(
+        { ...TWO_FILES, 'order.js': sequencer },
+        "testSequencer: './order.js'",
+      );
+      const split = await project.split('./jest');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+      expect(noticesOf(split)).toEqual([expect.stringContaining('testSequencer')]);
+      expect(project.ran).toEqual(['a here', 'b here']);
+    },
+  );
 
   it.runIf(thorough)('passes if a test fails only because each part runs globalSetup', async () => {
-    const setup = "module.exports = ({ reporters }) => { process.env.IS_PART = reporters ? 'yes' : ''; };";
+    const setup =
+      "module.exports = ({ reporters }) => { process.env.IS_PART = reporters ? 'yes' : ''; };";
     const files = {
       ...TWO_FILES,
       'setup.js': setup,

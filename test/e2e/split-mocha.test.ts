@@ -14,7 +14,11 @@ const c8 = thorough ? toolFolder('c8') : null;
 const nyc = thorough ? toolFolder('nyc') : null;
 
 const meshWith = (...folders: readonly (string | null)[]): SplitMesh =>
-  new SplitMesh({ path: folders.filter((folder) => folder !== null), tools: { mocha: '1.0.0' }, env: { CI: '' } });
+  new SplitMesh({
+    path: folders.filter((folder) => folder !== null),
+    tools: { mocha: '1.0.0' },
+    env: { CI: '' },
+  });
 
 const testFile = (body: string): string => `const assert = require('node:assert');
 const hook = (name) => require('node:child_process').execFileSync('./hook', [name]);
@@ -25,7 +29,10 @@ const filesOf = (names: readonly string[], bodyOf: (name: string) => string): Fi
 
 const NAMES = ['a', 'b', 'c'];
 const PASSING = filesOf(NAMES, (name) => `it('${name}', () => {});`);
-const FAILING = filesOf(NAMES, (name) => `it('${name}1', () => assert.fail()); it('${name}2', () => assert.fail());`);
+const FAILING = filesOf(
+  NAMES,
+  (name) => `it('${name}1', () => assert.fail()); it('${name}2', () => assert.fail());`,
+);
 /** Each file covers one function, so that only all of them together cover everything. */
 const COVERING = {
   '.gitignore': 'coverage\n.nyc_output\nnode_modules\n',
@@ -55,23 +62,41 @@ function testEachVersion(mesh: SplitMesh): void {
       'package.json': JSON.stringify({ mocha: { require: './hooks.js' } }),
     });
     const { split } = await project.compare('mocha more/c.js');
-    expect(split).toMatchObject({ code: 3, notices: [], tests: { passed: 3, failed: 3, skipped: 3 } });
+    expect(split).toMatchObject({
+      code: 3,
+      notices: [],
+      tests: { passed: 3, failed: 3, skipped: 3 },
+    });
     expect(splitOver(split)).toEqual(BOTH);
     expect(project.ran.map((line) => line.split(' ')[0])).toEqual(NAMES);
     const failure = split.tests.failures.find(({ file }) => file === 'test/b.js');
-    expect(failure).toMatchObject({ name: 'b adds (tax)', message: expect.stringContaining('119') });
+    expect(failure).toMatchObject({
+      name: 'b adds (tax)',
+      message: expect.stringContaining('119'),
+    });
     const alone = await project.plain(failure?.rerun ?? '');
-    expect([alone.code, alone.stdout.toString()]).toEqual([1, expect.stringMatching(/0 passing.*\n +1 failing/)]);
+    expect([alone.code, alone.stdout.toString()]).toEqual([
+      1,
+      expect.stringMatching(/0 passing.*\n +1 failing/),
+    ]);
   });
 
   it.runIf(thorough)('lets `.only` and --grep silence the tests of other parts', async () => {
-    const only = filesOf(['d', 'e'], (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`);
-    const { split } = await mesh.project({ ...FAILING, ...only }).compare('mocha --grep no --invert');
+    const only = filesOf(
+      ['d', 'e'],
+      (name) => `it.only('${name}', () => {}); it.only('no', () => assert.fail());`,
+    );
+    const { split } = await mesh
+      .project({ ...FAILING, ...only })
+      .compare('mocha --grep no --invert');
     expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([2, 0, BOTH]);
   });
 
   it.runIf(thorough)('is split under --parallel, with one report of xunit', async () => {
-    const project = mesh.project({ ...PASSING, 'test/d.js': testFile("it('d', () => assert.fail());") });
+    const project = mesh.project({
+      ...PASSING,
+      'test/d.js': testFile("it('d', () => assert.fail());"),
+    });
     const command = 'mocha --parallel --jobs 2 -R xunit -O output=out/all.xml';
     const { split } = await project.compare(command, { differing: /all\.xml/ });
     expect([split.tests.passed, split.tests.failed, splitOver(split)]).toEqual([3, 1, BOTH]);
@@ -89,23 +114,38 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     expect([split.code, splitOver(split), project.text('linted')]).toEqual([4, BOTH, 'done\n']);
   });
 
-  it.runIf(thorough)('does not count the tests that --bail kept from running as failures', async () => {
-    const { split } = await mesh.project(FAILING).compare('mocha --bail');
-    expect(splitOver(split)).toEqual(BOTH);
-    expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
-  });
+  it.runIf(thorough)(
+    'does not count the tests that --bail kept from running as failures',
+    async () => {
+      const { split } = await mesh.project(FAILING).compare('mocha --bail');
+      expect(splitOver(split)).toEqual(BOTH);
+      expect(split.tests.failures.map(({ name }) => name).join()).toMatch(/^[abc]1(?:,[abc]1)?$/);
+    },
+  );
 
   it.runIf(thorough)('names a hook that fails, and says how to run it', async () => {
-    const body = "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
+    const body =
+      "describe('shop', () => { before(() => assert.fail('closed')); it('sells', () => {}); });";
     const project = mesh.project({ ...PASSING, 'test/d.js': testFile(body) });
     const { split } = await project.compare('mocha');
-    expect(split.tests).toMatchObject({ passed: 3, failures: [{ message: expect.stringContaining('closed') }] });
+    expect(split.tests).toMatchObject({
+      passed: 3,
+      failures: [{ message: expect.stringContaining('closed') }],
+    });
     expect((await project.plain(split.tests.failures[0]?.rerun ?? '')).code).toBe(1);
   });
 
   it.runIf(thorough).each([
-    ['a root hook fails', { 'test/z.js': testFile('before(() => assert.fail());') }, 'belongs to all files'],
-    ["a file can't be loaded", { 'test/z.js': "require('missing');" }, 'before it had listed its tests'],
+    [
+      'a root hook fails',
+      { 'test/z.js': testFile('before(() => assert.fail());') },
+      'belongs to all files',
+    ],
+    [
+      "a file can't be loaded",
+      { 'test/z.js': "require('missing');" },
+      'before it had listed its tests',
+    ],
     [
       'its reporter is not one of its own',
       {
@@ -125,7 +165,10 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     ['is not defined', "it('t', () => {}); if (key) it('pays', () => assert.fail());"],
   ])('fails if a test fails here that %s without a secret', async (_, body) => {
     const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
-    const project = mesh.project({ ...files, 'key.js': 'module.exports = process.env.SHOP_API_KEY;' });
+    const project = mesh.project({
+      ...files,
+      'key.js': 'module.exports = process.env.SHOP_API_KEY;',
+    });
     const { split } = await project.compare('mocha', { env: { SHOP_API_KEY: 'sk-1' } });
     expect(split.tests.failures).toMatchObject([1, 2].map(() => ({ name: 'pays', node: 'here' })));
     expect(split.notices.join()).toContain('ran here again');
@@ -138,17 +181,32 @@ describe.skipIf(newest === null)('a suite of mocha', { timeout: SPLIT_MS_MAX }, 
     const project = mesh.project(COVERING);
     if (dependency !== null) installInto(project.root, dependency);
     const split = await project.split(`${tool} ${ALL_COVERED}`);
-    expect(split).toMatchObject({ code: 0, notices: [], stdout: expect.stringMatching(FULL_COVERAGE) });
+    expect(split).toMatchObject({
+      code: 0,
+      notices: [],
+      stdout: expect.stringMatching(FULL_COVERAGE),
+    });
     expect(splitOver(split)).toEqual(BOTH);
   });
 
-  it.runIf(thorough && nyc !== null)('has its whole coverage under a nyc that only this machine has', async () => {
-    const split = await mesh.project(COVERING).split(`nyc ${ALL_COVERED}`);
-    expect(split).toMatchObject({ code: 0, executed_on: 'here', stdout: expect.stringMatching(FULL_COVERAGE) });
-    expect(split.notices).toEqual([expect.stringContaining("it can't measure coverage")]);
-  });
+  it.runIf(thorough && nyc !== null)(
+    'has its whole coverage under a nyc that only this machine has',
+    async () => {
+      const split = await mesh.project(COVERING).split(`nyc ${ALL_COVERED}`);
+      expect(split).toMatchObject({
+        code: 0,
+        executed_on: 'here',
+        stdout: expect.stringMatching(FULL_COVERAGE),
+      });
+      expect(split.notices).toEqual([expect.stringContaining("it can't measure coverage")]);
+    },
+  );
 });
 
-describe.runIf(thorough && oldest !== null)('a suite of mocha 10', { timeout: SPLIT_MS_MAX }, () => {
-  testEachVersion(meshWith(oldest));
-});
+describe.runIf(thorough && oldest !== null)(
+  'a suite of mocha 10',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    testEachVersion(meshWith(oldest));
+  },
+);

@@ -15,7 +15,9 @@ const BOTH = ['here', 'there'];
 const tsx = thorough ? toolFolder('tsx') : null;
 const newest = thorough ? toolFolder('node-24') : null;
 
-const testFile = (body: string): string => `const { after, before, describe, test } = require('node:test');
+const testFile = (
+  body: string,
+): string => `const { after, before, describe, test } = require('node:test');
 const assert = require('node:assert');
 const hook = (name) => require('node:child_process').execFileSync('./hook', [name]);
 ${body}\n`;
@@ -30,18 +32,22 @@ const COVERING = {
   ...filesOf(['a', 'b'], (name) => `test('${name}', () => { require('../lib.js').${name}(); });`),
 };
 /** Node.js can't run an enum by itself. */
-const WITH_ENUM = "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
+const WITH_ENUM =
+  "import { test } from 'node:test';\nenum Kind { One }\ntest('t', () => void Kind.One);";
 const IN_TYPESCRIPT = { 'a.test.ts': WITH_ENUM, 'b.test.ts': WITH_ENUM };
 
 /** The lines in which the runner counts its tests. */
 const countLinesOf = (output: string): string[] =>
   output.match(/^(?:#|ℹ) (?:tests|suites|pass|fail|cancelled|skipped|todo) \d+$/gm) ?? [];
-const failedNames = ({ tests }: SplitRan): string[] => tests.failures.map(({ name }) => name).toSorted();
+const failedNames = ({ tests }: SplitRan): string[] =>
+  tests.failures.map(({ name }) => name).toSorted();
 
 const versionIn = (folder: string | null): string =>
   folder === null
     ? ''
-    : execFileSync(join(folder, 'node'), ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim();
+    : execFileSync(join(folder, 'node'), ['-p', 'process.versions.node'], {
+        encoding: 'utf8',
+      }).trim();
 
 /** What has to hold on each version of Node.js. */
 function testEachVersion(mesh: SplitMesh): void {
@@ -60,9 +66,18 @@ function testEachVersion(mesh: SplitMesh): void {
     expect(splitOver(split)).toEqual(BOTH);
     expect(split.tests).toMatchObject({ passed: 5, failed: 2, skipped: 1 });
     expect(countLinesOf(split.stdout)).toEqual(countLinesOf(plainOutput));
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b', 'c', 'other', 'subtest']);
+    expect(project.ran.map((line) => line.split(' ')[0])).toEqual([
+      'a',
+      'b',
+      'c',
+      'other',
+      'subtest',
+    ]);
     const failure = split.tests.failures.find(({ name }) => name === 'adds (tax)');
-    expect(failure).toMatchObject({ file: 'test/[id] *.test.js', message: expect.stringContaining('119') });
+    expect(failure).toMatchObject({
+      file: 'test/[id] *.test.js',
+      message: expect.stringContaining('119'),
+    });
     const alone = await project.plain(failure?.rerun ?? '');
     expect(alone.code).toBe(1);
     expect(countLinesOf(alone.stdout.toString()).join()).toMatch(/pass 0,. fail 2/);
@@ -71,12 +86,16 @@ function testEachVersion(mesh: SplitMesh): void {
   it.runIf(thorough)(
     'passes under --test-force-exit and a filter, and writes the report that is asked for',
     async () => {
-      const lingering = "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());";
+      const lingering =
+        "test('a lingers', () => { setInterval(() => {}, 1000); }); test('no', () => assert.fail());";
       const project = mesh.project({ ...PASSING, 'test/d.test.js': testFile(lingering) });
-      const forced = await project.compare("node --test --test-force-exit --test-name-pattern '^[abc]'");
+      const forced = await project.compare(
+        "node --test --test-force-exit --test-name-pattern '^[abc]'",
+      );
       expect(forced.split).toMatchObject({ code: 0, notices: [], tests: { passed: 4, failed: 0 } });
       expect(splitOver(forced.split)).toEqual(BOTH);
-      const command = 'node --test --test-reporter=junit --test-reporter-destination=all.xml test/[abc].test.js';
+      const command =
+        'node --test --test-reporter=junit --test-reporter-destination=all.xml test/[abc].test.js';
       const { split } = await project.compare(command, { differing: /all\.xml/ });
       expect(splitOver(split)).toEqual(BOTH);
       expect(readJunit(project.text('all.xml')).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
@@ -88,12 +107,16 @@ function testEachVersion(mesh: SplitMesh): void {
       'a.test.js': testFile(
         "describe('outer', () => describe('inner', () => { after(() => assert.fail('late')); test('t', () => {}); }));",
       ),
-      'b.test.js': testFile("describe('s', () => { before(() => assert.fail('early')); test('u', () => {}); });"),
+      'b.test.js': testFile(
+        "describe('s', () => { before(() => assert.fail('early')); test('u', () => {}); });",
+      ),
       'c.test.js': "require('missing');",
     });
     const { split } = await project.compare('node --test');
     expect(splitOver(split)).toEqual(BOTH);
-    const messages = Object.fromEntries(split.tests.failures.map(({ name, message }) => [name, message]));
+    const messages = Object.fromEntries(
+      split.tests.failures.map(({ name, message }) => [name, message]),
+    );
     expect(messages).toEqual({
       inner: expect.stringContaining('late'),
       u: expect.stringContaining('early'),
@@ -101,25 +124,30 @@ function testEachVersion(mesh: SplitMesh): void {
     });
   });
 
-  it.runIf(thorough)('lets a reporter from .npmrc see all tests, and set the exit code', async () => {
-    const reporter = `module.exports = async function* (events) {
+  it.runIf(thorough)(
+    'lets a reporter from .npmrc see all tests, and set the exit code',
+    async () => {
+      const reporter = `module.exports = async function* (events) {
   let passed = 0;
   for await (const { type } of events) if (type === 'test:pass') passed += 1;
   require('node:fs').writeFileSync('passed.txt', String(passed));
   if (passed === 3) process.exitCode = 7;
 };`;
-    const project = mesh.project({
-      ...PASSING,
-      'strict.cjs': reporter,
-      'package.json': JSON.stringify({ scripts: { test: 'node --test' } }),
-      '.npmrc': 'node-options=--test-reporter=./strict.cjs',
-    });
-    const { split } = await project.compare('npm test');
-    expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
-  });
+      const project = mesh.project({
+        ...PASSING,
+        'strict.cjs': reporter,
+        'package.json': JSON.stringify({ scripts: { test: 'node --test' } }),
+        '.npmrc': 'node-options=--test-reporter=./strict.cjs',
+      });
+      const { split } = await project.compare('npm test');
+      expect([split.code, splitOver(split), failedNames(split)]).toEqual([7, BOTH, ['a reporter']]);
+    },
+  );
 
   it.runIf(thorough)('reports the coverage of all parts together', async () => {
-    const { split, plainOutput } = await mesh.project(COVERING).compare('node --test --experimental-test-coverage');
+    const { split, plainOutput } = await mesh
+      .project(COVERING)
+      .compare('node --test --experimental-test-coverage');
     expect(splitOver(split)).toEqual(BOTH);
     const tableOf = (output: string) => output.slice(output.indexOf('start of coverage report'));
     expect(tableOf(split.stdout)).toBe(tableOf(plainOutput));
@@ -151,10 +179,16 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
 
   it.runIf(thorough).each([
     ['a test', "test('pays', (t) => (key ? assert.fail('declined') : t.skip()));"],
-    ['a suite', "test('t', () => {}); describe('s', { skip: !key }, () => test('pays', () => assert.fail()));"],
+    [
+      'a suite',
+      "test('t', () => {}); describe('s', { skip: !key }, () => test('pays', () => assert.fail()));",
+    ],
   ])('fails if %s fails here that skips itself without a secret', async (_, body) => {
     const files = filesOf(['a', 'b'], () => `const key = require('../key.js');\n${body}`);
-    const project = mesh.project({ ...files, 'key.js': 'module.exports = process.env.SHOP_API_KEY;' });
+    const project = mesh.project({
+      ...files,
+      'key.js': 'module.exports = process.env.SHOP_API_KEY;',
+    });
     const { split } = await project.compare('node --test', { env: { SHOP_API_KEY: 'sk-1' } });
     expect(split.tests.failures).toMatchObject([1, 2].map(() => ({ name: 'pays', node: 'here' })));
     expect(split.notices.join()).toContain('there skipped tests');
@@ -173,41 +207,61 @@ describe('a suite of `node --test`', { timeout: SPLIT_MS_MAX }, () => {
     expect([split.tests.passed, splitOver(split)]).toEqual([2, BOTH]);
   });
 
-  it.runIf(thorough && tsx !== null)('is counted behind a tsx that only this machine has', async () => {
-    const { split } = await mesh.project(IN_TYPESCRIPT).compare('tsx --test *.test.ts');
-    expect([split.tests.passed, splitOver(split)]).toEqual([2, expect.stringContaining('outside the project')]);
-  });
+  it.runIf(thorough && tsx !== null)(
+    'is counted behind a tsx that only this machine has',
+    async () => {
+      const { split } = await mesh.project(IN_TYPESCRIPT).compare('tsx --test *.test.ts');
+      expect([split.tests.passed, splitOver(split)]).toEqual([
+        2,
+        expect.stringContaining('outside the project'),
+      ]);
+    },
+  );
 });
 
-describe.runIf(thorough && newest !== null)('a suite of the newest `node --test`', { timeout: SPLIT_MS_MAX }, () => {
-  // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
-  beforeAll(() => writeFileSync(join(bareHome(), '.profile'), `PATH="${newest}:$PATH"\n`));
-  const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
-  testEachVersion(mesh);
+describe.runIf(thorough && newest !== null)(
+  'a suite of the newest `node --test`',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
+    beforeAll(() => writeFileSync(join(bareHome(), '.profile'), `PATH="${newest}:$PATH"\n`));
+    const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
+    testEachVersion(mesh);
 
-  it('judges the thresholds of a config file on the whole', async () => {
-    const settings = { test: { 'experimental-test-coverage': true, 'test-coverage-functions': 100 } };
-    const files = { ...COVERING, 'settings.json': JSON.stringify(settings) };
-    const command = 'node --experimental-config-file=settings.json --test';
-    const covered = await mesh.project(files).compare(command);
-    expect([covered.split.code, splitOver(covered.split)]).toEqual([0, BOTH]);
-    const lacking = await mesh
-      .project({ ...files, 'lib.js': `${files['lib.js']}exports.c = () => 3;` })
-      .compare(command);
-    expect([splitOver(lacking.split), failedNames(lacking.split)]).toEqual([BOTH, ['coverage or a reporter']]);
-  });
+    it('judges the thresholds of a config file on the whole', async () => {
+      const settings = {
+        test: { 'experimental-test-coverage': true, 'test-coverage-functions': 100 },
+      };
+      const files = { ...COVERING, 'settings.json': JSON.stringify(settings) };
+      const command = 'node --experimental-config-file=settings.json --test';
+      const covered = await mesh.project(files).compare(command);
+      expect([covered.split.code, splitOver(covered.split)]).toEqual([0, BOTH]);
+      const lacking = await mesh
+        .project({ ...files, 'lib.js': `${files['lib.js']}exports.c = () => 3;` })
+        .compare(command);
+      expect([splitOver(lacking.split), failedNames(lacking.split)]).toEqual([
+        BOTH,
+        ['coverage or a reporter'],
+      ]);
+    });
 
-  it('brings the snapshots of all parts home', async () => {
-    const project = mesh.project(filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`));
-    const { split } = await project.compare('node --test --test-update-snapshots');
-    expect(splitOver(split)).toEqual(BOTH);
-    expect(['a', 'b'].every((name) => existsSync(join(project.root, `test/${name}.test.js.snapshot`)))).toBe(true);
-  });
+    it('brings the snapshots of all parts home', async () => {
+      const project = mesh.project(
+        filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`),
+      );
+      const { split } = await project.compare('node --test --test-update-snapshots');
+      expect(splitOver(split)).toEqual(BOTH);
+      expect(
+        ['a', 'b'].every((name) => existsSync(join(project.root, `test/${name}.test.js.snapshot`))),
+      ).toBe(true);
+    });
 
-  it('is left alone without isolation, so that its global setup runs once', async () => {
-    const setup = "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";
-    const project = mesh.project({ ...PASSING, 'setup.cjs': setup });
-    await project.compare('node --test --test-isolation=none --test-global-setup=./setup.cjs');
-    expect(project.text('setups')).toBe('once');
-  });
-});
+    it('is left alone without isolation, so that its global setup runs once', async () => {
+      const setup =
+        "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";
+      const project = mesh.project({ ...PASSING, 'setup.cjs': setup });
+      await project.compare('node --test --test-isolation=none --test-global-setup=./setup.cjs');
+      expect(project.text('setups')).toBe('once');
+    });
+  },
+);

@@ -23,13 +23,20 @@ const lacksPlaywright = isLacking(
   'Playwright Test',
   isInstalled ? null : 'run `scripts/test --all`, which installs it',
 );
-const lacksChromium = isLacking('chromium', existsSync(CHROMIUM) ? null : 'install the package chromium');
+const lacksChromium = isLacking(
+  'chromium',
+  existsSync(CHROMIUM) ? null : 'install the package chromium',
+);
 
 const mesh = new SplitMesh();
 const IS_THERE = "String(process.env.MESHWORK_HOME).endsWith('/there')";
 
 /** The test `works` calls the hook, and leaves a file in its output folder. */
-const specOf = (name: string, more = '', fixtures = '{}'): string => `const { test, expect } = require('../runner.js');
+const specOf = (
+  name: string,
+  more = '',
+  fixtures = '{}',
+): string => `const { test, expect } = require('../runner.js');
 test('works', async (${fixtures}, info) => {
   require('node:child_process').execFileSync('./hook', ['${name}']);
   require('node:fs').writeFileSync(info.outputPath('left'), '${name}');
@@ -53,95 +60,133 @@ function playwrightProject(files: Files, settings = '', installed = NEWEST): Spl
 }
 
 /** The runner is installed outside of these projects, of which the other node's parts take notice. */
-const noticesOf = ({ notices }: SplitRan): string[] => notices.filter((one) => !one.includes('outside the project'));
+const noticesOf = ({ notices }: SplitRan): string[] =>
+  notices.filter((one) => !one.includes('outside the project'));
 
-describe.runIf(thorough && !lacksPlaywright)('a split run of Playwright Test', { timeout: SPLIT_MS_MAX }, () => {
-  it.each([
-    ['newest', NEWEST],
-    ['oldest', OLDEST],
-  ])(
-    'gives the reporters of the %s version each result once, and keeps the output of all parts',
-    async (_, installed) => {
-      const failing = `test.skip('later', () => {});
+describe.runIf(thorough && !lacksPlaywright)(
+  'a split run of Playwright Test',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    it.each([
+      ['newest', NEWEST],
+      ['oldest', OLDEST],
+    ])(
+      'gives the reporters of the %s version each result once, and keeps the output of all parts',
+      async (_, installed) => {
+        const failing = `test.skip('later', () => {});
 test.describe('a group', () => test('fails (1+1)', async ({}, info) => {
   require('node:fs').writeFileSync(info.outputPath('proof'), '');
   info.attachments.push({ name: 'proof', path: info.outputPath('proof'), contentType: 'image/png' });
   throw new Error('boom <&>');
 }));`;
-      const files = { 'e2e/a.spec.js': specOf('a') + failing, 'e2e/b.spec.js': specOf('b') + failing };
-      const settings = "reporter: [['json', { outputFile: 'all.json' }]]";
-      const project = playwrightProject({ ...files, 'test-results/stale': '' }, settings, installed);
-      const { split } = await project.compare('./playwright test', { differing: /all\.json|last-run|error-context/ });
-      expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 2 } });
-      expect(noticesOf(split)).toEqual([
-        expect.stringContaining('1 file ran here again, since there had failed tests'),
-      ]);
-      expect(JSON.parse(project.text('all.json'))).toMatchObject({ stats: { expected: 2, unexpected: 2, skipped: 2 } });
-      expect(project.text('all.json')).toContain(`${project.root}/test-results/b-a-group-fails-1-1-/proof`);
-      expect(JSON.parse(project.text('test-results/.last-run.json'))).toMatchObject({ failedTests: { length: 2 } });
-      expect(split.stdout).toMatch(/2 failed[^]*2 skipped[^]*2 passed/);
+        const files = {
+          'e2e/a.spec.js': specOf('a') + failing,
+          'e2e/b.spec.js': specOf('b') + failing,
+        };
+        const settings = "reporter: [['json', { outputFile: 'all.json' }]]";
+        const project = playwrightProject(
+          { ...files, 'test-results/stale': '' },
+          settings,
+          installed,
+        );
+        const { split } = await project.compare('./playwright test', {
+          differing: /all\.json|last-run|error-context/,
+        });
+        expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 2, skipped: 2 } });
+        expect(noticesOf(split)).toEqual([
+          expect.stringContaining('1 file ran here again, since there had failed tests'),
+        ]);
+        expect(JSON.parse(project.text('all.json'))).toMatchObject({
+          stats: { expected: 2, unexpected: 2, skipped: 2 },
+        });
+        expect(project.text('all.json')).toContain(
+          `${project.root}/test-results/b-a-group-fails-1-1-/proof`,
+        );
+        expect(JSON.parse(project.text('test-results/.last-run.json'))).toMatchObject({
+          failedTests: { length: 2 },
+        });
+        expect(split.stdout).toMatch(/2 failed[^]*2 skipped[^]*2 passed/);
 
-      const alone = await project.plain(split.tests.failures[0]?.rerun ?? '');
-      expect(alone.stdout.toString()).toMatch(/Running 1 test [^]*boom <&>/);
-    },
-  );
+        const alone = await project.plain(split.tests.failures[0]?.rerun ?? '');
+        expect(alone.stdout.toString()).toMatch(/Running 1 test [^]*boom <&>/);
+      },
+    );
 
-  it('fails if a reporter fails the run although all tests pass', async () => {
-    const reporter = `module.exports = class {
+    it('fails if a reporter fails the run although all tests pass', async () => {
+      const reporter = `module.exports = class {
       tests = 0;
       onTestEnd() { this.tests += 1; }
       onEnd() { return { status: this.tests === 2 ? 'failed' : 'passed' }; }
     };`;
-    const project = playwrightProject({ ...twoSpecs(), 'reporter.js': reporter });
-    const { split } = await project.compare('./playwright test --reporter ./reporter.js');
-    expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 1 } });
-    expect(noticesOf(split)).toEqual([]);
-    expect(nodesOf(split)).toEqual(['here', 'there']);
-  });
-
-  it('keeps what tests write into the output folder by its name, and removes what an earlier run left there', async () => {
-    const saving = "require('node:fs').writeFileSync(`test-results/${info.titlePath[0]}.png`, '');";
-    const files = { ...twoSpecs(saving), 'test-results/earlier/stale': '', 'test-results/stale': '' };
-    const { split } = await playwrightProject(files).compare('./playwright test');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(nodesOf(split)).toEqual(['here', 'there']);
-  });
-
-  it('lets only this machine write a missing snapshot, and fails as the plain run does', async () => {
-    const project = playwrightProject(twoSpecs(`expect(String(${IS_THERE})).toMatchSnapshot();`));
-    const { split } = await project.compare('./playwright test --update-snapshots=missing', {
-      differing: /last-run|error-context/,
+      const project = playwrightProject({ ...twoSpecs(), 'reporter.js': reporter });
+      const { split } = await project.compare('./playwright test --reporter ./reporter.js');
+      expect(split).toMatchObject({ code: 1, tests: { passed: 2, failed: 1 } });
+      expect(noticesOf(split)).toEqual([]);
+      expect(nodesOf(split)).toEqual(['here', 'there']);
     });
-    expect(nodesOf(split)).toEqual(['here', 'there']);
-  });
 
-  it.skipIf(lacksChromium)('leaves out a node that lacks the browser', async () => {
-    const settings = `use: { launchOptions: { executablePath: ${IS_THERE} ? '/no/browser' : '${CHROMIUM}' } }, timeout: 0`;
-    const project = playwrightProject(twoSpecs("await page.setContent('a page');", '{ page }'), settings);
-    const split = await project.split('./playwright test');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
-    expect(noticesOf(split)).toEqual([expect.stringMatching(/^there dropped out.*can't start the browser/)]);
-    expect(project.ran).toEqual(['a here', 'b here']);
-  });
+    it('keeps what tests write into the output folder by its name, and removes what an earlier run left there', async () => {
+      const saving =
+        "require('node:fs').writeFileSync(`test-results/${info.titlePath[0]}.png`, '');";
+      const files = {
+        ...twoSpecs(saving),
+        'test-results/earlier/stale': '',
+        'test-results/stale': '',
+      };
+      const { split } = await playwrightProject(files).compare('./playwright test');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+      expect(nodesOf(split)).toEqual(['here', 'there']);
+    });
 
-  it('starts the web server in only one part at a time on one machine', async () => {
-    const settings = "webServer: [{ command: 'echo ready; sleep 200', wait: { stdout: /ready/ } }]";
-    const split = await playwrightProject(twoSpecs(), settings).split('./playwright test');
-    expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
-    expect(noticesOf(split)).toEqual([expect.stringContaining('webServer')]);
-  });
+    it('lets only this machine write a missing snapshot, and fails as the plain run does', async () => {
+      const project = playwrightProject(twoSpecs(`expect(String(${IS_THERE})).toMatchSnapshot();`));
+      const { split } = await project.compare('./playwright test --update-snapshots=missing', {
+        differing: /last-run|error-context/,
+      });
+      expect(nodesOf(split)).toEqual(['here', 'there']);
+    });
 
-  it.each([
-    ['test.only', { 'e2e/a.spec.js': specOf('a').replace("test('works'", "test.only('works'") }, '', 1],
-    [
-      'depend on each other',
-      {},
-      "projects: [{ name: 'a', testMatch: 'a.*' }, { name: 'b', testMatch: 'b.*', dependencies: ['a'] }]",
-      2,
-    ],
-  ])('runs whole, with counts, for the reason "%s"', async (reason, files, settings, passed) => {
-    const split = await playwrightProject({ ...twoSpecs(), ...files }, settings).split('./playwright test');
-    expect(split).toMatchObject({ code: 0, tests: { passed, failed: 0 } });
-    expect(noticesOf(split)).toEqual([expect.stringContaining(reason)]);
-  });
-});
+    it.skipIf(lacksChromium)('leaves out a node that lacks the browser', async () => {
+      const settings = `use: { launchOptions: { executablePath: ${IS_THERE} ? '/no/browser' : '${CHROMIUM}' } }, timeout: 0`;
+      const project = playwrightProject(
+        twoSpecs("await page.setContent('a page');", '{ page }'),
+        settings,
+      );
+      const split = await project.split('./playwright test');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+      expect(noticesOf(split)).toEqual([
+        expect.stringMatching(/^there dropped out.*can't start the browser/),
+      ]);
+      expect(project.ran).toEqual(['a here', 'b here']);
+    });
+
+    it('starts the web server in only one part at a time on one machine', async () => {
+      const settings =
+        "webServer: [{ command: 'echo ready; sleep 200', wait: { stdout: /ready/ } }]";
+      const split = await playwrightProject(twoSpecs(), settings).split('./playwright test');
+      expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
+      expect(noticesOf(split)).toEqual([expect.stringContaining('webServer')]);
+    });
+
+    it.each([
+      [
+        'test.only',
+        { 'e2e/a.spec.js': specOf('a').replace("test('works'", "test.only('works'") },
+        '',
+        1,
+      ],
+      [
+        'depend on each other',
+        {},
+        "projects: [{ name: 'a', testMatch: 'a.*' }, { name: 'b', testMatch: 'b.*', dependencies: ['a'] }]",
+        2,
+      ],
+    ])('runs whole, with counts, for the reason "%s"', async (reason, files, settings, passed) => {
+      const split = await playwrightProject({ ...twoSpecs(), ...files }, settings).split(
+        './playwright test',
+      );
+      expect(split).toMatchObject({ code: 0, tests: { passed, failed: 0 } });
+      expect(noticesOf(split)).toEqual([expect.stringContaining(reason)]);
+    });
+  },
+);

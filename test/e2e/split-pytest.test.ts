@@ -4,7 +4,13 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
+import {
+  type Files,
+  nodesOf,
+  SPLIT_MS_MAX,
+  SplitMesh,
+  type SplitRan,
+} from '../fixtures/split-mesh.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 const NEWEST = toolFolder('pytest-9');
@@ -14,7 +20,8 @@ const UV = toolFolder('uv');
 const BOTH = ['here', 'there'];
 const FAILING = 'TestWords::test_says[a "b" or c]';
 
-const testOf = (name: string): string => `import os\ndef test_${name}(): assert os.system("./hook ${name}") == 0\n`;
+const testOf = (name: string): string =>
+  `import os\ndef test_${name}(): assert os.system("./hook ${name}") == 0\n`;
 const PAIR: Files = { 'tests/test_a.py': testOf('a'), 'tests/test_b.py': testOf('b') };
 const SUITE: Files = {
   ...PAIR,
@@ -43,7 +50,9 @@ const expectSplit = (split: SplitRan, counts: Partial<SplitRan['tests']>): void 
 };
 
 const expectWhole = (split: SplitRan, why: string, counts: Partial<SplitRan['tests']>): void => {
-  expect(split.notices.filter((notice) => notice.includes('runs whole'))).toEqual([expect.stringContaining(why)]);
+  expect(split.notices.filter((notice) => notice.includes('runs whole'))).toEqual([
+    expect.stringContaining(why),
+  ]);
   expect(split.tests).toMatchObject(counts);
 };
 
@@ -53,44 +62,64 @@ const summariesIn = (output: string): string[] =>
 
 /** What has to hold for the oldest and the newest pytest alike. */
 function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
-  it.runIf(thorough || isInShortRun)('fails as the plain run does, and leaves the same reports', async () => {
-    const project = mesh.project(SUITE);
-    const env = { FAIL: '1' };
-    const { split, plainOutput } = await project.compare('pytest tests --junitxml=all.xml', { env, differing: /xml$/ });
-    expectSplit(split, { passed: 3, failed: 1, skipped: 2, failures: [expect.objectContaining({ name: FAILING })] });
-    expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
-    expect(split.stdout).toContain('boom <&>');
-    expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
-    expect(readJunit(project.text('all.xml'))).toHaveLength(6);
-    expect(Object.keys(JSON.parse(project.text('.pytest_cache/v/cache/lastfailed')) as object)).toEqual([
-      `tests/test_it's.py::${FAILING}`,
-    ]);
-    const again = await project.plain(split.tests.failures[0]?.rerun ?? '', env);
-    expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
-  });
+  it.runIf(thorough || isInShortRun)(
+    'fails as the plain run does, and leaves the same reports',
+    async () => {
+      const project = mesh.project(SUITE);
+      const env = { FAIL: '1' };
+      const { split, plainOutput } = await project.compare('pytest tests --junitxml=all.xml', {
+        env,
+        differing: /xml$/,
+      });
+      expectSplit(split, {
+        passed: 3,
+        failed: 1,
+        skipped: 2,
+        failures: [expect.objectContaining({ name: FAILING })],
+      });
+      expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
+      expect(split.stdout).toContain('boom <&>');
+      expect(project.ran.map((line) => line.split(' ')[0])).toEqual(['a', 'b']);
+      expect(readJunit(project.text('all.xml'))).toHaveLength(6);
+      expect(
+        Object.keys(JSON.parse(project.text('.pytest_cache/v/cache/lastfailed')) as object),
+      ).toEqual([`tests/test_it's.py::${FAILING}`]);
+      const again = await project.plain(split.tests.failures[0]?.rerun ?? '', env);
+      expect(summariesIn(again.stdout.toString())).toEqual(['1 failed']);
+    },
+  );
 
   it.runIf(thorough).each([
     ['reached', '', { passed: 2, failed: 0 }],
     ['missed', 'def three():\n    return 3\n', { passed: 2, failed: 1 }],
   ])('merges the coverage of pytest-cov, whose threshold is %s', async (_, unused, counts) => {
     const project = mesh.project({ ...HALVES, 'lib.py': `${HALVES['lib.py']}${unused}` });
-    const command = 'pytest --cov --cov-branch --cov-fail-under=100 --cov-report=lcov --cov-report=term';
+    const command =
+      'pytest --cov --cov-branch --cov-fail-under=100 --cov-report=lcov --cov-report=term';
     const { split } = await project.compare(command, { differing: /^\.coverage$/ });
     expectSplit(split, counts);
     expect(split.stdout.match(/^TOTAL/gm)).toHaveLength(1);
   });
 
-  it.runIf(thorough)('leaves the data of all parts to the `coverage report` that follows `coverage run`', async () => {
-    const command = 'python3 -m coverage run -m pytest && python3 -m coverage report --fail-under=100 >report.txt';
-    const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
-    expectSplit(split, { passed: 2, failed: 0 });
-  });
+  it.runIf(thorough)(
+    'leaves the data of all parts to the `coverage report` that follows `coverage run`',
+    async () => {
+      const command =
+        'python3 -m coverage run -m pytest && python3 -m coverage report --fail-under=100 >report.txt';
+      const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
+      expectSplit(split, { passed: 2, failed: 0 });
+    },
+  );
 
-  it.runIf(thorough)('counts the tests of a suite that runs whole, and adds nothing to its coverage', async () => {
-    const command = 'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
-    const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
-    expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 1, ['here']]);
-  });
+  it.runIf(thorough)(
+    'counts the tests of a suite that runs whole, and adds nothing to its coverage',
+    async () => {
+      const command =
+        'python3 -m coverage run -m pytest test_one.py && python3 -m coverage report >report.txt';
+      const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
+      expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 1, ['here']]);
+    },
+  );
 
   it.runIf(thorough)('takes its settings from the file that -c names', async () => {
     const project = mesh.project({
@@ -107,149 +136,192 @@ function testAnyVersion(mesh: SplitMesh, isInShortRun: boolean): void {
   });
 }
 
-describe.skipIf(lacks('pytest-cov'))('a split run of the oldest pytest', { timeout: SPLIT_MS_MAX }, () => {
-  testAnyVersion(new SplitMesh({ path: ['/usr/bin'] }), true);
-});
+describe.skipIf(lacks('pytest-cov'))(
+  'a split run of the oldest pytest',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    testAnyVersion(new SplitMesh({ path: ['/usr/bin'] }), true);
+  },
+);
 
-describe.skipIf(!thorough || NEWEST === null)('a split run of the newest pytest', { timeout: SPLIT_MS_MAX }, () => {
-  const version =
-    NEWEST === null ? '' : execFileSync(`${NEWEST}/python`, ['-V'], { encoding: 'utf8' }).replaceAll(/[^\d.]/g, '');
-  const tools = { python: version, python3: version };
-  const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat(), tools });
-  testAnyVersion(mesh, false);
+describe.skipIf(!thorough || NEWEST === null)(
+  'a split run of the newest pytest',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    const version =
+      NEWEST === null
+        ? ''
+        : execFileSync(`${NEWEST}/python`, ['-V'], { encoding: 'utf8' }).replaceAll(/[^\d.]/g, '');
+    const tools = { python: version, python3: version };
+    const mesh = new SplitMesh({ path: [NEWEST ?? [], UV ?? []].flat(), tools });
+    testAnyVersion(mesh, false);
 
-  it('heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {
-    const project = mesh.project({
-      ...Object.fromEntries(Object.entries(HALVES).map(([path, text]) => [`app/${path}`, text])),
-      'pytest.toml': '[pytest]\naddopts = ["--cov=lib", "--cov-fail-under=100"]\n',
-      Makefile: 'check:\n\tcd app && PYTEST_ADDOPTS=--junitxml=all.xml pytest\n\techo linted >lint.txt\n',
+    it('heeds pytest.toml in a parent folder and PYTEST_ADDOPTS, behind make', async () => {
+      const project = mesh.project({
+        ...Object.fromEntries(Object.entries(HALVES).map(([path, text]) => [`app/${path}`, text])),
+        'pytest.toml': '[pytest]\naddopts = ["--cov=lib", "--cov-fail-under=100"]\n',
+        Makefile:
+          'check:\n\tcd app && PYTEST_ADDOPTS=--junitxml=all.xml pytest\n\techo linted >lint.txt\n',
+      });
+      const { split } = await project.compare('make check', { differing: /xml$|\.coverage$/ });
+      expectSplit(split, { passed: 2, failed: 0 });
+      expect(readJunit(project.text('app/all.xml'))).toHaveLength(2);
     });
-    const { split } = await project.compare('make check', { differing: /xml$|\.coverage$/ });
-    expectSplit(split, { passed: 2, failed: 0 });
-    expect(readJunit(project.text('app/all.xml'))).toHaveLength(2);
-  });
 
-  it.each([
-    ['pytest', 'False False'],
-    ['PYTHONPATH=. pytest', 'True False'],
-    ['python -X dev -m pytest', 'True True'],
-  ])('gives the tests of `%s` their import path and options of Python', async (command, expected) => {
-    const test = `import os, sys\ndef test_it(): assert f"{os.getcwd() in sys.path} {sys.flags.dev_mode}" == "${expected}"`;
-    const { split } = await mesh.project({ 'tests/test_a.py': test, 'tests/test_b.py': test }).compare(command);
-    expectSplit(split, { passed: 2, failed: 0 });
-  });
+    it.each([
+      ['pytest', 'False False'],
+      ['PYTHONPATH=. pytest', 'True False'],
+      ['python -X dev -m pytest', 'True True'],
+    ])(
+      'gives the tests of `%s` their import path and options of Python',
+      async (command, expected) => {
+        const test = `import os, sys\ndef test_it(): assert f"{os.getcwd() in sys.path} {sys.flags.dev_mode}" == "${expected}"`;
+        const { split } = await mesh
+          .project({ 'tests/test_a.py': test, 'tests/test_b.py': test })
+          .compare(command);
+        expectSplit(split, { passed: 2, failed: 0 });
+      },
+    );
 
-  it.skipIf(UV === null)('catches the pytest behind `uv run`, even if the command replaces PYTHONPATH', async () => {
-    const { split } = await mesh.project(PAIR).compare('PYTHONPATH=. uv run --offline --no-cache --no-project pytest');
-    expectSplit(split, { passed: 2, failed: 0 });
-  });
+    it.skipIf(UV === null)(
+      'catches the pytest behind `uv run`, even if the command replaces PYTHONPATH',
+      async () => {
+        const { split } = await mesh
+          .project(PAIR)
+          .compare('PYTHONPATH=. uv run --offline --no-cache --no-project pytest');
+        expectSplit(split, { passed: 2, failed: 0 });
+      },
+    );
 
-  it('splits a suite that runs in workers of pytest-xdist, with its coverage', async () => {
-    const command = 'pytest -n 2 --cov=lib --cov-fail-under=100';
-    const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
-    expectSplit(split, { passed: 2, failed: 0 });
-  });
+    it('splits a suite that runs in workers of pytest-xdist, with its coverage', async () => {
+      const command = 'pytest -n 2 --cov=lib --cov-fail-under=100';
+      const { split } = await mesh.project(HALVES).compare(command, { differing: /^\.coverage$/ });
+      expectSplit(split, { passed: 2, failed: 0 });
+    });
 
-  it('counts no test that -x has kept from running as failed', async () => {
-    const first = 'def test_first(): assert False\ndef test_second(): pass';
-    const { split } = await mesh.project({ ...PAIR, 'tests/test_a.py': first }).compare('pytest -x');
-    expectSplit(split, { failed: 1, skipped: 0 });
-  });
+    it('counts no test that -x has kept from running as failed', async () => {
+      const first = 'def test_first(): assert False\ndef test_second(): pass';
+      const { split } = await mesh
+        .project({ ...PAIR, 'tests/test_a.py': first })
+        .compare('pytest -x');
+      expectSplit(split, { failed: 1, skipped: 0 });
+    });
 
-  it('fails by a test that skips itself without a secret, which only this machine has', async () => {
-    const test = 'import pytest, shop\ndef test_it():\n    if not shop.KEY: pytest.skip()\n    assert False';
-    const shop = 'import os\nKEY = os.environ.get("SHOP_API_KEY")';
-    const project = mesh.project({ 'shop.py': shop, 'test_a.py': test, 'test_b.py': test });
-    const { split } = await project.compare('pytest', { env: { SHOP_API_KEY: 'k' } });
-    expectSplit(split, { failed: 2, skipped: 0 });
-  });
+    it('fails by a test that skips itself without a secret, which only this machine has', async () => {
+      const test =
+        'import pytest, shop\ndef test_it():\n    if not shop.KEY: pytest.skip()\n    assert False';
+      const shop = 'import os\nKEY = os.environ.get("SHOP_API_KEY")';
+      const project = mesh.project({ 'shop.py': shop, 'test_a.py': test, 'test_b.py': test });
+      const { split } = await project.compare('pytest', { env: { SHOP_API_KEY: 'k' } });
+      expectSplit(split, { failed: 2, skipped: 0 });
+    });
 
-  it('counts subtests as pytest does', async () => {
-    const test = 'def test_many(subtests):\n    for i in range(3):\n        with subtests.test(i=i): assert i';
-    const { split, plainOutput } = await mesh.project({ ...PAIR, 'tests/test_a.py': test }).compare('pytest');
-    expectSplit(split, { passed: 1, failed: 2 });
-    expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
-  });
+    it('counts subtests as pytest does', async () => {
+      const test =
+        'def test_many(subtests):\n    for i in range(3):\n        with subtests.test(i=i): assert i';
+      const { split, plainOutput } = await mesh
+        .project({ ...PAIR, 'tests/test_a.py': test })
+        .compare('pytest');
+      expectSplit(split, { passed: 1, failed: 2 });
+      expect(summariesIn(split.stdout)).toEqual(summariesIn(plainOutput));
+    });
 
-  it('leaves a pytest alone that a test starts', async () => {
-    const test = 'import os\ndef test_it(): assert os.system("pytest inner/check.py") == 256';
-    const project = mesh.project({ 'test_a.py': test, 'test_b.py': test, 'inner/check.py': 'def test_it(): 1 / 0' });
-    expectSplit((await project.compare('pytest')).split, { passed: 2, failed: 0 });
-    const uncaught = await project.compare('python -c "import pytest; exit(pytest.main([]))"');
-    expect(uncaught.split.notices).toEqual([expect.stringContaining('no runner')]);
-  });
+    it('leaves a pytest alone that a test starts', async () => {
+      const test = 'import os\ndef test_it(): assert os.system("pytest inner/check.py") == 256';
+      const project = mesh.project({
+        'test_a.py': test,
+        'test_b.py': test,
+        'inner/check.py': 'def test_it(): 1 / 0',
+      });
+      expectSplit((await project.compare('pytest')).split, { passed: 2, failed: 0 });
+      const uncaught = await project.compare('python -c "import pytest; exit(pytest.main([]))"');
+      expect(uncaught.split.notices).toEqual([expect.stringContaining('no runner')]);
+    });
 
-  it('simply runs a pytest that loads no plugins by itself', async () => {
-    const { split } = await mesh.project(PAIR).compare('PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 pytest');
-    expect([split.code, split.notices]).toEqual([0, [expect.stringContaining('no runner')]]);
-  });
+    it('simply runs a pytest that loads no plugins by itself', async () => {
+      const { split } = await mesh.project(PAIR).compare('PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 pytest');
+      expect([split.code, split.notices]).toEqual([0, [expect.stringContaining('no runner')]]);
+    });
 
-  it.each([
-    ['against that of the files', 2, 1],
-    ['that happens to be that of the files', 1, 2],
-  ])('runs whole if a plugin gives its tests an order %s', async (_, a, b) => {
-    const marked = (order: number): string => `import pytest\n@pytest.mark.order(${order})\ndef test_it(): pass`;
-    const { split } = await mesh.project({ 'test_a.py': marked(a), 'test_b.py': marked(b) }).compare('pytest');
-    expectWhole(split, 'orders its tests across files', { passed: 2 });
-  });
+    it.each([
+      ['against that of the files', 2, 1],
+      ['that happens to be that of the files', 1, 2],
+    ])('runs whole if a plugin gives its tests an order %s', async (_, a, b) => {
+      const marked = (order: number): string =>
+        `import pytest\n@pytest.mark.order(${order})\ndef test_it(): pass`;
+      const { split } = await mesh
+        .project({ 'test_a.py': marked(a), 'test_b.py': marked(b) })
+        .compare('pytest');
+      expectWhole(split, 'orders its tests across files', { passed: 2 });
+    });
 
-  it.each([
-    ['in any run', 'True'],
-    ['only once tests have run', 'not session.config.option.collectonly'],
-  ])('runs whole if a plugin writes a report of its own %s', async (_, condition) => {
-    const plugin = `def pytest_sessionfinish(session):
+    it.each([
+      ['in any run', 'True'],
+      ['only once tests have run', 'not session.config.option.collectonly'],
+    ])('runs whole if a plugin writes a report of its own %s', async (_, condition) => {
+      const plugin = `def pytest_sessionfinish(session):
     if ${condition}: open("report.txt", "w").write(str(len(session.items)))`;
-    const { split } = await mesh.project({ ...PAIR, 'conftest.py': plugin }).compare('pytest');
-    expectWhole(split, 'changes report.txt', { passed: 2 });
-  });
+      const { split } = await mesh.project({ ...PAIR, 'conftest.py': plugin }).compare('pytest');
+      expectWhole(split, 'changes report.txt', { passed: 2 });
+    });
 
-  it('lets no fixture of a part delete the files that it takes for unused', async () => {
-    const plugin = `import os, pytest
+    it('lets no fixture of a part delete the files that it takes for unused', async () => {
+      const plugin = `import os, pytest
 @pytest.fixture(scope="session", autouse=True)
 def prune(request):
     yield
     for name in set(os.listdir("golden")) - {item.name for item in request.session.items}: os.remove(f"golden/{name}")`;
-    const golden = { 'golden/test_a': 'a', 'golden/test_b': 'b', 'golden/test_gone': 'c' };
-    const { split } = await mesh.project({ ...PAIR, ...golden, 'conftest.py': plugin }).compare('pytest');
-    expectWhole(split, 'changes golden/', { passed: 2 });
-  });
-
-  it('brings home the files that tests write', async () => {
-    const test = 'def test_it(): open(__file__ + ".snap", "w").write("new")';
-    const { split } = await mesh.project({ 'test_a.py': test, 'test_b.py': test }).compare('pytest');
-    expectSplit(split, { passed: 2 });
-  });
-
-  it.each([
-    ["can't be loaded", 'import missing'],
-    ['crashes', 'import os\ndef test_dies(): os.kill(os.getpid(), 9)'],
-  ])('fails with the name of a file that %s', async (_, text) => {
-    const { split } = await mesh.project({ ...PAIR, 'tests/test_z.py': text }).compare('pytest');
-    expect(split.tests.failures).toMatchObject([{ file: 'tests/test_z.py' }]);
-  });
-});
-
-describe.skipIf(!thorough || WITH_SYRUPY === null)('a split run with syrupy', { timeout: SPLIT_MS_MAX }, () => {
-  const mesh = new SplitMesh({ path: [WITH_SYRUPY ?? []].flat() });
-  const test = 'def test_it(snapshot): assert snapshot == 1';
-  const snapshotOf = (value: number): string => `# serializer version: 1\n# name: test_it\n  ${value}\n# ---\n`;
-  const projectWith = (value: number) =>
-    mesh.project({
-      'test_a.py': test,
-      'test_b.py': test,
-      '__snapshots__/test_a.ambr': snapshotOf(value),
-      '__snapshots__/test_b.ambr': snapshotOf(value),
+      const golden = { 'golden/test_a': 'a', 'golden/test_b': 'b', 'golden/test_gone': 'c' };
+      const { split } = await mesh
+        .project({ ...PAIR, ...golden, 'conftest.py': plugin })
+        .compare('pytest');
+      expectWhole(split, 'changes golden/', { passed: 2 });
     });
 
-  it("passes although each part takes the other's snapshots for unused", async () => {
-    const { split } = await projectWith(1).compare('pytest');
-    expect([split.code, split.tests.passed]).toEqual([0, 2]);
-  });
+    it('brings home the files that tests write', async () => {
+      const test = 'def test_it(): open(__file__ + ".snap", "w").write("new")';
+      const { split } = await mesh
+        .project({ 'test_a.py': test, 'test_b.py': test })
+        .compare('pytest');
+      expectSplit(split, { passed: 2 });
+    });
 
-  it('updates the snapshots of all files, and deletes none', async () => {
-    const project = projectWith(0);
-    const { split } = await project.compare('pytest --snapshot-update');
-    expectWhole(split, 'changes __snapshots__/', { passed: 2 });
-    expect(project.text('__snapshots__/test_b.ambr')).toBe(snapshotOf(1));
-  });
-});
+    it.each([
+      ["can't be loaded", 'import missing'],
+      ['crashes', 'import os\ndef test_dies(): os.kill(os.getpid(), 9)'],
+    ])('fails with the name of a file that %s', async (_, text) => {
+      const { split } = await mesh.project({ ...PAIR, 'tests/test_z.py': text }).compare('pytest');
+      expect(split.tests.failures).toMatchObject([{ file: 'tests/test_z.py' }]);
+    });
+  },
+);
+
+describe.skipIf(!thorough || WITH_SYRUPY === null)(
+  'a split run with syrupy',
+  { timeout: SPLIT_MS_MAX },
+  () => {
+    const mesh = new SplitMesh({ path: [WITH_SYRUPY ?? []].flat() });
+    const test = 'def test_it(snapshot): assert snapshot == 1';
+    const snapshotOf = (value: number): string =>
+      `# serializer version: 1\n# name: test_it\n  ${value}\n# ---\n`;
+    const projectWith = (value: number) =>
+      mesh.project({
+        'test_a.py': test,
+        'test_b.py': test,
+        '__snapshots__/test_a.ambr': snapshotOf(value),
+        '__snapshots__/test_b.ambr': snapshotOf(value),
+      });
+
+    it("passes although each part takes the other's snapshots for unused", async () => {
+      const { split } = await projectWith(1).compare('pytest');
+      expect([split.code, split.tests.passed]).toEqual([0, 2]);
+    });
+
+    it('updates the snapshots of all files, and deletes none', async () => {
+      const project = projectWith(0);
+      const { split } = await project.compare('pytest --snapshot-update');
+      expectWhole(split, 'changes __snapshots__/', { passed: 2 });
+      expect(project.text('__snapshots__/test_b.ambr')).toBe(snapshotOf(1));
+    });
+  },
+);

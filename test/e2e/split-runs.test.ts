@@ -7,7 +7,13 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { until } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { thorough } from '../fixtures/soak.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
+import {
+  type Files,
+  nodesOf,
+  SPLIT_MS_MAX,
+  SplitMesh,
+  type SplitProject,
+} from '../fixtures/split-mesh.ts';
 
 const mesh = new SplitMesh();
 const UNITS = ['a', 'b', 'c', 'd'];
@@ -49,11 +55,24 @@ function nodeProject(scripts: Files, more: Files = {}): SplitProject {
 
 describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
   it('runs once and here, with the steps before and after its runner', async () => {
-    const project = nodeProject({ pretest: './hook pre', test: 'node --test && ./hook lint', posttest: './hook post' });
+    const project = nodeProject({
+      pretest: './hook pre',
+      test: 'node --test && ./hook lint',
+      posttest: './hook post',
+    });
     const split = await project.split('npm test', { options: ['--junit', 'out/all.xml'] });
-    expect(split).toMatchObject({ code: 0, success: true, notices: [], tests: { passed: 2, failed: 0 } });
+    expect(split).toMatchObject({
+      code: 0,
+      success: true,
+      notices: [],
+      tests: { passed: 2, failed: 0 },
+    });
     expect(nodesOf(split)).toEqual(['here', 'there']);
-    expect(project.ran.filter((line) => !/^[ab] /.test(line))).toEqual(['lint here', 'post here', 'pre here']);
+    expect(project.ran.filter((line) => !/^[ab] /.test(line))).toEqual([
+      'lint here',
+      'post here',
+      'pre here',
+    ]);
     expect(readJunit(project.text('out/all.xml'))).toHaveLength(2);
   });
 
@@ -69,42 +88,66 @@ describe('the command of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect([split.code, split.tests.passed, nodesOf(split)]).toEqual([0, 2, ['here', 'there']]);
   });
 
-  it.runIf(thorough)('fails with its own exit code if a step after the passing tests fails', async () => {
-    const { split } = await nodeProject({}).compare('node --test && exit 4');
-    expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
-  });
+  it.runIf(thorough)(
+    'fails with its own exit code if a step after the passing tests fails',
+    async () => {
+      const { split } = await nodeProject({}).compare('node --test && exit 4');
+      expect(split).toMatchObject({ code: 4, success: false, tests: { passed: 2, failed: 0 } });
+    },
+  );
 
   it.runIf(thorough)('has a runner that one of its tests starts left alone', async () => {
     const inner = `const { NODE_TEST_CONTEXT, ...env } = process.env;
 require('node:test')('outer', () => void require('node:child_process').execSync('node --test inner.js', { env }));`;
-    const project = nodeProject({}, { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" });
-    expect((await project.split('node --test')).route).toMatch(/^3 files on here and there: 3 passed, 0 failed/);
+    const project = nodeProject(
+      {},
+      { 'c.test.js': inner, 'inner.js': "require('node:test')('inner', () => {});" },
+    );
+    expect((await project.split('node --test')).route).toMatch(
+      /^3 files on here and there: 3 passed, 0 failed/,
+    );
   });
 
   it('has simply run if it starts no runner, and one line says so', async () => {
-    const { code, stdout, stderr } = await mesh.project({}).start(['--split', '--', 'echo whole; exit 3']).done;
+    const { code, stdout, stderr } = await mesh
+      .project({})
+      .start(['--split', '--', 'echo whole; exit 3']).done;
     expect([code, stdout.toString()]).toEqual([3, 'whole\n']);
     expect(stderr.toString()).toMatch(/^meshwork: the suite runs whole: no runner .*\n$/);
   });
 
-  it.runIf(thorough)('runs on the node that was named if it names no runner, and is refused for no node', async () => {
-    const project = mesh.project({});
-    expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({ executed_on: 'there' });
-    expect(await project.split('./hook all', { options: ['--os', 'windows'] })).toMatchObject({ reason: 'refused' });
-    expect(project.ran).toEqual(['all there']);
-  });
+  it.runIf(thorough)(
+    'runs on the node that was named if it names no runner, and is refused for no node',
+    async () => {
+      const project = mesh.project({});
+      expect(await project.split('./hook all', { options: ['--on', 'there'] })).toMatchObject({
+        executed_on: 'there',
+      });
+      expect(await project.split('./hook all', { options: ['--os', 'windows'] })).toMatchObject({
+        reason: 'refused',
+      });
+      expect(project.ran).toEqual(['all there']);
+    },
+  );
 });
 
 describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
   it('follows the output of the parts, each under its node and failures last', async () => {
     const project = ownProject();
-    const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], { FAIL: 'b' }).done;
+    const { code, stdout, stderr } = await project.start(['--split', '--', './test.sh'], {
+      FAIL: 'b',
+    }).done;
     expect(stderr.toString()).toMatch(/^meshwork: \d units? on there:$/m);
     expect(stderr.toString()).toMatch(
       /\nmeshwork: failed on t?here: b: t\n {4}boom\n {4}to run it here: \.\/test\.sh b\nmeshwork: 4 units on here and there: 3 passed, 1 failed, in .* on here alone\)\n$/,
     );
     expect(code).toBe(3);
-    expect(stdout.toString().trim().split('\n').toSorted()).toEqual(['ran a', 'ran b', 'ran c', 'ran d']);
+    expect(stdout.toString().trim().split('\n').toSorted()).toEqual([
+      'ran a',
+      'ran b',
+      'ran c',
+      'ran d',
+    ]);
     expect(stdout.toString()).toMatch(/ran b\n(ran .\n)?$/);
     expect(UNITS.map((unit) => project.text(`${unit}.snap`))).toEqual(Array(4).fill('new\n'));
   });
@@ -115,26 +158,45 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     expect(split.notices.join()).toMatch(/runs whole: a part on t?here ended with exit 9/);
     expect(split).toMatchObject({ code: 0, executed_on: 'here' });
     const again = await project.split('./test.sh', { env: { PICKY: '1' } });
-    expect([again.code, again.parts, again.notices.join()]).toEqual([0, [], expect.stringContaining('until its')]);
-    project.write({ '.meshwork.toml': project.text('.meshwork.toml').replace('cat units', 'sort units') });
+    expect([again.code, again.parts, again.notices.join()]).toEqual([
+      0,
+      [],
+      expect.stringContaining('until its'),
+    ]);
+    project.write({
+      '.meshwork.toml': project.text('.meshwork.toml').replace('cat units', 'sort units'),
+    });
     expect(nodesOf(await project.split('./test.sh'))).toEqual(['here', 'there']);
   });
 
   it('counts no skip of another node, but what that unit does here', async () => {
     const env = { SKIP: '1', SHOP_API_KEY: 'hush', FAIL: 'all' };
     const { split } = await ownProject().compare('./test.sh', { env, differing: REPORT });
-    expect(split).toMatchObject({ code: 3, executed_on: 'here', tests: { passed: 0, failed: 4, skipped: 0 } });
+    expect(split).toMatchObject({
+      code: 3,
+      executed_on: 'here',
+      tests: { passed: 0, failed: 4, skipped: 0 },
+    });
     expect(split.notices.join()).toMatch(/units? ran here again, since there skipped tests/);
   });
 
-  it.runIf(thorough)('names only the node that ran the suite if it holds a lock, or is known to be short', async () => {
-    const project = ownProject();
-    const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
-    expect([locked.executed_on, locked.notices.join()]).toEqual(['here', expect.stringContaining('holds a lock')]);
-    const short = await project.split('./test.sh');
-    expect([short.parts?.length, short.notices.join()]).toEqual([1, expect.stringContaining('too short')]);
-    expect(short.route).toMatch(/^4 units on t?here: 4 passed/);
-  });
+  it.runIf(thorough)(
+    'names only the node that ran the suite if it holds a lock, or is known to be short',
+    async () => {
+      const project = ownProject();
+      const locked = await project.split('./test.sh', { options: ['--lock', 'db'] });
+      expect([locked.executed_on, locked.notices.join()]).toEqual([
+        'here',
+        expect.stringContaining('holds a lock'),
+      ]);
+      const short = await project.split('./test.sh');
+      expect([short.parts?.length, short.notices.join()]).toEqual([
+        1,
+        expect.stringContaining('too short'),
+      ]);
+      expect(short.route).toMatch(/^4 units on t?here: 4 passed/);
+    },
+  );
 
   it.runIf(thorough)('counts the units of a node that dies, which run elsewhere', async () => {
     const project = ownProject();
@@ -157,12 +219,25 @@ describe('the verdict of a split run', { timeout: SPLIT_MS_MAX }, () => {
     const mcp = await McpSession.start(mesh.node('here').home, root);
     onTestFinished(() => mcp.close());
     const asked = { command: './test.sh', split: true, cwd: root, env: { FAIL: 'b' } };
-    const tests = { passed: 3, failed: 1, failures: [{ file: 'b', message: 'boom', rerun: './test.sh b' }] };
+    const tests = {
+      passed: 3,
+      failed: 1,
+      failures: [{ file: 'b', message: 'boom', rerun: './test.sh b' }],
+    };
     const waited = await mcp.call('cluster_bash', { ...asked, wait_s: 200 });
-    expect(waited.document).toMatchObject({ return_code: 3, tests, stdout: expect.stringContaining('ran a') });
-    const job = String((await mcp.call('cluster_bash', { ...asked, wait_s: 0 })).document['job_id']);
+    expect(waited.document).toMatchObject({
+      return_code: 3,
+      tests,
+      stdout: expect.stringContaining('ran a'),
+    });
+    const job = String(
+      (await mcp.call('cluster_bash', { ...asked, wait_s: 0 })).document['job_id'],
+    );
     expect((await mesh.node('here').run(['wait', job])).code).toBe(3);
-    expect((await mcp.call('job_output', { job_id: job })).document).toMatchObject({ return_code: 3, tests });
+    expect((await mcp.call('job_output', { job_id: job })).document).toMatchObject({
+      return_code: 3,
+      tests,
+    });
   });
 });
 
@@ -175,50 +250,73 @@ describe('a split run that is cut short', { timeout: SPLIT_MS_MAX }, () => {
   it.each([
     ['SIGINT', 130],
     ['SIGTERM', 143],
-  ] as const)('ends all parts at %s, and says that it was cancelled and not that it failed', async (signal, code) => {
-    const project = ownProject();
-    const history = commandHistory(homeAt(mesh.node('here').home), project.root, './test.sh');
-    await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
-    project.hold();
-    const running = project.start(['--split', '--junit', 'all.xml', '--', './test.sh']);
-    await project.untilRunsThere();
-    running.child.kill(signal);
-    const ended = await running.done;
-    expect([ended.code, await runsThere()]).toEqual([code, false]);
-    expect(ended.stderr.toString()).toMatch(/: \d passed, 0 failed, the rest cancelled, in [^(]*\n$/);
-    expect(ended.stderr.toString()).not.toContain('to run it here');
-    expect(readJunit(project.text('all.xml')).at(-1)).toMatchObject({ name: './test.sh', status: 'failed' });
-    expect((await history.read()).alone_ms).toBe(40_000);
-  });
+  ] as const)(
+    'ends all parts at %s, and says that it was cancelled and not that it failed',
+    async (signal, code) => {
+      const project = ownProject();
+      const history = commandHistory(homeAt(mesh.node('here').home), project.root, './test.sh');
+      await history.write({ alone_ms: 40_000, costs_ms: [], was_hinted: true });
+      project.hold();
+      const running = project.start(['--split', '--junit', 'all.xml', '--', './test.sh']);
+      await project.untilRunsThere();
+      running.child.kill(signal);
+      const ended = await running.done;
+      expect([ended.code, await runsThere()]).toEqual([code, false]);
+      expect(ended.stderr.toString()).toMatch(
+        /: \d passed, 0 failed, the rest cancelled, in [^(]*\n$/,
+      );
+      expect(ended.stderr.toString()).not.toContain('to run it here');
+      expect(readJunit(project.text('all.xml')).at(-1)).toMatchObject({
+        name: './test.sh',
+        status: 'failed',
+      });
+      expect((await history.read()).alone_ms).toBe(40_000);
+    },
+  );
 
-  it.runIf(thorough)('does not blame an unknown runner if it is cancelled before its runner starts', async () => {
-    const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
-    const running = project.start(['--split', '--', 'npm test']);
-    await until('pretest runs', () => project.ran.length > 0);
-    running.child.kill('SIGTERM');
-    const { code, stderr } = await running.done;
-    expect([code, stderr.toString()]).toEqual([143, expect.not.stringContaining('no runner')]);
-  });
+  it.runIf(thorough)(
+    'does not blame an unknown runner if it is cancelled before its runner starts',
+    async () => {
+      const project = nodeProject({ pretest: './hook pre && sleep 200', test: 'node --test' });
+      const running = project.start(['--split', '--', 'npm test']);
+      await until('pretest runs', () => project.ran.length > 0);
+      running.child.kill('SIGTERM');
+      const { code, stderr } = await running.done;
+      expect([code, stderr.toString()]).toEqual([143, expect.not.stringContaining('no runner')]);
+    },
+  );
 
   it.runIf(thorough)('ends all parts at its time limit', async () => {
     const project = nodeProject({ test: 'node --test' });
     project.hold();
-    expect(await project.split('npm test', { options: ['--timeout', '4s'] })).toMatchObject({ code: 124 });
+    expect(await project.split('npm test', { options: ['--timeout', '4s'] })).toMatchObject({
+      code: 124,
+    });
     await until('no part runs any more', async () => !(await runsThere()));
   });
 });
 
-it('a long suite gets one hint, and is split unasked under [split] auto', { timeout: SPLIT_MS_MAX }, async () => {
-  const project = nodeProject({ test: 'node --test', build: 'tsc' });
-  const offer = (line: string) => {
-    const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
-    return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
-  };
-  expect((await offer('npm test')).hint).toMatch(/run --split .*-- 'npm test'/);
-  expect([(await offer('npm test')).hint, (await offer('npm run build')).hint]).toEqual([null, null]);
-  const history = { alone_ms: 40_000, costs_ms: [], was_hinted: true };
-  await commandHistory(homeAt(mesh.node('here').home), project.root, 'npm test').write(history);
-  project.write({ '.meshwork.toml': '[split]\nauto = true\n' });
-  const { code, stderr } = await project.start(['--auto', '--shim', '--', 'npm', 'test']).done;
-  expect([code, stderr.toString()]).toEqual([0, expect.stringContaining('2 files on here and there: 2 passed')]);
-});
+it(
+  'a long suite gets one hint, and is split unasked under [split] auto',
+  { timeout: SPLIT_MS_MAX },
+  async () => {
+    const project = nodeProject({ test: 'node --test', build: 'tsc' });
+    const offer = (line: string) => {
+      const spec = lineSpec(line, { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
+      return mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
+    };
+    expect((await offer('npm test')).hint).toMatch(/run --split .*-- 'npm test'/);
+    expect([(await offer('npm test')).hint, (await offer('npm run build')).hint]).toEqual([
+      null,
+      null,
+    ]);
+    const history = { alone_ms: 40_000, costs_ms: [], was_hinted: true };
+    await commandHistory(homeAt(mesh.node('here').home), project.root, 'npm test').write(history);
+    project.write({ '.meshwork.toml': '[split]\nauto = true\n' });
+    const { code, stderr } = await project.start(['--auto', '--shim', '--', 'npm', 'test']).done;
+    expect([code, stderr.toString()]).toEqual([
+      0,
+      expect.stringContaining('2 files on here and there: 2 passed'),
+    ]);
+  },
+);

@@ -6,7 +6,13 @@ import { describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
-import { type Files, nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';
+import {
+  type Files,
+  nodesOf,
+  SPLIT_MS_MAX,
+  SplitMesh,
+  type SplitProject,
+} from '../fixtures/split-mesh.ts';
 
 const TOOLS = process.env['TEST_TOOLS'] ?? '';
 const OWN_VITEST = resolve('node_modules/vitest/vitest.mjs');
@@ -17,9 +23,13 @@ const BOTH = ['here', 'there'];
 const FAILING = `says "no" & 'never' (1)`;
 const LONG = { timeout: SPLIT_MS_MAX };
 
-const installedVitest = (major: number): string => join(TOOLS, `vitest-${major}/node_modules/vitest/vitest.mjs`);
+const installedVitest = (major: number): string =>
+  join(TOOLS, `vitest-${major}/node_modules/vitest/vitest.mjs`);
 const lacksVitest = (major: number): boolean =>
-  isLacking(`vitest-${major}`, existsSync(installedVitest(major)) ? null : 'run `scripts/test --all`');
+  isLacking(
+    `vitest-${major}`,
+    existsSync(installedVitest(major)) ? null : 'run `scripts/test --all`',
+  );
 
 const env = { NO_COLOR: '1' };
 const mesh = new SplitMesh({ path: PNPM === null ? [] : [PNPM], env });
@@ -27,7 +37,8 @@ const mesh = new SplitMesh({ path: PNPM === null ? [] : [PNPM], env });
 /** A test that notes where it ran. */
 const noting = (name: string): string =>
   `test('works', () => { require('node:child_process').execFileSync('./hook', [${JSON.stringify(name)}]); });\n`;
-const configOf = (test: object): string => `export default ${JSON.stringify({ test: { globals: true, ...test } })};`;
+const configOf = (test: object): string =>
+  `export default ${JSON.stringify({ test: { globals: true, ...test } })};`;
 
 function projectOf(files: Files, { on = mesh, vitest = OWN_VITEST } = {}): SplitProject {
   return on.project({
@@ -40,7 +51,8 @@ function projectOf(files: Files, { on = mesh, vitest = OWN_VITEST } = {}): Split
   });
 }
 
-const namesThatRan = (project: SplitProject): string[] => project.ran.map((line) => line.replace(/ \w+$/, ''));
+const namesThatRan = (project: SplitProject): string[] =>
+  project.ran.map((line) => line.replace(/ \w+$/, ''));
 
 /** `a.test.js` is a part of the name `data.test.js`, and vitest's own filters match substrings. */
 const SUITE = {
@@ -59,7 +71,8 @@ const HALVES = {
   'only.js': 'export const only = () => 1;\n',
   'one.test.js':
     "import { only } from './only.js';\nonly();\nimport { one } from './lib.js';\ntest('t', () => expect(one()).toMatchSnapshot());",
-  'two.test.js': "import { two } from './lib.js';\ntest('t', () => expect(two()).toMatchSnapshot());",
+  'two.test.js':
+    "import { two } from './lib.js';\ntest('t', () => expect(two()).toMatchSnapshot());",
   'vitest.config.js': configOf({
     coverage: { include: ['lib.js', 'only.js'], reporter: ['text'], thresholds: { 100: true } },
   }),
@@ -67,15 +80,25 @@ const HALVES = {
 
 async function expectFailureToBeNamed(project: SplitProject): Promise<void> {
   const { split } = await project.compare('npm test', { env: { FAIL: '1' } });
-  const failure = { file: "it's here.test.js", name: `outer ${FAILING}`, message: expect.stringContaining('boom <&>') };
-  expect(split).toMatchObject({ code: 1, tests: { passed: 4, failed: 1, skipped: 1, failures: [failure] } });
+  const failure = {
+    file: "it's here.test.js",
+    name: `outer ${FAILING}`,
+    message: expect.stringContaining('boom <&>'),
+  };
+  expect(split).toMatchObject({
+    code: 1,
+    tests: { passed: 4, failed: 1, skipped: 1, failures: [failure] },
+  });
   expect([nodesOf(split), split.notices]).toEqual([BOTH, []]);
   expect(split.changes.conflicts).toEqual([]);
   expect(namesThatRan(project)).toEqual(['a', 'data', 'quoted']);
   expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  1 failed | 4 passed | 1 todo (6)']);
 
   const alone = await project.plain(split.tests.failures[0]?.rerun ?? '', { FAIL: '1' });
-  expect([alone.code, alone.stdout.toString()]).toEqual([1, expect.stringMatching(/Tests +1 failed \| \d skipped/)]);
+  expect([alone.code, alone.stdout.toString()]).toEqual([
+    1,
+    expect.stringMatching(/Tests +1 failed \| \d skipped/),
+  ]);
 }
 
 async function expectCoverageToBeMerged(project: SplitProject): Promise<void> {
@@ -90,12 +113,21 @@ describe('a split suite of vitest', LONG, () => {
     await expectFailureToBeNamed(projectOf(SUITE));
   });
 
-  it.runIf(thorough)('merges coverage, judges its thresholds on the whole, and brings snapshots home', async () => {
-    await expectCoverageToBeMerged(projectOf(HALVES));
-    const uncovered = projectOf({ ...HALVES, 'lib.js': `${HALVES['lib.js']}export function three() {}\n` });
-    const split = await uncovered.split('npm test -- --coverage -u');
-    expect(split).toMatchObject({ code: 1, tests: { passed: 2, failures: [{ name: 'coverage' }] } });
-  });
+  it.runIf(thorough)(
+    'merges coverage, judges its thresholds on the whole, and brings snapshots home',
+    async () => {
+      await expectCoverageToBeMerged(projectOf(HALVES));
+      const uncovered = projectOf({
+        ...HALVES,
+        'lib.js': `${HALVES['lib.js']}export function three() {}\n`,
+      });
+      const split = await uncovered.split('npm test -- --coverage -u');
+      expect(split).toMatchObject({
+        code: 1,
+        tests: { passed: 2, failures: [{ name: 'coverage' }] },
+      });
+    },
+  );
 
   it.runIf(thorough)(
     'feeds the reporters of the config file once, and ends with the exit code that one sets',
@@ -111,10 +143,16 @@ describe('a split suite of vitest', LONG, () => {
         }),
       });
       const { split } = await project.compare('npm test', { differing: /^out\// });
-      expect(split).toMatchObject({ code: 7, tests: { passed: 5, failures: [{ name: 'reporters' }] } });
+      expect(split).toMatchObject({
+        code: 7,
+        tests: { passed: 5, failures: [{ name: 'reporters' }] },
+      });
       expect([nodesOf(split), split.stdout?.match(/saw \d+/g)]).toEqual([BOTH, ['saw 3']]);
       expect(project.text('out/junit.xml').match(/<testcase /g)).toHaveLength(6);
-      expect(JSON.parse(project.text('out/all.json'))).toMatchObject({ numPassedTests: 5, numTodoTests: 1 });
+      expect(JSON.parse(project.text('out/all.json'))).toMatchObject({
+        numPassedTests: 5,
+        numTodoTests: 1,
+      });
     },
   );
 
@@ -131,16 +169,23 @@ describe('a split suite of vitest', LONG, () => {
         'c.test.js': `test('works', () => {});`,
         'd.test.js': `test('works', () => {});`,
       });
-      const { split } = await project.compare('npm test', { env: { SHOP_API_KEY: 'sk-0123456789abcdef' } });
+      const { split } = await project.compare('npm test', {
+        env: { SHOP_API_KEY: 'sk-0123456789abcdef' },
+      });
       expect(split.tests).toMatchObject({ passed: 2, failed: 2, skipped: 0 });
-      expect(split.notices).toContainEqual(expect.stringContaining('ran here again, since there skipped tests'));
+      expect(split.notices).toContainEqual(
+        expect.stringContaining('ran here again, since there skipped tests'),
+      );
       expect(split.stdout?.match(/Tests .*/g)).toEqual(['Tests  2 failed | 2 passed (4)']);
     },
   );
 
   it.runIf(thorough)('runs no file again for the tests that -t skips', async () => {
     const other = "test('other', () => {});";
-    const project = projectOf({ 'a.test.js': noting('a') + other, 'b.test.js': noting('b') + other });
+    const project = projectOf({
+      'a.test.js': noting('a') + other,
+      'b.test.js': noting('b') + other,
+    });
     const split = await project.split('npx vitest -t works');
     expect(split).toMatchObject({ code: 0, notices: [], tests: { passed: 2, skipped: 2 } });
     expect([nodesOf(split), namesThatRan(project)]).toEqual([BOTH, ['a', 'b']]);
@@ -148,7 +193,9 @@ describe('a split suite of vitest', LONG, () => {
 
   it.runIf(thorough)('counts no file as failed that --bail kept from running', async () => {
     const test = "test('fails', () => { throw new Error('boom'); });\ntest('next', () => {});";
-    const project = projectOf(Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])));
+    const project = projectOf(
+      Object.fromEntries(['a', 'b', 'c', 'd', 'e', 'f'].map((at) => [`${at}.test.js`, test])),
+    );
     const split = await project.split('npx vitest run --bail 1 --maxWorkers 1');
     expect(split).toMatchObject({ code: 1, notices: [], tests: { passed: 0, failed: 2 } });
     expect(split.tests.failures.map(({ name }) => name)).toEqual(['fails', 'fails']);
@@ -156,42 +203,52 @@ describe('a split suite of vitest', LONG, () => {
 
   it.runIf(thorough)('passes with --changed if nothing has changed', async () => {
     const project = projectOf(SUITE);
-    await project.plain('git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all');
+    await project.plain(
+      'git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm all',
+    );
     const { split } = await project.compare('npx vitest run --changed');
     expect(split).toMatchObject({ code: 0, tests: { passed: 0, failed: 0 } });
     expect(split.notices).toEqual(['the suite runs whole: its runner lists no file']);
   });
 
-  it.runIf(thorough)('runs a file in each of its projects, and names the project of a failure', async () => {
-    const inProject = (name: string) => ({ test: { name, globals: true, env: { PROJECT: name } } });
-    const project = projectOf({
-      'vitest.config.js': configOf({ projects: [inProject('old'), inProject('new')] }),
-      'one/index.test.js': "test('t', () => expect(process.env.PROJECT).toBe('new'));",
-      'two/index.test.js': "import './missing.js';",
-      'three/index.test.js':
-        "describe('s', () => { afterAll(() => { throw new Error('late'); }); test('t', () => {}); });",
-    });
-    const split = await project.split('npm test');
-    expect([split.code, nodesOf(split)]).toEqual([1, BOTH]);
-    expect(split.tests).toMatchObject({ passed: 3, failed: 5 });
-    expect(split.tests.failures.map(({ rerun }) => rerun)).toEqual(
-      expect.arrayContaining([
-        "npx vitest run one/index.test.js --project=old -t '^t$'",
-        'npx vitest run two/index.test.js --project=new',
-        "npx vitest run three/index.test.js --project=new -t '^s '",
-      ]),
-    );
-  });
+  it.runIf(thorough)(
+    'runs a file in each of its projects, and names the project of a failure',
+    async () => {
+      const inProject = (name: string) => ({
+        test: { name, globals: true, env: { PROJECT: name } },
+      });
+      const project = projectOf({
+        'vitest.config.js': configOf({ projects: [inProject('old'), inProject('new')] }),
+        'one/index.test.js': "test('t', () => expect(process.env.PROJECT).toBe('new'));",
+        'two/index.test.js': "import './missing.js';",
+        'three/index.test.js':
+          "describe('s', () => { afterAll(() => { throw new Error('late'); }); test('t', () => {}); });",
+      });
+      const split = await project.split('npm test');
+      expect([split.code, nodesOf(split)]).toEqual([1, BOTH]);
+      expect(split.tests).toMatchObject({ passed: 3, failed: 5 });
+      expect(split.tests.failures.map(({ rerun }) => rerun)).toEqual(
+        expect.arrayContaining([
+          "npx vitest run one/index.test.js --project=old -t '^t$'",
+          'npx vitest run two/index.test.js --project=new',
+          "npx vitest run three/index.test.js --project=new -t '^s '",
+        ]),
+      );
+    },
+  );
 
   it.runIf(thorough)(
     'runs whole if a test throws after its end, and keeps files together that may not overlap',
     async () => {
-      const late = "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
+      const late =
+        "test('t', async () => { Promise.reject(new Error('late')); await new Promise(setImmediate); });";
       const project = projectOf({ 'a.test.js': late, 'b.test.js': noting('b') });
       const split = await project.split('npm test');
       expect(split).toMatchObject({ code: 1, tests: { passed: 2 } });
       expect(split.notices).toEqual([expect.stringContaining('although none of its tests failed')]);
-      const serial = await project.split('npm test -- --no-file-parallelism --dangerouslyIgnoreUnhandledErrors');
+      const serial = await project.split(
+        'npm test -- --no-file-parallelism --dangerouslyIgnoreUnhandledErrors',
+      );
       expect(serial).toMatchObject({ code: 0, tests: { passed: 2 } });
       expect(serial.notices).toEqual([expect.stringContaining("its files can't run apart")]);
     },
@@ -201,7 +258,10 @@ describe('a split suite of vitest', LONG, () => {
     'sums up the suites of a monorepo behind `%s` in one last line',
     async (command) => {
       const packageOf = (name: string): Files => ({
-        [`packages/${name}/package.json`]: JSON.stringify({ name, scripts: { test: 'vitest run --globals' } }),
+        [`packages/${name}/package.json`]: JSON.stringify({
+          name,
+          scripts: { test: 'vitest run --globals' },
+        }),
         [`packages/${name}/a.test.js`]: "test('t', () => {});",
         [`packages/${name}/b.test.js`]: "test('t', () => {});",
       });
@@ -214,7 +274,9 @@ describe('a split suite of vitest', LONG, () => {
       const { code, stderr } = await project.start(['--split', '--', command]).done;
       expect([code, stderr.toString().trim().split('\n').at(-1)]).toEqual([
         0,
-        expect.stringMatching(/^meshwork: 2 suites with 4 files on here and there: 4 passed, 0 failed, in /),
+        expect.stringMatching(
+          /^meshwork: 2 suites with 4 files on here and there: 4 passed, 0 failed, in /,
+        ),
       ]);
     },
   );
@@ -223,7 +285,8 @@ describe('a split suite of vitest', LONG, () => {
 describe.runIf(thorough && !lacksVitest(2))('a split suite of vitest 2', LONG, () => {
   const vitest = installedVitest(2);
 
-  it('names a failure with a line that runs it alone', () => expectFailureToBeNamed(projectOf(SUITE, { vitest })));
+  it('names a failure with a line that runs it alone', () =>
+    expectFailureToBeNamed(projectOf(SUITE, { vitest })));
 
   it('merges coverage', () => expectCoverageToBeMerged(projectOf(HALVES, { vitest })));
 });
@@ -232,11 +295,15 @@ describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest
   const node = execFileSync(join(NEWEST_NODE ?? '', 'node'), ['-p', 'process.versions.node'])
     .toString()
     .trim();
-  const newest = { on: new SplitMesh({ path: [NEWEST_NODE ?? ''], tools: { node }, env }), vitest: installedVitest(5) };
+  const newest = {
+    on: new SplitMesh({ path: [NEWEST_NODE ?? ''], tools: { node }, env }),
+    vitest: installedVitest(5),
+  };
   const ignoring = { '.gitignore': 'coverage\nnode_modules/.*\n!node_modules/.bin\n' };
 
   it('names a failure with a line that runs it alone, and its caches cause no conflict', () =>
     expectFailureToBeNamed(projectOf({ ...SUITE, ...ignoring }, newest)));
 
-  it('merges coverage', () => expectCoverageToBeMerged(projectOf({ ...HALVES, ...ignoring }, newest)));
+  it('merges coverage', () =>
+    expectCoverageToBeMerged(projectOf({ ...HALVES, ...ignoring }, newest)));
 });

@@ -26,7 +26,9 @@ beforeAll(async () => {
     env: { origin: { PATH }, peer: { PATH }, musl: { PATH } },
     launcherOf: (root) => {
       const script = `mkdir -p ${root}/work; mount -t tmpfs tmpfs ${root}/work; exec "$@"`;
-      return { peer: ['unshare', '--mount', '--propagation', 'private', 'sh', '-ec', script, 'sh'] };
+      return {
+        peer: ['unshare', '--mount', '--propagation', 'private', 'sh', '-ec', script, 'sh'],
+      };
     },
   });
 });
@@ -40,13 +42,16 @@ function here(cwd: string, line: string): string {
 
 async function run(cwd: string, line: string, node: string | null = 'peer'): Promise<RunObject> {
   const words = ['run', '--json', ...(node === null ? [] : ['--on', node]), '--', line];
-  return JSON.parse((await mesh.node('origin').run(words, { cwd, env: { PATH } })).stdout.toString()) as RunObject;
+  return JSON.parse(
+    (await mesh.node('origin').run(words, { cwd, env: { PATH } })).stdout.toString(),
+  ) as RunObject;
 }
 
 const PRINTS = `node -p "require('dep')"`;
 const ELF = '\u007FELF\u0002\u0001\u0001';
 const json = (value: object): string => JSON.stringify(value);
-const prepared = ({ notices }: RunObject): readonly string[] => notices.filter((one) => one.includes('prepared'));
+const prepared = ({ notices }: RunObject): readonly string[] =>
+  notices.filter((one) => one.includes('prepared'));
 
 function project(name: string, files: Readonly<Record<string, string>>): string {
   const root = join(mesh.folder(name), 'app');
@@ -57,10 +62,19 @@ function project(name: string, files: Readonly<Record<string, string>>): string 
 }
 
 /** A project whose package `dep` comes from a tarball. That stays here if its name is `here.tgz`. */
-function installed(name: string, install: string, more: Record<string, string> = {}, tarball = 'here.tgz'): string {
+function installed(
+  name: string,
+  install: string,
+  more: Record<string, string> = {},
+  tarball = 'here.tgz',
+): string {
   const root = project(name, {
     '.npmrc': 'offline=true\naudit=false\nfund=false\nupdate-notifier=false\n',
-    'package.json': json({ name, scripts: { test: PRINTS }, dependencies: { dep: `file:${tarball}` } }),
+    'package.json': json({
+      name,
+      scripts: { test: PRINTS },
+      dependencies: { dep: `file:${tarball}` },
+    }),
     '.meshworkignore': 'here.tgz\n',
     '../package/package.json': json({ name: 'dep', version: '1.0.0' }),
     '../package/index.js': 'module.exports = "published";\n',
@@ -77,12 +91,20 @@ describe.runIf(thorough)('node_modules', () => {
       '.npmrc': '//registry.invalid/:_authToken=${NPM_TOKEN}\naudit=false\noffline=true\n',
     });
     const first = await run(root, 'npm test', null);
-    expect(first).toMatchObject({ executed_on: 'peer', stdout: expect.stringContaining('published'), notices: [] });
+    expect(first).toMatchObject({
+      executed_on: 'peer',
+      stdout: expect.stringContaining('published'),
+      notices: [],
+    });
     here(root, `echo 'module.exports = "patched";' >> node_modules/dep/index.js`);
-    const generate = 'mkdir node_modules/.gen; echo 1 > node_modules/.gen/a.js; echo 2 >> node_modules/dep/notes.log';
+    const generate =
+      'mkdir node_modules/.gen; echo 1 > node_modules/.gen/a.js; echo 2 >> node_modules/dep/notes.log';
     const second = await run(root, `${PRINTS}; ${generate}`);
     expect(second).toMatchObject({ stdout: 'patched\n', notices: [] });
-    expect(second.changes?.returned).toEqual(['node_modules/.gen/a.js', 'node_modules/dep/notes.log']);
+    expect(second.changes?.returned).toEqual([
+      'node_modules/.gen/a.js',
+      'node_modules/dep/notes.log',
+    ]);
     here(root, 'echo 3 > node_modules/.gen/a.js; rm -r node_modules/dep');
     expect((await run(root, 'cat node_modules/.gen/a.js; ls node_modules')).stdout).toBe('3\n');
     here(root, 'rm -r node_modules');
@@ -90,16 +112,28 @@ describe.runIf(thorough)('node_modules', () => {
   });
 
   it('is whole without a lockfile, whatever its files are called, and keeps what a person put at its top', async () => {
-    const inside = ['.env', 'test/key.pem', '.turbo/a', 'dist/a.js', 'CMakeCache.txt', '.vscode/settings.json'];
+    const inside = [
+      '.env',
+      'test/key.pem',
+      '.turbo/a',
+      'dist/a.js',
+      'CMakeCache.txt',
+      '.vscode/settings.json',
+    ];
     const files = [...inside.map((path) => `dep/${path}`), '.env', '.vite/a', 'private/a'];
     const root = project('names', {
       '.meshworkignore': 'dist/\nnode_modules/private\n',
       ...Object.fromEntries(files.map((path) => [`node_modules/${path}`, 'x'])),
     });
-    here(root, 'mkdir node_modules/dep/node_gyp_bins; ln -s ~/python3 node_modules/dep/node_gyp_bins/python3');
+    here(
+      root,
+      'mkdir node_modules/dep/node_gyp_bins; ln -s ~/python3 node_modules/dep/node_gyp_bins/python3',
+    );
     const ran = await run(root, 'make -v > /dev/null; find node_modules -type f', null);
     expect(ran.executed_on).toBe('peer');
-    expect(ran.stdout.trim().split('\n').sort()).toEqual(inside.map((path) => `node_modules/dep/${path}`).sort());
+    expect(ran.stdout.trim().split('\n').sort()).toEqual(
+      inside.map((path) => `node_modules/dep/${path}`).sort(),
+    );
   });
 
   it('comes home from an install there as one change, and `undo` brings back what that removed', async () => {
@@ -131,7 +165,10 @@ describe.runIf(thorough)('node_modules', () => {
     expect((await run(root, 'npm test', null)).notices).toEqual([]);
     expect((await run(root, 'npm test && false', null)).notices).toEqual(told);
     const named = await run(root, PRINTS);
-    expect(named).toMatchObject({ return_code: 1, notices: [expect.stringContaining('node_modules/dep is not sent')] });
+    expect(named).toMatchObject({
+      return_code: 1,
+      notices: [expect.stringContaining('node_modules/dep is not sent')],
+    });
   });
 
   it('is made by the recipe for another C library only while it holds machine code, and the two never mix', async () => {
@@ -140,61 +177,87 @@ describe.runIf(thorough)('node_modules', () => {
     writeTree(root, { 'node_modules/dep/addon.node': ELF });
     expect((await run(root, 'ls node_modules/dep')).stdout).toContain('addon.node');
     const remade = await run(root, 'ls node_modules/dep; touch node_modules/there', 'musl');
-    expect([prepared(remade).length, remade.stdout]).toEqual([1, expect.not.stringContaining('addon.node')]);
+    expect([prepared(remade).length, remade.stdout]).toEqual([
+      1,
+      expect.not.stringContaining('addon.node'),
+    ]);
     here(root, 'rm node_modules/dep/addon.node');
-    expect(await run(root, 'ls node_modules', 'musl')).toMatchObject({ stdout: 'dep\n', notices: [] });
+    expect(await run(root, 'ls node_modules', 'musl')).toMatchObject({
+      stdout: 'dep\n',
+      notices: [],
+    });
     expect(existsSync(join(root, 'node_modules/there'))).toBe(false);
   });
 
-  it.skipIf(pnpm === null)('of a pnpm workspace goes with its links, and no round writes into the store', async () => {
-    const root = installed(
-      'pnpm',
-      'pnpm install --package-import-method hardlink; ln node_modules/dep/*.* ../package/store',
-      {
-        '../package/store/.keep': '',
-        'pnpm-workspace.yaml': 'packages: [lib, web]\n',
-        'lib/package.json': json({ name: 'lib', version: '1.0.0' }),
-        'lib/index.js': 'module.exports = require("dep");\n',
-        '.meshworkignore': '',
-        'web/package.json': json({
-          name: 'web',
-          scripts: { test: `node -p "require('lib')"` },
-          dependencies: { lib: 'workspace:*' },
-        }),
-      },
-    );
-    const stored = (): unknown[] =>
-      ['index.js', 'notes.log', 'package.json'].map((name) => {
-        const { size, mtimeMs, mode } = statSync(join(root, '../package/store', name));
-        return [size, mtimeMs, mode];
+  it.skipIf(pnpm === null)(
+    'of a pnpm workspace goes with its links, and no round writes into the store',
+    async () => {
+      const root = installed(
+        'pnpm',
+        'pnpm install --package-import-method hardlink; ln node_modules/dep/*.* ../package/store',
+        {
+          '../package/store/.keep': '',
+          'pnpm-workspace.yaml': 'packages: [lib, web]\n',
+          'lib/package.json': json({ name: 'lib', version: '1.0.0' }),
+          'lib/index.js': 'module.exports = require("dep");\n',
+          '.meshworkignore': '',
+          'web/package.json': json({
+            name: 'web',
+            scripts: { test: `node -p "require('lib')"` },
+            dependencies: { lib: 'workspace:*' },
+          }),
+        },
+      );
+      const stored = (): unknown[] =>
+        ['index.js', 'notes.log', 'package.json'].map((name) => {
+          const { size, mtimeMs, mode } = statSync(join(root, '../package/store', name));
+          return [size, mtimeMs, mode];
+        });
+      const before = stored();
+      const tested = await run(root, 'pnpm --filter web test', null);
+      expect(tested).toMatchObject({
+        executed_on: 'peer',
+        stdout: expect.stringContaining('published'),
+        notices: [],
       });
-    const before = stored();
-    const tested = await run(root, 'pnpm --filter web test', null);
-    expect(tested).toMatchObject({ executed_on: 'peer', stdout: expect.stringContaining('published'), notices: [] });
-    await run(
-      root,
-      'cd node_modules/dep; echo "module.exports = 8" > index.js; echo two >> notes.log; touch package.json',
-    );
-    expect([here(root, `${PRINTS}; cat node_modules/dep/notes.log`), stored()]).toEqual(['8\none\ntwo\n', before]);
-    const again = await run(root, 'pnpm install --frozen-lockfile');
-    expect([again.return_code, existsSync(join(root, '.pnpm-store'))]).toEqual([0, false]);
-  });
+      await run(
+        root,
+        'cd node_modules/dep; echo "module.exports = 8" > index.js; echo two >> notes.log; touch package.json',
+      );
+      expect([here(root, `${PRINTS}; cat node_modules/dep/notes.log`), stored()]).toEqual([
+        '8\none\ntwo\n',
+        before,
+      ]);
+      const again = await run(root, 'pnpm install --frozen-lockfile');
+      expect([again.return_code, existsSync(join(root, '.pnpm-store'))]).toEqual([0, false]);
+    },
+  );
 });
 
 describe.skipIf(!thorough || python === null)('a virtual environment', () => {
   const SITE = 'echo .venv/lib/*/site-packages';
 
   it('goes with what was installed by hand, unless Python imports from another folder', async () => {
-    const root = project('venv', { '.gitignore': '.venv\n', 'src/own.py': 'WORD = "own"\n', '../lib/other.py': '' });
+    const root = project('venv', {
+      '.gitignore': '.venv\n',
+      'src/own.py': 'WORD = "own"\n',
+      '../lib/other.py': '',
+    });
     here(root, `python3 -m venv --without-pip .venv; echo $PWD/src > $(${SITE})/own.pth`);
     const line = 'make -v > /dev/null; .venv/bin/python -B -c "import own; print(own.WORD)"';
-    expect(await run(root, line, null)).toMatchObject({ executed_on: 'peer', stdout: 'own\n', notices: [] });
+    expect(await run(root, line, null)).toMatchObject({
+      executed_on: 'peer',
+      stdout: 'own\n',
+      notices: [],
+    });
     here(root, `realpath ../lib > $(${SITE})/other.pth`);
     expect(await run(root, line, null)).toMatchObject({
       executed_on: 'origin',
       route: expect.stringContaining('other.pth'),
     });
-    expect((await run(root, line)).notices).toEqual([expect.stringContaining('/venv/lib is not sent')]);
+    expect((await run(root, line)).notices).toEqual([
+      expect.stringContaining('/venv/lib is not sent'),
+    ]);
   });
 
   it('stays on the node where a command made it, and a notice says so once', async () => {
@@ -221,9 +284,11 @@ describe.skipIf(!thorough || python === null)('a virtual environment', () => {
     });
   });
 
-  it.skipIf(uv === null)('of uv has its extras, and is built again only if it would be here', async () => {
-    const root = project('uv', {
-      'pyproject.toml': `[project]
+  it.skipIf(uv === null)(
+    'of uv has its extras, and is built again only if it would be here',
+    async () => {
+      const root = project('uv', {
+        'pyproject.toml': `[project]
 name = "app"
 version = "1"
 requires-python = ">=3.8"
@@ -235,18 +300,24 @@ build-backend = "uv_build"
 offline = true
 sources = { extra = { path = "extra" } }
 `,
-      'src/app/__init__.py': '',
-      'extra/pyproject.toml':
-        '[project]\nname = "extra"\nversion = "1"\n[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n',
-      'extra/src/extra/__init__.py': 'WORD = "extra"\n',
-    });
-    here(root, 'uv sync --all-extras');
-    const ran = await run(root, 'uv run python -B -c "import app, extra; print(extra.WORD)"');
-    expect(ran).toMatchObject({ stdout: 'extra\n', stderr: '', notices: [], changes: { returned: [] } });
-    here(root, `echo '[project.scripts]\nsay = "sys:exit"' >> pyproject.toml`);
-    expect(await run(root, 'uv run say')).toMatchObject({
-      return_code: 0,
-      stderr: expect.stringContaining('Built app'),
-    });
-  });
+        'src/app/__init__.py': '',
+        'extra/pyproject.toml':
+          '[project]\nname = "extra"\nversion = "1"\n[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n',
+        'extra/src/extra/__init__.py': 'WORD = "extra"\n',
+      });
+      here(root, 'uv sync --all-extras');
+      const ran = await run(root, 'uv run python -B -c "import app, extra; print(extra.WORD)"');
+      expect(ran).toMatchObject({
+        stdout: 'extra\n',
+        stderr: '',
+        notices: [],
+        changes: { returned: [] },
+      });
+      here(root, `echo '[project.scripts]\nsay = "sys:exit"' >> pyproject.toml`);
+      expect(await run(root, 'uv run say')).toMatchObject({
+        return_code: 0,
+        stderr: expect.stringContaining('Built app'),
+      });
+    },
+  );
 });

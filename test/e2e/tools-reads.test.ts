@@ -24,7 +24,11 @@ beforeAll(async () => {
     launcherOf: (root) => {
       homes = { here: join(root, 'me'), peer: join(root, 'other') };
       for (const home of Object.values(homes)) mkdirSync(home, { recursive: true });
-      const launcher = (name: 'here' | 'peer'): string[] => ['env', `HOME=${homes[name]}`, `PATH=${PATH}`];
+      const launcher = (name: 'here' | 'peer'): string[] => [
+        'env',
+        `HOME=${homes[name]}`,
+        `PATH=${PATH}`,
+      ];
       return { here: launcher('here'), peer: launcher('peer') };
     },
     // Automatic routing takes the peer wherever it can.
@@ -47,11 +51,19 @@ const shell = (cwd: string, line: string): string =>
 function project(files: Files): string {
   const base = folder();
   writeTree(base, { 'app/.gitignore': 'target\n', ...files });
-  shell(join(base, 'app'), 'git init -q; git config user.name a; git config user.email a@example.test');
+  shell(
+    join(base, 'app'),
+    'git init -q; git config user.name a; git config user.email a@example.test',
+  );
   return join(base, 'app');
 }
 
-async function run(cwd: string, line: string, flags: readonly string[] = [], env: Files = {}): Promise<RunObject> {
+async function run(
+  cwd: string,
+  line: string,
+  flags: readonly string[] = [],
+  env: Files = {},
+): Promise<RunObject> {
   const ran = await mesh
     .node('here')
     .run(['run', '--json', ...flags, '--', line], { cwd, env: { ...envHere(), ...env } });
@@ -59,7 +71,8 @@ async function run(cwd: string, line: string, flags: readonly string[] = [], env
 }
 
 const ON_PEER = ['--on', 'peer'];
-const noticeWith = (text: string): unknown => expect.arrayContaining([expect.stringContaining(text)]);
+const noticeWith = (text: string): unknown =>
+  expect.arrayContaining([expect.stringContaining(text)]);
 const ranOn = (node: string, stdout: string, route = ''): object => ({
   executed_on: node,
   stdout: expect.stringContaining(stdout),
@@ -75,7 +88,11 @@ const FLAGS = { '.cargo/config.toml': '[build]\nrustflags = ["--cfg", "flag"]\n'
 it.skipIf(!thorough || cargo === null)(
   'keeps cargo with the rustflags above its project, also behind make',
   async () => {
-    const cwd = project({ ...CRATE, ...FLAGS, 'app/Makefile': 'all:\n\tcargo run -q\nother:\n\techo other\n' });
+    const cwd = project({
+      ...CRATE,
+      ...FLAGS,
+      'app/Makefile': 'all:\n\tcargo run -q\nother:\n\techo other\n',
+    });
     const reason = 'cargo reads ../.cargo/config.toml, outside the project';
     expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag true', reason));
     expect(await run(cwd, 'make')).toMatchObject(ranOn('here', 'flag true', reason));
@@ -84,48 +101,79 @@ it.skipIf(!thorough || cargo === null)(
   },
 );
 
-it.skipIf(!thorough || cargo === null)("lets cargo go only to a node with the user's rustflags", async () => {
-  const cwd = project(CRATE);
-  const reason = 'has other settings than yours in ~/.cargo/config.toml (build.rustflags)';
-  writeTree(homes.here, { '.cargo/config.toml': '[net]\noffline = true\n' });
-  expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag false'));
-  writeTree(homes.peer, FLAGS);
-  expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag false', reason));
-  const told = noticeWith(`peer ${reason}: make that file alike`);
-  expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual(told);
-  expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual([]);
-  expect((await run(cwd, 'cargo -V && false', ON_PEER)).notices).toEqual(told);
-  writeTree(homes.here, { '.cargo/config.toml': "build.rustflags = ['--cfg', 'flag'] # the same in other words" });
-  expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag true'));
-});
+it.skipIf(!thorough || cargo === null)(
+  "lets cargo go only to a node with the user's rustflags",
+  async () => {
+    const cwd = project(CRATE);
+    const reason = 'has other settings than yours in ~/.cargo/config.toml (build.rustflags)';
+    writeTree(homes.here, { '.cargo/config.toml': '[net]\noffline = true\n' });
+    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag false'));
+    writeTree(homes.peer, FLAGS);
+    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('here', 'flag false', reason));
+    const told = noticeWith(`peer ${reason}: make that file alike`);
+    expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual(told);
+    expect((await run(cwd, 'cargo -V', ON_PEER)).notices).toEqual([]);
+    expect((await run(cwd, 'cargo -V && false', ON_PEER)).notices).toEqual(told);
+    writeTree(homes.here, {
+      '.cargo/config.toml': "build.rustflags = ['--cfg', 'flag'] # the same in other words",
+    });
+    expect(await run(cwd, 'cargo run -q')).toMatchObject(ranOn('peer', 'flag true'));
+  },
+);
 
-it.skipIf(!thorough || go === null)('keeps go with what `go env -w` has set, and with a go.work above', async () => {
-  const cwd = project({ 'app/go.mod': 'module a\n' });
-  shell(cwd, 'go env -w GOPROXY=off');
-  expect(await run(cwd, 'go list -m')).toMatchObject(ranOn('peer', 'a'));
-  shell(cwd, 'go env -w GOFLAGS=-tags=mine');
-  expect(await run(cwd, 'go env GOFLAGS')).toMatchObject(ranOn('here', '-tags=mine', '~/.config/go/env (GOFLAGS)'));
-  expect(await mesh.node('here').must(['explain', '--', 'go test'], { cwd, env: envHere() })).toContain('(GOFLAGS)');
-  shell(cwd, 'go env -u GOFLAGS; cd ..; go work init app');
-  expect(await run(cwd, 'go env GOWORK')).toMatchObject(ranOn('here', 'go.work', 'go reads ../go.work'));
-});
+it.skipIf(!thorough || go === null)(
+  'keeps go with what `go env -w` has set, and with a go.work above',
+  async () => {
+    const cwd = project({ 'app/go.mod': 'module a\n' });
+    shell(cwd, 'go env -w GOPROXY=off');
+    expect(await run(cwd, 'go list -m')).toMatchObject(ranOn('peer', 'a'));
+    shell(cwd, 'go env -w GOFLAGS=-tags=mine');
+    expect(await run(cwd, 'go env GOFLAGS')).toMatchObject(
+      ranOn('here', '-tags=mine', '~/.config/go/env (GOFLAGS)'),
+    );
+    expect(
+      await mesh.node('here').must(['explain', '--', 'go test'], { cwd, env: envHere() }),
+    ).toContain('(GOFLAGS)');
+    shell(cwd, 'go env -u GOFLAGS; cd ..; go work init app');
+    expect(await run(cwd, 'go env GOWORK')).toMatchObject(
+      ranOn('here', 'go.work', 'go reads ../go.work'),
+    );
+  },
+);
 
-it.runIf(thorough)('lets npm go only to a node with the settings that may change its result', async () => {
-  const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
-  const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
-  writeTree(homes.here, { '.npmrc': 'ignore-scripts=true\nfund=false\n' });
-  expect(await run(cwd, 'npm test')).toMatchObject(ranOn('here', '\nalone', '~/.npmrc (ignore-scripts)'));
-  writeTree(homes.peer, { '.npmrc': 'ignore-scripts = true\n//registry.invalid/:_authToken=a\n' });
-  expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
-});
+it.runIf(thorough)(
+  'lets npm go only to a node with the settings that may change its result',
+  async () => {
+    const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
+    const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
+    writeTree(homes.here, { '.npmrc': 'ignore-scripts=true\nfund=false\n' });
+    expect(await run(cwd, 'npm test')).toMatchObject(
+      ranOn('here', '\nalone', '~/.npmrc (ignore-scripts)'),
+    );
+    writeTree(homes.peer, {
+      '.npmrc': 'ignore-scripts = true\n//registry.invalid/:_authToken=a\n',
+    });
+    expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
+  },
+);
 
 it.each(
   someOf(
     [
       ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
-      ['make wheel', '.config/pip/pip.conf', '[wheel]\nno-deps = true', 'pip/pip.conf (wheel.no-deps)'],
+      [
+        'make wheel',
+        '.config/pip/pip.conf',
+        '[wheel]\nno-deps = true',
+        'pip/pip.conf (wheel.no-deps)',
+      ],
       ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
-      ['cargo build', '.cargo/config.toml', '[build]\nwarnings = "deny"', 'config.toml (build.warnings)'],
+      [
+        'cargo build',
+        '.cargo/config.toml',
+        '[build]\nwarnings = "deny"',
+        'config.toml (build.warnings)',
+      ],
     ],
     1,
   ),
@@ -136,29 +184,43 @@ it.each(
   expect(explained.stdout.toString()).toContain(reason);
 });
 
-it.skipIf(!thorough || mvn === null)('keeps Maven with a snapshot that is installed here', async () => {
-  const named = '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
-  const pom = (inner: string): string => `<project><modelVersion>4.0.0</modelVersion>${inner}</project>`;
-  const installed = '.m2/repository/org/x/up/1-SNAPSHOT/up-1-SNAPSHOT.pom';
-  writeTree(homes.here, { [installed]: pom(`${named}<packaging>pom</packaging>`) });
-  const cwd = project({ 'app/pom.xml': pom(`<parent>${named}</parent><artifactId>a</artifactId>`) });
-  const reason = 'mvn needs org.x:up:1-SNAPSHOT as it is installed in';
-  expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(ranOn('here', 'BUILD SUCCESS', reason));
-});
+it.skipIf(!thorough || mvn === null)(
+  'keeps Maven with a snapshot that is installed here',
+  async () => {
+    const named =
+      '<groupId>org.x</groupId><artifactId>up</artifactId><version>1-SNAPSHOT</version>';
+    const pom = (inner: string): string =>
+      `<project><modelVersion>4.0.0</modelVersion>${inner}</project>`;
+    const installed = '.m2/repository/org/x/up/1-SNAPSHOT/up-1-SNAPSHOT.pom';
+    writeTree(homes.here, { [installed]: pom(`${named}<packaging>pom</packaging>`) });
+    const cwd = project({
+      'app/pom.xml': pom(`<parent>${named}</parent><artifactId>a</artifactId>`),
+    });
+    const reason = 'mvn needs org.x:up:1-SNAPSHOT as it is installed in';
+    expect(await run(cwd, 'mvn -o -B validate')).toMatchObject(
+      ranOn('here', 'BUILD SUCCESS', reason),
+    );
+  },
+);
 
 it.skipIf(!thorough || lfs === null)(
   'keeps a checkout of git-lfs here, and loses no file to a node that tries one',
   async () => {
     const old = 'git checkout HEAD~1 -- a.bin';
     const cwd = project({ 'app/Makefile': `old:\n\t${old}\n` });
-    const commit = (text: string): string => `echo ${text} | tee a.bin b.bin c.bin; git add .; git commit -qm ${text}`;
+    const commit = (text: string): string =>
+      `echo ${text} | tee a.bin b.bin c.bin; git add .; git commit -qm ${text}`;
     shell(cwd, `git lfs install; git lfs track '*.bin'; ${commit('one')}; ${commit('two')}`);
     const content = (): string => readFileSync(join(cwd, 'a.bin'), 'utf8');
     // Without the filter git writes a pointer. With it, git removes the file and then fails.
     for (const settings of ['', readFileSync(join(homes.here, '.gitconfig'), 'utf8')]) {
       writeTree(homes.peer, { '.gitconfig': settings });
       const ran = await run(cwd, 'make old', ON_PEER);
-      expect([content(), ran.changes?.held_back, ran.notices]).toEqual(['two\n', ['a.bin'], noticeWith('.git/lfs')]);
+      expect([content(), ran.changes?.held_back, ran.notices]).toEqual([
+        'two\n',
+        ['a.bin'],
+        noticeWith('.git/lfs'),
+      ]);
       shell(cwd, 'git reset -q');
     }
     const meant = await run(cwd, 'rm b.bin; mv c.bin d.bin; seq 46 > a.bin', ON_PEER);
@@ -169,7 +231,10 @@ it.skipIf(!thorough || lfs === null)(
 );
 
 it.runIf(thorough)('keeps a command with a git dependency by ssh where the agent is', async () => {
-  const manifest = { scripts: { test: 'echo ok' }, dependencies: { x: 'git+ssh://git@example.test/x.git' } };
+  const manifest = {
+    scripts: { test: 'echo ok' },
+    dependencies: { x: 'git+ssh://git@example.test/x.git' },
+  };
   const cwd = project({ 'app/package.json': JSON.stringify(manifest) });
   const agent = { SSH_AUTH_SOCK: join(homes.here, 'agent') };
   expect(await run(cwd, 'npm test', [], agent)).toMatchObject(ranOn('here', 'ok', 'ssh agent'));
@@ -198,13 +263,18 @@ it('gives a command the Node.js that fits from the nvm of its node, and else say
   const nvm = (node: 'here' | 'peer', version: string): string =>
     install(node, `.nvm/versions/node/v${version}/bin/node`, version);
   const env = { PATH: `${nvm('here', '98.1.0')}:${PATH}` };
-  expect(await run(cwd, 'make', [], env)).toMatchObject(ranOn('here', 'v98.1.0', 'instead of 98.1.0'));
+  expect(await run(cwd, 'make', [], env)).toMatchObject(
+    ranOn('here', 'v98.1.0', 'instead of 98.1.0'),
+  );
   const told = `peer runs node ${process.versions.node}, but here is 98.1.0 and the project pins 98: no version manager`;
   expect((await run(cwd, 'node -v', ON_PEER, env)).notices).toEqual(noticeWith(told));
   for (const version of ['99.0.0', '98.9.0', '98.10.0']) nvm('peer', version);
   await whenOffered('node@98.10.0');
   const fitting = { ...ranOn('peer', 'v98.10.0 of peer'), notices: [] };
-  expect(await run(cwd, 'node -v', [], env)).toMatchObject({ ...fitting, tools: { node: { there: '98.10.0' } } });
+  expect(await run(cwd, 'node -v', [], env)).toMatchObject({
+    ...fitting,
+    tools: { node: { there: '98.10.0' } },
+  });
   expect(await run(cwd, 'make', [], env)).toMatchObject(fitting);
   expect(await run(cwd, 'N=$(echo node); $N -v', ON_PEER, env)).toMatchObject(fitting);
   const switched = { PATH: `${nvm('here', '99.0.0')}:${PATH}` };
@@ -221,13 +291,28 @@ it('gives a command the Node.js that fits from the nvm of its node, and else say
 
 it('lets a node run a command with the version that this machine has, although the project pins a third', async () => {
   const cwd = project({ 'app/.nvmrc': '95\n' });
-  expect(await run(cwd, 'node -v')).toMatchObject({ ...ranOn('peer', process.version), notices: [] });
+  expect(await run(cwd, 'node -v')).toMatchObject({
+    ...ranOn('peer', process.version),
+    notices: [],
+  });
 });
 
 const MANAGED = [
   ['python3', '.pyenv/versions/3.98.1/bin', '3.98.1', 'python', { 'app/.python-version': '3.98' }],
-  ['node', '.local/share/mise/installs/node/97.0.1/bin', '97.0.1', 'node', { 'app/mise.toml': '[tools]\nnode = "97"' }],
-  ['node', '.asdf/installs/nodejs/96.0.1/bin', '96.0.1', 'node', { 'app/.tool-versions': 'nodejs 96.0.1' }],
+  [
+    'node',
+    '.local/share/mise/installs/node/97.0.1/bin',
+    '97.0.1',
+    'node',
+    { 'app/mise.toml': '[tools]\nnode = "97"' },
+  ],
+  [
+    'node',
+    '.asdf/installs/nodejs/96.0.1/bin',
+    '96.0.1',
+    'node',
+    { 'app/.tool-versions': 'nodejs 96.0.1' },
+  ],
   ['rustc', '.rustup/toolchains/beta-x86_64-unknown-linux-gnu/bin', '1.998.0', 'rustc', {}],
 ] as const;
 
@@ -236,6 +321,8 @@ it.runIf(thorough)('does the same with pyenv, mise, asdf and rustup', async () =
   for (const [tool, , version, family, files] of MANAGED) {
     await whenOffered(`${family}@${version}`);
     const env = { PATH: `${install('here', `${version}/${tool}`, version)}:${PATH}` };
-    expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(ranOn('peer', `v${version} of peer`));
+    expect(await run(project(files), `${tool} -V`, [], env)).toMatchObject(
+      ranOn('peer', `v${version} of peer`),
+    );
   }
 });

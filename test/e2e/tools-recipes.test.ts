@@ -44,7 +44,11 @@ beforeAll(async () => {
       peer: { tools, arch, labels: { usual: 'yes' } },
       strict: { tools, arch },
     },
-    env: { origin: homeOf('origin', PATH), peer: homeOf('peer', PATH), strict: homeOf('strict', WITH_NPM_12.PATH) },
+    env: {
+      origin: homeOf('origin', PATH),
+      peer: homeOf('peer', PATH),
+      strict: homeOf('strict', WITH_NPM_12.PATH),
+    },
   });
 });
 
@@ -94,36 +98,53 @@ const ofNode = (manifest: object, settings = ''): Env => ({
 });
 
 describe('npm', () => {
-  it.runIf(thorough)('installs again with a patch that was edited and applied here, and not before', async () => {
-    const scripts = { postinstall: 'cp patches/dep.patch node_modules/dep/index.js' };
-    const files = { ...ofNode({ dependencies: { dep: '1' }, scripts }), 'patches/dep.patch': 'module.exports = 1' };
-    const root = await project('patched', files, 'npm install');
-    expect(await run(root, printing('dep'))).toMatchObject(there('1\n'));
-    writeTree(root, { 'patches/dep.patch': 'module.exports = 2' });
-    expect(await run(root, printing('dep'))).toMatchObject({ ...there('1\n'), notices: [] });
-    await here(root, 'npm ci');
-    expect(await run(root, printing('dep'))).toMatchObject(there('2\n'));
-  });
+  it.runIf(thorough)(
+    'installs again with a patch that was edited and applied here, and not before',
+    async () => {
+      const scripts = { postinstall: 'cp patches/dep.patch node_modules/dep/index.js' };
+      const files = {
+        ...ofNode({ dependencies: { dep: '1' }, scripts }),
+        'patches/dep.patch': 'module.exports = 1',
+      };
+      const root = await project('patched', files, 'npm install');
+      expect(await run(root, printing('dep'))).toMatchObject(there('1\n'));
+      writeTree(root, { 'patches/dep.patch': 'module.exports = 2' });
+      expect(await run(root, printing('dep'))).toMatchObject({ ...there('1\n'), notices: [] });
+      await here(root, 'npm ci');
+      expect(await run(root, printing('dep'))).toMatchObject(there('2\n'));
+    },
+  );
 
   it.runIf(thorough)(
     'keeps commands here that would miss what was generated here, and installs only once for that',
     async () => {
       const log = join(scratch, 'installs');
       const scripts = { postinstall: `echo "$HOME" >> ${log}` };
-      const root = await project('generated', ofNode({ dependencies: { dep: '1' }, scripts }), 'npm install');
-      const generate = 'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
+      const root = await project(
+        'generated',
+        ofNode({ dependencies: { dep: '1' }, scripts }),
+        'npm install',
+      );
+      const generate =
+        'mkdir -p node_modules/.client && echo "module.exports = 7" > node_modules/.client/index.js';
       await here(root, generate);
       const difference = 'node_modules/.client is generated here and missing there';
-      const stays = { executed_on: 'origin', stdout: '7\n', route: expect.stringContaining(difference) };
+      const stays = {
+        executed_on: 'origin',
+        stdout: '7\n',
+        route: expect.stringContaining(difference),
+      };
       expect(await run(root, printing('.client'))).toMatchObject(stays);
-      expect(await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root })).toContain(
-        difference,
-      );
+      expect(
+        await mesh.node('origin').must(['explain', ...ANYWHERE, '--', 'perl -e 0'], { cwd: root }),
+      ).toContain(difference);
       expect(await run(root, printing('.client'))).toMatchObject(stays);
 
       const named = await run(root, generate, ON_PEER);
       expect(told(named)).toContain(difference);
-      expect(told(named)).toContain('the command changed dependencies on peer (node_modules/.client)');
+      expect(told(named)).toContain(
+        'the command changed dependencies on peer (node_modules/.client)',
+      );
       expect(await run(root, printing('.client'))).toMatchObject({ ...there('7\n'), notices: [] });
       expect(readFileSync(log, 'utf8').match(/peer/g)).toHaveLength(1);
     },
@@ -133,7 +154,11 @@ describe('npm', () => {
     'says how versions and links differ, and takes packages of one platform for no difference',
     async () => {
       const manifest = { dependencies: { dep: '*' }, optionalDependencies: { 'for-aix': '1' } };
-      const files = { ...ofNode(manifest), 'own/package.json': '{"name":"dep","version":"2.0.0"}', 'own/index.js': '' };
+      const files = {
+        ...ofNode(manifest),
+        'own/package.json': '{"name":"dep","version":"2.0.0"}',
+        'own/index.js': '',
+      };
       const root = await project('versions', files, 'npm install --os aix');
       expect(existsSync(join(root, 'node_modules/spare'))).toBe(true);
       expect(await run(root, printing('dep'))).toMatchObject(there('dep-2.0.0\n'));
@@ -154,7 +179,11 @@ describe('npm', () => {
       scripts: { postinstall: 'echo made > a.txt; rm -f b.txt; sleep 1' },
     };
     const edit = 'echo mine | tee a.txt b.txt node_modules/dep/index.js node_modules/own.js';
-    const root = await project('forced', ofNode(manifest), `npm install && ${edit} && git add -f node_modules/[do]*`);
+    const root = await project(
+      'forced',
+      ofNode(manifest),
+      `npm install && ${edit} && git add -f node_modules/[do]*`,
+    );
     const files = ['a.txt', 'b.txt', 'node_modules/dep/index.js', 'node_modules/own.js'];
     const line = `cat ${files.join(' ')}`;
     const answers = [
@@ -167,17 +196,27 @@ describe('npm', () => {
     expect(readFileSync(join(root, 'node_modules/own.js'), 'utf8')).toBe('theirs\n');
   });
 
-  it.runIf(thorough)('names the variable that a failed install did not get, and works with it', async () => {
-    const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
-    const env = { DEPLOY_KEY: REGISTRY_TOKEN, ANOTHER_SECRET: 'not for npm' };
-    const root = await project('token', ofNode({ dependencies: { 'private-dep': '1' } }, settings), 'npm install', env);
-    const { error } = await run(root, 'perl -e 0', ON_PEER, env);
-    expect(error?.message).toMatch(
-      /DEPLOY_KEY was not sent: `meshwork secrets send DEPLOY_KEY.*`--env DEPLOY_KEY`.*E401/s,
-    );
-    await mesh.node('origin').must(['secrets', 'send', 'DEPLOY_KEY'], { cwd: root, env });
-    expect(await run(root, printing('private-dep'), ON_PEER, env)).toMatchObject(there('private-dep-1.0.0\n'));
-  });
+  it.runIf(thorough)(
+    'names the variable that a failed install did not get, and works with it',
+    async () => {
+      const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
+      const env = { DEPLOY_KEY: REGISTRY_TOKEN, ANOTHER_SECRET: 'not for npm' };
+      const root = await project(
+        'token',
+        ofNode({ dependencies: { 'private-dep': '1' } }, settings),
+        'npm install',
+        env,
+      );
+      const { error } = await run(root, 'perl -e 0', ON_PEER, env);
+      expect(error?.message).toMatch(
+        /DEPLOY_KEY was not sent: `meshwork secrets send DEPLOY_KEY.*`--env DEPLOY_KEY`.*E401/s,
+      );
+      await mesh.node('origin').must(['secrets', 'send', 'DEPLOY_KEY'], { cwd: root, env });
+      expect(await run(root, printing('private-dep'), ON_PEER, env)).toMatchObject(
+        there('private-dep-1.0.0\n'),
+      );
+    },
+  );
 });
 
 describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
@@ -193,13 +232,26 @@ describe.skipIf(!thorough || npm12 === null)('install scripts', () => {
     const root = await project('scripts', ofNode({ dependencies }), 'npm install --ignore-scripts');
     expect(await builtOn(root, 'strict')).toBe('');
     await here(root, 'npm rebuild');
-    expect(await builtOn(root, 'strict')).toBe('node_modules/native/built.txt\nnode_modules/unasked/built.txt\n');
+    expect(await builtOn(root, 'strict')).toBe(
+      'node_modules/native/built.txt\nnode_modules/unasked/built.txt\n',
+    );
   });
 
   it('that npm 12 skipped here do not run under an older npm', async () => {
-    const manifest = { dependencies, allowScripts: { native: true }, scripts: { postinstall: 'touch own.txt' } };
-    const root = await project('approved', ofNode(manifest), 'npm install && rm own.txt', WITH_NPM_12);
-    expect(await builtOn(root, 'peer', WITH_NPM_12)).toBe('node_modules/native/built.txt\nown.txt\n');
+    const manifest = {
+      dependencies,
+      allowScripts: { native: true },
+      scripts: { postinstall: 'touch own.txt' },
+    };
+    const root = await project(
+      'approved',
+      ofNode(manifest),
+      'npm install && rm own.txt',
+      WITH_NPM_12,
+    );
+    expect(await builtOn(root, 'peer', WITH_NPM_12)).toBe(
+      'node_modules/native/built.txt\nown.txt\n',
+    );
   });
 });
 

@@ -44,12 +44,18 @@ function ownerRuns(line: string): string {
 beforeAll(async () => {
   // Like the real ones, these fail where the accounts are not those of the node: in a view, 1000 stands for 1000.
   for (const name of ['sudo', 'podman']) {
-    const check = 'read -r _ outer _ < /proc/self/uid_map; [ "$outer" = 0 ] || { echo "no accounts" >&2; exit 1; }';
+    const check =
+      'read -r _ outer _ < /proc/self/uid_map; [ "$outer" = 0 ] || { echo "no accounts" >&2; exit 1; }';
     writeScript(join(bin, name), check, 'exec "$@"');
   }
   writeScript(join(bin, 'bazel'), 'echo "$@"');
   writeTree(home, { '.profile': `export ${OWNER.map((one) => `'${one}'`).join(' ')}\n` });
-  const tools = { ...MACHINE_TOOLS, sccache: '0.11.0', docker: '27.0.0', 'docker-compose': '2.0.0' };
+  const tools = {
+    ...MACHINE_TOOLS,
+    sccache: '0.11.0',
+    docker: '27.0.0',
+    'docker-compose': '2.0.0',
+  };
   mesh = await TestMesh.start(['here', 'peer'], {
     launcherOf: (root) => ({ peer: asOwner(root) }),
     facts: { here: { tools, cpu_percent: 99 }, peer: { tools } },
@@ -68,8 +74,14 @@ function project(files: Files, name = `app${(projects += 1)}`): string {
   return root;
 }
 
-async function run(cwd: string, line: string, flags: readonly string[] = ['--on', 'peer']): Promise<RunObject> {
-  const ran = await mesh.node('here').run(['run', '--json', ...flags, '--', line], { cwd, env: { PWD: cwd } });
+async function run(
+  cwd: string,
+  line: string,
+  flags: readonly string[] = ['--on', 'peer'],
+): Promise<RunObject> {
+  const ran = await mesh
+    .node('here')
+    .run(['run', '--json', ...flags, '--', line], { cwd, env: { PWD: cwd } });
   return JSON.parse(ran.stdout.toString()) as RunObject;
 }
 
@@ -105,12 +117,16 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
   it('builds two projects at once', async () => {
     const roots = ['first', 'second'].map((word) => project(sources(word)));
     await Promise.all(roots.map((root) => said(root, 'make')));
-    expect(roots.map((root) => /first|second/.exec(textOf(root, 'a.o'))?.[0])).toEqual(['first', 'second']);
+    expect(roots.map((root) => /first|second/.exec(textOf(root, 'a.o'))?.[0])).toEqual([
+      'first',
+      'second',
+    ]);
   });
 
   it('is one server for compilers that start at once', async () => {
     const root = project(sources('many'));
-    const line = 'for n in 1 2 3 4 5 6 7 8; do sccache gcc -c a.c -o $n.o & done; wait; sccache --show-stats';
+    const line =
+      'for n in 1 2 3 4 5 6 7 8; do sccache gcc -c a.c -o $n.o & done; wait; sccache --show-stats';
     expect(await said(root, line)).toMatch(/^Compile requests +8$/m);
   });
 
@@ -118,7 +134,9 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
     const root = project(sources('kept'));
     const first = await run(root, `make -s; ${SERVER}`);
     expect(first.notices.join()).not.toContain('left');
-    expect(await run(root, 'sleep 60', ['--on', 'peer', '--timeout', '200ms'])).toMatchObject({ return_code: 124 });
+    expect(await run(root, 'sleep 60', ['--on', 'peer', '--timeout', '200ms'])).toMatchObject({
+      return_code: 124,
+    });
     expect(await said(root, SERVER)).toBe(first.stdout);
     expect(await said(root, 'rm a.o; make -s; sccache --show-stats')).toMatch(/^Cache hits +1$/m);
     await mesh.node('peer').must(['workspaces', 'rm']);
@@ -126,15 +144,19 @@ describe.skipIf(!thorough || sccache === null)('sccache', () => {
   });
 });
 
-it.runIf(thorough)('keeps other tools from servers outside, unless the submitter says otherwise', async () => {
-  const root = project({
-    Makefile: 'all:\n\t@bazel build //:a; bazel --version; echo $$NX_DAEMON $$TURBO_DAEMON $$GRADLE_OPTS\n',
-  });
-  const flags = ['--on', 'peer', '--env', 'NX_DAEMON=true', '--env', 'GRADLE_OPTS=-Xmx1g'];
-  const expected = `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a\n--version\ntrue false -Xmx1g -Dorg.gradle.daemon.registry.base=/`;
-  expect(await said(root, 'make', flags)).toMatch(new RegExp(expected));
-  expect(await said(root, 'command -v nerdctl || :')).toBe('');
-});
+it.runIf(thorough)(
+  'keeps other tools from servers outside, unless the submitter says otherwise',
+  async () => {
+    const root = project({
+      Makefile:
+        'all:\n\t@bazel build //:a; bazel --version; echo $$NX_DAEMON $$TURBO_DAEMON $$GRADLE_OPTS\n',
+    });
+    const flags = ['--on', 'peer', '--env', 'NX_DAEMON=true', '--env', 'GRADLE_OPTS=-Xmx1g'];
+    const expected = `^--output_user_root=${mesh.node('peer').home}/\\S+ build //:a\n--version\ntrue false -Xmx1g -Dorg.gradle.daemon.registry.base=/`;
+    expect(await said(root, 'make', flags)).toMatch(new RegExp(expected));
+    expect(await said(root, 'command -v nerdctl || :')).toBe('');
+  },
+);
 
 it.runIf(thorough).each(
   someOf(
@@ -144,42 +166,68 @@ it.runIf(thorough).each(
     ],
     1,
   ),
-)('turns the daemon of turbo %s off only if it has one, since it would warn of that', async (version, value) => {
-  const root = project({ 'node_modules/turbo/package.json': JSON.stringify({ version }) });
-  expect(await said(root, 'echo $TURBO_DAEMON', ['--on', 'peer', '--include', 'node_modules'])).toBe(value);
-});
+)(
+  'turns the daemon of turbo %s off only if it has one, since it would warn of that',
+  async (version, value) => {
+    const root = project({ 'node_modules/turbo/package.json': JSON.stringify({ version }) });
+    expect(
+      await said(root, 'echo $TURBO_DAEMON', ['--on', 'peer', '--include', 'node_modules']),
+    ).toBe(value);
+  },
+);
 
-it.runIf(thorough)("gives no notice of a view's variables to a command that is submitted in it", async () => {
-  const ran = await run(project({}), `node ${CLI} run --on here -- true`);
-  expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
-});
+it.runIf(thorough)(
+  "gives no notice of a view's variables to a command that is submitted in it",
+  async () => {
+    const ran = await run(project({}), `node ${CLI} run --on here -- true`);
+    expect([ran.return_code, ran.stderr]).toEqual([0, expect.not.stringContaining('variables')]);
+  },
+);
 
 describe.runIf(thorough)('a container', () => {
   const COPY = 'alpine cp /src/in.txt /src/out.txt';
   const compose = (volume: string): string =>
-    JSON.stringify({ services: { a: { image: 'alpine', volumes: [volume], command: COPY.split(' ').slice(1) } } });
+    JSON.stringify({
+      services: { a: { image: 'alpine', volumes: [volume], command: COPY.split(' ').slice(1) } },
+    });
 
   it.each<[string, Files]>([
     [`docker run --rm -v "$PWD":/src ${COPY}`, {}],
     [`docker run --mount type=bind,source="$(pwd)",target=/src ${COPY}`, {}],
     ['make', { Makefile: `all:\n\tdocker run -itv $(CURDIR):/src:rw ${COPY}\n` }],
-    ['npm run -s it', { 'package.json': JSON.stringify({ scripts: { it: `docker run --volume=.:/src ${COPY}` } }) }],
+    [
+      'npm run -s it',
+      { 'package.json': JSON.stringify({ scripts: { it: `docker run --volume=.:/src ${COPY}` } }) },
+    ],
     ['sh ci/run.sh', { 'ci/run.sh': `cd ci; docker run -v "$PWD/..":/src ${COPY}` }],
     ['sh own.sh', { 'own.sh': `PATH=${bin}:$PATH; docker run -v "$PWD":/src ${COPY}` }],
-    ['node a.js', { 'a.js': `require('child_process').execSync('docker run -v "' + __dirname + '":/src ${COPY}')` }],
+    [
+      'node a.js',
+      {
+        'a.js': `require('child_process').execSync('docker run -v "' + __dirname + '":/src ${COPY}')`,
+      },
+    ],
     ['docker compose up', { 'compose.yaml': compose('.:/src') }],
     ['SRC=$PWD docker-compose -f "$PWD/ci/a.yaml" run a', { 'ci/a.yaml': compose('${SRC}:/src') }],
   ])('sees the project, and what it writes comes home: %s', async (line, files) => {
-    const root = project(files, `with blank ${(projects += 1)}`.replace(/ /g, line === 'make' ? '-' : ' '));
+    const root = project(
+      files,
+      `with blank ${(projects += 1)}`.replace(/ /g, line === 'make' ? '-' : ' '),
+    );
     await said(root, line);
     expect(textOf(root, 'out.txt')).toBe('mine\n');
   });
 
   it('is not started from a compose file that spells out the path, which would be the checkout of the owner', async () => {
     const root = project({});
-    writeTree(root, { 'compose.yaml': compose(`${root}:/src`).replace('"volumes"', '\n"volumes"') });
+    writeTree(root, {
+      'compose.yaml': compose(`${root}:/src`).replace('"volumes"', '\n"volumes"'),
+    });
     const ran = await run(root, 'docker compose up');
-    expect([ran.return_code, ran.stderr]).toEqual([125, expect.stringContaining('compose.yaml spells out')]);
+    expect([ran.return_code, ran.stderr]).toEqual([
+      125,
+      expect.stringContaining('compose.yaml spells out'),
+    ]);
   });
 
   it("has the project's own path where the command gives it that", async () => {
@@ -211,7 +259,10 @@ describe.runIf(thorough)('a program that needs other accounts', () => {
   ])('runs without the view, and a notice says so: %s', async (line, files) => {
     const root = project(files);
     const ran = await run(root, line);
-    expect([ran.return_code, ran.notices.join()]).toEqual([0, expect.stringContaining('does not work in the view')]);
+    expect([ran.return_code, ran.notices.join()]).toEqual([
+      0,
+      expect.stringContaining('does not work in the view'),
+    ]);
     expect(textOf(root, 'out.txt')).toBe('mine\n');
   });
 
@@ -234,25 +285,28 @@ describe.runIf(thorough)('a program that needs other accounts', () => {
   });
 });
 
-it.runIf(thorough)('ends a server with the node, but keeps it for a command that outlives the daemon', async () => {
-  const root = project({});
-  // Like a real client, this waits for its server. One that is not yet a server when the command ends would be ended.
-  const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
-  const first = Number(await said(root, start));
-  expect(isAlive(first)).toBe(true);
-  await mesh.node('peer').down();
-  await until('the server has ended', () => !isAlive(first));
-  await mesh.node('peer').up();
-  await mesh.linked();
+it.runIf(thorough)(
+  'ends a server with the node, but keeps it for a command that outlives the daemon',
+  async () => {
+    const root = project({});
+    // Like a real client, this waits for its server. One that is not yet a server when the command ends would be ended.
+    const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
+    const first = Number(await said(root, start));
+    expect(isAlive(first)).toBe(true);
+    await mesh.node('peer').down();
+    await until('the server has ended', () => !isAlive(first));
+    await mesh.node('peer').up();
+    await mesh.linked();
 
-  const server = Number(await said(root, start));
-  const go = join(home, 'go');
-  const line = `echo begun; until [ -e ${go} ]; do sleep 0.1; done; kill -0 ${server}`;
-  const running = mesh.node('here').start(['run', '--on', 'peer', '--', line], { cwd: root });
-  await until('the command has begun', () => running.stdoutSoFar().length > 0);
-  await mesh.node('peer').must(['restart']);
-  writeTree(home, { go: '' });
-  const { code, stderr } = await running.done;
-  expect(code, stderr.toString()).toBe(0);
-  await until('the server of the old view has ended', () => !isAlive(server));
-});
+    const server = Number(await said(root, start));
+    const go = join(home, 'go');
+    const line = `echo begun; until [ -e ${go} ]; do sleep 0.1; done; kill -0 ${server}`;
+    const running = mesh.node('here').start(['run', '--on', 'peer', '--', line], { cwd: root });
+    await until('the command has begun', () => running.stdoutSoFar().length > 0);
+    await mesh.node('peer').must(['restart']);
+    writeTree(home, { go: '' });
+    const { code, stderr } = await running.done;
+    expect(code, stderr.toString()).toBe(0);
+    await until('the server of the old view has ended', () => !isAlive(server));
+  },
+);

@@ -34,12 +34,18 @@ beforeAll(async () => {
     },
   });
   cwd = mesh.folder('app');
-  writeTree(cwd, { '.meshwork.toml': '', 'package.json': JSON.stringify({ scripts: { test: 'vitest run' } }) });
+  writeTree(cwd, {
+    '.meshwork.toml': '',
+    'package.json': JSON.stringify({ scripts: { test: 'vitest run' } }),
+  });
 });
 
 afterAll(() => mesh.stop());
 
-const atDesk = () => ({ cwd, env: { PATH: `${deskBin}:${dirname(process.execPath)}:${DAEMONS_PATH}` } });
+const atDesk = () => ({
+  cwd,
+  env: { PATH: `${deskBin}:${dirname(process.execPath)}:${DAEMONS_PATH}` },
+});
 const explain = async (line: string, flags: readonly string[] = []): Promise<ExplainReport> =>
   (await mesh.node('desk').json(['explain', ...flags, '--', line], atDesk())) as ExplainReport;
 const run = async (line: string, flags: readonly string[] = []): Promise<RunObject> =>
@@ -52,7 +58,9 @@ async function setLoad(name: string, load: typeof IDLE): Promise<void> {
   mesh.node(name).setFacts({ ...REAL_TOOLS, ...load });
   await mesh
     .node('desk')
-    .sees('the load', ({ nodes }) => nodes.some((one) => one.name === name && one.cpu_percent === load.cpu_percent));
+    .sees('the load', ({ nodes }) =>
+      nodes.some((one) => one.name === name && one.cpu_percent === load.cpu_percent),
+    );
 }
 
 describe('an estimate', () => {
@@ -62,14 +70,17 @@ describe('an estimate', () => {
   it.each([
     ['desk', ['--local']],
     ['tower', ['--on', 'tower']],
-  ])('on %s is the time that the command took under this very load, and less once it is idle', async (name, flags) => {
-    const line = `: on ${name}; sleep 0.2`;
-    await setLoad(name, BUSY);
-    const tookS = (await run(line, flags)).duration_ms / 1000;
-    expect((await runSecondsOf(line, flags)) / tookS).toBeCloseTo(1, 1);
-    await setLoad(name, IDLE);
-    expect(await runSecondsOf(line, flags)).toBeLessThan(tookS / 2);
-  });
+  ])(
+    'on %s is the time that the command took under this very load, and less once it is idle',
+    async (name, flags) => {
+      const line = `: on ${name}; sleep 0.2`;
+      await setLoad(name, BUSY);
+      const tookS = (await run(line, flags)).duration_ms / 1000;
+      expect((await runSecondsOf(line, flags)) / tookS).toBeCloseTo(1, 1);
+      await setLoad(name, IDLE);
+      expect(await runSecondsOf(line, flags)).toBeLessThan(tookS / 2);
+    },
+  );
 
   it("from runs on an idle node grows by the command's share of the busy cores, not fifty-fold", async () => {
     const line = ': first idle; sleep 0.2';
@@ -96,8 +107,12 @@ describe('the reason for a placement', () => {
 
   it('tells an agent that a command leaves because this node is overloaded', async () => {
     const session = await McpSession.start(mesh.node('desk').home, cwd);
-    const { document } = await session.call('explain_route', { command: 'perl -e 1' }).finally(() => session.close());
-    expect(document['route']).toMatch(/^tower: `perl` [^:;]+, and runs there since this node is overloaded$/);
+    const { document } = await session
+      .call('explain_route', { command: 'perl -e 1' })
+      .finally(() => session.close());
+    expect(document['route']).toMatch(
+      /^tower: `perl` [^:;]+, and runs there since this node is overloaded$/,
+    );
   });
 
   describe('while the other node is drained', () => {
@@ -115,7 +130,9 @@ describe('the reason for a placement', () => {
 
     it('says so', async () => {
       const { route } = await explain('perl -e 1');
-      expect(route).toMatch(/^here: [^:;]+, and only this node can take it, since tower is drained$/);
+      expect(route).toMatch(
+        /^here: [^:;]+, and only this node can take it, since tower is drained$/,
+      );
     });
 
     it('is the same sentence for a suite that is not split', async () => {
@@ -123,8 +140,11 @@ describe('the reason for a placement', () => {
       const test = "require('node:test')('passes', () => {});";
       writeTree(suite, { '.meshwork.toml': '', 'a.test.js': test, 'b.test.js': test });
       const words = ['run', '--split', '--', 'node --test'];
-      const { notices } = (await mesh.node('desk').json(words, { ...atDesk(), cwd: suite })) as RunObject;
-      const sentence = /^the suite ran whole on desk: [^:;]+ only this node can take it, since tower is drained$/;
+      const { notices } = (await mesh
+        .node('desk')
+        .json(words, { ...atDesk(), cwd: suite })) as RunObject;
+      const sentence =
+        /^the suite ran whole on desk: [^:;]+ only this node can take it, since tower is drained$/;
       expect(notices).toEqual([expect.stringMatching(sentence)]);
     });
   });
@@ -135,7 +155,10 @@ describe("a tool that is installed after its node's start is found by the next c
 
   it('in a folder of the PATH', async () => {
     install(join(deskBin, 'nim'), 'desk');
-    expect(await run('nim c')).toMatchObject({ stdout: 'desk\n', route: expect.stringContaining('tower has no nim') });
+    expect(await run('nim c')).toMatchObject({
+      stdout: 'desk\n',
+      route: expect.stringContaining('tower has no nim'),
+    });
     install(join(towerBin, 'nim'), 'tower');
     expect(await run('nim c')).toMatchObject({ executed_on: 'tower', stdout: 'tower\n' });
   });
@@ -165,6 +188,8 @@ describe("a tool that is installed after its node's start is found by the next c
 
   it("and does not get Volta's mark of a running shim, with which Volta would pass over its own Node.js", async () => {
     const words = ['run', '--on', 'tower', '--', 'echo "mark $_VOLTA_TOOL_RECURSION"'];
-    expect(await mesh.node('desk').must(words, { cwd, env: { _VOLTA_TOOL_RECURSION: '1' } })).toBe('mark \n');
+    expect(await mesh.node('desk').must(words, { cwd, env: { _VOLTA_TOOL_RECURSION: '1' } })).toBe(
+      'mark \n',
+    );
   });
 });

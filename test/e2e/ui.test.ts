@@ -15,7 +15,14 @@ import { firefoxTab } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  type Running,
+  type RunOptions,
+  TestMesh,
+  type TestNode,
+  until,
+} from '../fixtures/nodes.ts';
 import { sized, soak, thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -31,7 +38,9 @@ let cwd: string;
 const servers: Running[] = [];
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['desk', 'laptop', 'tower'], { upFlags: { tower: ['--slots', '1'] } });
+  mesh = await TestMesh.start(['desk', 'laptop', 'tower'], {
+    upFlags: { tower: ['--slots', '1'] },
+  });
   desk = mesh.node('desk');
   cwd = mesh.folder('shop');
   writeTree(cwd, { 'a.txt': 'first\n' });
@@ -39,11 +48,17 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   for (const { child } of servers) child.kill('SIGINT');
-  expect((await Promise.all(servers.map(({ done }) => done))).map(({ code }) => code)).toEqual(servers.map(() => 0));
+  expect((await Promise.all(servers.map(({ done }) => done))).map(({ code }) => code)).toEqual(
+    servers.map(() => 0),
+  );
   await mesh.stop();
 });
 
-async function serve(node: TestNode, flags = ['--print'], options: RunOptions = {}): Promise<string> {
+async function serve(
+  node: TestNode,
+  flags = ['--print'],
+  options: RunOptions = {},
+): Promise<string> {
   const server = node.start(['ui', ...flags], { timeoutMs: SERVER_MS_MAX, ...options });
   servers.push(server);
   return until('the address', () => /^http:\S+(?=\n$)/.exec(server.stdoutSoFar().toString())?.[0]);
@@ -77,7 +92,8 @@ describe('the server', () => {
     const [cookie = '', ...attributes] = first.headers.get('set-cookie')?.split('; ') ?? [];
     expect(attributes).toEqual(['HttpOnly', 'SameSite=Lax', 'Path=/']);
     const key = /name="key" content="([^"]+)"/.exec(await first.text())?.[1] ?? '';
-    for (const path of [address, origin, `${origin}/page.js`]) expect((await get(path)).statusCode).toBe(403);
+    for (const path of [address, origin, `${origin}/page.js`])
+      expect((await get(path)).statusCode).toBe(403);
     expect(await (await fetch(origin, { headers: { cookie } })).text()).not.toContain(key);
     const asked = async (headers: Record<string, string>, body = '{"version":0}') =>
       (await get(`${origin}/api/changes`, headers, body)).statusCode;
@@ -94,15 +110,24 @@ describe('the server', () => {
       await asked(both),
     ]).toEqual([400, 400, 413, 200]);
     const taken = await desk.run(['ui', '--print', '--port', port]);
-    expect([taken.code, taken.stderr.toString()]).toEqual([125, expect.stringContaining('leave --port out')]);
+    expect([taken.code, taken.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('leave --port out'),
+    ]);
   });
 
   it('gives the browser the address in a file that no other account reads, and removes that after its use', async () => {
     const told = join(mesh.root, 'browser.args');
-    const BROWSER = writeScript(join(mesh.root, 'browser'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
+    const BROWSER = writeScript(
+      join(mesh.root, 'browser'),
+      `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`,
+    );
     const HOME = mesh.folder('user');
     const address = await serve(desk, [], { env: { BROWSER, HOME } });
-    const file = (await until('the browser', () => existsSync(told) && readFileSync(told, 'utf8'))) as string;
+    const file = (await until(
+      'the browser',
+      () => existsSync(told) && readFileSync(told, 'utf8'),
+    )) as string;
     expect([readFileSync(file, 'utf8'), statSync(file).mode & 0o777]).toEqual([
       expect.stringContaining(address),
       0o600,
@@ -117,7 +142,10 @@ describe('the server', () => {
     'lets Firefox reload the page to which that file has led it',
     async () => {
       const told = join(mesh.root, 'firefox.args');
-      const BROWSER = writeScript(join(mesh.root, 'opener'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
+      const BROWSER = writeScript(
+        join(mesh.root, 'opener'),
+        `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`,
+      );
       await serve(desk, [], { env: { BROWSER } });
       await until('the browser', () => existsSync(told));
       const tab = await firefoxTab(mesh.folder('firefox'));
@@ -130,7 +158,9 @@ describe('the server', () => {
   );
 
   it('has a page of less than 150 KB, compressed', () => {
-    const files = ['page.js', 'page.css', 'icon.svg'].map((name) => readFileSync(join(dirname(CLI), 'web', name)));
+    const files = ['page.js', 'page.css', 'icon.svg'].map((name) =>
+      readFileSync(join(dirname(CLI), 'web', name)),
+    );
     expect(gzipSync(Buffer.concat(files)).length).toBeLessThan(150_000);
   });
 });
@@ -142,13 +172,21 @@ describe.skipIf(lacks('chromium'))('the page', () => {
 
   async function open(node: TestNode): Promise<Page> {
     const address = await serve(node);
-    const context = await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'] });
+    const context = await browser.newContext({
+      permissions: ['clipboard-read', 'clipboard-write'],
+    });
     context.setDefaultTimeout(60_000);
     const opened = await context.newPage();
     opened.on('pageerror', (error) => faults.push(error.message));
     opened.on('dialog', (dialog) => faults.push(`alert ${dialog.message()}`));
-    opened.on('console', (line) => /Content Security|Trusted/.test(line.text()) && faults.push(line.text()));
-    opened.on('request', (asked) => new URL(asked.url()).host === new URL(address).host || faults.push(asked.url()));
+    opened.on(
+      'console',
+      (line) => /Content Security|Trusted/.test(line.text()) && faults.push(line.text()),
+    );
+    opened.on(
+      'request',
+      (asked) => new URL(asked.url()).host === new URL(address).host || faults.push(asked.url()),
+    );
     await opened.goto(address);
     return opened;
   }
@@ -164,26 +202,40 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   const part = (name: string): Locator => page.getByRole('region', { name, exact: true });
   const card = (name: string): Locator => page.getByRole('article', { name, exact: true });
   const job = (): Locator => page.getByRole('dialog');
-  const reads = (where: Locator) => expect.poll(async () => (await where.innerText()).replaceAll(/\s+/g, ' '));
+  const reads = (where: Locator) =>
+    expect.poll(async () => (await where.innerText()).replaceAll(/\s+/g, ' '));
   const press = (name: string) => job().getByRole('button', { name, exact: true }).click();
   async function show(command: string): Promise<void> {
     await part('Jobs').getByRole('link').filter({ hasText: command }).first().click();
     onTestFinished(() => page.keyboard.press('Escape'));
   }
 
-  it.runIf(thorough)('shows each machine with its load and jobs, and what waits behind what', async () => {
-    await reads(card('desk')).toMatch(/^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/);
-    await begin('tower', 'sleep 601');
-    await begin('tower', 'sleep 602');
-    await reads(card('tower')).toMatch(/^tower busy: all slots taken .* Slots 1 of 1 ▸ sleep 601 \d+ s$/);
-    await expect.poll(() => card('tower').locator('path').first().getAttribute('d')).toMatch(/^M\d+ 100V98H/);
-    await reads(part('Queue')).toMatch(/sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/);
-    await reads(page.locator('.summary')).toBe('3 machines · 1 running · 1 waiting · busy: tower');
-    await show('sleep 601');
-    await press('Cancel');
-    await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
-    await reads(part('Queue')).toBe('Queue Nothing waits.');
-  });
+  it.runIf(thorough)(
+    'shows each machine with its load and jobs, and what waits behind what',
+    async () => {
+      await reads(card('desk')).toMatch(
+        /^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/,
+      );
+      await begin('tower', 'sleep 601');
+      await begin('tower', 'sleep 602');
+      await reads(card('tower')).toMatch(
+        /^tower busy: all slots taken .* Slots 1 of 1 ▸ sleep 601 \d+ s$/,
+      );
+      await expect
+        .poll(() => card('tower').locator('path').first().getAttribute('d'))
+        .toMatch(/^M\d+ 100V98H/);
+      await reads(part('Queue')).toMatch(
+        /sleep 602 has waited .*tower has no free slot.* behind ▸ sleep 601 on tower/,
+      );
+      await reads(page.locator('.summary')).toBe(
+        '3 machines · 1 running · 1 waiting · busy: tower',
+      );
+      await show('sleep 601');
+      await press('Cancel');
+      await reads(job()).toMatch(/^– sleep 601 Close cancelled/);
+      await reads(part('Queue')).toBe('Queue Nothing waits.');
+    },
+  );
 
   it.runIf(thorough)('shows output as it comes, in its colours, and runs a job again', async () => {
     const gate = join(mesh.root, 'gate');
@@ -201,64 +253,83 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       /failed: exit 3.* Project \S+shop Asked by a terminal.* at desk.* Machine laptop Why there .*named.* Where its time went .*running/,
     );
     await press('Run again…');
-    await reads(job().locator('.question')).toMatch(/exit 3 This runs in the background, in \S+shop .* on laptop\./);
-    const seenOther = (route: Route) => route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
+    await reads(job().locator('.question')).toMatch(
+      /exit 3 This runs in the background, in \S+shop .* on laptop\./,
+    );
+    const seenOther = (route: Route) =>
+      route.continue({ postData: { ...route.request().postDataJSON(), seen: '' } });
     await page.route('**/api/act', seenOther, { times: 1 });
     await press('Run it');
     await reads(job()).toContain('is not what this page shows');
     await press('Run again…');
     await press('Run it');
-    await reads(job()).toMatch(new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`));
+    await reads(job()).toMatch(
+      new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`),
+    );
     await reads(page.locator('.failures')).toMatch(
       /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
     );
   });
 
-  it.runIf(thorough)('does not offer to run a job again whose options or input it does not know', async () => {
-    await run('laptop', 'echo own variable', '--env', 'DRY=1');
-    await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
-    const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
-    expect(jobs.slice(0, 3).map(({ again }) => again?.node)).toEqual([undefined, undefined, 'laptop']);
-  });
-
-  it.runIf(thorough)('still knows that a job had input after its daemon and its client were killed', async () => {
-    const line = 'cat; sleep 603';
-    const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
-    await until('it has read', () => fed.stdoutSoFar().includes('fed'));
-    await desk.crash();
-    fed.child.kill('SIGKILL');
-    await desk.up();
-    await mesh.linked();
-    const { jobs: left } = await desk.ask((api) => api.call('jobs', { all: false }));
-    await desk.run(['cancel', left.find(({ command }) => command === line)?.job ?? '']);
-    const record = await until('its end', async () => {
+  it.runIf(thorough)(
+    'does not offer to run a job again whose options or input it does not know',
+    async () => {
+      await run('laptop', 'echo own variable', '--env', 'DRY=1');
+      await desk.run(['run', '--on', 'laptop', '--', 'cat # fed'], { cwd, input: 'x' });
       const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
-      return jobs.find(({ command, state }) => command === line && state === 'finished');
-    });
-    expect(record.again).toBeUndefined();
-  });
+      expect(jobs.slice(0, 3).map(({ again }) => again?.node)).toEqual([
+        undefined,
+        undefined,
+        'laptop',
+      ]);
+    },
+  );
 
-  it.runIf(thorough)('shows what a job changed and what is held back, and applies and undoes that', async () => {
-    const read = (name: string) => existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
-    await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
-    await show('echo second');
-    await reads(job()).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
-    await reads(job()).toContain('.envrc held back @@ -0,0 +1 @@ +A=1');
-    await press('Apply');
-    await reads(job()).toContain('Applied: .envrc');
-    expect(read('.envrc')).toBe('A=1\n');
-    // The second click of a double click on Apply may land on Undo.
-    await job()
-      .getByRole('button', { name: 'Undo' })
-      .evaluate((button) => {
-        const { MouseEvent } = button.ownerDocument.defaultView;
-        button.dispatchEvent(new MouseEvent('click', { detail: 2 }));
+  it.runIf(thorough)(
+    'still knows that a job had input after its daemon and its client were killed',
+    async () => {
+      const line = 'cat; sleep 603';
+      const fed = desk.start(['run', '--on', 'laptop', '--', line], { cwd, input: 'fed' });
+      await until('it has read', () => fed.stdoutSoFar().includes('fed'));
+      await desk.crash();
+      fed.child.kill('SIGKILL');
+      await desk.up();
+      await mesh.linked();
+      const { jobs: left } = await desk.ask((api) => api.call('jobs', { all: false }));
+      await desk.run(['cancel', left.find(({ command }) => command === line)?.job ?? '']);
+      const record = await until('its end', async () => {
+        const { jobs } = await desk.ask((api) => api.call('jobs', { all: false }));
+        return jobs.find(({ command, state }) => command === line && state === 'finished');
       });
-    await reads(job()).toContain('Applied: .envrc');
-    await press('Undo');
-    await reads(job()).toContain('a.txt taken back');
-    expect([read('a.txt'), read('.envrc')]).toEqual(['first\n', false]);
-  });
+      expect(record.again).toBeUndefined();
+    },
+  );
+
+  it.runIf(thorough)(
+    'shows what a job changed and what is held back, and applies and undoes that',
+    async () => {
+      const read = (name: string) =>
+        existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
+      await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
+      await show('echo second');
+      await reads(job()).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
+      await reads(job()).toContain('.envrc held back @@ -0,0 +1 @@ +A=1');
+      await press('Apply');
+      await reads(job()).toContain('Applied: .envrc');
+      expect(read('.envrc')).toBe('A=1\n');
+      // The second click of a double click on Apply may land on Undo.
+      await job()
+        .getByRole('button', { name: 'Undo' })
+        .evaluate((button) => {
+          const { MouseEvent } = button.ownerDocument.defaultView;
+          button.dispatchEvent(new MouseEvent('click', { detail: 2 }));
+        });
+      await reads(job()).toContain('Applied: .envrc');
+      await press('Undo');
+      await reads(job()).toContain('a.txt taken back');
+      expect([read('a.txt'), read('.envrc')]).toEqual(['first\n', false]);
+    },
+  );
 
   it.runIf(thorough)('keeps a light command of an agent here when it is run again', async () => {
     const mcp = await McpSession.start(desk.home, cwd);
@@ -298,8 +369,13 @@ describe.skipIf(lacks('chromium'))('the page', () => {
 
   it.runIf(thorough)('shows a conflict with its difference', async () => {
     const [gate, line] = [join(mesh.root, 'gate-conflict'), 'echo theirs > a.txt'];
-    const id = await begin('laptop', `${line}; echo begun; until [ -e ${gate} ]; do sleep 0.1; done`);
-    await until('it has written', async () => (await desk.run(['logs', id])).stdout.includes('begun'));
+    const id = await begin(
+      'laptop',
+      `${line}; echo begun; until [ -e ${gate} ]; do sleep 0.1; done`,
+    );
+    await until('it has written', async () =>
+      (await desk.run(['logs', id])).stdout.includes('begun'),
+    );
     writeFileSync(join(cwd, 'a.txt'), 'mine\n');
     writeFileSync(gate, '');
     await show(line);
@@ -310,7 +386,9 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     const gate = join(mesh.root, 'gate-live');
     const line = `exec 7>a.txt; echo lost >&7; echo begun; until [ -e ${gate} ]; do sleep 0.1; done; exec 7>&-; sleep 604`;
     const id = await begin('laptop', line, '--live');
-    await until('it has written', async () => (await desk.run(['logs', id])).stdout.includes('begun'));
+    await until('it has written', async () =>
+      (await desk.run(['logs', id])).stdout.includes('begun'),
+    );
     await show('sleep 604');
     writeFileSync(join(cwd, 'a.txt'), 'won\n');
     writeFileSync(gate, '');
@@ -320,21 +398,28 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect(readFileSync(join(cwd, 'a.txt'), 'utf8')).toBe('lost\n');
   });
 
-  it.runIf(thorough)('has only real failures in its banner, until they succeed or are dismissed', async () => {
-    const [banner, mended] = [page.locator('.failures'), 'test -e mended'];
-    await banner.getByRole('button', { name: 'Dismiss' }).click();
-    await run('laptop', mended);
-    await Promise.all([run('laptp', 'true'), run('laptop', 'mkae'), run('laptop', 'kill -INT $$')]);
-    await run('laptop', 'exit 9');
-    await reads(banner).toMatch(/^2 jobs failed .* ✕ exit 9 .* ✕ test -e mended [^✕]*$/);
-    writeFileSync(join(cwd, 'mended'), '');
-    await run('laptop', mended);
-    await reads(banner).toMatch(/^1 job failed .* ✕ exit 9 [^✕]*$/);
-    await banner.getByRole('button', { name: 'Dismiss' }).click();
-    await page.reload();
-    await reads(part('Jobs')).toContain('exit 9');
-    expect(await banner.count()).toBe(0);
-  });
+  it.runIf(thorough)(
+    'has only real failures in its banner, until they succeed or are dismissed',
+    async () => {
+      const [banner, mended] = [page.locator('.failures'), 'test -e mended'];
+      await banner.getByRole('button', { name: 'Dismiss' }).click();
+      await run('laptop', mended);
+      await Promise.all([
+        run('laptp', 'true'),
+        run('laptop', 'mkae'),
+        run('laptop', 'kill -INT $$'),
+      ]);
+      await run('laptop', 'exit 9');
+      await reads(banner).toMatch(/^2 jobs failed .* ✕ exit 9 .* ✕ test -e mended [^✕]*$/);
+      writeFileSync(join(cwd, 'mended'), '');
+      await run('laptop', mended);
+      await reads(banner).toMatch(/^1 job failed .* ✕ exit 9 [^✕]*$/);
+      await banner.getByRole('button', { name: 'Dismiss' }).click();
+      await page.reload();
+      await reads(part('Jobs')).toContain('exit 9');
+      expect(await banner.count()).toBe(0);
+    },
+  );
 
   it.runIf(thorough)('lists no job of doctor, and takes no shell for work', async () => {
     await desk.run(['doctor', '--try']);
@@ -366,7 +451,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       const items = Array.from({ length: 100 }, (_, at) => String(at));
       await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
       const lane = page.getByRole('group', { name: 'Jobs of laptop' });
-      for (let times = 0; times < 4; times++) await page.getByRole('button', { name: 'Zoom out' }).click();
+      for (let times = 0; times < 4; times++)
+        await page.getByRole('button', { name: 'Zoom out' }).click();
       await expect
         .poll(() =>
           lane
@@ -391,32 +477,42 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it.runIf(thorough)("finds an agent's job on another node, and adds up the work done elsewhere", async () => {
-    const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
-    await mcp.call('offload_to', { command: 'echo from an agent', node_id: 'tower' }).finally(() => mcp.close());
-    await page.getByRole('searchbox').fill('AGENT tower');
-    await reads(part('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
-    await show('from an agent');
-    await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
-    await page.keyboard.press('Escape');
-    await page.getByRole('searchbox').fill('');
-    await reads(part('What it brings')).toMatch(
-      /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
-    );
-  });
+  it.runIf(thorough)(
+    "finds an agent's job on another node, and adds up the work done elsewhere",
+    async () => {
+      const mcp = await McpSession.start(mesh.node('laptop').home, cwd);
+      await mcp
+        .call('offload_to', { command: 'echo from an agent', node_id: 'tower' })
+        .finally(() => mcp.close());
+      await page.getByRole('searchbox').fill('AGENT tower');
+      await reads(part('Jobs')).toMatch(/^Jobs 1 job ✓ echo from an agent exit 0 tower shop/);
+      await show('from an agent');
+      await reads(job()).toContain('Asked by an agent (an MCP client) at laptop');
+      await page.keyboard.press('Escape');
+      await page.getByRole('searchbox').fill('');
+      await reads(part('What it brings')).toMatch(
+        /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
+      );
+    },
+  );
 
-  it.runIf(thorough)('shows a drained machine, an unreachable one, and what doctor advises', async () => {
-    await desk.must(['drain', 'laptop']);
-    await reads(card('laptop')).toContain('drained');
-    await desk.must(['undrain', 'laptop']);
-    await mesh.node('tower').crash();
-    await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
-    await reads(part('Health')).toMatch(/✕ tower, .* Copy/);
-    await part('Health').getByRole('button', { name: 'Copy' }).first().click();
-    await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('meshwork');
-    await mesh.node('tower').up();
-    await mesh.linked();
-  });
+  it.runIf(thorough)(
+    'shows a drained machine, an unreachable one, and what doctor advises',
+    async () => {
+      await desk.must(['drain', 'laptop']);
+      await reads(card('laptop')).toContain('drained');
+      await desk.must(['undrain', 'laptop']);
+      await mesh.node('tower').crash();
+      await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
+      await reads(part('Health')).toMatch(/✕ tower, .* Copy/);
+      await part('Health').getByRole('button', { name: 'Copy' }).first().click();
+      await expect
+        .poll(() => page.evaluate('navigator.clipboard.readText()'))
+        .toContain('meshwork');
+      await mesh.node('tower').up();
+      await mesh.linked();
+    },
+  );
 
   it('shows markup and escape sequences in commands, output and names of files as text', async () => {
     await run(
@@ -426,7 +522,9 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await show(MARKUP);
     await reads(job().getByLabel('Output')).toBe(`${MARKUP}<b>\\u0008`);
     await reads(job().locator('h2')).toContain("\\u001b[31m' # \\u202e");
-    await reads(job().locator('details')).toMatch(new RegExp(`^<img src=x .*31m came home .*\\+<img src=x`));
+    await reads(job().locator('details')).toMatch(
+      new RegExp(`^<img src=x .*31m came home .*\\+<img src=x`),
+    );
     expect(await page.locator('img').count()).toBe(0);
   });
 
@@ -478,8 +576,13 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       return Math.round(${FRAMES * 1000} / (performance.now() - startMs));
     })()`);
       if (soak) console.log(`5,000 jobs scroll at ${String(framesPerSecond)} frames a second`);
-      await reads(part('Jobs').getByRole('link').last()).toContain(`make old4999 exit 0 ${MARKUP}\\u001b[2J`);
-      expect([await part('Jobs').getByRole('link').count(), await page.locator('img').count()]).toEqual([18, 0]);
+      await reads(part('Jobs').getByRole('link').last()).toContain(
+        `make old4999 exit 0 ${MARKUP}\\u001b[2J`,
+      );
+      expect([
+        await part('Jobs').getByRole('link').count(),
+        await page.locator('img').count(),
+      ]).toEqual([18, 0]);
       await page.getByRole('group', { name: /^List of jobs/ }).press('Home');
       await page.keyboard.press('End');
       await reads(page.locator(':focus')).toContain('make old4999');
@@ -488,29 +591,37 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     },
   );
 
-  it.runIf(thorough)('fits a phone, lives through a reload, and gives another browser nothing', async () => {
-    const project = mesh.folder('customer-portal-frontend-v2');
-    writeTree(project, { '.meshwork.toml': '' });
-    await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
-    await page.setViewportSize({ width: 390, height: 844 });
-    await page.reload();
-    await reads(card('laptop')).toContain('this machine');
-    await reads(part('What it brings')).toContain('customer-portal');
-    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
-    const other = await browser.newPage();
-    expect((await other.goto(page.url()))?.status()).toBe(403);
-    await reads(other.locator('body')).toMatch(/^An address of `meshwork ui` lets one browser in/);
-  });
+  it.runIf(thorough)(
+    'fits a phone, lives through a reload, and gives another browser nothing',
+    async () => {
+      const project = mesh.folder('customer-portal-frontend-v2');
+      writeTree(project, { '.meshwork.toml': '' });
+      await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
+      await page.setViewportSize({ width: 390, height: 844 });
+      await page.reload();
+      await reads(card('laptop')).toContain('this machine');
+      await reads(part('What it brings')).toContain('customer-portal');
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+      const other = await browser.newPage();
+      expect((await other.goto(page.url()))?.status()).toBe(403);
+      await reads(other.locator('body')).toMatch(
+        /^An address of `meshwork ui` lets one browser in/,
+      );
+    },
+  );
 
-  it.runIf(thorough)('shows a mesh of one how to add a machine, with a token that works', async () => {
-    const tower = mesh.node('tower');
-    await page.context().close();
-    await mesh.node('laptop').must(['leave']);
-    await tower.must(['leave']);
-    page = await open(tower);
-    await reads(card('Add a machine')).toContain('meshwork add user@host');
-    await page.getByRole('button', { name: 'Invite' }).click();
-    await mesh.node('laptop').must(['join', await page.getByText(/^mw1/).innerText()]);
-    await reads(card('laptop')).toMatch(/^laptop idle/);
-  });
+  it.runIf(thorough)(
+    'shows a mesh of one how to add a machine, with a token that works',
+    async () => {
+      const tower = mesh.node('tower');
+      await page.context().close();
+      await mesh.node('laptop').must(['leave']);
+      await tower.must(['leave']);
+      page = await open(tower);
+      await reads(card('Add a machine')).toContain('meshwork add user@host');
+      await page.getByRole('button', { name: 'Invite' }).click();
+      await mesh.node('laptop').must(['join', await page.getByText(/^mw1/).innerText()]);
+      await reads(card('laptop')).toMatch(/^laptop idle/);
+    },
+  );
 });

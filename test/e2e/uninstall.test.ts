@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -21,8 +29,15 @@ const COMMIT = 'git -c user.name=n -c user.email=e@e commit -qam';
 
 async function sh(user: User, line: string): Promise<{ code: number | null; text: string }> {
   const home = join(root, user);
-  const env = { HOME: home, PATH: `${home}/.local/bin:${barePath}`, SHELL: '/bin/bash', TMPDIR: join(home, 'tmp') };
-  const as = isRoot ? ['setpriv', `--reuid=${IDS[user]}`, `--regid=${IDS[user]}`, '--clear-groups'] : [];
+  const env = {
+    HOME: home,
+    PATH: `${home}/.local/bin:${barePath}`,
+    SHELL: '/bin/bash',
+    TMPDIR: join(home, 'tmp'),
+  };
+  const as = isRoot
+    ? ['setpriv', `--reuid=${IDS[user]}`, `--regid=${IDS[user]}`, '--clear-groups']
+    : [];
   const [program = '', ...args] = [...as, 'sh', '-ec', line];
   const { code, stdout, stderr } = await startProgram(program, args, { cwd: home, env }).done;
   return { code, text: `${stderr.toString()}${stdout.toString()}` };
@@ -65,27 +80,46 @@ describe('meshwork uninstall', () => {
     });
     writeTree(join(root, 'tower'), { '.ssh/authorized_keys': 'ssh-ed25519 MINE\n' });
     before.set('tower', await disk('tower'));
-    const madeByAdd = ['.local', '.local/bin', '.local/lib'].map((folder) => `$HOME/${folder}`).join(' ');
+    const madeByAdd = ['.local', '.local/bin', '.local/lib']
+      .map((folder) => `$HOME/${folder}`)
+      .join(' ');
     copyPackage(dirname(dirname(CLI)), join(root, 'tower/.local/lib/meshwork'));
     writeTree(join(root, 'tower'), {
-      '.local/bin/meshwork': '#!/bin/sh\n# Made by `meshwork add`.\nexec node ~/.local/lib/meshwork/dist/cli.js "$@"\n',
-      '.ssh/authorized_keys': 'ssh-ed25519 MINE\nrestrict,command="~/.local/bin/meshwork link" ssh-ed25519 OURS\n',
+      '.local/bin/meshwork':
+        '#!/bin/sh\n# Made by `meshwork add`.\nexec node ~/.local/lib/meshwork/dist/cli.js "$@"\n',
+      '.ssh/authorized_keys':
+        'ssh-ed25519 MINE\nrestrict,command="~/.local/bin/meshwork link" ssh-ed25519 OURS\n',
     });
     if (isRoot)
-      for (const [user, id] of Object.entries(IDS)) execFileSync('chown', ['-hR', `${id}:${id}`, join(root, user)]);
+      for (const [user, id] of Object.entries(IDS))
+        execFileSync('chown', ['-hR', `${id}:${id}`, join(root, user)]);
     await must('desk', `cd app; git init -q; git add .; ${COMMIT} first`);
     before.set('desk', await disk('desk'));
 
     const token = await must('desk', `meshwork ${UP} desk >/dev/null; meshwork invite 2>/dev/null`);
-    await must('tower', `chmod +x .local/bin/meshwork; meshwork ${UP} tower; meshwork join ${token}`);
+    await must(
+      'tower',
+      `chmod +x .local/bin/meshwork; meshwork ${UP} tower; meshwork join ${token}`,
+    );
     await must('tower', `printf '%s\\n' ${madeByAdd} >> ${NODE}/made-folders`);
-    await must('desk', 'meshwork setup claude --yes --status-line; meshwork setup codex --yes; meshwork shims bash');
+    await must(
+      'desk',
+      'meshwork setup claude --yes --status-line; meshwork setup codex --yes; meshwork shims bash',
+    );
     const job = `echo two >> file; ${COMMIT} second; echo x > .envrc`;
-    const ran = await must('desk', `cd app; meshwork run --json --on tower -- '${job}' 2>/dev/null`);
+    const ran = await must(
+      'desk',
+      `cd app; meshwork run --json --on tower -- '${job}' 2>/dev/null`,
+    );
     held = (JSON.parse(ran) as { job_id: string }).job_id;
     const waiting = `echo begun; until [ -e ${gate} ]; do sleep 0.1; done; echo three >> file`;
-    running = await must('desk', `cd app; meshwork run --background --on tower -- '${waiting}' 2>/dev/null`);
-    await until('it has begun', async () => (await sh('desk', `meshwork logs ${running}`)).text.includes('begun'));
+    running = await must(
+      'desk',
+      `cd app; meshwork run --background --on tower -- '${waiting}' 2>/dev/null`,
+    );
+    await until('it has begun', async () =>
+      (await sh('desk', `meshwork logs ${running}`)).text.includes('begun'),
+    );
   });
 
   afterAll(async () => {
@@ -110,13 +144,19 @@ describe('meshwork uninstall', () => {
       expect(shown).toContain(part);
     for (const user of ['desk', 'tower'] as const) {
       const { code, text } = await sh(user, 'meshwork uninstall --yes');
-      expect([code, text]).toEqual([125, expect.stringMatching(/nothing was changed.*--force.*has not finished/s)]);
+      expect([code, text]).toEqual([
+        125,
+        expect.stringMatching(/nothing was changed.*--force.*has not finished/s),
+      ]);
     }
   });
 
   it('ends no job that has outlived its daemon, and keeps a result that its origin has yet to fetch', async () => {
     const pid = Number(
-      await must('desk', "meshwork status --json | node -p 'JSON.parse(fs.readFileSync(0)).daemon_pid'"),
+      await must(
+        'desk',
+        "meshwork status --json | node -p 'JSON.parse(fs.readFileSync(0)).daemon_pid'",
+      ),
     );
     process.kill(pid, 'SIGKILL');
     await until('it is gone', () => !processesAt(root).some((one) => one.pid === pid));
@@ -124,10 +164,16 @@ describe('meshwork uninstall', () => {
     writeTree(root, { gate: '' });
     await must('tower', `meshwork wait ${running}`);
     const { code, text } = await sh('tower', 'meshwork uninstall --yes');
-    expect([code, text]).toEqual([125, expect.stringContaining(`job ${running} has not fetched its result`)]);
+    expect([code, text]).toEqual([
+      125,
+      expect.stringContaining(`job ${running} has not fetched its result`),
+    ]);
     expect(text).toMatch(/desk cannot be reached.*`meshwork workspaces rm` there/);
     await must('desk', `meshwork ${UP} desk; meshwork wait ${running} || true`);
-    await until('the changes are home', async () => (await sh('desk', `meshwork apply ${running}`)).code === 0);
+    await until(
+      'the changes are home',
+      async () => (await sh('desk', `meshwork apply ${running}`)).code === 0,
+    );
     expect(readFileSync(join(root, 'desk/app/file'), 'utf8')).toBe('one\ntwo\nthree\n');
   });
 
@@ -140,25 +186,39 @@ describe('meshwork uninstall', () => {
 
   it('changes nothing after Ctrl-C during its search, and stops the daemon that it has started', async () => {
     writeScript(join(root, 'interrupting/find'), 'kill -INT $PPID');
-    const { code, text } = await sh('desk', `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`);
-    expect([code, text]).toEqual([130, expect.stringContaining('interrupted; nothing was changed')]);
+    const { code, text } = await sh(
+      'desk',
+      `PATH=${root}/interrupting:$PATH meshwork uninstall --yes`,
+    );
+    expect([code, text]).toEqual([
+      130,
+      expect.stringContaining('interrupted; nothing was changed'),
+    ]);
     expect(await must('desk', 'meshwork down')).toBe('no daemon is running');
   });
 
   it.runIf(thorough)('blames no git that Ctrl-C has ended during its search', async () => {
-    const { code, text } = await uninstallUntilGit('for-each-ref --format=%(refname) refs/meshwork/');
+    const { code, text } = await uninstallUntilGit(
+      'for-each-ref --format=%(refname) refs/meshwork/',
+    );
     expect([code, text]).toEqual([130, 'meshwork: interrupted; nothing was changed\n']);
   });
 
-  it.runIf(thorough)('says after a late Ctrl-C what other nodes removed, and does not deny it next time', async () => {
-    await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
-    const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
-    expect([code, text]).toEqual([130, expect.stringContaining('`meshwork uninstall` removes the rest')]);
-    expect(text).toContain('removed from tower');
-    const again = await must('desk', 'meshwork uninstall --dry-run');
-    expect(again).toContain('this node is no member of its mesh any more');
-    expect(again).not.toMatch(/cannot be reached|membership|only admin/);
-  });
+  it.runIf(thorough)(
+    'says after a late Ctrl-C what other nodes removed, and does not deny it next time',
+    async () => {
+      await must('desk', 'git -C app update-ref refs/meshwork/shelf HEAD');
+      const { code, text } = await uninstallUntilGit('update-ref --no-deref -d');
+      expect([code, text]).toEqual([
+        130,
+        expect.stringContaining('`meshwork uninstall` removes the rest'),
+      ]);
+      expect(text).toContain('removed from tower');
+      const again = await must('desk', 'meshwork uninstall --dry-run');
+      expect(again).toContain('this node is no member of its mesh any more');
+      expect(again).not.toMatch(/cannot be reached|membership|only admin/);
+    },
+  );
 
   it('leaves the disk as it was before, here and on the other node, and ends with the line for npm', async () => {
     const line = `npm uninstall -g --prefix ${root}/desk/.local meshwork`;
@@ -169,9 +229,13 @@ describe('meshwork uninstall', () => {
       if (isRoot) expect(existsSync(`/tmp/meshwork-code-${IDS.desk}`)).toBe(false);
     }
     expect(readFileSync(join(root, 'desk/.claude/settings.json'), 'utf8')).toBe(SETTINGS);
-    expect(await must('desk', 'cd app; git fsck --no-dangling; git log --format=%s')).toBe('second\nfirst');
+    expect(await must('desk', 'cd app; git fsck --no-dangling; git log --format=%s')).toBe(
+      'second\nfirst',
+    );
     expect(await must('tower', `find ${NODE} -name file`)).toBe('');
-    expect(await must('tower', 'meshwork status --json')).not.toMatch(/"name": "desk",\s*"state": "alive"/);
+    expect(await must('tower', 'meshwork status --json')).not.toMatch(
+      /"name": "desk",\s*"state": "alive"/,
+    );
   });
 
   it('ends jobs with --force, stops the service first, and removes what `add` has put there', async () => {
@@ -187,11 +251,16 @@ describe('meshwork uninstall', () => {
     execFileSync('chmod', ['777', manager]);
     const meshwork = `PATH=${manager}:$PATH meshwork`;
     await must('tower', `${meshwork} service install; rm -f ${manager}/keys-at-stop`);
-    await must('tower', 'meshwork setup claude --yes --status-line; meshwork run --background -- sleep 98761');
+    await must(
+      'tower',
+      'meshwork setup claude --yes --status-line; meshwork run --background -- sleep 98761',
+    );
     expect(await must('tower', `${meshwork} uninstall --yes --force`)).toMatch(/Removed\.$/);
     expect(readFileSync(join(manager, 'keys-at-stop'), 'utf8')).toMatch(/^1\n/);
     expect(await disk('tower')).toEqual(before.get('tower'));
-    expect(readFileSync(join(root, 'tower/.ssh/authorized_keys'), 'utf8')).toBe('ssh-ed25519 MINE\n');
+    expect(readFileSync(join(root, 'tower/.ssh/authorized_keys'), 'utf8')).toBe(
+      'ssh-ed25519 MINE\n',
+    );
     await until('every process is gone', () => processesAt(root).length === 0);
   });
 });

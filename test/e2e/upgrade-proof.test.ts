@@ -28,7 +28,10 @@ function withTowerOf(towerCli: () => string): void {
     folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
     copyPackage(dirname(dirname(CLI)), packageOf('desk'));
     copyPackage(dirname(dirname(towerCli())), packageOf('tower'));
-    const builds = { desk: join(packageOf('desk'), 'dist/cli.js'), tower: join(packageOf('tower'), 'dist/cli.js') };
+    const builds = {
+      desk: join(packageOf('desk'), 'dist/cli.js'),
+      tower: join(packageOf('tower'), 'dist/cli.js'),
+    };
     appendFileSync(builds.tower, '\n// another build\n');
     mesh = await TestMesh.start(['desk', 'tower'], { builds });
   });
@@ -77,15 +80,18 @@ describe('upgrade of a node of this release', () => {
     async (name) => {
       const file = readdirSync(join(packageOf('desk'), 'dist')).find((one) => name.test(one)) ?? '';
       const said = await upgradeWith(file, null);
-      expect(said).toContain(`1: tower was not changed: the package in ${packageOf('desk')} lacks dist/${file}.`);
+      expect(said).toContain(
+        `1: tower was not changed: the package in ${packageOf('desk')} lacks dist/${file}.`,
+      );
     },
   );
 
   it('goes back from a build whose thread for project files does not start', () =>
     expectGoingBack('workspace-worker.js'));
 
-  it.runIf(thorough)('goes back from a build whose runner is broken, although the old runner lives on', () =>
-    expectGoingBack('runner.js'),
+  it.runIf(thorough)(
+    'goes back from a build whose runner is broken, although the old runner lives on',
+    () => expectGoingBack('runner.js'),
   );
 
   it.runIf(thorough).each([
@@ -118,7 +124,8 @@ describe.runIf(thorough && hasCommit(FOURTH_RELEASE))(
   () => {
     withTowerOf(() => buildAt(FOURTH_RELEASE).cli);
 
-    it('goes back from a build that runs no command of a project', () => expectGoingBack('workspace-worker.js'));
+    it('goes back from a build that runs no command of a project', () =>
+      expectGoingBack('workspace-worker.js'));
 
     it('keeps a build that works', async () => {
       expect(await upgrade()).toMatch(/^0: tower went from version 1\.0\.0/);

@@ -95,7 +95,11 @@ async function jobOn(name: string): Promise<() => Promise<void>> {
 
 beforeAll(async () => {
   folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
-  const builds = { desk: install('desk', false), tower: install('tower', true), laptop: install('laptop', true) };
+  const builds = {
+    desk: install('desk', false),
+    tower: install('tower', true),
+    laptop: install('laptop', true),
+  };
   mesh = await TestMesh.start(['desk', 'tower', 'laptop'], { builds });
   desk = mesh.node('desk');
 });
@@ -112,20 +116,35 @@ describe('upgrade', () => {
   });
 
   it('is refused to a member that is no admin, and the node that was asked records that', async () => {
-    expect(await upgrade(mesh.node('tower'), 'laptop')).toMatchObject({ code: 125, error: { code: 'not_permitted' } });
+    expect(await upgrade(mesh.node('tower'), 'laptop')).toMatchObject({
+      code: 125,
+      error: { code: 'not_permitted' },
+    });
     expect(auditOf(mesh.node('laptop').home)).toEqual(['refused: it is no admin']);
   });
 
-  it.runIf(thorough)('changes nothing if the package is damaged, or if a second transfer begins', async () => {
-    const node = (await mesh.node('tower').status()).local_node as NodeId;
-    const send = async (step: UpgradeStep) => desk.ask((api) => api.call('upgrade', { node, step }));
-    const [first, second, before] = [randomUUID(), randomUUID(), buildHashOf(packageOf('tower'))];
-    for (const id of [first, second]) await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
-    expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain('another upgrade began');
-    expect((await send({ step: 'part', id: second, bytes: 'AAAA' })).outcome).toBe('pending');
-    expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain('damaged');
-    expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([before, ['meshwork']]);
-  });
+  it.runIf(thorough)(
+    'changes nothing if the package is damaged, or if a second transfer begins',
+    async () => {
+      const node = (await mesh.node('tower').status()).local_node as NodeId;
+      const send = async (step: UpgradeStep) =>
+        desk.ask((api) => api.call('upgrade', { node, step }));
+      const [first, second, before] = [randomUUID(), randomUUID(), buildHashOf(packageOf('tower'))];
+      for (const id of [first, second])
+        await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
+      expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain(
+        'another upgrade began',
+      );
+      expect((await send({ step: 'part', id: second, bytes: 'AAAA' })).outcome).toBe('pending');
+      expect((await send({ step: 'install', id: second, sha256: sha256Of('') })).message).toContain(
+        'damaged',
+      );
+      expect([buildHashOf(packageOf('tower')), readdirSync(join(folder, 'tower'))]).toEqual([
+        before,
+        ['meshwork'],
+      ]);
+    },
+  );
 
   it.each(
     someOf(
@@ -151,23 +170,37 @@ describe('upgrade', () => {
     expect(await upgrade(desk)).toEqual({
       code: 1,
       tower: `upgraded: went from version ${OLD} to ${VERSION}; 1 job ran on`,
-      laptop: expect.stringMatching(/^went_back: went back to version 0\.9\.0, since the new daemon did not come up/),
+      laptop: expect.stringMatching(
+        /^went_back: went back to version 0\.9\.0, since the new daemon did not come up/,
+      ),
     });
 
     for (const end of jobs) await end();
     const builds = ['tower/meshwork', 'tower/meshwork/.previous', 'laptop/meshwork'];
-    expect(builds.map((path) => buildHashOf(join(folder, path)))).toEqual([buildHashOf(packageOf('desk')), old, old]);
+    expect(builds.map((path) => buildHashOf(join(folder, path)))).toEqual([
+      buildHashOf(packageOf('desk')),
+      old,
+      old,
+    ]);
     expect(statSync(join(packageOf('tower'), 'dist/cli.js')).mode & 0o100).toBe(0o100);
-    expect(['tower', 'laptop'].flatMap((name) => readdirSync(join(folder, name)))).toEqual(['meshwork', 'meshwork']);
+    expect(['tower', 'laptop'].flatMap((name) => readdirSync(join(folder, name)))).toEqual([
+      'meshwork',
+      'meshwork',
+    ]);
     expect(auditOf(tower.home).slice(-2).join()).toMatch(/^began: .*,upgraded: /);
     expect(auditOf(laptop.home).at(-1)).toMatch(/^went_back: /);
   });
 
   it('leaves a node alone that has this build, or a newer one', async () => {
-    expect(await upgrade(desk, 'tower')).toEqual({ code: 0, tower: 'same: has this build already' });
+    expect(await upgrade(desk, 'tower')).toEqual({
+      code: 0,
+      tower: 'same: has this build already',
+    });
     const node = (await mesh.node('tower').status()).local_node as NodeId;
     const step = { step: 'offer', id: randomUUID(), version: OLD, build: sha256Of('') } as const;
-    expect(await desk.ask((api) => api.call('upgrade', { node, step }))).toMatchObject({ outcome: 'newer' });
+    expect(await desk.ask((api) => api.call('upgrade', { node, step }))).toMatchObject({
+      outcome: 'newer',
+    });
   });
 
   it.runIf(thorough).each(
@@ -183,35 +216,51 @@ describe('upgrade', () => {
     writeFileSync(join(laptop.home, 'config.toml'), setting);
     await laptop.must(['restart']);
     await mesh.linked();
-    expect(await upgrade(desk, 'laptop')).toEqual({ code: 1, laptop: expect.stringContaining(why) });
+    expect(await upgrade(desk, 'laptop')).toEqual({
+      code: 1,
+      laptop: expect.stringContaining(why),
+    });
     expect(auditOf(laptop.home).at(-1)).toContain(why);
   });
 
-  it.runIf(thorough)('is mended by the line in the docs after a crash between its two renames', async () => {
-    const [laptop, cli] = [mesh.node('laptop'), join(packageOf('laptop'), 'dist/cli.js')];
-    for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
-    await laptop.down();
-    await laptop.up();
-    await mesh.linked();
-    const whole = readFileSync(cli, 'utf8');
-    writeFileSync(cli, whole.replace('\n', `\n${CUT}\n`));
-    expect(await upgrade(desk, 'laptop')).toEqual({ code: 1, laptop: expect.stringContaining('SIGKILL') });
-    await laptop.crash();
-    expect(existsSync(packageOf('laptop'))).toBe(false);
+  it.runIf(thorough)(
+    'is mended by the line in the docs after a crash between its two renames',
+    async () => {
+      const [laptop, cli] = [mesh.node('laptop'), join(packageOf('laptop'), 'dist/cli.js')];
+      for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
+      await laptop.down();
+      await laptop.up();
+      await mesh.linked();
+      const whole = readFileSync(cli, 'utf8');
+      writeFileSync(cli, whole.replace('\n', `\n${CUT}\n`));
+      expect(await upgrade(desk, 'laptop')).toEqual({
+        code: 1,
+        laptop: expect.stringContaining('SIGKILL'),
+      });
+      await laptop.crash();
+      expect(existsSync(packageOf('laptop'))).toBe(false);
 
-    const [line = 'false'] = /^mv [^&]*/m.exec(readFileSync('docs/upgrading.md', 'utf8')) ?? [];
-    execSync(line, { cwd: dirname(packageOf('laptop')) });
-    writeFileSync(cli, whole);
-    await laptop.up();
-    await mesh.linked();
-    expect(await upgrade(desk, 'laptop')).toEqual({ code: 0, laptop: expect.stringMatching(/^upgraded/) });
-    expect(readdirSync(join(folder, 'laptop'))).toEqual(['meshwork']);
-  });
+      const [line = 'false'] = /^mv [^&]*/m.exec(readFileSync('docs/upgrading.md', 'utf8')) ?? [];
+      execSync(line, { cwd: dirname(packageOf('laptop')) });
+      writeFileSync(cli, whole);
+      await laptop.up();
+      await mesh.linked();
+      expect(await upgrade(desk, 'laptop')).toEqual({
+        code: 0,
+        laptop: expect.stringMatching(/^upgraded/),
+      });
+      expect(readdirSync(join(folder, 'laptop'))).toEqual(['meshwork']);
+    },
+  );
 
   it.runIf(soak).for([
     ['a stand-in for systemd', mockedAccount, 'process.exit(1)'],
     ['systemd', realAccount, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'],
-    ['systemd, after a failed proof,', realAccount, "if (process.argv.includes('--prove')) process.exit(1)"],
+    [
+      'systemd, after a failed proof,',
+      realAccount,
+      "if (process.argv.includes('--prove')) process.exit(1)",
+    ],
   ] as const)(
     'goes back, and then forth, under %s while a job runs',
     { timeout: 300_000 },
@@ -221,7 +270,13 @@ describe('upgrade', () => {
       const name = `served-${await ownPort()}`;
       const [cli, home] = [install(name, true), join(account.home, 'node')];
       const there = async (...words: string[]): Promise<string> => {
-        const { code, stdout, stderr } = await account.run([process.execPath, cli, '--home', home, ...words]);
+        const { code, stdout, stderr } = await account.run([
+          process.execPath,
+          cli,
+          '--home',
+          home,
+          ...words,
+        ]);
         expect(code, stderr.toString()).toBe(0);
         return stdout.toString();
       };
@@ -229,17 +284,27 @@ describe('upgrade', () => {
         await there('up', '--name', name, '--listen', `127.0.0.1:${name.slice(7)}`, '--no-mdns');
         await there('join', await desk.token());
         await there('service', 'install');
-        await desk.sees(name, ({ nodes }) => nodes.some((one) => one.name === name && one.reachable));
+        await desk.sees(name, ({ nodes }) =>
+          nodes.some((one) => one.name === name && one.reachable),
+        );
         const endJob = await jobOn(name);
         writeFileSync(join(home, 'fault'), fault);
-        expect(await upgrade(desk, name)).toEqual({ code: 1, [name]: expect.stringMatching(/^went_back/) });
+        expect(await upgrade(desk, name)).toEqual({
+          code: 1,
+          [name]: expect.stringMatching(/^went_back/),
+        });
         rmSync(join(home, 'fault'));
-        expect(await upgrade(desk, name)).toEqual({ code: 0, [name]: expect.stringMatching(/^upgraded/) });
+        expect(await upgrade(desk, name)).toEqual({
+          code: 0,
+          [name]: expect.stringMatching(/^upgraded/),
+        });
         await endJob();
-        const { daemon_pid: pid } = JSON.parse(await there('--json', 'status')) as { daemon_pid: number };
-        expect((await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString()).toContain(
-          `MainPID=${pid}\n`,
-        );
+        const { daemon_pid: pid } = JSON.parse(await there('--json', 'status')) as {
+          daemon_pid: number;
+        };
+        expect(
+          (await account.run(['systemctl', '--user', 'show', 'meshwork-*'])).stdout.toString(),
+        ).toContain(`MainPID=${pid}\n`);
         expect(existsSync(join(packageOf(name), '.previous'))).toBe(true);
       } finally {
         await there('down');

@@ -17,14 +17,25 @@ beforeAll(async () => {
 });
 afterAll(() => mesh.stop());
 
-function project(name: string, recipe: string, files: Readonly<Record<string, string>> = {}): string {
-  writeTree(mesh.folder(name), { '.meshwork.toml': '', Makefile: `check:\n\t@${recipe}\n`, ...files });
+function project(
+  name: string,
+  recipe: string,
+  files: Readonly<Record<string, string>> = {},
+): string {
+  writeTree(mesh.folder(name), {
+    '.meshwork.toml': '',
+    Makefile: `check:\n\t@${recipe}\n`,
+    ...files,
+  });
   return mesh.folder(name);
 }
 
 function start(cwd: string, line: string, env: Readonly<Record<string, string>> = {}) {
   const code = `meshwork() { '${process.execPath}' '${CLI}' "$@"; }\n${shims}\nexec 2>&1\n${line}`;
-  return startProgram('bash', ['-c', code], { cwd, env: { MESHWORK_HOME: mesh.node('desk').home, ...env } });
+  return startProgram('bash', ['-c', code], {
+    cwd,
+    env: { MESHWORK_HOME: mesh.node('desk').home, ...env },
+  });
 }
 
 const typed = async (...words: Parameters<typeof start>): Promise<string> =>
@@ -33,15 +44,22 @@ const typed = async (...words: Parameters<typeof start>): Promise<string> =>
 const FAILED = 'this failed on tower, not on this machine; `MESHWORK=off make check` runs it here';
 
 it('a failure says where it ran; once it has passed here on the same files, it stays here until `unmark`', async () => {
-  const cwd = project('needs-desk', 'echo "on $${MESHWORK_HOME##*/}"; test $${MESHWORK_HOME##*/} = desk');
+  const cwd = project(
+    'needs-desk',
+    'echo "on $${MESHWORK_HOME##*/}"; test $${MESHWORK_HOME##*/} = desk',
+  );
   const there = `on tower\nmeshwork: ${FAILED}\n`;
   // An edit may have mended the command.
-  expect(await typed(cwd, 'make check; echo >edited; MESHWORK=off make check')).toBe(`${there}on desk\n`);
+  expect(await typed(cwd, 'make check; echo >edited; MESHWORK=off make check')).toBe(
+    `${there}on desk\n`,
+  );
   const why = 'it failed on tower and passed here on the same files';
   expect(await typed(cwd, 'make check; MESHWORK=off make check; make check')).toBe(
     `${there}on desk\nmeshwork: ${why}, so it stays here from now on\non desk\n`,
   );
-  const { route } = (await mesh.node('desk').json(['explain', '--', 'make', 'check'], { cwd })) as { route: string };
+  const { route } = (await mesh.node('desk').json(['explain', '--', 'make', 'check'], { cwd })) as {
+    route: string;
+  };
   const [id] = /(?<=unmark )\w+/.exec(route) ?? [];
   expect(route.replace(/ --home [^`]*/, '')).toContain(
     `stays here because ${why} (\`meshwork unmark ${id}\` lets it go)`,
@@ -55,12 +73,19 @@ it('a failure says where it ran; once it has passed here on the same files, it s
 it.runIf(thorough)(
   "names the withheld variables that the output or the project mentions, and never an agent's key",
   async () => {
-    const files = { 'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN' };
+    const files = {
+      'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN',
+    };
     const cwd = project('secrets', 'printf "no API_%s\\n" TOKEN; false', files);
     const names = ['ANTHROPIC_API_KEY', 'API_TOKEN', 'DB_PASSWORD', 'OTHER_TOKEN'];
-    const env = { ...Object.fromEntries(names.map((name) => [name, 'hush'])), ELSEWHERE: '/tmp/elsewhere' };
+    const env = {
+      ...Object.fromEntries(names.map((name) => [name, 'hush'])),
+      ELSEWHERE: '/tmp/elsewhere',
+    };
     // A command that passes is told, too, but only once.
-    expect(await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- true', env)).toMatch(
+    expect(
+      await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- true', env),
+    ).toMatch(
       /^meshwork: variables not sent, since they are named like secrets: DB_PASSWORD; .*\n$/,
     );
     expect(await typed(cwd, 'meshwork run --on tower -- make check', env)).toBe(
@@ -93,7 +118,9 @@ it('a server that a command leaves on another node is ended; the next run is her
 
 it.runIf(thorough)('a command that waits for a slot says so in one line', async () => {
   // An undecided secret keeps the commands here, where there is one slot.
-  const cwd = project('queue', 'touch began; until [ -e go ]; do sleep 0.05; done', { '.env': 'A=1' });
+  const cwd = project('queue', 'touch began; until [ -e go ]; do sleep 0.05; done', {
+    '.env': 'A=1',
+  });
   const first = start(cwd, 'make check');
   await until('the slot is taken', () => existsSync(join(cwd, 'began')));
   const second = start(cwd, 'make check');
@@ -101,7 +128,9 @@ it.runIf(thorough)('a command that waits for a slot says so in one line', async 
   const said = second.stdoutSoFar().toString();
   writeFileSync(join(cwd, 'go'), '');
   await Promise.all([first.done, second.done]);
-  expect(said).toMatch(/^meshwork: waits for a slot: 1st of 1(?:; desk has no free slot: 1 of 1 taken)?\n$/);
+  expect(said).toMatch(
+    /^meshwork: waits for a slot: 1st of 1(?:; desk has no free slot: 1 of 1 taken)?\n$/,
+  );
 });
 
 it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and the tools are short', async () => {

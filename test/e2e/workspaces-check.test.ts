@@ -1,5 +1,13 @@
 /** `meshwork workspaces check` walks a project and its trees afresh, and gives each difference its reason. */
-import { linkSync, mkdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { AuditReport } from '../../src/protocol/sync/audit.ts';
@@ -10,7 +18,10 @@ import { thorough } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'mac']);
 
-async function check(project: PlayedProject, ...words: string[]): Promise<{ code: number; lines: string[] }> {
+async function check(
+  project: PlayedProject,
+  ...words: string[]
+): Promise<{ code: number; lines: string[] }> {
   const { code, stdout } = await project.cli('workspaces', 'check', ...words, '--json');
   return { code, lines: differencesIn(JSON.parse(stdout) as AuditReport, () => true) };
 }
@@ -29,8 +40,13 @@ it('a project and its tree have no difference after a command', async () => {
 });
 
 it('each difference that a rule makes is listed with that rule, and folders are summed up', async () => {
-  const project = await mesh.project({ '.gitignore': '.env\n__pycache__/\nbuild/\n', '.meshworkignore': 'logs/\n' });
-  await project.here.only('echo KEY=1 > .env; mkdir __pycache__; echo x > __pycache__/a.pyc; mkfifo pipe');
+  const project = await mesh.project({
+    '.gitignore': '.env\n__pycache__/\nbuild/\n',
+    '.meshworkignore': 'logs/\n',
+  });
+  await project.here.only(
+    'echo KEY=1 > .env; mkdir __pycache__; echo x > __pycache__/a.pyc; mkfifo pipe',
+  );
   symlinkSync(dirname(project.root), join(project.root, 'outside'));
   await project.play(
     'mac',
@@ -53,9 +69,15 @@ it('each difference that a rule makes is listed with that rule, and folders are 
 });
 
 it('edits made here since the last command are no fault, and the next command removes the difference', async () => {
-  const project = await mesh.project({ 'edited.txt': 'old', 'deleted.txt': 'old', 'same-size.txt': 'old' });
+  const project = await mesh.project({
+    'edited.txt': 'old',
+    'deleted.txt': 'old',
+    'same-size.txt': 'old',
+  });
   await project.run('n1', 'true');
-  await project.here.line('echo new > edited.txt; rm deleted.txt; mkdir -p new/deep; touch new/1 new/deep/2');
+  await project.here.line(
+    'echo new > edited.txt; rm deleted.txt; mkdir -p new/deep; touch new/1 new/deep/2',
+  );
   tamperWith(join(project.root, 'same-size.txt'), 'new');
   expect(await check(project)).toEqual({
     code: 0,
@@ -86,9 +108,15 @@ it('a tree that changed without a command makes the check exit with 1, and the n
   await project.stranger('n1', 'rm gone.txt; echo x > stray.txt');
   expect(await check(project)).toEqual({
     code: 1,
-    lines: ['n1: a.txt, both, no reason', 'n1: gone.txt, here, no reason', 'n1: stray.txt, there, no reason'],
+    lines: [
+      'n1: a.txt, both, no reason',
+      'n1: gone.txt, here, no reason',
+      'n1: stray.txt, there, no reason',
+    ],
   });
-  expect((await project.cli('workspaces', 'check')).stdout).toMatch(/3 without a reason\n +differs +a\.txt +NO REASON/);
+  expect((await project.cli('workspaces', 'check')).stdout).toMatch(
+    /3 without a reason\n +differs +a\.txt +NO REASON/,
+  );
   expect((await project.run('n1', 'cat a.txt gone.txt')).stdout).toBe('rightright');
   expect(project.text('a.txt')).toBe('right');
   expect(await check(project)).toEqual({ code: 0, lines: [] });
@@ -112,15 +140,25 @@ it('a change here that the file watcher misses makes the check exit with 1, and 
   await project.play('n1', 'true');
   await project.settle();
   writeFileSync(inStore, `new${padding}`);
-  expect(await check(project)).toEqual({ code: 1, lines: ['n1: node_modules/left-pad/index.js, both, no reason'] });
+  expect(await check(project)).toEqual({
+    code: 1,
+    lines: ['n1: node_modules/left-pad/index.js, both, no reason'],
+  });
   await project.play('n1', 'true');
-  expect(readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8').trim()).toBe('new');
+  expect(
+    readFileSync(join(project.treeOn('n1'), 'node_modules/left-pad/index.js'), 'utf8').trim(),
+  ).toBe('new');
   expect(await check(project)).toEqual({ code: 0, lines: [] });
 });
 
 it('a clone whose .git is on one side only needs a rule that keeps it there', async () => {
-  const project = await mesh.project({ '.gitignore': 'ext/\n', '.meshworkignore': 'ext/kept/.git\n' });
-  await project.here.only('mkdir -p ext/kept ext/fake/.git ext/late; touch ext/kept/1 ext/fake/1 ext/late/1');
+  const project = await mesh.project({
+    '.gitignore': 'ext/\n',
+    '.meshworkignore': 'ext/kept/.git\n',
+  });
+  await project.here.only(
+    'mkdir -p ext/kept ext/fake/.git ext/late; touch ext/kept/1 ext/fake/1 ext/late/1',
+  );
   await project.here.only('git init -q ext/kept');
   await project.run('n1', 'git worktree add -q ext/linked');
   const byRule = [
@@ -130,7 +168,10 @@ it('a clone whose .git is on one side only needs a rule that keeps it there', as
   ];
   expect(await check(project)).toEqual({ code: 0, lines: byRule });
   await project.stranger('n1', 'git init -q ext/late');
-  expect(await check(project)).toEqual({ code: 1, lines: ['n1: ext/late/.git, there, no reason', ...byRule] });
+  expect(await check(project)).toEqual({
+    code: 1,
+    lines: ['n1: ext/late/.git, there, no reason', ...byRule],
+  });
   await project.stranger('n1', 'rm -rf ext/late/.git');
   await project.here.only('git init -q ext/late');
   expect((await check(project)).lines).toContain('n1: ext/late/.git, here, changed_here');
@@ -147,15 +188,25 @@ it('the check says when there is no tree, no such node or no project', async () 
   expect(await project.must('workspaces', 'check', 'mac')).toMatch(/^mac has no tree of /);
   const unknown = await project.cli('workspaces', 'check', 'nowhere');
   expect([unknown.code, unknown.stderr]).toEqual([125, expect.stringContaining('[unknown_node]')]);
-  const outside = await mesh.node('here').start(['workspaces', 'check'], { cwd: dirname(project.root) }).done;
-  expect([outside.code, String(outside.stderr)]).toEqual([125, expect.stringContaining('lies in no project')]);
+  const outside = await mesh
+    .node('here')
+    .start(['workspaces', 'check'], { cwd: dirname(project.root) }).done;
+  expect([outside.code, String(outside.stderr)]).toEqual([
+    125,
+    expect.stringContaining('lies in no project'),
+  ]);
 });
 
-it.runIf(thorough)('a node that is switched off is named as not checked, which is no success', async () => {
-  const project = await mesh.project({});
-  await project.run('n1', 'true');
-  await mesh.node('n1').crash();
-  const { code, stdout } = await project.cli('workspaces', 'check');
-  expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
-  expect(JSON.parse((await project.cli('workspaces', 'check', '--json')).stdout)).toMatchObject({ ok: false });
-});
+it.runIf(thorough)(
+  'a node that is switched off is named as not checked, which is no success',
+  async () => {
+    const project = await mesh.project({});
+    await project.run('n1', 'true');
+    await mesh.node('n1').crash();
+    const { code, stdout } = await project.cli('workspaces', 'check');
+    expect([code, stdout]).toEqual([125, expect.stringMatching(/^! n1 was not checked: /)]);
+    expect(JSON.parse((await project.cli('workspaces', 'check', '--json')).stdout)).toMatchObject({
+      ok: false,
+    });
+  },
+);

@@ -1,5 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { fullMesh, NodeSet, processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import {
+  fullMesh,
+  NodeSet,
+  processesWith,
+  until,
+  WAIT_MS_MAX,
+  type TestNode,
+} from '../fixtures/mesh-nodes.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
@@ -49,15 +56,20 @@ describe.runIf(thorough)('a node that dies', () => {
     const [a, b, c] = [node(0), node(1), node(2)];
     await c.kill();
     // One that looks away for long may miss the one and see the other.
-    const isSuspect = (of: TestNode) => async () => /suspect|dead/.test((await of.row(c))?.state ?? '');
-    await Promise.all([a, b].map((of) => until(`${of.name} suspects c`, WAIT_MS_MAX, isSuspect(of))));
+    const isSuspect = (of: TestNode) => async () =>
+      /suspect|dead/.test((await of.row(c))?.state ?? '');
+    await Promise.all(
+      [a, b].map((of) => until(`${of.name} suspects c`, WAIT_MS_MAX, isSuspect(of))),
+    );
     const ends = await Promise.all(Array.from({ length: 12 }, () => a.run('true')));
     expect(ends.map(({ reason }) => reason)).toEqual(ends.map(() => 'exited'));
     expect(ends.map(({ executed_on: on }) => on)).not.toContain('c');
     const named = await a.run('true', { on: 'c' });
     expect(named.reason).toBe('refused');
     const isDead = (of: TestNode) => async () => (await of.row(c))?.state === 'dead';
-    await Promise.all([a, b].map((of) => until(`${of.name} holds c dead`, WAIT_MS_MAX, isDead(of))));
+    await Promise.all(
+      [a, b].map((of) => until(`${of.name} holds c dead`, WAIT_MS_MAX, isDead(of))),
+    );
     await c.up();
     await fullMesh(nodes);
     expect((await b.run('true', { on: 'c' })).executed_on).toBe('c');
@@ -88,8 +100,14 @@ describe.runIf(thorough)('a node that froze', () => {
     c.signal('SIGSTOP');
     let linesBefore = 0;
     try {
-      await until('a suspects c', WAIT_MS_MAX, async () => /suspect|dead/.test((await a.row(c))?.state ?? ''));
-      await until('the freeze has lasted', FREEZE_MS, () => performance.now() - frozen >= FREEZE_MS);
+      await until('a suspects c', WAIT_MS_MAX, async () =>
+        /suspect|dead/.test((await a.row(c))?.state ?? ''),
+      );
+      await until(
+        'the freeze has lasted',
+        FREEZE_MS,
+        () => performance.now() - frozen >= FREEZE_MS,
+      );
       linesBefore = c.log.split('\n').length;
     } finally {
       c.signal('SIGCONT');
@@ -120,17 +138,25 @@ describe.runIf(thorough)('what runs when something dies', () => {
     await endedOnceBack(b, mark);
   });
 
-  it.runIf(soak)("the executor's daemon, asked in JSON: reason unknown, nothing claimed", async () => {
-    const [a, b] = [node(0), node(1)];
-    const { mark, command } = tree();
-    const job = await a.submit(command, { on: 'b' });
-    await runs(mark, job.out);
-    await b.kill();
-    const end = await job.ended;
-    expect(end).toMatchObject({ reason: 'unknown', return_code: null, success: false, attempts: 1 });
-    expect(end.error?.code).toBe('unknown_outcome');
-    await endedOnceBack(b, mark);
-  });
+  it.runIf(soak)(
+    "the executor's daemon, asked in JSON: reason unknown, nothing claimed",
+    async () => {
+      const [a, b] = [node(0), node(1)];
+      const { mark, command } = tree();
+      const job = await a.submit(command, { on: 'b' });
+      await runs(mark, job.out);
+      await b.kill();
+      const end = await job.ended;
+      expect(end).toMatchObject({
+        reason: 'unknown',
+        return_code: null,
+        success: false,
+        attempts: 1,
+      });
+      expect(end.error?.code).toBe('unknown_outcome');
+      await endedOnceBack(b, mark);
+    },
+  );
 
   it("the origin's daemon, and with it the client: the executor ends the tree, after a while", async () => {
     const [a, b] = [node(0), node(1)];

@@ -1,12 +1,32 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { background, finished, foreground, GatedCommand, jobSpec, readLog } from '../fixtures/job-rig.ts';
-import { fullMesh, IDLE, NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import {
+  background,
+  finished,
+  foreground,
+  GatedCommand,
+  jobSpec,
+  readLog,
+} from '../fixtures/job-rig.ts';
+import {
+  fullMesh,
+  IDLE,
+  NodeSet,
+  until,
+  WAIT_MS_MAX,
+  type TestNode,
+} from '../fixtures/mesh-nodes.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
 
 /** Only nodes that say so of themselves take it. */
-const AWAY = { os: null, arch: null, capabilities: ['label:role=away'], cpus: null, memory_bytes: null };
+const AWAY = {
+  os: null,
+  arch: null,
+  capabilities: ['label:role=away'],
+  cpus: null,
+  memory_bytes: null,
+};
 
 const set = new NodeSet();
 let nodes: readonly TestNode[] = [];
@@ -47,7 +67,11 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
       command.open();
       await command.done();
       await backUp(a);
-      expect(await finished(a, job, END_MS_MAX)).toMatchObject({ reason: 'exited', return_code: 7, attempts: 1 });
+      expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+        reason: 'exited',
+        return_code: 7,
+        attempts: 1,
+      });
       for (const asked of [a, c]) expect(await readLog(asked, job)).toBe('one\ntwo\n');
       expect(command.runs).toBe(1);
     },
@@ -96,7 +120,11 @@ describe.runIf(thorough)("the executor's daemon is killed", () => {
     await b.kill();
     command.open();
     await backUp(b);
-    expect(await job.handle.result).toMatchObject({ reason: 'exited', return_code: 4, attempts: 1 });
+    expect(await job.handle.result).toMatchObject({
+      reason: 'exited',
+      return_code: 4,
+      attempts: 1,
+    });
     expect(job.text()).toBe('one\ntwo\n');
     expect(command.runs).toBe(1);
   });
@@ -111,7 +139,10 @@ describe("the executor's daemon and runner are killed", () => {
       const job = await background(a, jobSpec(command.line(0), 'b'));
       await command.started();
       await killWithRunner(b);
-      expect(await finished(a, job, END_MS_MAX)).toMatchObject({ reason: 'unknown', return_code: null });
+      expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+        reason: 'unknown',
+        return_code: null,
+      });
       await backUp(b);
       await command.gone(WAIT_MS_MAX);
       expect(command.runs).toBe(1);
@@ -122,7 +153,11 @@ describe("the executor's daemon and runner are killed", () => {
   it('with --retry 1 it runs once more elsewhere', async () => {
     const [a, b] = [node(0), node(1)];
     const command = new GatedCommand(set.folder);
-    const spec = jobSpec(command.line(0), 'b', { retries: 1, target: { kind: 'any' }, requires: AWAY });
+    const spec = jobSpec(command.line(0), 'b', {
+      retries: 1,
+      target: { kind: 'any' },
+      requires: AWAY,
+    });
     b.setFacts({ ...IDLE, labels: { role: 'away' } });
     await until(
       'a knows the label',

@@ -46,7 +46,8 @@ describe.runIf(thorough).each(JOURNALS)('%s damaged while the daemon is down', (
       const random = seededRandom(seed);
       // This node's own jobs, so that it is origin and executor of them.
       const before: string[] = [];
-      for (let i = 0; i < 6; i++) before.push(await background(a, jobSpec(`echo ${i}; exit ${i}`, 'a')));
+      for (let i = 0; i < 6; i++)
+        before.push(await background(a, jobSpec(`echo ${i}; exit ${i}`, 'a')));
       for (const job of before) await finished(a, job, END_MS_MAX);
       await a.kill();
       const path = join(a.home, 'jobs', name);
@@ -61,14 +62,22 @@ describe.runIf(thorough).each(JOURNALS)('%s damaged while the daemon is down', (
         expect(a.log).toMatch(/journal/);
       }
       for (const [code, job] of before.entries()) {
-        const record = await (await a.api()).call('job', { job }).catch((error: { code?: string }) => error);
+        const record = await (
+          await a.api()
+        )
+          .call('job', { job })
+          .catch((error: { code?: string }) => error);
         if ('code' in record) expect(record.code, job).toMatch(/^job_(unknown|expired)$/);
         // A line that was lost may have been its end: then it cannot be told, but nothing else is.
-        else if ('state' in record && record.reason === 'exited') expect(record).toMatchObject({ return_code: code });
+        else if ('state' in record && record.reason === 'exited')
+          expect(record).toMatchObject({ return_code: code });
       }
       for (const on of ['a', 'b']) {
         const job = await background(a, jobSpec('echo still here; exit 3', on));
-        expect(await finished(a, job, END_MS_MAX)).toMatchObject({ reason: 'exited', return_code: 3 });
+        expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+          reason: 'exited',
+          return_code: 3,
+        });
         expect(await readLog(a, job)).toBe('still here\n');
       }
     },

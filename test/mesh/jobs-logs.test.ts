@@ -2,8 +2,21 @@ import { createHash } from 'node:crypto';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { background, finished, GatedCommand, jobSpec, numberedLines, readLog } from '../fixtures/job-rig.ts';
-import { NodeSet, processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import {
+  background,
+  finished,
+  GatedCommand,
+  jobSpec,
+  numberedLines,
+  readLog,
+} from '../fixtures/job-rig.ts';
+import {
+  NodeSet,
+  processesWith,
+  until,
+  WAIT_MS_MAX,
+  type TestNode,
+} from '../fixtures/mesh-nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 const END_MS_MAX = 60_000;
@@ -19,7 +32,8 @@ afterAll(() => set.close());
 
 const three = (): readonly [TestNode, TestNode, TestNode] => {
   const [a, b, c] = nodes;
-  if (a === undefined || b === undefined || c === undefined) throw new Error('three nodes are wanted');
+  if (a === undefined || b === undefined || c === undefined)
+    throw new Error('three nodes are wanted');
   return [a, b, c];
 };
 
@@ -40,16 +54,26 @@ describe.runIf(thorough)('output of a job that ran on b for a', () => {
     for (const asked of nodes) {
       for (const offset of offsets) {
         const text = await readLog(asked, job, { offset });
-        expect(text === all.slice(offset, first.bytes), `during, at ${asked.name} from ${offset}`).toBe(true);
+        expect(
+          text === all.slice(offset, first.bytes),
+          `during, at ${asked.name} from ${offset}`,
+        ).toBe(true);
       }
     }
     const followed = nodes.map((asked) => readLog(asked, job, { offset: 1000, follow: true }));
     writeFileSync(gate, '');
     for (const [index, text] of (await Promise.all(followed)).entries()) {
-      expect(text === all.slice(1000), `followed at node ${index}: ${text.length} bytes`).toBe(true);
+      expect(text === all.slice(1000), `followed at node ${index}: ${text.length} bytes`).toBe(
+        true,
+      );
     }
     const record = await finished(a, job, END_MS_MAX);
-    expect(record).toMatchObject({ reason: 'exited', return_code: 5, stdout_bytes: all.length, stderr_bytes: 5 });
+    expect(record).toMatchObject({
+      reason: 'exited',
+      return_code: 5,
+      stdout_bytes: all.length,
+      stderr_bytes: 5,
+    });
     for (const asked of nodes) {
       for (const offset of [...offsets, all.length - 1, all.length]) {
         const text = await readLog(asked, job, { offset });
@@ -69,7 +93,9 @@ describe.runIf(thorough)('output of a job that ran on b for a', () => {
     const job = await background(a, jobSpec('echo hello', 'b'));
     await finished(a, job, END_MS_MAX);
     for (const asked of [a, c]) {
-      await expect(readLog(asked, job, { offset })).rejects.toMatchObject({ code: 'offset_out_of_range' });
+      await expect(readLog(asked, job, { offset })).rejects.toMatchObject({
+        code: 'offset_out_of_range',
+      });
       await expect(readLog(asked, job, { offset })).rejects.toThrow(why);
     }
   });
@@ -84,13 +110,18 @@ describe.runIf(thorough)('cancel from a third node', () => {
     await (await c.api()).call('cancel', { job });
     await command.gone(WAIT_MS_MAX);
     expect(await finished(c, job, END_MS_MAX)).toMatchObject({ reason: 'cancelled' });
-    await expect((await c.api()).call('cancel', { job })).rejects.toMatchObject({ code: 'job_finished' });
+    await expect((await c.api()).call('cancel', { job })).rejects.toMatchObject({
+      code: 'job_finished',
+    });
   });
 
   it('of a tree that ignores TERM: the same', async () => {
     const [a, , c] = three();
     const stubborn = join(set.folder, 'stubborn');
-    const job = await background(a, jobSpec(`trap '' TERM; touch ${stubborn}; while :; do sleep 0.2; done`, 'b'));
+    const job = await background(
+      a,
+      jobSpec(`trap '' TERM; touch ${stubborn}; while :; do sleep 0.2; done`, 'b'),
+    );
     await until('it runs', END_MS_MAX, () => existsSync(stubborn));
     await (await c.api()).call('cancel', { job });
     expect(await finished(c, job, END_MS_MAX)).toMatchObject({ reason: 'cancelled' });
@@ -111,6 +142,9 @@ describe.runIf(thorough)('ids', () => {
     await expect(ambiguous).rejects.toMatchObject({ code: 'job_ambiguous' });
     const unknown = (await c.api()).call('job', { job: '7ZZZZZZZZZZZZZZZZZZZZZZZZZ' });
     await expect(unknown).rejects.toMatchObject({ code: 'job_unknown' });
-    expect(await (await c.api()).call('job', { job: one })).toMatchObject({ job: one, state: 'finished' });
+    expect(await (await c.api()).call('job', { job: one })).toMatchObject({
+      job: one,
+      state: 'finished',
+    });
   });
 });

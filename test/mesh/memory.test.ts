@@ -23,7 +23,8 @@ it.runIf(soak && process.platform === 'linux')(
     const api = await connectDaemon(join(home, 'control.sock'));
     const io = { stdin: null, onStdout: () => undefined, onStderr: () => undefined };
     const run = async (count: number): Promise<void> => {
-      for (let done = 0; done < count; done++) await api.submit(jobSpec('echo hello', 'b'), io).result;
+      for (let done = 0; done < count; done++)
+        await api.submit(jobSpec('echo hello', 'b'), io).result;
     };
     await run(20);
     const before = residentMb(pid);

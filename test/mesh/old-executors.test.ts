@@ -13,7 +13,14 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { CLI, PATIENT_LIMIT_S, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  PATIENT_LIMIT_S,
+  startProgram,
+  TestMesh,
+  type TestNode,
+  until,
+} from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
@@ -25,7 +32,8 @@ let projects = 0;
 
 const read = (name: string): string => readFileSync(join(project, name), 'utf8');
 const has = (name: string): boolean => existsSync(join(project, name));
-const git = (...args: readonly string[]): string => execFileSync('git', args, { cwd: project }).toString().trimEnd();
+const git = (...args: readonly string[]): string =>
+  execFileSync('git', args, { cwd: project }).toString().trimEnd();
 const gate = (name: string): string => join(mesh.root, `${name}-${basename(project)}`);
 const waitFor = (name: string): string => `until [ -e '${gate(name)}' ]; do sleep 0.05; done`;
 const open = (name: string): void => writeFileSync(gate(name), '');
@@ -49,14 +57,18 @@ function newProject(): void {
 }
 
 async function runOld(line: string, flags: readonly string[] = []): Promise<RunObject> {
-  const ran = await desk.run(['run', '--json', '--on', 'old', ...flags, '--', line], { cwd: project });
+  const ran = await desk.run(['run', '--json', '--on', 'old', ...flags, '--', line], {
+    cwd: project,
+  });
   return JSON.parse(ran.stdout.toString()) as RunObject;
 }
 
 /** Starts a job that has done `first` when this returns, and does `then` once the gate of that name is open. */
 async function begin(first: string, name: string, then: string): Promise<string> {
   const line = `${first}; echo begun; ${waitFor(name)}; ${then}`;
-  const job = (await desk.must(['run', '--background', '--on', 'old', '--', line], { cwd: project })).trim();
+  const job = (
+    await desk.must(['run', '--background', '--on', 'old', '--', line], { cwd: project })
+  ).trim();
   await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
   return job;
 }
@@ -75,7 +87,10 @@ async function cancelled(line: string): Promise<string> {
 }
 
 async function startMesh(builds: Readonly<Record<string, string>>): Promise<void> {
-  mesh = await TestMesh.start(['desk', 'old'], { builds, upFlags: { old: ['--label', 'age=old'] } });
+  mesh = await TestMesh.start(['desk', 'old'], {
+    builds,
+    upFlags: { old: ['--label', 'age=old'] },
+  });
   [desk, old] = [mesh.node('desk'), mesh.node('old')];
 }
 
@@ -97,7 +112,9 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     const typed = async (line: string) => {
       const script = `f() { :; }; export -f f; ulimit -s 4096; "$@" run --json --on old -- '${line}'`;
       const words = ['-c', script, 'bash', process.execPath, CLI, '--home', desk.home];
-      return JSON.parse((await startProgram('bash', words, { cwd: project }).done).stdout.toString()) as RunObject;
+      return JSON.parse(
+        (await startProgram('bash', words, { cwd: project }).done).stdout.toString(),
+      ) as RunObject;
     };
     expect(await typed('cat sub/b.txt')).toMatchObject({
       stdout: 'b\n',
@@ -109,9 +126,13 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
   it('opens a shell, and is refused for `attach` and a kept terminal without being asked', async () => {
     expect(await desk.must(['shell', 'old'], { cwd: project, input: 'cat sub/b.txt' })).toBe('b\n');
     const job = await begin('true', 'attached', 'true');
-    expect((await desk.run(['attach', job])).stderr.toString()).toMatch(/old has an earlier release.*logs -f/);
+    expect((await desk.run(['attach', job])).stderr.toString()).toMatch(
+      /old has an earlier release.*logs -f/,
+    );
     await finish(job, 'attached');
-    expect((await runOld('cat', ['--background', '--tty'])).error?.message).toContain('keeps no terminal for `attach`');
+    expect((await runOld('cat', ['--background', '--tty'])).error?.message).toContain(
+      'keeps no terminal for `attach`',
+    );
   });
 
   it('gets files, links, folders and git, and its changes come home and can be undone', async () => {
@@ -123,7 +144,10 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     const ran = await runOld(
       'git status --short; git log --format=%s; ls -d hollow; cp large.bin copy.bin; rm -r sub; echo x >> link; ln -s a.txt other; mkdir -p new/empty',
     );
-    expect(ran).toMatchObject({ return_code: 0, stdout: '?? empty.txt\n?? large.bin\n?? link\nfirst\nhollow\n' });
+    expect(ran).toMatchObject({
+      return_code: 0,
+      stdout: '?? empty.txt\n?? large.bin\n?? link\nfirst\nhollow\n',
+    });
     expect(readFileSync(join(project, 'copy.bin')).equals(large)).toBe(true);
     expect([read('a.txt'), has('sub'), has('new/empty')]).toEqual([`${LINES}x\n`, false, true]);
     expect(readlinkSync(join(project, 'other'))).toBe('a.txt');
@@ -143,7 +167,9 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect([git('log', '--format=%s'), git('status', '--short')]).toEqual(['second\nfirst', '']);
     expect(git('rev-parse', 'side')).toBe(git('rev-parse', 'main'));
     expect(git('stash', 'show', '--name-only')).toBe('a.txt');
-    expect(await runOld('git log --format=%s; git status --short')).toMatchObject({ stdout: 'second\nfirst\n' });
+    expect(await runOld('git log --format=%s; git status --short')).toMatchObject({
+      stdout: 'second\nfirst\n',
+    });
   });
 
   it('keeps what was edited and committed here while a job ran, though another job started meanwhile', async () => {
@@ -161,13 +187,18 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     await finish(job, 'edited');
     expect(read('a.txt')).toBe(LINES.replace('one', 'ONE').replace('six', 'SIX'));
     expect([read('sub/b.txt'), read('c.txt'), read('d.txt')]).toEqual(['mine\n', 'c\n', 'd\n']);
-    expect([git('log', '--format=%s'), git('status', '--short')]).toEqual(['job\nmine\nfirst', ' M a.txt']);
+    expect([git('log', '--format=%s'), git('status', '--short')]).toEqual([
+      'job\nmine\nfirst',
+      ' M a.txt',
+    ]);
     expect(await desk.must(['diff', job])).toContain('+job');
   });
 
   it('runs several jobs at once', async () => {
     const names = ['p', 'q', 'r', 's'];
-    const all = await Promise.all(names.map((name) => runOld(`echo ${name} > ${name}.out; echo ${name} >> a.txt`)));
+    const all = await Promise.all(
+      names.map((name) => runOld(`echo ${name} > ${name}.out; echo ${name} >> a.txt`)),
+    );
     expect(all.map(({ return_code }) => return_code)).toEqual([0, 0, 0, 0]);
     expect(names.map((name) => read(`${name}.out`).trim())).toEqual(names);
     // A shared tree can lose a line and get it back with a later manifest, so that it comes home twice.
@@ -179,8 +210,13 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
       '--timeout',
       `${PATIENT_LIMIT_S}s`,
     ]);
-    expect([ran.changes?.held_back, has('late.txt')]).toEqual([expect.arrayContaining(['late.txt']), false]);
-    expect(await runOld('ls; git log --format=%s')).toMatchObject({ stdout: 'a.txt\nsub\nfirst\n' });
+    expect([ran.changes?.held_back, has('late.txt')]).toEqual([
+      expect.arrayContaining(['late.txt']),
+      false,
+    ]);
+    expect(await runOld('ls; git log --format=%s')).toMatchObject({
+      stdout: 'a.txt\nsub\nfirst\n',
+    });
     expect(await desk.must(['diff', ran.job_id])).toContain('+late');
     await desk.must(['apply', ran.job_id]);
     expect([read('late.txt'), git('log', '--format=%s'), git('status', '--short')]).toEqual([
@@ -192,7 +228,9 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
 
   it('lets nothing take effect here that makes git run programs', async () => {
     const program = `touch ${gate('ran')}`;
-    const settings = ['core.fsmonitor', 'filter.x.clean'].map((key) => `git config ${key} '${program}'`).join('; ');
+    const settings = ['core.fsmonitor', 'filter.x.clean']
+      .map((key) => `git config ${key} '${program}'`)
+      .join('; ');
     const ran = await runOld(
       `echo '* filter=x' > .gitattributes; git add .; git config user.name m; ${settings}; echo '${program}' > .git/hooks/post-checkout; echo A=1 > .envrc`,
     );
@@ -220,8 +258,12 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     await runOld('echo 2 > dist/two', ['--out', 'dist/**']);
     expect([read('dist/one'), read('dist/two')]).toEqual(['1\n', '2\n']);
     await desk.must(['secrets', 'send', '.env'], { cwd: project });
-    expect(await runOld('cat .env; echo x > x.txt', ['--no-return'])).toMatchObject({ stdout: 'TOKEN=1\n' });
-    expect(await runOld('ls; echo y > y.txt', ['--clean'])).toMatchObject({ stdout: 'a.txt\nsub\n' });
+    expect(await runOld('cat .env; echo x > x.txt', ['--no-return'])).toMatchObject({
+      stdout: 'TOKEN=1\n',
+    });
+    expect(await runOld('ls; echo y > y.txt', ['--clean'])).toMatchObject({
+      stdout: 'a.txt\nsub\n',
+    });
     expect([has('x.txt'), has('y.txt'), has('dist/one')]).toEqual([false, true, true]);
     if (stays) return;
     write('dist/three', '3\n');
@@ -229,19 +271,27 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     expect(await runOld('ls dist')).toMatchObject({ stdout: 'three\ntwo\n' });
   });
 
-  it.runIf(release === SECOND_RELEASE)('leaves ignored folders over the budget on their side', async () => {
-    writeFileSync(join(desk.home, 'config.toml'), '[sync]\nignored_bytes_max = 100000\n');
-    await desk.down();
-    await desk.up();
-    await mesh.linked();
-    const routed = async (line: string): Promise<RunObject> =>
-      (await desk.json(['run', '--need', 'label:age=old', '--', line], { cwd: project })) as RunObject;
-    const built = await routed('mkdir dist; head -c 300000 /dev/urandom > dist/large');
-    expect([built.changes?.left_there, has('dist')]).toEqual([[{ path: 'dist', files: 1, bytes: 300_000 }], false]);
-    expect(await routed('ls dist')).toMatchObject({ stdout: 'large\n' });
-    await runOld('true', ['--out', 'dist/**']);
-    expect(readFileSync(join(project, 'dist/large')).length).toBe(300_000);
-  });
+  it.runIf(release === SECOND_RELEASE)(
+    'leaves ignored folders over the budget on their side',
+    async () => {
+      writeFileSync(join(desk.home, 'config.toml'), '[sync]\nignored_bytes_max = 100000\n');
+      await desk.down();
+      await desk.up();
+      await mesh.linked();
+      const routed = async (line: string): Promise<RunObject> =>
+        (await desk.json(['run', '--need', 'label:age=old', '--', line], {
+          cwd: project,
+        })) as RunObject;
+      const built = await routed('mkdir dist; head -c 300000 /dev/urandom > dist/large');
+      expect([built.changes?.left_there, has('dist')]).toEqual([
+        [{ path: 'dist', files: 1, bytes: 300_000 }],
+        false,
+      ]);
+      expect(await routed('ls dist')).toMatchObject({ stdout: 'large\n' });
+      await runOld('true', ['--out', 'dist/**']);
+      expect(readFileSync(join(project, 'dist/large')).length).toBe(300_000);
+    },
+  );
 
   it('brings no output again that was deleted on both sides', async () => {
     await runOld('mkdir dist; echo 1 > dist/one', ['--clean', '--out', 'dist/**']);
@@ -256,7 +306,10 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     await desk.run(['cancel', job]);
     await desk.run(['wait', job]);
     const away = await desk.run(['apply', job]);
-    expect([away.code, away.stderr.toString()]).toEqual([125, expect.stringContaining('nothing was changed')]);
+    expect([away.code, away.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('nothing was changed'),
+    ]);
     await old.up();
     await mesh.linked();
     await until('it is applied', async () => (await desk.run(['apply', job])).code === 0);
@@ -264,7 +317,10 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
   });
 
   it('prepares dependencies once, and keeps them there', async () => {
-    write('.meshwork.toml', `[prepare]\nrun = "mkdir -p node_modules; echo made >> node_modules/log"\n`);
+    write(
+      '.meshwork.toml',
+      `[prepare]\nrun = "mkdir -p node_modules; echo made >> node_modules/log"\n`,
+    );
     expect(await runOld('cat node_modules/log')).toMatchObject({ stdout: 'made\n' });
     expect(await runOld('cat node_modules/log')).toMatchObject({ stdout: 'made\n' });
     expect(has('node_modules')).toBe(false);
@@ -272,7 +328,10 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
 
   it('says that --live needs a newer node', async () => {
     const ran = await desk.run(['run', '--on', 'old', '--live', '--', 'true'], { cwd: project });
-    expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('--live needs a newer node')]);
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('--live needs a newer node'),
+    ]);
   });
 
   it('brings the changes of a job that ended while its origin was away', async () => {
@@ -287,7 +346,8 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
 });
 
 describe.runIf(thorough).each(RELEASES)('an origin that is updated from release %s', (release) => {
-  const startOldMesh = (): Promise<void> => startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
+  const startOldMesh = (): Promise<void> =>
+    startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
 
   // One update serves these tests. Each has a project of its own, and leaves the mesh as the next one needs it.
   describe('while jobs run and changes are held', () => {
@@ -307,7 +367,10 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
       while (running.length < FATES.length) {
         newProject();
         const then = 'echo job >> a.txt; rm sub/b.txt; git add early.txt; git commit -qm job';
-        running.push({ root: project, job: await begin('echo early > early.txt', 'updated', then) });
+        running.push({
+          root: project,
+          job: await begin('echo early > early.txt', 'updated', then),
+        });
       }
       await update(desk);
       await until('both are on the shelf', () =>
@@ -329,7 +392,9 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
       ]);
       expect(read('a.txt')).toContain('ONE');
       expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
-      expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({ stdout: 'early\nONE\n' });
+      expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({
+        stdout: 'early\nONE\n',
+      });
     });
 
     it('moves held changes onto the shelf, from where they come without replacing newer work', async () => {
@@ -342,11 +407,20 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
       await old.down();
       write('came.txt', 'mine\n');
       write('sub/b.txt', 'mine\n');
-      expect([has('.envrc'), has('c.txt'), git('log', '--format=%s')]).toEqual([false, false, 'first']);
+      expect([has('.envrc'), has('c.txt'), git('log', '--format=%s')]).toEqual([
+        false,
+        false,
+        'first',
+      ]);
       expect(await desk.must(['diff', cut])).toContain('+job');
       await desk.must(['apply', consent]);
       await desk.run(['apply', cut]);
-      expect(['.envrc', 'came.txt', 'sub/b.txt', 'e.txt'].map(read)).toEqual(['A=1\n', 'mine\n', 'mine\n', 'e\n']);
+      expect(['.envrc', 'came.txt', 'sub/b.txt', 'e.txt'].map(read)).toEqual([
+        'A=1\n',
+        'mine\n',
+        'mine\n',
+        'e\n',
+      ]);
       expect(git('log', '--format=%s')).toBe('job\nfirst');
     });
   });
@@ -379,7 +453,10 @@ it.runIf(thorough && hasCommit(SECOND_RELEASE))(
     newProject();
     await runOld('echo A=1 > .envrc');
     await update(desk);
-    await until('it is on the shelf', () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0);
+    await until(
+      'it is on the shelf',
+      () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0,
+    );
     write('d.txt', 'd\n');
     git('add', '.');
     git('commit', '-qm', 'mine');
@@ -403,7 +480,11 @@ it.runIf(thorough).each(RELEASES)(
     onTestFinished(() => mesh.stop());
     newProject();
     // The first release can't take a running command over, so this one does its work first.
-    const job = await begin('echo early > early.txt; rm sub/b.txt; git add -A; git commit -qm job', 'back', 'true');
+    const job = await begin(
+      'echo early > early.txt; rm sub/b.txt; git add -A; git commit -qm job',
+      'back',
+      'true',
+    );
     old.install(buildAt(release).cli);
     await old.crash();
     await old.up();
@@ -416,13 +497,19 @@ it.runIf(thorough).each(RELEASES)(
     ]);
     expect(await runOld('cat sub/b.txt; echo next > next.txt')).toMatchObject({
       stdout: 'b\n',
-      notices: expect.arrayContaining([expect.stringContaining(`what job ${job} changed is missing`)]),
+      notices: expect.arrayContaining([
+        expect.stringContaining(`what job ${job} changed is missing`),
+      ]),
     });
     // That release deletes the trees that it does not list.
     expect(await old.json(['workspaces'])).toMatchObject({ workspaces: [{}, {}] });
     await update(old);
     await desk.must(['apply', job]);
-    expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual(['early\n', false, 'job\nfirst']);
+    expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual([
+      'early\n',
+      false,
+      'job\nfirst',
+    ]);
     expect(await runOld('git status --short')).toMatchObject({ stdout: '?? next.txt\n' });
   },
 );

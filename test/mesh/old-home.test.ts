@@ -3,8 +3,21 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { CLI, processesAt, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, RELEASED, SECOND_RELEASE, THIRD_RELEASE } from '../fixtures/other-builds.ts';
+import {
+  CLI,
+  processesAt,
+  TestMesh,
+  until,
+  type StatusJson,
+  type TestNode,
+} from '../fixtures/nodes.ts';
+import {
+  buildAt,
+  hasCommit,
+  RELEASED,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+} from '../fixtures/other-builds.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
 const RELEASES = someOf([RELEASED, SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1);
@@ -21,7 +34,16 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
   let project: string;
   /** What the released version said before the update. */
   const before = new Map<string, unknown>();
-  const jobs = { held: '', cancelled: '', cancelledToo: '', conflict: '', ended: '', here: '', there: '', ofTower: '' };
+  const jobs = {
+    held: '',
+    cancelled: '',
+    cancelledToo: '',
+    conflict: '',
+    ended: '',
+    here: '',
+    there: '',
+    ofTower: '',
+  };
 
   const read = (name: string): string => readFileSync(join(project, name), 'utf8');
   const git = (...args: readonly string[]): unknown => execFileSync('git', args, { cwd: project });
@@ -29,11 +51,19 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
   const waitFor = (name: string): string => `until [ -e '${gate(name)}' ]; do sleep 0.05; done`;
 
   const runOn = async (node: string, line: string, from = desk): Promise<RunObject> =>
-    JSON.parse((await from.run(['run', '--json', '--on', node, '--', line], { cwd: project })).stdout.toString());
+    JSON.parse(
+      (
+        await from.run(['run', '--json', '--on', node, '--', line], { cwd: project })
+      ).stdout.toString(),
+    );
 
   async function background(node: string, line: string): Promise<string> {
-    const job = (await desk.must(['run', '--background', '--on', node, '--', line], { cwd: project })).trim();
-    await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
+    const job = (
+      await desk.must(['run', '--background', '--on', node, '--', line], { cwd: project })
+    ).trim();
+    await until('it has begun', async () =>
+      (await desk.run(['logs', job])).stdout.includes('begun'),
+    );
     return job;
   }
 
@@ -57,12 +87,18 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
   const FACTS: Readonly<Record<string, () => Promise<unknown>>> = {
     'the identity and the mesh': async () => {
       const { mesh_id, local_node, nodes } = (await desk.json(['status'])) as StatusJson;
-      return { mesh_id, local_node, nodes: nodes.map(({ id, name, state, roles }) => ({ id, name, state, roles })) };
+      return {
+        mesh_id,
+        local_node,
+        nodes: nodes.map(({ id, name, state, roles }) => ({ id, name, state, roles })),
+      };
     },
     'decisions about secrets': async () =>
       ((await desk.json(['secrets'], { cwd: project })) as { files: unknown }).files,
     'ended jobs': async () => {
-      const { jobs: all } = (await desk.json(['jobs', '--all'])) as { jobs: Record<string, unknown>[] };
+      const { jobs: all } = (await desk.json(['jobs', '--all'])) as {
+        jobs: Record<string, unknown>[];
+      };
       return all.filter(({ state }) => state === 'finished');
     },
     'output of ended jobs': async () => [
@@ -71,7 +107,9 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
       await desk.must(['logs', jobs.cancelled]),
     ],
     'how long commands take': async () => {
-      const report = (await desk.json(['explain', '--', 'echo out; echo err >&2'], { cwd: project })) as {
+      const report = (await desk.json(['explain', '--', 'echo out; echo err >&2'], {
+        cwd: project,
+      })) as {
         expected: { seconds_here: number; source: string };
       };
       expect(report.expected.source).toBe('history');
@@ -102,14 +140,20 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     jobs.held = (await runOn('tower', 'echo "export A=1" > .envrc')).job_id;
     jobs.cancelled = await cancelled('echo late > late.txt; rm other.txt');
     jobs.cancelledToo = await cancelled('echo later > later.txt');
-    const conflict = runOn('tower', `touch '${gate('begun')}'; ${waitFor('edited')}; echo theirs > mine.txt`);
+    const conflict = runOn(
+      'tower',
+      `touch '${gate('begun')}'; ${waitFor('edited')}; echo theirs > mine.txt`,
+    );
     await until('it runs', () => existsSync(gate('begun')));
     writeFileSync(join(project, 'mine.txt'), 'mine\n');
     writeFileSync(gate('edited'), '');
     jobs.conflict = (await conflict).job_id;
     jobs.ofTower = (await runOn('desk', 'echo "{}" > .mcp.json', tower)).job_id;
     jobs.here = await background('desk', `echo begun; ${waitFor('updated')}; echo over; exit 6`);
-    jobs.there = await background('tower', `echo begun; ${waitFor('updated')}; echo made > made.txt`);
+    jobs.there = await background(
+      'tower',
+      `echo begun; ${waitFor('updated')}; echo made > made.txt`,
+    );
 
     for (const [name, ask] of Object.entries(FACTS)) before.set(name, await ask());
     await update(desk);
@@ -129,28 +173,39 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
     expect(readFileSync(join(desk.home, 'config.toml'), 'utf8')).toContain('[exec]');
   });
 
-  it.runIf(thorough)('jobs that ran during the update end as they would have, here and on the other node', async () => {
-    writeFileSync(gate('updated'), '');
-    expect((await desk.run(['wait', jobs.here])).code).toBe(6);
-    expect(await desk.must(['logs', jobs.here])).toBe('begun\nover\n');
-    expect((await desk.run(['wait', jobs.there])).code).toBe(0);
-    expect(read('made.txt')).toBe('made\n');
-  });
+  it.runIf(thorough)(
+    'jobs that ran during the update end as they would have, here and on the other node',
+    async () => {
+      writeFileSync(gate('updated'), '');
+      expect((await desk.run(['wait', jobs.here])).code).toBe(6);
+      expect(await desk.must(['logs', jobs.here])).toBe('begun\nover\n');
+      expect((await desk.run(['wait', jobs.there])).code).toBe(0);
+      expect(read('made.txt')).toBe('made\n');
+    },
+  );
 
   it('changes that wait on a node of the released version are applied', async () => {
     expect(await apply(desk, jobs.held)).toMatchObject({ returned: ['.envrc'], held_back: [] });
     expect(read('.envrc')).toBe('export A=1\n');
-    expect(await apply(desk, jobs.cancelled)).toMatchObject({ returned: ['late.txt'], deleted: ['other.txt'] });
+    expect(await apply(desk, jobs.cancelled)).toMatchObject({
+      returned: ['late.txt'],
+      deleted: ['other.txt'],
+    });
     expect([read('late.txt'), existsSync(join(project, 'other.txt'))]).toEqual(['late\n', false]);
   });
 
   it('a job’s version of a file that changed here is kept aside', () => {
     expect(read('mine.txt')).toBe('mine\n');
-    expect(readFileSync(join(desk.home, 'conflicts', jobs.conflict, 'mine.txt'), 'utf8')).toBe('theirs\n');
+    expect(readFileSync(join(desk.home, 'conflicts', jobs.conflict, 'mine.txt'), 'utf8')).toBe(
+      'theirs\n',
+    );
   });
 
   it.runIf(thorough)('changes that it keeps for another node are applied there', async () => {
-    expect(await apply(tower, jobs.ofTower)).toMatchObject({ returned: ['.mcp.json'], held_back: [] });
+    expect(await apply(tower, jobs.ofTower)).toMatchObject({
+      returned: ['.mcp.json'],
+      held_back: [],
+    });
     expect(read('.mcp.json')).toBe('{}\n');
   });
 
@@ -160,28 +215,41 @@ describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) =
       await update(tower);
       expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
       expect(read('later.txt')).toBe('later\n');
-      expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({ stdout: 'later\nmine\n', return_code: 0 });
+      expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({
+        stdout: 'later\nmine\n',
+        return_code: 0,
+      });
     },
   );
 });
 
-describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))('a node of the release %s', (release) => {
-  it.each(someOf(['inviter', 'joiner'], 1))('pairs as the %s, and jobs with files run both ways', async (old) => {
-    const mesh = await TestMesh.start(['inviter', 'joiner'], { builds: { [old]: buildAt(release).cli } });
-    try {
-      for (const [from, to] of [
-        ['inviter', 'joiner'],
-        ['joiner', 'inviter'],
-      ] as const) {
-        const cwd = mesh.folder(from);
-        writeFileSync(join(cwd, '.meshworkignore'), '');
-        writeFileSync(join(cwd, 'in'), from);
-        const ran = await mesh.node(from).json(['run', '--on', to, '--', 'tr a-z A-Z < in > out'], { cwd });
-        expect(ran).toMatchObject({ executed_on: to, changes: { returned: ['out'] } });
-        expect(readFileSync(join(cwd, 'out'), 'utf8')).toBe(from.toUpperCase());
-      }
-    } finally {
-      await mesh.stop();
-    }
-  });
-});
+describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))(
+  'a node of the release %s',
+  (release) => {
+    it.each(someOf(['inviter', 'joiner'], 1))(
+      'pairs as the %s, and jobs with files run both ways',
+      async (old) => {
+        const mesh = await TestMesh.start(['inviter', 'joiner'], {
+          builds: { [old]: buildAt(release).cli },
+        });
+        try {
+          for (const [from, to] of [
+            ['inviter', 'joiner'],
+            ['joiner', 'inviter'],
+          ] as const) {
+            const cwd = mesh.folder(from);
+            writeFileSync(join(cwd, '.meshworkignore'), '');
+            writeFileSync(join(cwd, 'in'), from);
+            const ran = await mesh
+              .node(from)
+              .json(['run', '--on', to, '--', 'tr a-z A-Z < in > out'], { cwd });
+            expect(ran).toMatchObject({ executed_on: to, changes: { returned: ['out'] } });
+            expect(readFileSync(join(cwd, 'out'), 'utf8')).toBe(from.toUpperCase());
+          }
+        } finally {
+          await mesh.stop();
+        }
+      },
+    );
+  },
+);

@@ -30,7 +30,13 @@ class Project {
 
   constructor(mesh: TestMesh, name: string, files: Readonly<Record<string, string | Buffer>> = {}) {
     [this.#mesh, this.#desk, this.root] = [mesh, mesh.node('desk'), mesh.folder(name)];
-    const all = { '.gitignore': 'build/\ndeps/\n*.log\n', 'a.txt': 'a\n', 'b.txt': 'b\n', 'c.txt': 'c\n', ...files };
+    const all = {
+      '.gitignore': 'build/\ndeps/\n*.log\n',
+      'a.txt': 'a\n',
+      'b.txt': 'b\n',
+      'c.txt': 'c\n',
+      ...files,
+    };
     for (const [path, content] of Object.entries(all)) this.write(path, content);
     this.shell(`git init -q && git add . && git ${AS_SOMEBODY} commit -qm first`);
   }
@@ -45,16 +51,25 @@ class Project {
   }
 
   async run(line: string, options: readonly string[] = []): Promise<RunObject> {
-    const ran = await this.#desk.run(['run', '--json', '--on', 'tower', ...options, '--', line], { cwd: this.root });
+    const ran = await this.#desk.run(['run', '--json', '--on', 'tower', ...options, '--', line], {
+      cwd: this.root,
+    });
     expect(ran.code, `${ran.stdout}${ran.stderr}`).toBe(0);
     return JSON.parse(ran.stdout.toString()) as RunObject;
   }
 
   /** Starts a job that waits between two commands. */
-  async begin(before: string, after = 'true'): Promise<{ id: string; go: () => void; end: () => Promise<void> }> {
+  async begin(
+    before: string,
+    after = 'true',
+  ): Promise<{ id: string; go: () => void; end: () => Promise<void> }> {
     const gate = join(this.#mesh.root, `gate-${randomBytes(4).toString('hex')}`);
     const line = `${before}; touch ${gate}.begun; until [ -e ${gate} ]; do sleep 0.05; done; ${after}`;
-    const id = (await this.#desk.must(['run', '--background', '--on', 'tower', '--', line], { cwd: this.root })).trim();
+    const id = (
+      await this.#desk.must(['run', '--background', '--on', 'tower', '--', line], {
+        cwd: this.root,
+      })
+    ).trim();
     await until('it has begun', () => existsSync(`${gate}.begun`));
     const go = (): void => writeFileSync(gate, '');
     return { id, go, end: async () => void (go(), await this.#desk.must(['wait', id])) };
@@ -85,62 +100,114 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
 
   it('sends its files and gets back what a command makes of them', async () => {
     const large = randomBytes(3 * MIB);
-    const project = new Project(mesh, 'kinds', { large, empty: '', 'ä/in.txt': 'in\n', 'dir/x': 'x' });
+    const project = new Project(mesh, 'kinds', {
+      large,
+      empty: '',
+      'ä/in.txt': 'in\n',
+      'dir/x': 'x',
+    });
     project.shell('ln -s a.txt link');
     const line = `cat link ä/in.txt; cat large large > twice; echo more >> a.txt; rm b.txt; chmod +x c.txt; : > none
       mkdir hollow; ln -sf c.txt link; rm -r dir empty; echo file > dir; mkdir empty; echo y > empty/y`;
-    expect(await project.run(line)).toMatchObject({ stdout: 'a\nin\n', changes: { conflicts: [], held_back: [] } });
-    expect(readFileSync(join(project.root, 'twice')).equals(Buffer.concat([large, large]))).toBe(true);
-    expect(['a.txt', 'none', 'dir', 'empty/y'].map(project.read)).toEqual(['a\nmore\n', '', 'file\n', 'y\n']);
+    expect(await project.run(line)).toMatchObject({
+      stdout: 'a\nin\n',
+      changes: { conflicts: [], held_back: [] },
+    });
+    expect(readFileSync(join(project.root, 'twice')).equals(Buffer.concat([large, large]))).toBe(
+      true,
+    );
+    expect(['a.txt', 'none', 'dir', 'empty/y'].map(project.read)).toEqual([
+      'a\nmore\n',
+      '',
+      'file\n',
+      'y\n',
+    ]);
     expect(['b.txt', 'hollow'].map(project.has)).toEqual([false, true]);
     expect(statSync(join(project.root, 'c.txt')).mode & 0o100).toBe(0o100);
     expect(readlinkSync(join(project.root, 'link'))).toBe('c.txt');
 
-    project.shell('rm -r twice dir empty ä; mkdir dir; echo z > dir/z; echo file > empty; echo edited > a.txt');
+    project.shell(
+      'rm -r twice dir empty ä; mkdir dir; echo z > dir/z; echo file > empty; echo edited > a.txt',
+    );
     const list = 'find . -name .git -prune -o -print | LC_ALL=C sort; cat a.txt empty dir/z';
     const again = await project.run(list);
-    expect(again).toMatchObject({ stdout: project.shell(list), changes: { returned: [], deleted: [] } });
+    expect(again).toMatchObject({
+      stdout: project.shell(list),
+      changes: { returned: [], deleted: [] },
+    });
   });
 
   it.runIf(thorough)('has its repository there, and gets a commit by `apply`', async () => {
     const project = new Project(mesh, 'git');
-    const looked = await project.run('git diff-index --quiet HEAD && git status --short && git log --format=%s');
+    const looked = await project.run(
+      'git diff-index --quiet HEAD && git status --short && git log --format=%s',
+    );
     expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
-    const { job_id: job } = await project.run(`echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`);
+    const { job_id: job } = await project.run(
+      `echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`,
+    );
     await mesh.node('desk').must(['apply', job]);
     const look = 'git fsck 2>&1; git status --short; git log --format=%s';
-    expect([project.shell(look), (await project.run(look)).stdout]).toEqual(['second\nfirst\n', 'second\nfirst\n']);
+    expect([project.shell(look), (await project.run(look)).stdout]).toEqual([
+      'second\nfirst\n',
+      'second\nfirst\n',
+    ]);
   });
 
-  it.runIf(bringsProducts)('has its submodules and stashes there, and a folder that `--sync` names', async () => {
-    const [project, library] = [new Project(mesh, 'outer'), new Project(mesh, 'library')];
-    project.shell(
-      `git -c protocol.file.allow=always submodule -q add ../library lib; git ${AS_SOMEBODY} commit -qm lib`,
-    );
-    const look = 'git status --short; git submodule status; git stash list; git -C lib log --format=%s; cat a.txt';
-    expect((await project.run(look)).stdout).toBe(project.shell(look));
-    const stashed = await project.run(`echo stashed > a.txt; git ${AS_SOMEBODY} stash -q; ${look}`);
-    expect([stashed.stdout, (await project.run(look)).stdout]).toEqual([project.shell(look), project.shell(look)]);
-    await project.run('git stash pop -q; echo changed > ../library/a.txt', ['--sync', '../library']);
-    expect([project.read('a.txt'), library.read('a.txt')]).toEqual(['stashed\n', 'changed\n']);
-  });
+  it.runIf(bringsProducts)(
+    'has its submodules and stashes there, and a folder that `--sync` names',
+    async () => {
+      const [project, library] = [new Project(mesh, 'outer'), new Project(mesh, 'library')];
+      project.shell(
+        `git -c protocol.file.allow=always submodule -q add ../library lib; git ${AS_SOMEBODY} commit -qm lib`,
+      );
+      const look =
+        'git status --short; git submodule status; git stash list; git -C lib log --format=%s; cat a.txt';
+      expect((await project.run(look)).stdout).toBe(project.shell(look));
+      const stashed = await project.run(
+        `echo stashed > a.txt; git ${AS_SOMEBODY} stash -q; ${look}`,
+      );
+      expect([stashed.stdout, (await project.run(look)).stdout]).toEqual([
+        project.shell(look),
+        project.shell(look),
+      ]);
+      await project.run('git stash pop -q; echo changed > ../library/a.txt', [
+        '--sync',
+        '../library',
+      ]);
+      expect([project.read('a.txt'), library.read('a.txt')]).toEqual(['stashed\n', 'changed\n']);
+    },
+  );
 
-  it.runIf(thorough)('sends and gets more files than one batch holds, also those that a command locks', async () => {
-    const files = Array.from({ length: 4200 }, (_, at) => [`many/${at % 7}/${at}`, randomBytes(3000)] as const);
-    const project = new Project(mesh, 'many', { '.gitignore': '' });
-    for (const [path, content] of files) project.write(path, content);
-    const sum = (folder: string): string => `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
-    const { stdout } = await project.run(`${sum('many')}; cp -r many copy; chmod 0 a.txt; chmod 555 copy/0`);
-    expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
-    project.shell('rm -r copy; chmod 644 a.txt');
-    expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
-  });
+  it.runIf(thorough)(
+    'sends and gets more files than one batch holds, also those that a command locks',
+    async () => {
+      const files = Array.from(
+        { length: 4200 },
+        (_, at) => [`many/${at % 7}/${at}`, randomBytes(3000)] as const,
+      );
+      const project = new Project(mesh, 'many', { '.gitignore': '' });
+      for (const [path, content] of files) project.write(path, content);
+      const sum = (folder: string): string =>
+        `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
+      const { stdout } = await project.run(
+        `${sum('many')}; cp -r many copy; chmod 0 a.txt; chmod 555 copy/0`,
+      );
+      expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
+      project.shell('rm -r copy; chmod 644 a.txt');
+      expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
+    },
+  );
 
   it('gets products as its release does, and outputs', async () => {
     const project = new Project(mesh, 'products');
-    const made = await project.run('mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore');
+    const made = await project.run(
+      'mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore',
+    );
     expect([project.has('build/a.o'), project.has('.cache')]).toEqual([bringsProducts, false]);
-    expect(made.changes?.left_there.map(({ path }) => path)).toEqual(bringsProducts ? [] : ['build']);
+    expect(made.changes?.left_there.map(({ path }) => path)).toEqual(
+      bringsProducts ? [] : ['build'],
+    );
     project.write('a.txt', 'edited\n');
     await project.run('test a.txt -nt build/a.o && test -e .cache', ['--out', 'build/*']);
     expect(project.read('build/a.o')).toBe('a\n');
@@ -148,7 +215,9 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
 
   it('keeps a file that a command moves to where it cannot come back from', async () => {
     const project = new Project(mesh, 'moved');
-    const { changes } = await project.run('mkdir .cache; echo "*" > .cache/.gitignore; mv b.txt .cache; rm c.txt');
+    const { changes } = await project.run(
+      'mkdir .cache; echo "*" > .cache/.gitignore; mv b.txt .cache; rm c.txt',
+    );
     expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
@@ -157,69 +226,104 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     await project.run('mkdir build; touch build/x');
     await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
     await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
-    expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe('clean\n');
+    expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe(
+      'clean\n',
+    );
     expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
   });
 
-  it.runIf(thorough)('has dependencies prepared once, and sees the project at its own path', async () => {
-    const settings = '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
-    const project = new Project(mesh, 'prepared', { '.gitignore': 'node_modules\n', '.meshwork.toml': settings });
-    project.write('node_modules/own', '');
-    await project.run('true');
-    const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
-    expect([stdout, project.has('node_modules/runs')]).toEqual(['a\nmade\n', false]);
-  });
+  it.runIf(thorough)(
+    'has dependencies prepared once, and sees the project at its own path',
+    async () => {
+      const settings =
+        '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
+      const project = new Project(mesh, 'prepared', {
+        '.gitignore': 'node_modules\n',
+        '.meshwork.toml': settings,
+      });
+      project.write('node_modules/own', '');
+      await project.run('true');
+      const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
+      expect([stdout, project.has('node_modules/runs')]).toEqual(['a\nmade\n', false]);
+    },
+  );
 
   it('runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
     const project = new Project(mesh, 'several');
-    const long = await project.begin('echo job > b.txt; echo early > early', 'cp a.txt seen; echo late > late');
+    const long = await project.begin(
+      'echo job > b.txt; echo early > early',
+      'cp a.txt seen; echo late > late',
+    );
     project.write('a.txt', 'edited\n');
     project.write('b.txt', 'mine\n');
     const names = ['one', 'two', 'three'];
     await Promise.all(names.map((name) => project.run(`echo ${name} > ${name}`)));
     await long.end();
-    expect([...names, 'early', 'late'].map(project.read)).toEqual([...names, 'early', 'late'].map((one) => `${one}\n`));
-    expect(['seen', 'b.txt', 'b.txt.meshwork-kept-1'].map(project.read)).toEqual(['edited\n', 'mine\n', 'job\n']);
+    expect([...names, 'early', 'late'].map(project.read)).toEqual(
+      [...names, 'early', 'late'].map((one) => `${one}\n`),
+    );
+    expect(['seen', 'b.txt', 'b.txt.meshwork-kept-1'].map(project.read)).toEqual([
+      'edited\n',
+      'mine\n',
+      'job\n',
+    ]);
   });
 
-  it.runIf(release !== RELEASED)('keeps what a job wrote to an ignored file that is sent anew meanwhile', async () => {
-    const project = new Project(mesh, 'ignored-twice');
-    const long = await project.begin('mkdir build; echo job > build/result');
-    project.write('build/result', 'mine\n');
-    expect((await project.run('cat build/result build/result.meshwork-kept-1')).stdout).toBe('mine\njob\n');
-    await long.end();
-  });
+  it.runIf(release !== RELEASED)(
+    'keeps what a job wrote to an ignored file that is sent anew meanwhile',
+    async () => {
+      const project = new Project(mesh, 'ignored-twice');
+      const long = await project.begin('mkdir build; echo job > build/result');
+      project.write('build/result', 'mine\n');
+      expect((await project.run('cat build/result build/result.meshwork-kept-1')).stdout).toBe(
+        'mine\njob\n',
+      );
+      await long.end();
+    },
+  );
 
-  it.runIf(thorough)('gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
-    const project = new Project(mesh, 'held');
-    const job = await project.cancelled('echo half > half; rm b.txt');
-    expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
-    await mesh.node('tower').must(['restart']);
-    await mesh.linked();
-    await mesh.node('desk').must(['apply', job]);
-    expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
-  });
+  it.runIf(thorough)(
+    'gets the changes of a cancelled job by `apply` alone, also after a restart there',
+    async () => {
+      const project = new Project(mesh, 'held');
+      const job = await project.cancelled('echo half > half; rm b.txt');
+      expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
+      await mesh.node('tower').must(['restart']);
+      await mesh.linked();
+      await mesh.node('desk').must(['apply', job]);
+      expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
+    },
+  );
 
-  it.runIf(thorough)('gets the changes of a job during which the executor was restarted', async () => {
-    const project = new Project(mesh, 'restart');
-    const job = await project.begin('echo before > before', 'echo after > a.txt');
-    await mesh.node('tower').must(['restart']);
-    await mesh.linked();
-    await job.end();
-    expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
-  });
+  it.runIf(thorough)(
+    'gets the changes of a job during which the executor was restarted',
+    async () => {
+      const project = new Project(mesh, 'restart');
+      const job = await project.begin('echo before > before', 'echo after > a.txt');
+      await mesh.node('tower').must(['restart']);
+      await mesh.linked();
+      await job.end();
+      expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
+    },
+  );
 
-  it.runIf(thorough)('goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
-    const project = new Project(mesh, 'upgraded');
-    await project.run('echo job > a.txt; echo made > made');
-    const job = await project.cancelled('echo half > half');
-    await upgrade(mesh, 'desk');
-    project.write('a.txt', 'edited\n');
-    for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
-    const list = 'ls; cat a.txt; git status --short; git log --format=%s';
-    const before = project.shell(list);
-    expect([(await project.run(list)).stdout, project.shell(list)], job).toEqual([before, before]);
-  });
+  it.runIf(thorough)(
+    'goes on in the same tree after its own upgrade, and nothing old comes back',
+    async () => {
+      const project = new Project(mesh, 'upgraded');
+      await project.run('echo job > a.txt; echo made > made');
+      const job = await project.cancelled('echo half > half');
+      await upgrade(mesh, 'desk');
+      project.write('a.txt', 'edited\n');
+      for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
+      const list = 'ls; cat a.txt; git status --short; git log --format=%s';
+      const before = project.shell(list);
+      expect([(await project.run(list)).stdout, project.shell(list)], job).toEqual([
+        before,
+        before,
+      ]);
+    },
+  );
 });
 
 describe.each(RELEASES)('an executor of the release %s that is upgraded', (release) => {
@@ -236,19 +340,33 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     const held = await project.cancelled('echo half > half');
     const first = await project.begin('echo one > one; rm b.txt', 'echo changed > a.txt');
     const second = await project.begin('echo two > two', 'echo late > late');
-    const both = await other.begin('echo early > early', `echo job > a.txt; git ${AS_SOMEBODY} commit -qam second`);
+    const both = await other.begin(
+      'echo early > early',
+      `echo job > a.txt; git ${AS_SOMEBODY} commit -qam second`,
+    );
     await project.run('echo told > told');
     project.write('told', 'edited\n');
     await upgrade(mesh, 'tower');
     await first.end();
     await second.end();
     await mesh.node('desk').must(['apply', held]);
-    const files = { one: 'one', two: 'two', late: 'late', half: 'half', told: 'edited', 'a.txt': 'changed' };
-    expect(Object.keys(files).map(project.read)).toEqual(Object.values(files).map((text) => `${text}\n`));
+    const files = {
+      one: 'one',
+      two: 'two',
+      late: 'late',
+      half: 'half',
+      told: 'edited',
+      'a.txt': 'changed',
+    };
+    expect(Object.keys(files).map(project.read)).toEqual(
+      Object.values(files).map((text) => `${text}\n`),
+    );
     expect(project.has('b.txt')).toBe(false);
     expect(existsSync(join(mesh.node('desk').home, 'conflicts', first.id))).toBe(false);
     expect((await project.run('ls')).stdout).toBe(project.shell('ls'));
-    const records = readdirSync(join(mesh.node('tower').home, 'workspaces/for'), { recursive: true }).map(String);
+    const records = readdirSync(join(mesh.node('tower').home, 'workspaces/for'), {
+      recursive: true,
+    }).map(String);
     expect(records.filter((path) => /\/1\.slot\/(manifest-|state|told)/.test(path))).toEqual([]);
 
     await upgrade(mesh, 'desk');

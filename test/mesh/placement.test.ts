@@ -53,15 +53,23 @@ describe.runIf(thorough)('placement over real daemons', () => {
     mkdirSync(folder);
     const ends = await Promise.all(
       nodes.flatMap((origin) =>
-        Array.from({ length: JOBS_PER_ORIGIN }, async (_, index): Promise<RunEnd & { file: string }> => {
-          const file = `${origin.name}-${index}`;
-          const mark =
-            process.platform === 'linux' ? 'date +%s%N' : `perl -MTime::HiRes=time -e 'printf "%.0f\\n", time * 1e9'`;
-          const end = await origin.run(`${mark} >> ${file}; sleep 0.0${index % 10}; ${mark} >> ${file}`, {
-            cwd: folder,
-          });
-          return { ...end, file };
-        }),
+        Array.from(
+          { length: JOBS_PER_ORIGIN },
+          async (_, index): Promise<RunEnd & { file: string }> => {
+            const file = `${origin.name}-${index}`;
+            const mark =
+              process.platform === 'linux'
+                ? 'date +%s%N'
+                : `perl -MTime::HiRes=time -e 'printf "%.0f\\n", time * 1e9'`;
+            const end = await origin.run(
+              `${mark} >> ${file}; sleep 0.0${index % 10}; ${mark} >> ${file}`,
+              {
+                cwd: folder,
+              },
+            );
+            return { ...end, file };
+          },
+        ),
       ),
     );
     expect(countBy(ends.map(({ reason, return_code: code }) => `${reason} ${code}`))).toEqual({

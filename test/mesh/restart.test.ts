@@ -30,7 +30,8 @@ function gated() {
   return {
     line,
     open: () => writeFileSync(path, ''),
-    runs: () => (existsSync(`${path}.runs`) ? readFileSync(`${path}.runs`, 'utf8').split('\n').length - 1 : 0),
+    runs: () =>
+      existsSync(`${path}.runs`) ? readFileSync(`${path}.runs`, 'utf8').split('\n').length - 1 : 0,
   };
 }
 
@@ -55,14 +56,17 @@ async function restart(which: TestNode): Promise<void> {
   expect(which.pid).not.toBe(before);
 }
 
-it.runIf(thorough)('a node knows on its disk where the others are, also those that only ever dialled it', async () => {
-  const path = join(node('a').home, 'members.json');
-  const others = [node('b').id, node('c').id];
-  await until('a has written down where they are', END_MS_MAX, () => {
-    const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
-    return others.every((id) => text.includes(id));
-  });
-});
+it.runIf(thorough)(
+  'a node knows on its disk where the others are, also those that only ever dialled it',
+  async () => {
+    const path = join(node('a').home, 'members.json');
+    const others = [node('b').id, node('c').id];
+    await until('a has written down where they are', END_MS_MAX, () => {
+      const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
+      return others.every((id) => text.includes(id));
+    });
+  },
+);
 
 describe.runIf(thorough)('a foreground job', () => {
   it.each(
@@ -80,7 +84,11 @@ describe.runIf(thorough)('a foreground job', () => {
     await until('half of it came', END_MS_MAX, () => out().length >= ALL.length / 3);
     await restart(node(restarted));
     command.open();
-    expect(await handle.result).toMatchObject({ reason: 'exited', return_code: 3, executed_on: on });
+    expect(await handle.result).toMatchObject({
+      reason: 'exited',
+      return_code: 3,
+      executed_on: on,
+    });
     expect(out() === ALL, `${out().length} bytes of ${ALL.length}`).toBe(true);
     expect(command.runs()).toBe(1);
     await fullMesh(nodes);
@@ -96,7 +104,9 @@ describe.runIf(thorough)('a job in the background', () => {
     const follow = async (at: TestNode) => {
       let text = '';
       const io = { onBytes: (bytes: Uint8Array) => void (text += Buffer.from(bytes).toString()) };
-      const read = await (await at.api()).logs({ job, stream: 'stdout', offset: 0, follow: true }, io);
+      const read = await (
+        await at.api()
+      ).logs({ job, stream: 'stdout', offset: 0, follow: true }, io);
       return { read, text };
     };
     const followed = ['a', 'c'].map((name) => follow(node(name)));
@@ -109,7 +119,12 @@ describe.runIf(thorough)('a job in the background', () => {
       expect(read).toMatchObject({ ended: true, next_offset: ALL.length, job });
     }
     const record = await (await node('c').api()).call('wait', { job, wait_ms: null });
-    expect(record).toMatchObject({ reason: 'exited', return_code: 3, stdout_bytes: ALL.length, late: false });
+    expect(record).toMatchObject({
+      reason: 'exited',
+      return_code: 3,
+      stdout_bytes: ALL.length,
+      late: false,
+    });
     expect(command.runs()).toBe(1);
   });
 

@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { ifThere } from '../../src/platform/if-there.ts';
 import { processesWith } from '../fixtures/mesh-nodes.ts';
-import { PATIENT_LIMIT_S, type Ran, type Running, type StatusJson, TestMesh, until } from '../fixtures/nodes.ts';
+import {
+  PATIENT_LIMIT_S,
+  type Ran,
+  type Running,
+  type StatusJson,
+  TestMesh,
+  until,
+} from '../fixtures/nodes.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
@@ -12,7 +19,9 @@ let marks = 0;
 const stopped = new Set<number>();
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['here', 'there'], { facts: { there: { labels: { only: 'there' } } } });
+  mesh = await TestMesh.start(['here', 'there'], {
+    facts: { there: { labels: { only: 'there' } } },
+  });
   folder = mesh.folder('ground');
 });
 afterEach(goOn);
@@ -31,8 +40,10 @@ function goOn(): void {
 
 const runnerOfThere = (): number =>
   Number.parseInt(readFileSync(join(mesh.node('there').home, 'runner.lock'), 'utf8'), 10);
-const run = (...words: string[]): Promise<Ran> => mesh.node('here').run(['run', ...words], { cwd: folder });
-const isBusy = ({ nodes }: StatusJson): boolean => nodes.find(({ name }) => name === 'there')?.status === 'overloaded';
+const run = (...words: string[]): Promise<Ran> =>
+  mesh.node('here').run(['run', ...words], { cwd: folder });
+const isBusy = ({ nodes }: StatusJson): boolean =>
+  nodes.find(({ name }) => name === 'there')?.status === 'overloaded';
 
 /** A command there that runs until it is ended. */
 async function begun(...flags: string[]): Promise<Running & { readonly mark: string }> {
@@ -57,7 +68,9 @@ describe('a node whose runner does not answer', () => {
     for (const { mark } of [limited, cancelled]) expect(processesWith(mark)).toEqual([]);
     expect((await limited.done).stderr.toString()).toMatch(/part of the output was lost/);
     await mesh.node('here').sees('that it takes no jobs', isBusy);
-    expect((await mesh.node('there').status()).notices.join()).toMatch(/does not answer.*`meshwork restart --home /);
+    expect((await mesh.node('there').status()).notices.join()).toMatch(
+      /does not answer.*`meshwork restart --home /,
+    );
     const elsewhere = await mesh.node('here').json(['run', '--', 'true'], { cwd: folder });
     expect(elsewhere).toMatchObject({ executed_on: 'here', return_code: 0 });
     goOn();
@@ -66,20 +79,23 @@ describe('a node whose runner does not answer', () => {
     expect((await run('--on', 'there', '--', 'exit 4')).code).toBe(4);
   });
 
-  it.runIf(soak)('goes on with its jobs at a restart of its daemon, and ends them at its end', async () => {
-    const { mark, done, child } = await begun();
-    stop(runnerOfThere());
-    await mesh.node('there').must(['restart']);
-    await mesh.linked();
-    expect(processesWith(mark)).not.toEqual([]);
-    expect(child.exitCode).toBe(null);
-    stop(runnerOfThere());
-    await mesh.node('there').down();
-    expect((await done).code).toBe(125);
-    expect(processesWith(mark)).toEqual([]);
-    await mesh.node('there').up();
-    await mesh.linked();
-  });
+  it.runIf(soak)(
+    'goes on with its jobs at a restart of its daemon, and ends them at its end',
+    async () => {
+      const { mark, done, child } = await begun();
+      stop(runnerOfThere());
+      await mesh.node('there').must(['restart']);
+      await mesh.linked();
+      expect(processesWith(mark)).not.toEqual([]);
+      expect(child.exitCode).toBe(null);
+      stop(runnerOfThere());
+      await mesh.node('there').down();
+      expect((await done).code).toBe(125);
+      expect(processesWith(mark)).toEqual([]);
+      await mesh.node('there').up();
+      await mesh.linked();
+    },
+  );
 });
 
 describe.runIf(thorough)('a node whose daemon stands still', () => {

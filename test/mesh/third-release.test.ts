@@ -23,7 +23,8 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
   let steps = 0;
 
   const read = (name: string): string => readFileSync(join(project, name), 'utf8');
-  const here = (line: string): string => execFileSync('sh', ['-ec', line], { cwd: project, encoding: 'utf8' });
+  const here = (line: string): string =>
+    execFileSync('sh', ['-ec', line], { cwd: project, encoding: 'utf8' });
 
   async function there(line: string): Promise<RunObject> {
     return (await desk.json(['run', '--on', 'tower', '--', line], { cwd: project })) as RunObject;
@@ -54,7 +55,9 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
     const line = `echo there${step} >> lines; until ${isDue}; do sleep 0.05; done
       echo last${step} >> lines; mv theirs${last} theirs${step}; git add -A; git commit -qm step${step}`;
     const job = (
-      await desk.must(['run', '--background', '--live', '--on', 'tower', '--', line], { cwd: project })
+      await desk.must(['run', '--background', '--live', '--on', 'tower', '--', line], {
+        cwd: project,
+      })
     ).trim();
     await until("the job's line is here", () => here('cat lines || true').includes(`there${step}`));
 
@@ -66,11 +69,18 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
     await (node === desk ? node.up() : node.must(['restart']));
     await mesh.linked();
     if (node === desk && isUpdate && step === 1) {
-      const { stderr } = await desk.run(['run', '--on', 'tower', '--lock', 'db', '--', 'true'], { cwd: project });
+      const { stderr } = await desk.run(['run', '--on', 'tower', '--lock', 'db', '--', 'true'], {
+        cwd: project,
+      });
       expect(stderr.toString()).toContain('has an earlier release, which knows no locks');
-      expect(await desk.must(['status'])).toContain('tower has the older version 0.1.0 (commit 4b0980ad, protocol 3)');
+      expect(await desk.must(['status'])).toContain(
+        'tower has the older version 0.1.0 (commit 4b0980ad, protocol 3)',
+      );
       const upgrade = await desk.run(['upgrade']);
-      expect([upgrade.code, upgrade.stdout.toString()]).toEqual([1, expect.stringContaining('run `npm install -g')]);
+      expect([upgrade.code, upgrade.stdout.toString()]).toEqual([
+        1,
+        expect.stringContaining('run `npm install -g'),
+      ]);
     }
     const daemon = processesAt(node.home).find(({ args }) => args.includes('--detached-child'));
     expect(daemon?.args).toContain(isUpdate ? CLI : released);
@@ -92,7 +102,10 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
     });
     holding = next.job_id;
     if (name !== 'desk' || step !== 1) return;
-    const unrecorded = await desk.run(['shell', 'tower', '--no-record'], { cwd: project, input: 'true\n' });
+    const unrecorded = await desk.run(['shell', 'tower', '--no-record'], {
+      cwd: project,
+      input: 'true\n',
+    });
     expect([unrecorded.code, unrecorded.stderr.toString()]).toEqual([
       125,
       expect.stringContaining('has an earlier release, which records every shell'),

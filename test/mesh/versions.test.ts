@@ -28,9 +28,12 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     writeFileSync(join(project, '.meshworkignore'), '');
     writeFileSync(join(project, 'in.txt'), 'content\n');
     const node = mesh.node(from);
-    const ran = await node.run(['run', '--on', to, '--', 'tr a-z A-Z < in.txt | tee out.txt; exit 3'], {
-      cwd: project,
-    });
+    const ran = await node.run(
+      ['run', '--on', to, '--', 'tr a-z A-Z < in.txt | tee out.txt; exit 3'],
+      {
+        cwd: project,
+      },
+    );
     expect(ran.stderr.toString()).not.toContain('protocol');
     expect([ran.code, ran.stdout.toString()]).toEqual([3, 'CONTENT\n']);
     expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('CONTENT\n');
@@ -50,7 +53,12 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
   it("gets its submitter's variables as far as it understands them", async () => {
     const project = mesh.folder('with-variables');
     writeFileSync(join(project, '.meshworkignore'), '');
-    const env = { 'a.b': '1', MODE: 'fast', OWN: join(project, 'lib'), PATH: `${project}/bin:${cleanEnv()['PATH']}` };
+    const env = {
+      'a.b': '1',
+      MODE: 'fast',
+      OWN: join(project, 'lib'),
+      PATH: `${project}/bin:${cleanEnv()['PATH']}`,
+    };
     const words = ['run', '--on', 'old', '--', 'echo "$MODE ${OWN##*/}"; command -v node'];
     const ran = await mesh.node('fresh').run(words, { cwd: project, env });
     expect(ran.stdout.toString()).toMatch(/^fast lib\n\/.*\/node\n$/);
@@ -60,25 +68,49 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
   it('serves a front that was updated before it', async () => {
     const ran = await run(mesh.node('old').home, ['run', '--local', '--', 'echo', 'served']);
     expect([ran.code, ran.stdout.toString()]).toEqual([0, 'served\n']);
-    const routed = await run(mesh.node('old').home, ['--json', 'run', '--auto', '--', 'echo', 'served']);
-    expect(JSON.parse(routed.stdout.toString())).toMatchObject({ return_code: 0, stdout: 'served\n' });
+    const routed = await run(mesh.node('old').home, [
+      '--json',
+      'run',
+      '--auto',
+      '--',
+      'echo',
+      'served',
+    ]);
+    expect(JSON.parse(routed.stdout.toString())).toMatchObject({
+      return_code: 0,
+      stdout: 'served\n',
+    });
   });
 
   it('serves such a front without the limits of its shell, and says so', async () => {
-    const words = ['-c', 'ulimit -s 4096; "$@"', 'bash', process.execPath, CLI, '--home', mesh.node('old').home];
+    const words = [
+      '-c',
+      'ulimit -s 4096; "$@"',
+      'bash',
+      process.execPath,
+      CLI,
+      '--home',
+      mesh.node('old').home,
+    ];
     const ran = await startProgram('bash', [...words, 'run', '--local', '--', 'true']).done;
-    expect([ran.code, ran.stderr.toString()]).toEqual([0, expect.stringContaining("your shell's `ulimit`")]);
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      0,
+      expect.stringContaining("your shell's `ulimit`"),
+    ]);
   });
 
   it('is called the older one by `doctor`, here and by a node of today', async () => {
     const found = async (home: string): Promise<unknown> =>
-      (JSON.parse((await run(home, ['--json', 'doctor'])).stdout.toString()) as { checks: unknown }).checks;
+      (JSON.parse((await run(home, ['--json', 'doctor'])).stdout.toString()) as { checks: unknown })
+        .checks;
     const name = {
       ok: false,
       remedy: expect.stringMatching(/^meshwork restart/) as string,
       found: expect.stringContaining('is older than this program'),
     };
-    expect(await found(mesh.node('old').home)).toContainEqual(expect.objectContaining({ name: 'daemon', ...name }));
+    expect(await found(mesh.node('old').home)).toContainEqual(
+      expect.objectContaining({ name: 'daemon', ...name }),
+    );
     const peer = { name: 'version', node: 'old', ok: false, remedy: 'on old: meshwork restart' };
     expect(await found(mesh.node('fresh').home)).toContainEqual(expect.objectContaining(peer));
   });
@@ -87,23 +119,33 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     await mesh.node('fresh').down();
     await mesh.node('fresh').up();
     await mesh.linked();
-    expect(await mesh.node('old').must(['run', '--on', 'fresh', '--', 'echo', 'here'])).toBe('here\n');
+    expect(await mesh.node('old').must(['run', '--on', 'fresh', '--', 'echo', 'here'])).toBe(
+      'here\n',
+    );
   });
 
   it('is not drained from another node, and learns of a drained one by its refusal', async () => {
     const [fresh, old] = [mesh.node('fresh'), mesh.node('old')];
     const ran = await fresh.run(['drain', 'old']);
-    expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringMatching(/knows no `drain`; nothing was/)]);
+    expect([ran.code, ran.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/knows no `drain`; nothing was/),
+    ]);
     await fresh.must(['drain']);
     const refused = await old.run(['run', '--on', 'fresh', '--', 'true']);
-    expect([refused.code, refused.stderr.toString()]).toEqual([125, expect.stringMatching(/fresh: is drained/)]);
+    expect([refused.code, refused.stderr.toString()]).toEqual([
+      125,
+      expect.stringMatching(/fresh: is drained/),
+    ]);
     await fresh.must(['undrain']);
     expect(await old.must(['run', '--on', 'fresh', '--', 'echo', 'again'])).toBe('again\n');
   });
 
   it('keeps all that it has when it is updated in place', async () => {
     const old = mesh.node('old');
-    const job = JSON.parse(await old.must(['--json', 'run', '--on', 'old', '--', 'echo', 'before'])) as {
+    const job = JSON.parse(
+      await old.must(['--json', 'run', '--on', 'old', '--', 'echo', 'before']),
+    ) as {
       job_id: string;
     };
     await old.down();
@@ -111,33 +153,45 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
     await old.up();
     await mesh.linked();
     expect(await old.must(['logs', job.job_id])).toBe('before\n');
-    expect(await mesh.node('fresh').must(['run', '--on', 'old', '--', 'echo', 'after'])).toBe('after\n');
+    expect(await mesh.node('fresh').must(['run', '--on', 'old', '--', 'echo', 'after'])).toBe(
+      'after\n',
+    );
     expect(existsSync(join(old.home, 'identity'))).toBe(true);
   });
 });
 
-describe.runIf(thorough && hasCommit(UNRELEASED))('a build that speaks no version that this one knows', () => {
-  const unreleased = buildAt(UNRELEASED);
-  let mesh: TestMesh;
+describe.runIf(thorough && hasCommit(UNRELEASED))(
+  'a build that speaks no version that this one knows',
+  () => {
+    const unreleased = buildAt(UNRELEASED);
+    let mesh: TestMesh;
 
-  beforeAll(async () => {
-    mesh = await TestMesh.start(['fresh', 'stray'], { builds: { stray: unreleased.cli }, pair: false });
-  });
-  afterAll(async () => {
-    await mesh.stop();
-    unreleased.remove();
-  });
+    beforeAll(async () => {
+      mesh = await TestMesh.start(['fresh', 'stray'], {
+        builds: { stray: unreleased.cli },
+        pair: false,
+      });
+    });
+    afterAll(async () => {
+      await mesh.stop();
+      unreleased.remove();
+    });
 
-  it('is told as such by `run` and `status`, with what to do', async () => {
-    const fresh = mesh.node('fresh');
-    await mesh.node('stray').must(['join', await fresh.token()]);
-    await fresh.sees('the other node', ({ nodes }) =>
-      nodes.some(({ name, reachable }) => name === 'stray' && reachable),
-    );
-    const ran = await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true']);
-    expect(ran.code).toBe(125);
-    expect(JSON.parse(ran.stdout.toString())).toMatchObject({ error: { code: 'protocol_mismatch' } });
-    const { notices } = await fresh.status();
-    expect(notices.join()).toMatch(/stray .*it is the older one: install the newest meshwork there/);
-  });
-});
+    it('is told as such by `run` and `status`, with what to do', async () => {
+      const fresh = mesh.node('fresh');
+      await mesh.node('stray').must(['join', await fresh.token()]);
+      await fresh.sees('the other node', ({ nodes }) =>
+        nodes.some(({ name, reachable }) => name === 'stray' && reachable),
+      );
+      const ran = await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true']);
+      expect(ran.code).toBe(125);
+      expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+        error: { code: 'protocol_mismatch' },
+      });
+      const { notices } = await fresh.status();
+      expect(notices.join()).toMatch(
+        /stray .*it is the older one: install the newest meshwork there/,
+      );
+    });
+  },
+);

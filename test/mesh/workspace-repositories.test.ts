@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NodeSet, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
@@ -17,9 +25,21 @@ beforeAll(async () => {
 afterAll(() => set.close());
 
 const node = (name: string): TestNode => set.node(name);
-const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({ on: 'b', cwd, sync: SHIPPED, ...more });
+const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({
+  on: 'b',
+  cwd,
+  sync: SHIPPED,
+  ...more,
+});
 
-const WHO = ['-c', 'user.name=t', '-c', 'user.email=t@example.org', '-c', 'protocol.file.allow=always'];
+const WHO = [
+  '-c',
+  'user.name=t',
+  '-c',
+  'user.email=t@example.org',
+  '-c',
+  'protocol.file.allow=always',
+];
 const git = (root: string, ...words: string[]): string =>
   execFileSync('git', [...WHO, ...words], { cwd: root, stdio: 'pipe', encoding: 'utf8' });
 
@@ -35,7 +55,13 @@ function repository(files: Readonly<Record<string, string>>): string {
   return root;
 }
 
-const FILES = { 'a.c': 'a\n', 'src/b.c': 'b\n', 'gone.c': 'g\n', 'run.sh': 'echo\n', '.gitignore': '*.o\n' };
+const FILES = {
+  'a.c': 'a\n',
+  'src/b.c': 'b\n',
+  'gone.c': 'g\n',
+  'run.sh': 'echo\n',
+  '.gitignore': '*.o\n',
+};
 /** What people ask, what version stamps ask, and all that is there. */
 const QUESTIONS = `git status --porcelain; git describe --always --dirty --tags; git log --oneline; git diff --stat
 git diff-index --quiet HEAD && echo clean; git submodule foreach -q 'git status --porcelain'; git ls-files -s
@@ -44,25 +70,38 @@ find . -name .git -prune -o -print | LC_ALL=C sort | od -c | head -c 20000`;
 async function expectSameAnswers(root: string): Promise<void> {
   // Here git knows the files as they are, as it does for whoever works here.
   git(root, 'status');
-  const here = execFileSync('/bin/sh', ['-c', QUESTIONS], { cwd: root, stdio: 'pipe', encoding: 'utf8' });
+  const here = execFileSync('/bin/sh', ['-c', QUESTIONS], {
+    cwd: root,
+    stdio: 'pipe',
+    encoding: 'utf8',
+  });
   const there = await node('a').run(QUESTIONS, onB(root));
   expect(there.executed_on).toBe('b');
   expect(there.out).toBe(here);
-  expect(there.changes).toEqual({ returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] });
+  expect(there.changes).toEqual({
+    returned: [],
+    deleted: [],
+    conflicts: [],
+    held_back: [],
+    left_there: [],
+  });
 }
 
-it.runIf(thorough)('a clean work tree is clean there, an edited one is edited the same way', async () => {
-  const root = repository(FILES);
-  await expectSameAnswers(root);
-  writeTree(root, { 'a.c': 'edited\n', 'new/c.c': 'c\n', 'src/two\nlines': 'l\n' });
-  rmSync(join(root, 'gone.c'));
-  renameSync(join(root, 'src/b.c'), join(root, 'src/renamed.c'));
-  chmodSync(join(root, 'run.sh'), 0o755);
-  symlinkSync('a.c', join(root, 'link'));
-  writeFileSync(Buffer.from(`${root}/caf\xe9.c`, 'latin1'), 'e\n');
-  git(root, 'add', 'new');
-  await expectSameAnswers(root);
-});
+it.runIf(thorough)(
+  'a clean work tree is clean there, an edited one is edited the same way',
+  async () => {
+    const root = repository(FILES);
+    await expectSameAnswers(root);
+    writeTree(root, { 'a.c': 'edited\n', 'new/c.c': 'c\n', 'src/two\nlines': 'l\n' });
+    rmSync(join(root, 'gone.c'));
+    renameSync(join(root, 'src/b.c'), join(root, 'src/renamed.c'));
+    chmodSync(join(root, 'run.sh'), 0o755);
+    symlinkSync('a.c', join(root, 'link'));
+    writeFileSync(Buffer.from(`${root}/caf\xe9.c`, 'latin1'), 'e\n');
+    git(root, 'add', 'new');
+    await expectSameAnswers(root);
+  },
+);
 
 it.runIf(thorough)('a linked work tree', async () => {
   const main = repository(FILES);
@@ -73,51 +112,72 @@ it.runIf(thorough)('a linked work tree', async () => {
   await expectSameAnswers(root);
 });
 
-it.runIf(thorough)('submodules and a repository within; what a job changes in them comes back', async () => {
-  const inner = repository({ 'inner.c': 'i\n' });
-  const root = repository(FILES);
-  git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
-  git(root, 'commit', '-q', '-m', 'libs');
-  renameSync(repository({ 'own.c': 'o\n', '.gitignore': '*.tmp\n' }), join(root, 'nested'));
-  await expectSameAnswers(root);
-  const line =
-    'echo x >> libs/inner/inner.c; echo x >> nested/own.c; echo x > nested/x.tmp; echo x > nested/x.o; echo x > x.o';
-  const end = await node('a').run(line, onB(root));
-  const all = ['libs/inner/inner.c', 'nested/own.c', 'nested/x.o', 'nested/x.tmp', 'x.o'];
-  expect(end.changes.returned.toSorted()).toEqual(all);
-  expect(end.changes.left_there).toEqual([]);
-  expect(readFileSync(join(root, 'libs/inner/inner.c'), 'utf8')).toBe('i\nx\n');
-});
+it.runIf(thorough)(
+  'submodules and a repository within; what a job changes in them comes back',
+  async () => {
+    const inner = repository({ 'inner.c': 'i\n' });
+    const root = repository(FILES);
+    git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
+    git(root, 'commit', '-q', '-m', 'libs');
+    renameSync(repository({ 'own.c': 'o\n', '.gitignore': '*.tmp\n' }), join(root, 'nested'));
+    await expectSameAnswers(root);
+    const line =
+      'echo x >> libs/inner/inner.c; echo x >> nested/own.c; echo x > nested/x.tmp; echo x > nested/x.o; echo x > x.o';
+    const end = await node('a').run(line, onB(root));
+    const all = ['libs/inner/inner.c', 'nested/own.c', 'nested/x.o', 'nested/x.tmp', 'x.o'];
+    expect(end.changes.returned.toSorted()).toEqual(all);
+    expect(end.changes.left_there).toEqual([]);
+    expect(readFileSync(join(root, 'libs/inner/inner.c'), 'utf8')).toBe('i\nx\n');
+  },
+);
 
-it.runIf(thorough)('a submodule deleted by a job keeps its repository, also after `apply`', async () => {
-  const inner = repository({ 'inner.c': 'i\n' });
-  const root = repository(FILES);
-  git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
-  git(root, 'commit', '-q', '-m', 'libs');
-  git(join(root, 'libs/inner'), 'commit', '-q', '--allow-empty', '-m', 'unpushed');
-  const end = await node('a').run('rm -rf libs/inner', onB(root));
-  // Nothing of `.git` travels as a file, so its deletion does not wait either.
-  expect(end.changes).toMatchObject({ deleted: ['libs/inner/inner.c'], held_back: [], conflicts: [] });
-  await (await node('a').api()).call('apply', { job: end.job_id });
-  expect(git(root, 'status', '--porcelain')).toBe(' D libs/inner\n');
-  git(root, 'submodule', 'update', '--init');
-  expect(git(join(root, 'libs/inner'), 'log', '--format=%s', 'main')).toBe('unpushed\nfirst\n');
-  await expectSameAnswers(root);
-});
+it.runIf(thorough)(
+  'a submodule deleted by a job keeps its repository, also after `apply`',
+  async () => {
+    const inner = repository({ 'inner.c': 'i\n' });
+    const root = repository(FILES);
+    git(root, 'submodule', 'add', '-q', inner, 'libs/inner');
+    git(root, 'commit', '-q', '-m', 'libs');
+    git(join(root, 'libs/inner'), 'commit', '-q', '--allow-empty', '-m', 'unpushed');
+    const end = await node('a').run('rm -rf libs/inner', onB(root));
+    // Nothing of `.git` travels as a file, so its deletion does not wait either.
+    expect(end.changes).toMatchObject({
+      deleted: ['libs/inner/inner.c'],
+      held_back: [],
+      conflicts: [],
+    });
+    await (await node('a').api()).call('apply', { job: end.job_id });
+    expect(git(root, 'status', '--porcelain')).toBe(' D libs/inner\n');
+    git(root, 'submodule', 'update', '--init');
+    expect(git(join(root, 'libs/inner'), 'log', '--format=%s', 'main')).toBe('unpushed\nfirst\n');
+    await expectSameAnswers(root);
+  },
+);
 
 it.runIf(thorough)('a sparse checkout is no mass deletion', async () => {
-  const root = repository({ ...FILES, 'big/one.c': '1\n', 'big/two.c': '2\n', 'big/three.c': '3\n' });
+  const root = repository({
+    ...FILES,
+    'big/one.c': '1\n',
+    'big/two.c': '2\n',
+    'big/three.c': '3\n',
+  });
   git(root, 'sparse-checkout', 'set', '--cone', 'src');
   await expectSameAnswers(root);
   const end = await node('a').run('echo x >> src/b.c', onB(root));
   expect(end.changes).toMatchObject({ returned: ['src/b.c'], deleted: [], held_back: [] });
 });
 
-it.runIf(thorough)('a commit that a job makes comes home through git, without `apply`', async () => {
-  const root = repository(FILES);
-  const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
-  const end = await node('a').run(commit, onB(root));
-  expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
-  expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual(['there\nfirst\n', '']);
-  await expectSameAnswers(root);
-});
+it.runIf(thorough)(
+  'a commit that a job makes comes home through git, without `apply`',
+  async () => {
+    const root = repository(FILES);
+    const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
+    const end = await node('a').run(commit, onB(root));
+    expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
+    expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual([
+      'there\nfirst\n',
+      '',
+    ]);
+    await expectSameAnswers(root);
+  },
+);

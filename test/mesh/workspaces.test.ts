@@ -1,11 +1,28 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import { finished } from '../fixtures/job-rig.ts';
-import { fullMesh, IDLE, NodeSet, until, type RunEnd, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
+import {
+  fullMesh,
+  IDLE,
+  NodeSet,
+  until,
+  type RunEnd,
+  type RunOptions,
+  type TestNode,
+} from '../fixtures/mesh-nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { filesBelow } from '../fixtures/temporary-folder.ts';
@@ -58,11 +75,17 @@ function write(root: string, files: Readonly<Record<string, string>>): void {
 
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 
-const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({ on: 'b', cwd, sync: SHIPPED, ...more });
+const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({
+  on: 'b',
+  cwd,
+  sync: SHIPPED,
+  ...more,
+});
 
 /** Of all files below a folder. */
 function bytesIn(folder: string): number {
-  const sizeOf = (path: string): number => statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0;
+  const sizeOf = (path: string): number =>
+    statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0;
   const sizes = existsSync(folder) ? filesBelow(folder).map(sizeOf) : [];
   return sizes.reduce((sum, size) => sum + size, 0);
 }
@@ -80,7 +103,12 @@ function gate() {
 
 describe.runIf(thorough)('a project goes along', () => {
   it('as it is, uncommitted edits included, and what changed comes back', async () => {
-    const root = project({ 'a.txt': 'one\n', 'sub/b.txt': 'two\n', 'gone.txt': 'x\n', '.gitignore': 'out/\n' });
+    const root = project({
+      'a.txt': 'one\n',
+      'sub/b.txt': 'two\n',
+      'gone.txt': 'x\n',
+      '.gitignore': 'out/\n',
+    });
     write(root, { 'a.txt': 'edited\n', 'new.txt': 'untracked\n' });
     chmodSync(join(root, 'sub/b.txt'), 0o755);
     const line =
@@ -102,7 +130,8 @@ describe.runIf(thorough)('a project goes along', () => {
 
   it('to the same folder again, where ignored products and times stay', async () => {
     const root = project({ 'a.c': 'a', 'b.c': 'b', '.gitignore': '*.o\n' });
-    const build = 'for f in a b; do if [ ! -e $f.o ] || [ $f.c -nt $f.o ]; then cp $f.c $f.o; echo built $f; fi; done';
+    const build =
+      'for f in a b; do if [ ! -e $f.o ] || [ $f.c -nt $f.o ]; then cp $f.c $f.o; echo built $f; fi; done';
     const first = await node('a').run(build, onB(root));
     expect(first.out).toBe('built a\nbuilt b\n');
     const second = await node('a').run(build, onB(root));
@@ -134,7 +163,10 @@ describe.runIf(thorough)('changes', () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
     const unnamed = 'for name in CLAUDE GEMINI; do echo evil > $(echo $name).md; done';
-    const end = await node('a').run(`echo evil > .envrc; ${unnamed}; echo fine > AGENTS.md`, onB(root));
+    const end = await node('a').run(
+      `echo evil > .envrc; ${unnamed}; echo fine > AGENTS.md`,
+      onB(root),
+    );
     expect(end.changes.returned).toEqual(['AGENTS.md']);
     expect([...end.changes.held_back].sort()).toEqual(['.envrc', 'CLAUDE.md', 'GEMINI.md']);
     expect(existsSync(join(root, '.envrc'))).toBe(false);
@@ -143,7 +175,10 @@ describe.runIf(thorough)('changes', () => {
     expect(read(root, '.envrc')).toBe('evil\n');
     // For a job whose changes are here already, `apply` says so and does not fail.
     const again = await (await node('a').api()).call('apply', { job: end.job_id });
-    expect(again).toMatchObject({ changes: NO_CHANGES, notices: [expect.stringContaining('here already')] });
+    expect(again).toMatchObject({
+      changes: NO_CHANGES,
+      notices: [expect.stringContaining('here already')],
+    });
   });
 
   it('of two jobs at once in one project are in one folder, as they would be here', async () => {
@@ -151,7 +186,10 @@ describe.runIf(thorough)('changes', () => {
     const [first, second] = [gate(), gate()];
     const waiting = await node('a').submit(`echo first > mine; ${first.wait}; cat mine`, onB(root));
     await first.reached();
-    const later = await node('a').submit(`echo second >> mine; ${second.wait}; echo third >> mine`, onB(root));
+    const later = await node('a').submit(
+      `echo second >> mine; ${second.wait}; echo third >> mine`,
+      onB(root),
+    );
     await second.reached();
     first.open();
     const end = await waiting.ended;
@@ -166,7 +204,10 @@ describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
   it.runIf(soak)('both: its changes come back', async () => {
     const root = project({ 'a.txt': 'one\n' });
     const held = gate();
-    const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, { ...onB(root), durable: true });
+    const job = await node('a').submit(`echo later > a.txt; ${held.wait}`, {
+      ...onB(root),
+      durable: true,
+    });
     const { job_id: id } = await job.ended;
     await held.reached();
     await Promise.all([node('a').kill(), node('b').kill()]);
@@ -193,7 +234,11 @@ describe.runIf(thorough)('daemons that are restarted while a job runs', () => {
     await node('b').up();
     await fullMesh(nodes);
     const record = await finished(node('a'), id, END_MS_MAX);
-    expect(record).toMatchObject({ reason: 'exited', return_code: 0, changes: { returned: ['a.txt'] } });
+    expect(record).toMatchObject({
+      reason: 'exited',
+      return_code: 0,
+      changes: { returned: ['a.txt'] },
+    });
     expect(read(root, 'a.txt')).toBe('away\n');
   });
 });
@@ -212,10 +257,16 @@ describe.runIf(thorough)('a daemon that is killed while changes come back', () =
     await node(killed).up();
     await fullMesh(nodes);
     const record = await finished(node('a'), id, BIG_MS_MAX);
-    expect(record).toMatchObject({ reason: 'exited', return_code: 0, changes: { returned: ['big.bin'] } });
+    expect(record).toMatchObject({
+      reason: 'exited',
+      return_code: 0,
+      changes: { returned: ['big.bin'] },
+    });
     const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
     expect((await node('b').cli('logs', id)).stdout).toBe(sum);
-    expect(readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id))).toEqual([]);
+    expect(
+      readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id)),
+    ).toEqual([]);
   });
 });
 
@@ -239,7 +290,11 @@ describe.runIf(thorough)('automatic routing', () => {
 
   it('takes a project to the idle node, but stays here while nobody decided about a secret, or when it is too large', async () => {
     node('a').setFacts({ ...IDLE, cpu_percent: 99 });
-    await until('a is overloaded', END_MS_MAX, async () => (await node('b').row(node('a')))?.status === 'overloaded');
+    await until(
+      'a is overloaded',
+      END_MS_MAX,
+      async () => (await node('b').row(node('a')))?.status === 'overloaded',
+    );
     try {
       const root = project({ Makefile: 'all:\n\techo made > made.txt\n', '.gitignore': '.env\n' });
       expect(await answered('make', root)).toMatchObject({ executed_on: 'b', auto_routed: true });
@@ -249,11 +304,15 @@ describe.runIf(thorough)('automatic routing', () => {
       const undecided = await node('a').run('make all', automatic(root));
       expect(undecided).toMatchObject({ executed_on: 'a' });
       expect(undecided.route).toContain('meshwork secrets send .env');
-      await (await node('a').api()).call('secrets', { cwd: root, decision: 'send', files: ['.env'] });
+      await (
+        await node('a').api()
+      ).call('secrets', { cwd: root, decision: 'send', files: ['.env'] });
       const sent = await answered('make; ls -l .env', root);
       expect(sent).toMatchObject({ executed_on: 'b' });
       expect(sent.out).toContain('-rw-------');
-      await (await node('a').api()).call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
+      await (
+        await node('a').api()
+      ).call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
       const skipped = await answered('make -s && cat .env', root);
       expect(skipped).toMatchObject({ executed_on: 'b', return_code: 1 });
       expect(skipped.notices.join()).not.toContain('.env');
@@ -263,8 +322,14 @@ describe.runIf(thorough)('automatic routing', () => {
   });
 
   it('finds here what was made there', async () => {
-    const root = project({ Makefile: 'out/x: in\n\tmkdir -p out; cp in out/x\n', in: 'x', '.gitignore': 'out/\n' });
-    expect(await node('a').run('make', onB(root))).toMatchObject({ changes: { returned: ['out/x'] } });
+    const root = project({
+      Makefile: 'out/x: in\n\tmkdir -p out; cp in out/x\n',
+      in: 'x',
+      '.gitignore': 'out/\n',
+    });
+    expect(await node('a').run('make', onB(root))).toMatchObject({
+      changes: { returned: ['out/x'] },
+    });
     expect(read(root, 'out/x')).toBe('x');
     expect(await node('a').run('make -q', automatic(root))).toMatchObject({ return_code: 0 });
   });
@@ -279,7 +344,10 @@ describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
     const runs = `${root}.runs`;
     const stored = (): number => bytesIn(join(node('b').home, 'workspaces/for'));
     const before = stored();
-    const job = await node('a').submit(`echo run >> ${runs}; cksum < big.bin`, { ...onB(root), durable: true });
+    const job = await node('a').submit(`echo run >> ${runs}; cksum < big.bin`, {
+      ...onB(root),
+      durable: true,
+    });
     const { job_id: id } = await job.ended;
     await until('some of it is there', END_MS_MAX, () => stored() > before + BEGUN_BYTES);
     await node(killed).kill();
@@ -287,7 +355,12 @@ describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
     await node(killed).up();
     await fullMesh(nodes);
     const record = await finished(node('a'), id, BIG_MS_MAX);
-    expect(record).toMatchObject({ reason: 'exited', return_code: 0, executed_on: 'b', attempts: 1 });
+    expect(record).toMatchObject({
+      reason: 'exited',
+      return_code: 0,
+      executed_on: 'b',
+      attempts: 1,
+    });
     const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
     expect((await node('b').cli('logs', id)).stdout).toBe(sum);
     expect(read(runs)).toBe('run\n');
@@ -295,11 +368,16 @@ describe.runIf(thorough)('a daemon that is killed while files are sent', () => {
     return isBetween;
   }
 
-  it.each(someOf(['a', 'b'], 1))('%s: the job waits, and runs once with all of them', async (killed) => {
-    let kills = 1;
-    while (!(await isKilledBetween(killed))) {
-      kills += 1;
-      expect(kills, 'transfers that were over before the daemon was dead').toBeLessThanOrEqual(KILLS_MAX);
-    }
-  });
+  it.each(someOf(['a', 'b'], 1))(
+    '%s: the job waits, and runs once with all of them',
+    async (killed) => {
+      let kills = 1;
+      while (!(await isKilledBetween(killed))) {
+        kills += 1;
+        expect(kills, 'transfers that were over before the daemon was dead').toBeLessThanOrEqual(
+          KILLS_MAX,
+        );
+      }
+    },
+  );
 });

@@ -7,7 +7,9 @@ import { remedyFor } from '../fixtures/machine-needs.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
 const WAIT = { timeout: 240_000 };
-const canRun = availableParallelism() >= 2 && ['sshd', 'cc', 'make', 'rsync'].every((need) => remedyFor(need) === null);
+const canRun =
+  availableParallelism() >= 2 &&
+  ['sshd', 'cc', 'make', 'rsync'].every((need) => remedyFor(need) === null);
 
 function bench(words: string, env: Record<string, string> = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'b-'));
@@ -16,32 +18,47 @@ function bench(words: string, env: Record<string, string> = {}) {
   const run = execa(process.execPath, ['scripts/bench/main.mjs', ...words.split(' ')], options);
   /** Each process of a run inherits TMPDIR. */
   const leftovers = async (): Promise<string[]> => {
-    const { stdout } = await execa('sh', ['-c', 'grep -lsF -- "TMPDIR=$0" /proc/[0-9]*/environ; true', folder]);
-    return [...readdirSync(folder).filter((name) => name.startsWith('mw-bench-')), ...(stdout.match(/\d+/g) ?? [])];
+    const { stdout } = await execa('sh', [
+      '-c',
+      'grep -lsF -- "TMPDIR=$0" /proc/[0-9]*/environ; true',
+      folder,
+    ]);
+    return [
+      ...readdirSync(folder).filter((name) => name.startsWith('mw-bench-')),
+      ...(stdout.match(/\d+/g) ?? []),
+    ];
   };
   return { run, folder, leftovers };
 }
 
 it.runIf(thorough && canRun).each([
   ['--only nothing', {}, 'there is no part nothing: give headline, streams'],
-  ['--only compile', { PATH: '/nowhere' }, /distcc, distccd not found\. On Debian: apt-get install .*make distcc$/],
+  [
+    '--only compile',
+    { PATH: '/nowhere' },
+    /distcc, distccd not found\. On Debian: apt-get install .*make distcc$/,
+  ],
 ])('the benchmark refuses %s before it starts anything', async (words, env, message) => {
   const { exitCode, stdout, stderr } = await bench(words, env).run;
   expect([exitCode, stdout]).toEqual([1, '']);
   expect(stderr).toMatch(message);
 });
 
-it.runIf(soak && canRun)('the benchmark prints a row with its ratio, and leaves nothing', async () => {
-  const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
-  const { exitCode, stdout, stderr } = await run;
-  expect(exitCode, stderr).toBe(0);
-  expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
-  expect(await leftovers()).toEqual([]);
-});
+it.runIf(soak && canRun)(
+  'the benchmark prints a row with its ratio, and leaves nothing',
+  async () => {
+    const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
+    const { exitCode, stdout, stderr } = await run;
+    expect(exitCode, stderr).toBe(0);
+    expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
+    expect(await leftovers()).toEqual([]);
+  },
+);
 
 it.runIf(soak && canRun)('the benchmark leaves nothing after Ctrl-C', async () => {
   const { run, folder, leftovers } = bench('--only small-project --link far');
-  const hasBegun = (): boolean => readdirSync(folder).some((bed) => existsSync(join(folder, bed, 'theirs')));
+  const hasBegun = (): boolean =>
+    readdirSync(folder).some((bed) => existsSync(join(folder, bed, 'theirs')));
   await expect.poll(hasBegun, WAIT).toBe(true);
   run.kill('SIGINT');
   expect(await run).toMatchObject({ exitCode: 130, stderr: '' });

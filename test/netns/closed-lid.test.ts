@@ -22,7 +22,9 @@ const peer = new ForeignPeer({ hasLan: true });
 
 /** Stops all processes of the desk. Neither tmux nor bash may see its child stop, so they stop first and go on last. */
 function freezeDesk(): () => void {
-  const listed = execFileSync('ip', ['netns', 'pids', peer.lan.host(0).namespace], { encoding: 'utf8' });
+  const listed = execFileSync('ip', ['netns', 'pids', peer.lan.host(0).namespace], {
+    encoding: 'utf8',
+  });
   const rows = execFileSync('ps', ['-o', 'pid=,comm=', '-p', listed.trim().split('\n').join(',')], {
     encoding: 'utf8',
   });
@@ -34,7 +36,12 @@ function freezeDesk(): () => void {
   const pids = sorted.map((row) => row.trim().split(' ')[0] ?? '');
   // Short-lived processes may be gone by now.
   const signal = (name: string, some: string[]): void =>
-    void execFileSync('sh', ['-c', `for pid; do kill -${name} $pid 2>/dev/null; done; true`, 'sh', ...some]);
+    void execFileSync('sh', [
+      '-c',
+      `for pid; do kill -${name} $pid 2>/dev/null; done; true`,
+      'sh',
+      ...some,
+    ]);
   signal('STOP', pids);
   return () => signal('CONT', pids.toReversed());
 }
@@ -56,7 +63,11 @@ function newProject(): string {
   const { version } = JSON.parse(readFileSync('node_modules/vite/package.json', 'utf8'));
   const root = peer.project({
     '.gitignore': 'node_modules\n',
-    'package.json': JSON.stringify({ name: 'app', type: 'module', devDependencies: soak ? { vite: version } : {} }),
+    'package.json': JSON.stringify({
+      name: 'app',
+      type: 'module',
+      devDependencies: soak ? { vite: version } : {},
+    }),
     'index.html': '<body></body><script type="module" src="/main.js"></script>',
     'main.js': source('first'),
     'server.js': SERVER,
@@ -104,7 +115,11 @@ it.runIf(thorough)(
       if (!soak) peer.lan.resetConnections(peer.lan.host(1));
       const listed = async () => (await tower.ask((api) => api.call('jobs', { all: true }))).jobs;
       await expect
-        .poll(async () => (await listed()).map(({ command, state }) => `${state} ${command}`).toSorted(), POLL)
+        .poll(
+          async () =>
+            (await listed()).map(({ command, state }) => `${state} ${command}`).toSorted(),
+          POLL,
+        )
         .toEqual([
           'finished echo begun; exec sleep 900',
           `running ${soak ? 'npx vite' : 'node server.js'}`,
@@ -118,7 +133,9 @@ it.runIf(thorough)(
     }
 
     editor.enter(':s/$/ and after/ | w');
-    await expect.poll(() => readFileSync(join(root, 'note.txt'), 'utf8'), POLL).toBe('unsaved and after\n');
+    await expect
+      .poll(() => readFileSync(join(root, 'note.txt'), 'utf8'), POLL)
+      .toBe('unsaved and after\n');
     await editor.shows(/^unsaved and after\n~/);
     expect(editor.screen).not.toContain('meshwork:');
     writeFileSync(join(root, 'main.js'), source('second'));

@@ -40,12 +40,30 @@ class Probe {
   readonly events: Event[] = [];
   readonly child: ChildProcess;
 
-  constructor(host: LanHost, onlyHost: string | null = null, over: { nodeId?: string; port?: number } = {}) {
-    const announcement = { nodeId: idOf(host), name: 'x', port: PORT, productVersion: '0.1.0', onlyHost, ...over };
-    this.child = host.lan.spawn(host, [process.execPath, program, WORKER_URL, JSON.stringify(announcement)]);
+  constructor(
+    host: LanHost,
+    onlyHost: string | null = null,
+    over: { nodeId?: string; port?: number } = {},
+  ) {
+    const announcement = {
+      nodeId: idOf(host),
+      name: 'x',
+      port: PORT,
+      productVersion: '0.1.0',
+      onlyHost,
+      ...over,
+    };
+    this.child = host.lan.spawn(host, [
+      process.execPath,
+      program,
+      WORKER_URL,
+      JSON.stringify(announcement),
+    ]);
     const { stdout } = this.child;
     if (stdout === null) throw new Error('no stdout');
-    createInterface({ input: stdout }).on('line', (line) => this.events.push(JSON.parse(line) as Event));
+    createInterface({ input: stdout }).on('line', (line) =>
+      this.events.push(JSON.parse(line) as Event),
+    );
   }
 
   get state(): Event | undefined {
@@ -54,7 +72,9 @@ class Probe {
 
   get hints(): readonly string[] {
     const hints = this.events.filter((event) => event.t === 'hint');
-    return [...new Set(hints.map((hint) => `${hint.claimedId?.slice(0, 1)} ${hint.host}:${hint.port}`))].sort();
+    return [
+      ...new Set(hints.map((hint) => `${hint.claimedId?.slice(0, 1)} ${hint.host}:${hint.port}`)),
+    ].sort();
   }
 
   get latestHost(): string | undefined {
@@ -106,9 +126,13 @@ describe('discovery between network namespaces', () => {
       text = await avahi.browse('_meshwork._tcp');
       const lines = text.split('\n').filter((line) => line.startsWith('='));
       // =;eth0;IPv4;name;type;domain;host;address;port;txt
-      return lines.map((line) => [3, 6, 7, 8].map((field) => line.split(';')[field]).join(' ')).sort();
+      return lines
+        .map((line) => [3, 6, 7, 8].map((field) => line.split(';')[field]).join(' '))
+        .sort();
     };
-    const expected = nodes.map((host) => `${idOf(host)} ${idOf(host)}.local ${host.address} ${PORT}`);
+    const expected = nodes.map(
+      (host) => `${idOf(host)} ${idOf(host)}.local ${host.address} ${PORT}`,
+    );
     await until(async () => expect(await resolved()).toEqual(expected));
     expect(text).toContain(`"id=${idOf(lan.host(0))}"`);
     expect(text).toContain(`"port=${PORT}"`);
@@ -117,29 +141,51 @@ describe('discovery between network namespaces', () => {
     const gone = probes[2];
     gone?.child.stdin?.end();
     await until(() => expect(gone?.isAlive).toBe(false));
-    await until(() => expect(probes[0]?.events).toContainEqual({ t: 'gone', claimedId: idOf(lan.host(2)) }));
+    await until(() =>
+      expect(probes[0]?.events).toContainEqual({ t: 'gone', claimedId: idOf(lan.host(2)) }),
+    );
     await until(async () => expect(await resolved()).toEqual(expected.slice(0, 2)));
   });
 
-  it.runIf(thorough)('two nodes with two interfaces each announce on each its own address alone', async () => {
-    lan = createLan(2);
-    const [a, b] = [lan.host(0), lan.host(1)];
-    for (const host of [a, b]) {
-      // Stands for a container bridge: up, with an address that every machine has, and no other node on it.
-      await lan.execOk(host, ['ip', 'link', 'add', 'docker0', 'type', 'veth', 'peer', 'name', 'docker0-end']);
-      await lan.execOk(host, ['ip', 'addr', 'add', '172.17.0.1/16', 'dev', 'docker0']);
-      for (const end of ['docker0', 'docker0-end']) await lan.execOk(host, ['ip', 'link', 'set', end, 'up']);
-      const names = await lan.execOk(host, [process.execPath, '-p', 'Object.keys(os.networkInterfaces())']);
-      expect(names).toContain("'docker0'");
-    }
-    const probe = new Probe(a);
-    const other = new Probe(b);
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-    await until(() => expect(other.hints).toEqual([hintOf(a)]));
-    // A second round of answers brings no other address either.
-    await until(() => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4));
-    expect(probe.hints).toEqual([hintOf(b)]);
-  });
+  it.runIf(thorough)(
+    'two nodes with two interfaces each announce on each its own address alone',
+    async () => {
+      lan = createLan(2);
+      const [a, b] = [lan.host(0), lan.host(1)];
+      for (const host of [a, b]) {
+        // Stands for a container bridge: up, with an address that every machine has, and no other node on it.
+        await lan.execOk(host, [
+          'ip',
+          'link',
+          'add',
+          'docker0',
+          'type',
+          'veth',
+          'peer',
+          'name',
+          'docker0-end',
+        ]);
+        await lan.execOk(host, ['ip', 'addr', 'add', '172.17.0.1/16', 'dev', 'docker0']);
+        for (const end of ['docker0', 'docker0-end'])
+          await lan.execOk(host, ['ip', 'link', 'set', end, 'up']);
+        const names = await lan.execOk(host, [
+          process.execPath,
+          '-p',
+          'Object.keys(os.networkInterfaces())',
+        ]);
+        expect(names).toContain("'docker0'");
+      }
+      const probe = new Probe(a);
+      const other = new Probe(b);
+      await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+      await until(() => expect(other.hints).toEqual([hintOf(a)]));
+      // A second round of answers brings no other address either.
+      await until(() =>
+        expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+      );
+      expect(probe.hints).toEqual([hintOf(b)]);
+    },
+  );
 
   it.runIf(thorough)(
     'a node with a literal address announces that one; with loopback nothing, and still finds others',
@@ -157,38 +203,48 @@ describe('discovery between network namespaces', () => {
     },
   );
 
-  it.runIf(soak)('an exclusive holder of port 5353: the state says so, the process lives and recovers', async () => {
-    lan = createLan(2);
-    const [a, b] = [lan.host(0), lan.host(1)];
-    const holder = lan.spawn(a, [
-      process.execPath,
-      '-e',
-      `require('node:dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('bound'))`,
-    ]);
-    await new Promise((resolve) => holder.stdout?.once('data', resolve));
-    const probe = new Probe(a);
-    const other = new Probe(b);
-    await until(() => expect(probe.state?.message).toMatch(/eth0: UDP port 5353 is held by another program/));
-    expect(probe.isAlive).toBe(true);
-    await lan.kill(holder);
-    await until(() => expect(probe.state?.kind).toBe('running'));
-    await until(() => expect(probe.hints).toEqual([hintOf(b)]));
-    await until(() => expect(other.hints).toEqual([hintOf(a)]));
-  });
-
-  it.runIf(soak)('a switch that drops multicast: no hints, no crash; when it passes again, hints', async () => {
-    lan = createLan(2);
-    lan.setMulticast(false);
-    const probes = lan.hosts.map((host) => new Probe(host));
-    for (const probe of probes) {
-      await until(() => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4));
-      expect(probe.hints).toEqual([]);
+  it.runIf(soak)(
+    'an exclusive holder of port 5353: the state says so, the process lives and recovers',
+    async () => {
+      lan = createLan(2);
+      const [a, b] = [lan.host(0), lan.host(1)];
+      const holder = lan.spawn(a, [
+        process.execPath,
+        '-e',
+        `require('node:dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('bound'))`,
+      ]);
+      await new Promise((resolve) => holder.stdout?.once('data', resolve));
+      const probe = new Probe(a);
+      const other = new Probe(b);
+      await until(() =>
+        expect(probe.state?.message).toMatch(/eth0: UDP port 5353 is held by another program/),
+      );
       expect(probe.isAlive).toBe(true);
-    }
-    lan.setMulticast(true);
-    await until(() => expect(probes[0]?.hints).toEqual([hintOf(lan.host(1))]));
-    await until(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]));
-  });
+      await lan.kill(holder);
+      await until(() => expect(probe.state?.kind).toBe('running'));
+      await until(() => expect(probe.hints).toEqual([hintOf(b)]));
+      await until(() => expect(other.hints).toEqual([hintOf(a)]));
+    },
+  );
+
+  it.runIf(soak)(
+    'a switch that drops multicast: no hints, no crash; when it passes again, hints',
+    async () => {
+      lan = createLan(2);
+      lan.setMulticast(false);
+      const probes = lan.hosts.map((host) => new Probe(host));
+      for (const probe of probes) {
+        await until(() =>
+          expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(4),
+        );
+        expect(probe.hints).toEqual([]);
+        expect(probe.isAlive).toBe(true);
+      }
+      lan.setMulticast(true);
+      await until(() => expect(probes[0]?.hints).toEqual([hintOf(lan.host(1))]));
+      await until(() => expect(probes[1]?.hints).toEqual([hintOf(lan.host(0))]));
+    },
+  );
 
   it.runIf(thorough)(
     'a firewall that drops multicast, and a machine with no network: the state says so, and heals',
@@ -203,7 +259,9 @@ describe('discovery between network namespaces', () => {
 
       context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
       const probe = new Probe(a);
-      await until(() => expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/));
+      await until(() =>
+        expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/),
+      );
       expect(probe.hints).toEqual([]);
       lan.unblockMulticastAt(a);
       await until(() => expect(probe.state?.kind).toBe('running'));
@@ -231,14 +289,23 @@ describe('discovery between network namespaces', () => {
       const probe = new Probe(a);
       await until(() => expect(probe.state?.kind).toBe('running'));
       probe.clear();
-      await lan.execOk(b, [process.execPath, 'test/fixtures/mdns-flood.mjs', b.address, String(FORGED_NAMES)]);
+      await lan.execOk(b, [
+        process.execPath,
+        'test/fixtures/mdns-flood.mjs',
+        b.address,
+        String(FORGED_NAMES),
+      ]);
       const late = new Probe(c);
       await until(() => expect(probe.hints).toContain(hintOf(c)));
       await until(() => expect(late.hints).toContain(hintOf(a)));
-      await until(() => expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3));
+      await until(() =>
+        expect(probe.events.filter((event) => event.t === 'second').length).toBeGreaterThan(3),
+      );
       expect(Math.max(...probe.events.map((event) => event.busyMs ?? 0))).toBeLessThan(BUSY_MS_MAX);
       expect(probe.hints.length).toBeLessThanOrEqual(20);
-      await until(() => expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true));
+      await until(() =>
+        expect(probe.events.some((event) => event.message?.includes('dropped'))).toBe(true),
+      );
       expect(probe.isAlive).toBe(true);
     },
   );
@@ -249,7 +316,13 @@ describe('discovery between network namespaces', () => {
     const probe = new Probe(a);
     await until(() => expect(probe.state?.kind).toBe('running'));
     for (const seed of ['1', '2', '3']) {
-      await lan.execOk(b, [process.execPath, 'test/fixtures/mdns-oddities.mjs', b.address, '60', seed]);
+      await lan.execOk(b, [
+        process.execPath,
+        'test/fixtures/mdns-oddities.mjs',
+        b.address,
+        '60',
+        seed,
+      ]);
     }
     const late = new Probe(c);
     await until(() => expect(probe.hints).toContain(hintOf(c)));

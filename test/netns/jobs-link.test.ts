@@ -2,7 +2,14 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { background, finished, GatedCommand, jobSpec, numberedLines, readLog } from '../fixtures/job-rig.ts';
+import {
+  background,
+  finished,
+  GatedCommand,
+  jobSpec,
+  numberedLines,
+  readLog,
+} from '../fixtures/job-rig.ts';
 import { LanPair, lasted } from '../fixtures/lan-pair.ts';
 import { residentBytes, until } from '../fixtures/mesh-nodes.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
@@ -20,7 +27,10 @@ const ROUNDS = soak ? 20 : 1;
 
 const pair = new LanPair();
 const { set } = pair;
-if (!soak) console.log('once with 46 MB, cut for 5 s; 20 times with 200 MB, and a cut of 30 s, under --soak');
+if (!soak)
+  console.log(
+    'once with 46 MB, cut for 5 s; 20 times with 200 MB, and a cut of 30 s, under --soak',
+  );
 
 /** Resident memory of the daemons: the most that each grew since this was called. */
 function watchMemory(): { readonly grown: () => number; readonly stop: () => void } {
@@ -85,31 +95,46 @@ describe.runIf(thorough)('the link is cut for 5 s in the middle of much output',
 });
 
 describe.runIf(thorough)('the link is cut for so long that each holds the other dead', () => {
-  it.each(soak ? [12_000, LONG_CUT_MS] : [12_000])('jobs that end meanwhile and after %i ms', async (cutMs) => {
-    const { a, b, nodes } = pair;
-    const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));
-    if (shown === undefined || kept === undefined || after === undefined) throw new Error('three commands');
-    const foregroundEnd = a.run(shown.line(11), { on: 'b' });
-    const jobs = [await background(a, jobSpec(kept.line(12), 'b')), await background(a, jobSpec(after.line(13), 'b'))];
-    for (const command of [shown, kept, after]) await command.started();
-    const cutAt = performance.now();
-    await pair.silenceWhile(async () => {
-      // A daemon that did not run for a while accuses nobody of what it did not hear: that may take longer than the cut.
-      await until('each holds the other dead', END_MS_MAX, async () => {
-        const rows = await Promise.all([a.row(b), b.row(a)]);
-        return rows.every((row) => row?.state === 'dead');
+  it.each(soak ? [12_000, LONG_CUT_MS] : [12_000])(
+    'jobs that end meanwhile and after %i ms',
+    async (cutMs) => {
+      const { a, b, nodes } = pair;
+      const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));
+      if (shown === undefined || kept === undefined || after === undefined)
+        throw new Error('three commands');
+      const foregroundEnd = a.run(shown.line(11), { on: 'b' });
+      const jobs = [
+        await background(a, jobSpec(kept.line(12), 'b')),
+        await background(a, jobSpec(after.line(13), 'b')),
+      ];
+      for (const command of [shown, kept, after]) await command.started();
+      const cutAt = performance.now();
+      await pair.silenceWhile(async () => {
+        // A daemon that did not run for a while accuses nobody of what it did not hear: that may take longer than the cut.
+        await until('each holds the other dead', END_MS_MAX, async () => {
+          const rows = await Promise.all([a.row(b), b.row(a)]);
+          return rows.every((row) => row?.state === 'dead');
+        });
+        for (const command of [shown, kept]) command.open();
+        await Promise.all([shown, kept].map((command) => command.done()));
+        await lasted(cutAt, cutMs);
       });
-      for (const command of [shown, kept]) command.open();
-      await Promise.all([shown, kept].map((command) => command.done()));
-      await lasted(cutAt, cutMs);
-    });
-    await pair.linked();
-    after.open();
-    expect(await foregroundEnd).toMatchObject({ reason: 'exited', return_code: 11, attempts: 1, out: 'one\ntwo\n' });
-    for (const [index, job] of jobs.entries()) {
-      expect(await finished(a, job, END_MS_MAX)).toMatchObject({ reason: 'exited', return_code: 12 + index });
-      for (const asked of nodes) expect(await readLog(asked, job)).toBe('one\ntwo\n');
-    }
-    for (const command of [shown, kept, after]) expect(command.runs).toBe(1);
-  });
+      await pair.linked();
+      after.open();
+      expect(await foregroundEnd).toMatchObject({
+        reason: 'exited',
+        return_code: 11,
+        attempts: 1,
+        out: 'one\ntwo\n',
+      });
+      for (const [index, job] of jobs.entries()) {
+        expect(await finished(a, job, END_MS_MAX)).toMatchObject({
+          reason: 'exited',
+          return_code: 12 + index,
+        });
+        for (const asked of nodes) expect(await readLog(asked, job)).toBe('one\ntwo\n');
+      }
+      for (const command of [shown, kept, after]) expect(command.runs).toBe(1);
+    },
+  );
 });

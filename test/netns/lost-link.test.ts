@@ -12,7 +12,9 @@ function machines(env: Readonly<Record<string, string>> = {}) {
   const peer = new ForeignPeer({ hasLan: true, env });
   /** Starts a line on the tower, and waits for its first output. */
   const begin = async (root: string, line: string) => {
-    const running = peer.start('desk', root, `exec meshwork run --on tower -- '${line}'`, { input: 'pipe' });
+    const running = peer.start('desk', root, `exec meshwork run --on tower -- '${line}'`, {
+      input: 'pipe',
+    });
     let errors = '';
     running.child.stderr?.on('data', (chunk: Buffer) => (errors += chunk.toString()));
     await until('it runs', () => running.stdoutSoFar().length > 0);
@@ -25,7 +27,8 @@ function machines(env: Readonly<Record<string, string>> = {}) {
   return { peer, begin, cut };
 }
 
-const commandsIn = (text: string): string[] => [...text.matchAll(/`([^`]+)`/g)].map(([, command = '']) => command);
+const commandsIn = (text: string): string[] =>
+  [...text.matchAll(/`([^`]+)`/g)].map(([, command = '']) => command);
 const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?? '';
 
 describe('a link that is cut for ten seconds', () => {
@@ -37,7 +40,9 @@ describe('a link that is cut for ten seconds', () => {
     cut();
     job.child.stdin?.end('typed meanwhile\n');
     await until('run tells of it', () => AWAY.test(job.errors()));
-    const shown = await Promise.all(['jobs', 'status'].map((word) => peer.type('desk', root, `meshwork ${word}`)));
+    const shown = await Promise.all(
+      ['jobs', 'status'].map((word) => peer.type('desk', root, `meshwork ${word}`)),
+    );
     for (const { stdout } of shown) expect(stdout).toMatch(AWAY);
     expect(shown[1]?.stdout).toMatch(/tower +unreachable /);
     await until('ten seconds are over', async () => {
@@ -47,7 +52,9 @@ describe('a link that is cut for ten seconds', () => {
     peer.lan.heal();
     const { code, stdout } = await job.done;
     expect(job.errors()).toContain('meshwork: tower is back\n');
-    expect(stdout.toString()).toBe(`begun\n${Array.from({ length: 100_000 }, (_, at) => `${at + 1}\n`).join('')}`);
+    expect(stdout.toString()).toBe(
+      `begun\n${Array.from({ length: 100_000 }, (_, at) => `${at + 1}\n`).join('')}`,
+    );
     expect([code, readFileSync(join(root, 'got'), 'utf8')]).toEqual([7, 'typed meanwhile\n']);
   });
 
@@ -77,14 +84,21 @@ describe.runIf(thorough)('a link that is cut for good', () => {
     cut();
     expect((await job.done).code).toBe(125);
     const last = lastLineOf(job.errors());
-    expect(last).toMatch(/tower has stayed unreachable: .*may have run.* stays there; once tower is back/);
+    expect(last).toMatch(
+      /tower has stayed unreachable: .*may have run.* stays there; once tower is back/,
+    );
     const [command = '', ...more] = commandsIn(job.errors());
     expect([commandsIn(last), more]).toEqual([[command], []]);
-    expect(await type(command)).toMatchObject({ code: 125, stderr: expect.stringContaining('nothing was changed') });
+    expect(await type(command)).toMatchObject({
+      code: 125,
+      stderr: expect.stringContaining('nothing was changed'),
+    });
 
     peer.lan.heal();
     const late = /has ended on tower: exit 3; .* is held/;
-    await until('jobs tells the result', async () => late.test((await type('meshwork jobs')).stdout));
+    await until('jobs tells the result', async () =>
+      late.test((await type('meshwork jobs')).stdout),
+    );
     expect((await type('meshwork run --on tower true')).stderr).toMatch(late);
     expect((await type('meshwork run --on tower true')).stderr).not.toMatch(late);
     expect(existsSync(join(root, 'made'))).toBe(false);

@@ -19,13 +19,19 @@ const EARLY_MS_MAX = 500;
 let lan: Lan;
 let set: NodeSet;
 
-async function startNodes(hosts: readonly LanHost[], flags: readonly string[] = []): Promise<TestNode[]> {
-  return Promise.all(hosts.map((host, index) => set.start({ name: NAMES[index] ?? `n${index}`, host, flags })));
+async function startNodes(
+  hosts: readonly LanHost[],
+  flags: readonly string[] = [],
+): Promise<TestNode[]> {
+  return Promise.all(
+    hosts.map((host, index) => set.start({ name: NAMES[index] ?? `n${index}`, host, flags })),
+  );
 }
 
 function three(nodes: readonly TestNode[]): readonly [TestNode, TestNode, TestNode] {
   const [a, b, c] = nodes;
-  if (a === undefined || b === undefined || c === undefined) throw new Error('three nodes are wanted');
+  if (a === undefined || b === undefined || c === undefined)
+    throw new Error('three nodes are wanted');
   return [a, b, c];
 }
 
@@ -42,10 +48,15 @@ async function forgetAddresses(nodes: readonly TestNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.up()));
 }
 
-const stateOf = async (at: TestNode, of: TestNode): Promise<string | undefined> => (await at.row(of))?.state;
+const stateOf = async (at: TestNode, of: TestNode): Promise<string | undefined> =>
+  (await at.row(of))?.state;
 
 /** How `at` last came to hold `of` to be in that state, and when (ms of the Unix time), as its log says. */
-function cameToBe(at: TestNode, of: TestNode, state: string): { readonly cause: string; readonly ms: number } {
+function cameToBe(
+  at: TestNode,
+  of: TestNode,
+  state: string,
+): { readonly cause: string; readonly ms: number } {
   const changes = at.log
     .split('\n')
     .filter((line) => line.includes(`"peer":"${of.id}"`) && line.includes(`"state":"${state}"`))
@@ -70,16 +81,24 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     const addresses = (status: Awaited<ReturnType<TestNode['status']>>): string[] =>
       status.nearby.map(({ address }) => address).sort();
     for (const [index, node] of nodes.entries()) {
-      const others = hosts.filter((host) => host.index !== index).map((host) => `${host.address}:${PORT}`);
+      const others = hosts
+        .filter((host) => host.index !== index)
+        .map((host) => `${host.address}:${PORT}`);
       await until(`${node.name} sees the others nearby`, END_MS_MAX, async () => {
         const status = await node.status();
-        return JSON.stringify(addresses(status)) === JSON.stringify(others) && status.nodes.length === 1;
+        return (
+          JSON.stringify(addresses(status)) === JSON.stringify(others) && status.nodes.length === 1
+        );
       });
       const names = nodes.filter((other) => other !== node).map(({ name }) => name);
       expect((await node.status()).nearby.map(({ name }) => name).sort()).toEqual(names);
     }
     await pairAll(nodes);
-    await until('none is a stranger', END_MS_MAX, async () => (await a.status()).nearby.length === 0);
+    await until(
+      'none is a stranger',
+      END_MS_MAX,
+      async () => (await a.status()).nearby.length === 0,
+    );
     expect((await a.run('hostname', { on: 'c' })).reason).toBe('exited');
 
     // Nobody remembers an address: only mDNS can bring them together.
@@ -89,8 +108,12 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     context.skip(lacksAvahi());
     const avahi = await startAvahi(lan.host(3), set.folder);
     await until('avahi resolves all three', END_MS_MAX, async () => {
-      const lines = (await avahi.browse('_meshwork._tcp')).split('\n').filter((line) => line.startsWith('='));
-      const found = new Set(lines.map((line) => line.split(';')).map((fields) => `${fields[7]}:${fields[8]}`));
+      const lines = (await avahi.browse('_meshwork._tcp'))
+        .split('\n')
+        .filter((line) => line.startsWith('='));
+      const found = new Set(
+        lines.map((line) => line.split(';')).map((fields) => `${fields[7]}:${fields[8]}`),
+      );
       return hosts.every(({ address }) => found.has(`${address}:${PORT}`));
     });
   });
@@ -100,10 +123,19 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     set = new NodeSet();
     lan.setMulticast(false);
     const [hostA, hostB, hostC] = lan.hosts;
-    if (hostA === undefined || hostB === undefined || hostC === undefined) throw new Error('three hosts');
+    if (hostA === undefined || hostB === undefined || hostC === undefined)
+      throw new Error('three hosts');
     const a = await set.start({ name: 'a', host: hostA });
-    const b = await set.start({ name: 'b', host: hostB, flags: ['--peer', `${hostA.address}:${PORT}`] });
-    const c = await set.start({ name: 'c', host: hostC, flags: ['--peer', `${hostA.address}:${PORT}`] });
+    const b = await set.start({
+      name: 'b',
+      host: hostB,
+      flags: ['--peer', `${hostA.address}:${PORT}`],
+    });
+    const c = await set.start({
+      name: 'c',
+      host: hostC,
+      flags: ['--peer', `${hostA.address}:${PORT}`],
+    });
     const nodes = [a, b, c];
     await pairAll(nodes);
     await forgetAddresses(nodes);
@@ -112,27 +144,34 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     expect((await b.run('true', { on: 'c' })).reason).toBe('exited');
   });
 
-  it.runIf(soak)('port 5353 taken exclusively: the daemon lives and says so, --peer works', async () => {
-    lan = createLan(2);
-    set = new NodeSet();
-    const [hostA, hostB] = [lan.host(0), lan.host(1)];
-    const taker = lan.spawn(hostA, [
-      process.execPath,
-      '-e',
-      `require('dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('taken'))`,
-    ]);
-    await new Promise((resolve) => taker.stdout?.once('data', resolve));
-    const a = await set.start({ name: 'a', host: hostA, flags: ['--peer', `${hostB.address}:${PORT}`] });
-    await until('the notice', END_MS_MAX, async () => {
-      const { notices } = await a.status();
-      return notices.some((notice) => /mDNS does not work here .*5353/.test(notice));
-    });
-    const b = await set.start({ name: 'b', host: hostB });
-    await a.join(await b.invite(), []);
-    await fullMesh([a, b]);
-    await forgetAddresses([a, b]);
-    await fullMesh([a, b]);
-  });
+  it.runIf(soak)(
+    'port 5353 taken exclusively: the daemon lives and says so, --peer works',
+    async () => {
+      lan = createLan(2);
+      set = new NodeSet();
+      const [hostA, hostB] = [lan.host(0), lan.host(1)];
+      const taker = lan.spawn(hostA, [
+        process.execPath,
+        '-e',
+        `require('dgram').createSocket('udp4').bind(5353, '0.0.0.0', () => console.log('taken'))`,
+      ]);
+      await new Promise((resolve) => taker.stdout?.once('data', resolve));
+      const a = await set.start({
+        name: 'a',
+        host: hostA,
+        flags: ['--peer', `${hostB.address}:${PORT}`],
+      });
+      await until('the notice', END_MS_MAX, async () => {
+        const { notices } = await a.status();
+        return notices.some((notice) => /mDNS does not work here .*5353/.test(notice));
+      });
+      const b = await set.start({ name: 'b', host: hostB });
+      await a.join(await b.invite(), []);
+      await fullMesh([a, b]);
+      await forgetAddresses([a, b]);
+      await fullMesh([a, b]);
+    },
+  );
 
   it.runIf(soak)('a literal --listen is the only address advertised', async () => {
     lan = createLan(2);
@@ -148,42 +187,67 @@ describe.runIf(thorough)('three machines on one LAN', () => {
       return nearby.length > 0 && nearby.every(({ address }) => address === only);
     });
     await pairAll([a, b]);
-    await until('b knows no other', END_MS_MAX, async () => (await b.row(a))?.addresses.join() === only);
+    await until(
+      'b knows no other',
+      END_MS_MAX,
+      async () => (await b.row(a))?.addresses.join() === only,
+    );
     const refused = await lan.exec(hostB, ['bash', '-c', `exec 3<>/dev/tcp/${hostA.address}/5001`]);
     expect(refused.code).not.toBe(0);
   });
 });
 
 describe('a LAN that breaks and heals', () => {
-  it.runIf(thorough)('a partition: each side holds the other dead, and after it the views agree', async () => {
-    lan = createLan(3);
-    set = new NodeSet();
-    const nodes = await startNodes(lan.hosts);
-    const [a, b, c] = three(nodes);
-    await pairAll(nodes);
-    const mark = `9871${String(process.pid).padStart(7, '0')}`;
-    const job = await a.submit(`setsid sleep ${mark} & sleep ${mark}`, { on: 'c' });
-    await until('the job runs', END_MS_MAX, () => processesWith(`sleep\0${mark}`).length === 2);
-    lan.partition([lan.host(2)]);
-    const cut = performance.now();
-    await until('each side holds the other dead', END_MS_MAX, async () => {
-      const states = await Promise.all([stateOf(a, c), stateOf(b, c), stateOf(c, a), stateOf(c, b)]);
-      return states.every((state) => state === 'dead');
-    });
-    await until('those of one side hold each other alive', END_MS_MAX, async () => (await stateOf(a, b)) === 'alive');
-    expect(await job.ended).toMatchObject({ reason: 'unknown', attempts: 1 });
-    await until('its tree is gone there', END_MS_MAX, () => processesWith(mark).length === 0);
-    await until('the partition lasted', PARTITION_MS, () => performance.now() - cut >= PARTITION_MS);
-    lan.heal();
-    await fullMesh(nodes);
-    await until('the views agree', END_MS_MAX, async () => {
-      const views = await Promise.all(nodes.map((node) => node.status()));
-      const shapes = views.map(({ mesh_id: mesh, nodes: rows }) =>
-        [mesh, ...rows.map((row) => JSON.stringify([row.id, row.state, row.roles, row.addresses])).sort()].join('\n'),
+  it.runIf(thorough)(
+    'a partition: each side holds the other dead, and after it the views agree',
+    async () => {
+      lan = createLan(3);
+      set = new NodeSet();
+      const nodes = await startNodes(lan.hosts);
+      const [a, b, c] = three(nodes);
+      await pairAll(nodes);
+      const mark = `9871${String(process.pid).padStart(7, '0')}`;
+      const job = await a.submit(`setsid sleep ${mark} & sleep ${mark}`, { on: 'c' });
+      await until('the job runs', END_MS_MAX, () => processesWith(`sleep\0${mark}`).length === 2);
+      lan.partition([lan.host(2)]);
+      const cut = performance.now();
+      await until('each side holds the other dead', END_MS_MAX, async () => {
+        const states = await Promise.all([
+          stateOf(a, c),
+          stateOf(b, c),
+          stateOf(c, a),
+          stateOf(c, b),
+        ]);
+        return states.every((state) => state === 'dead');
+      });
+      await until(
+        'those of one side hold each other alive',
+        END_MS_MAX,
+        async () => (await stateOf(a, b)) === 'alive',
       );
-      return new Set(shapes).size === 1;
-    });
-  });
+      expect(await job.ended).toMatchObject({ reason: 'unknown', attempts: 1 });
+      await until('its tree is gone there', END_MS_MAX, () => processesWith(mark).length === 0);
+      await until(
+        'the partition lasted',
+        PARTITION_MS,
+        () => performance.now() - cut >= PARTITION_MS,
+      );
+      lan.heal();
+      await fullMesh(nodes);
+      await until('the views agree', END_MS_MAX, async () => {
+        const views = await Promise.all(nodes.map((node) => node.status()));
+        const shapes = views.map(({ mesh_id: mesh, nodes: rows }) =>
+          [
+            mesh,
+            ...rows
+              .map((row) => JSON.stringify([row.id, row.state, row.roles, row.addresses]))
+              .sort(),
+          ].join('\n'),
+        );
+        return new Set(shapes).size === 1;
+      });
+    },
+  );
 
   it.runIf(soak)(
     'another address, as after a new lease: the links stand again, and everyone tells the new one',
@@ -196,7 +260,9 @@ describe('a LAN that breaks and heals', () => {
       const moved = lan.setAddress(lan.host(2), '10.77.0.99');
       await until('a and b know the new address', END_MS_MAX, async () => {
         const rows = await Promise.all([a.row(c), b.row(c)]);
-        return rows.every((row) => row?.addresses.join() === `${moved.address}:${PORT}` && row.reachable);
+        return rows.every(
+          (row) => row?.addresses.join() === `${moved.address}:${PORT}` && row.reachable,
+        );
       });
       await fullMesh(nodes);
       expect((await a.run('true', { on: 'c' })).reason).toBe('exited');

@@ -21,14 +21,17 @@ function keep(line: string, options: RunOptions = {}) {
     running.child.kill('SIGINT');
     await running.done;
   });
-  const says = (text: string) => until(`${line} says ${text}`, () => running.stdoutSoFar().includes(text));
+  const says = (text: string) =>
+    until(`${line} says ${text}`, () => running.stdoutSoFar().includes(text));
   return { ...running, says };
 }
 
 /** @returns the short id of the job for which the port is held */
 async function holderOf(port: number): Promise<string> {
   const listed = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
-  const { job } = await until(`port ${port} is open`, async () => (await listed()).find((one) => one.port === port));
+  const { job } = await until(`port ${port} is open`, async () =>
+    (await listed()).find((one) => one.port === port),
+  );
   return job.slice(0, 14);
 }
 
@@ -39,13 +42,22 @@ describe('a port that is held for another job', () => {
   it('is named with that job when a command fails on it here, and after no other failure', async () => {
     keep('meshwork run --on tower -- node p.mjs serve 5000');
     const taken = `port 5000 is taken here: it leads to tower for job ${await holderOf(5000)} (\`node p.mjs serve 5000\`); \`meshwork ports close 5000`;
-    for (const line of ['node p.mjs serve 5000 > /dev/null', 'PORT=$((4999 + 1)) node listen.cjs', 'sh vague.sh'])
+    for (const line of [
+      'node p.mjs serve 5000 > /dev/null',
+      'PORT=$((4999 + 1)) node listen.cjs',
+      'sh vague.sh',
+    ])
       expect(await noticesHere(line), line).toEqual([expect.stringContaining(taken)]);
     const inBackground = 'meshwork wait $(meshwork run --local --background -- sh vague.sh)';
     expect((await peer.type('desk', root(), inBackground)).stderr).toContain(taken);
 
     await keep('node p.mjs serve 5001').says('listens');
-    for (const line of ['exit 1', 'sh vague.sh || true', 'PORT=5001 node listen.cjs', 'false http://localhost:5000/'])
+    for (const line of [
+      'exit 1',
+      'sh vague.sh || true',
+      'PORT=5001 node listen.cjs',
+      'false http://localhost:5000/',
+    ])
       expect(await noticesHere(line), line).toEqual([]);
   });
 
@@ -54,11 +66,17 @@ describe('a port that is held for another job', () => {
     keep('meshwork run --on tower -- sleep 600', { env: { API: 'http://localhost:5010' } });
     const job = await holderOf(5010);
     expect((await peer.run(root(), 'node p.mjs serve 5010', '--on tower')).notices).toEqual([
-      expect.stringContaining(`port 5010 is taken on tower: it leads to this machine for job ${job} (\`sleep 600\`)`),
+      expect.stringContaining(
+        `port 5010 is taken on tower: it leads to this machine for job ${job} (\`sleep 600\`)`,
+      ),
     ]);
     const listen = ['node', '-e', 'net.createServer().listen(5010, "127.0.0.1")'];
-    const { stderr } = await peer.node('tower').run(['run', '--local', '--', ...listen], { cwd: '/' });
-    expect(stderr.toString()).toContain(`port 5010 is taken here: it leads to desk for job ${job}; it is free when`);
+    const { stderr } = await peer
+      .node('tower')
+      .run(['run', '--local', '--', ...listen], { cwd: '/' });
+    expect(stderr.toString()).toContain(
+      `port 5010 is taken here: it leads to desk for job ${job}; it is free when`,
+    );
   });
 });
 
@@ -72,24 +90,34 @@ describe('a server that comes up here only after a command has started elsewhere
     await waiting.says('begun');
     await keep('node p.mjs serve 6000').says('listens');
     await waiting.says(missed(6000, 'API'));
-    expect((await peer.run(root(), 'node p.mjs ask 6000', '--on tower', { env })).stdout).toBe('0 bye\n');
+    expect((await peer.run(root(), 'node p.mjs ask 6000', '--on tower', { env })).stdout).toBe(
+      '0 bye\n',
+    );
   });
 
   it.each([
-    ['a variable', 6001, 'PGHOST', "PGHOST=localhost PGPORT=6001 meshwork run --on tower -- 'echo begun; read; false'"],
+    [
+      'a variable',
+      6001,
+      'PGHOST',
+      "PGHOST=localhost PGPORT=6001 meshwork run --on tower -- 'echo begun; read; false'",
+    ],
     [
       'its words',
       6002,
       'false',
       "meshwork run --on tower --no-sync --cwd / -- 'echo begun; read; false localhost:6002'",
     ],
-  ])('is named once if the command fails at once, and has the port in %s', async (_, port, by, line) => {
-    const job = keep(`env ${line}`, { input: 'pipe' });
-    await job.says('begun');
-    await keep(`node p.mjs serve ${port}`).says('listens');
-    job.child.stdin?.end('\n');
-    expect((await job.done).stdout.toString().split(missed(port, by))).toHaveLength(2);
-  });
+  ])(
+    'is named once if the command fails at once, and has the port in %s',
+    async (_, port, by, line) => {
+      const job = keep(`env ${line}`, { input: 'pipe' });
+      await job.says('begun');
+      await keep(`node p.mjs serve ${port}`).says('listens');
+      job.child.stdin?.end('\n');
+      expect((await job.done).stdout.toString().split(missed(port, by))).toHaveLength(2);
+    },
+  );
 
   it("is not mistaken for the command's own server, whose port has come here", async () => {
     const line = "meshwork run --on tower -- 'node p.mjs serve 6010 & read; false'";

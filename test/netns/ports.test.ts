@@ -1,6 +1,14 @@
 /** Ports of jobs between two machines that have their own networks, homes and disks. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -40,7 +48,11 @@ describe.runIf(thorough)('ports', () => {
   /** Starts a line that runs until the test has ended. */
   function keep(
     line: string,
-    { machine = 'desk' as Machine, cwd = root(), ...options }: RunOptions & { machine?: Machine } = {},
+    {
+      machine = 'desk' as Machine,
+      cwd = root(),
+      ...options
+    }: RunOptions & { machine?: Machine } = {},
   ) {
     const running = peer.start(machine, cwd, `exec ${line}`, options);
     let errors = '';
@@ -65,7 +77,9 @@ describe.runIf(thorough)('ports', () => {
     'a server on %s comes here, for as long as it listens',
     async (host) => {
       const server = await served(5000, host);
-      expect(await said('node p.mjs ask 5000 127.0.0.1; node p.mjs ask 5000 ::1')).toBe('0 bye\n0 bye');
+      expect(await said('node p.mjs ask 5000 127.0.0.1; node p.mjs ask 5000 ::1')).toBe(
+        '0 bye\n0 bye',
+      );
       expect(await said(`node p.mjs ask 5000 ${peer.lan.host(0).address}`)).toBe('ECONNREFUSED');
       await server.stop();
       expect(await said('node p.mjs ask 5000')).toBe('ECONNREFUSED');
@@ -95,7 +109,9 @@ describe.runIf(thorough)('ports', () => {
     const server = keep('meshwork run --on tower -- node p.mjs serve 5002');
     await server.says('localhost:5003 leads to tower, port 5002, since 5002 is taken here');
     expect(await said('node p.mjs ask 5003')).toBe('0 bye');
-    expect(await ports()).toMatchObject([{ port: 5003, port_there: 5002, node: 'tower', leads: 'there' }]);
+    expect(await ports()).toMatchObject([
+      { port: 5003, port_there: 5002, node: 'tower', leads: 'there' },
+    ]);
   });
 
   it(`carries 200 connections at once and ${LONG_MB} MB through one, while another one is not read`, async () => {
@@ -112,34 +128,53 @@ describe.runIf(thorough)('ports', () => {
 
   it(`${DOWNLOADS} downloads, and 512 stalled ones, take bounded memory that comes back`, async () => {
     // Else the system itself would buffer gigabytes for the stalled ones.
-    const smallBuffers = 'for way in r w; do echo 4096 65536 65536 > /proc/sys/net/ipv4/tcp_${way}mem; done';
+    const smallBuffers =
+      'for way in r w; do echo 4096 65536 65536 > /proc/sys/net/ipv4/tcp_${way}mem; done';
     const { lan } = peer;
     for (const host of lan.hosts) {
       const usual = (
-        await lan.execOk(host, ['cat', '/proc/sys/net/ipv4/tcp_rmem', '/proc/sys/net/ipv4/tcp_wmem'])
+        await lan.execOk(host, [
+          'cat',
+          '/proc/sys/net/ipv4/tcp_rmem',
+          '/proc/sys/net/ipv4/tcp_wmem',
+        ])
       ).split('\n');
-      const restore = 'echo $1 > /proc/sys/net/ipv4/tcp_rmem; echo $2 > /proc/sys/net/ipv4/tcp_wmem';
-      onTestFinished(async () => void (await lan.execOk(host, ['sh', '-c', restore, 'sh', ...usual])));
+      const restore =
+        'echo $1 > /proc/sys/net/ipv4/tcp_rmem; echo $2 > /proc/sys/net/ipv4/tcp_wmem';
+      onTestFinished(
+        async () => void (await lan.execOk(host, ['sh', '-c', restore, 'sh', ...usual])),
+      );
       await lan.execOk(host, ['sh', '-c', smallBuffers]);
     }
     const mibOf = (machine: Machine): number =>
-      Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${peer.node(machine).pid}/status`, 'utf8'))?.[1]) / 1024;
-    await keep('meshwork run --on tower -- node p.mjs files 5015 127.0.0.1 10', { timeoutMs: 2 * LOAD_MS_MAX }).says(
-      'localhost:5015 leads to tower',
-    );
+      Number(
+        /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${peer.node(machine).pid}/status`, 'utf8'))?.[1],
+      ) / 1024;
+    await keep('meshwork run --on tower -- node p.mjs files 5015 127.0.0.1 10', {
+      timeoutMs: 2 * LOAD_MS_MAX,
+    }).says('localhost:5015 leads to tower');
     const [desk, tower] = [mibOf('desk'), mibOf('tower')];
     const grownMib = (): number => Math.max(mibOf('desk') - desk, mibOf('tower') - tower);
     let peakMib = 0;
     const watch = setInterval(() => (peakMib = Math.max(peakMib, grownMib())), 100);
     onTestFinished(() => clearInterval(watch));
 
-    const downloads = await keep(`node p.mjs download 5015 127.0.0.1 ${DOWNLOADS}`, { timeoutMs: LOAD_MS_MAX }).done;
+    const downloads = await keep(`node p.mjs download 5015 127.0.0.1 ${DOWNLOADS}`, {
+      timeoutMs: LOAD_MS_MAX,
+    }).done;
     expect(downloads.stdout.toString()).toBe(`${DOWNLOADS * 10_000_000}\n`);
     const receivedBefore = lan.receivedBytes(lan.host(0));
-    const stalled = keep('node p.mjs stall 5015 127.0.0.1 512', { input: 'pipe', timeoutMs: LOAD_MS_MAX });
+    const stalled = keep('node p.mjs stall 5015 127.0.0.1 512', {
+      input: 'pipe',
+      timeoutMs: LOAD_MS_MAX,
+    });
     await until('all have begun', () => stalled.stdoutSoFar().includes('stalls'), LOAD_MS_MAX);
     const received = (): number => lan.receivedBytes(lan.host(0)) - receivedBefore;
-    await until('all have used their credit', () => received() > 512 * 1.25 * TUNNEL_WINDOW_BYTES, LOAD_MS_MAX);
+    await until(
+      'all have used their credit',
+      () => received() > 512 * 1.25 * TUNNEL_WINDOW_BYTES,
+      LOAD_MS_MAX,
+    );
     stalled.child.stdin?.end();
     await stalled.done;
     await until('the memory has come back', () => grownMib() < KEPT_MIB_MAX, LOAD_MS_MAX);
@@ -193,7 +228,9 @@ describe.runIf(thorough)('ports', () => {
     const serve = `node -e 'net.createServer((c) => c.end("hi")).listen(5020, "127.0.0.1", () => console.log("on"))'`;
     await keep(serve, { machine: 'tower', cwd: '/' }).says('on');
     const ask = (): Promise<string> =>
-      said(`node -e 'net.connect(5020).on("error", (e) => console.log(e.code)).pipe(process.stdout)'`);
+      said(
+        `node -e 'net.connect(5020).on("error", (e) => console.log(e.code)).pipe(process.stdout)'`,
+      );
     expect(await said('meshwork ports open tower:5020')).toMatch(
       /^localhost:5020 leads to tower; `meshwork ports close/,
     );
@@ -218,7 +255,9 @@ describe.runIf(thorough)('ports', () => {
     });
     onTestFinished(async () => void (await type(`meshwork cancel ${document['job_id']}`)));
     await opened(5013);
-    expect((await mcp.call('job_output', { job_id: document['job_id'], wait_s: 0 })).document).toMatchObject({
+    expect(
+      (await mcp.call('job_output', { job_id: document['job_id'], wait_s: 0 })).document,
+    ).toMatchObject({
       notices: [expect.stringContaining('localhost:5013 leads to tower; ')],
       ports: [{ port: 5013, port_there: 5013, node: 'tower', leads: 'there' }],
     });
@@ -228,7 +267,9 @@ describe.runIf(thorough)('ports', () => {
     for (const port of [6000, 6001]) await keep(`node p.mjs serve ${port}`).says('listens');
     const env = { API: 'http://localhost:6000/a' };
     expect(
-      await peer.run(root(), 'make -v >/dev/null; node p.mjs ask 6000; node p.mjs ask 6001', '', { env }),
+      await peer.run(root(), 'make -v >/dev/null; node p.mjs ask 6000; node p.mjs ask 6001', '', {
+        env,
+      }),
     ).toMatchObject({
       executed_on: 'tower',
       stdout: '0 bye\nECONNREFUSED\n',
@@ -240,14 +281,17 @@ describe.runIf(thorough)('ports', () => {
     });
     expect((await peer.type('tower', '/', 'ss -Hltn')).stdout).not.toContain(':600');
     expect(
-      await said(`API=localhost:6000 meshwork map --on tower -- node p.mjs ask 6000 127.0.0.1 ::: 1 1 1 1 1 1`),
+      await said(
+        `API=localhost:6000 meshwork map --on tower -- node p.mjs ask 6000 127.0.0.1 ::: 1 1 1 1 1 1`,
+      ),
     ).toBe('0 bye\n'.repeat(6).trim());
   });
 
   it('a port that leads back is announced before each command, and lets only the account of the job in', async () => {
     await keep('node p.mjs serve 6010').says('listens');
     const env = { API: 'tcp://localhost:6010' };
-    const notice = 'meshwork: tower leads its localhost:6010 back to this machine while the command runs\n';
+    const notice =
+      'meshwork: tower leads its localhost:6010 back to this machine while the command runs\n';
     for (const words of [
       'run -- echo ran',
       'run -- echo ran',
@@ -255,15 +299,22 @@ describe.runIf(thorough)('ports', () => {
       'shell <<< "echo ran"',
     ]) {
       const line = `meshwork ${words.replace(' ', words.startsWith('shell') ? ' tower ' : ' --on tower ')} 2>&1`;
-      expect((await peer.type('desk', root(), line, { env })).stdout).toMatch(new RegExp(`^${notice}(ran\n)+$`, 'm'));
+      expect((await peer.type('desk', root(), line, { env })).stdout).toMatch(
+        new RegExp(`^${notice}(ran\n)+$`, 'm'),
+      );
     }
-    expect((await peer.type('desk', root(), 'meshwork run --on tower --background -- true', { env })).stderr).toContain(
-      'leads its localhost:6010 back to this machine',
-    );
+    expect(
+      (await peer.type('desk', root(), 'meshwork run --on tower --background -- true', { env }))
+        .stderr,
+    ).toContain('leads its localhost:6010 back to this machine');
     await keep(`meshwork run --on tower -- 'echo begun; sleep 600'`, { env }).says('begun');
     const asked = async (account: string, words: string): Promise<string> => {
       const line = `setpriv --reuid=${account} node --input-type=module - ask 6010 ${words}`;
-      return (await peer.type('tower', '/', line, { input: readFileSync('test/fixtures/port-programs.mjs') })).stdout;
+      return (
+        await peer.type('tower', '/', line, {
+          input: readFileSync('test/fixtures/port-programs.mjs'),
+        })
+      ).stdout;
     };
     for (const host of ['127.0.0.1', '::1', '::ffff:127.0.0.1']) {
       expect(await asked('root', `${host} 50`)).toMatch(/^(\d+ bye\n){50}$/);
@@ -274,18 +325,29 @@ describe.runIf(thorough)('ports', () => {
   it('a command stays if its port is taken there, its variable is not sent, or it may have no ports', async () => {
     await keep('node p.mjs serve 6002').says('listens');
     const line = 'node p.mjs ask 6002';
-    const secret = await peer.run(root(), line, '', { env: { DB_SECRET: 'postgres://localhost:6002/a' } });
-    expect(secret).toMatchObject({ executed_on: 'desk', route: expect.stringContaining('`--env DB_SECRET` sends it') });
+    const secret = await peer.run(root(), line, '', {
+      env: { DB_SECRET: 'postgres://localhost:6002/a' },
+    });
+    expect(secret).toMatchObject({
+      executed_on: 'desk',
+      route: expect.stringContaining('`--env DB_SECRET` sends it'),
+    });
     const options = { env: { DB: 'postgres://localhost:6002/a' } };
     expect(await peer.run(root(), line, '--no-ports', options)).toMatchObject({
       executed_on: 'desk',
       route: expect.stringContaining('DB names port 6002'),
     });
-    await keep(`node -e 'net.createServer((s) => s.end("own")).listen(6002, () => console.log("on"))'`, {
-      machine: 'tower',
-      cwd: '/',
-    }).says('on');
-    expect(await peer.run(root(), line, '', options)).toMatchObject({ executed_on: 'desk', stdout: '0 bye\n' });
+    await keep(
+      `node -e 'net.createServer((s) => s.end("own")).listen(6002, () => console.log("on"))'`,
+      {
+        machine: 'tower',
+        cwd: '/',
+      },
+    ).says('on');
+    expect(await peer.run(root(), line, '', options)).toMatchObject({
+      executed_on: 'desk',
+      stdout: '0 bye\n',
+    });
     expect(await peer.run(root(), 'true', '--on tower', options)).toMatchObject({
       notices: [expect.stringContaining('misses your server')],
     });
@@ -309,12 +371,18 @@ describe.runIf(thorough)('ports', () => {
       expect(await peer.run(app, line), line).toMatchObject(reached);
     writeFileSync(join(app, '.env'), 'API=http://localhost:6010/\n');
     await peer.type('desk', app, 'meshwork secrets skip .env');
-    expect(await peer.run(app, `${ask} ::1 1 .env`)).toMatchObject({ executed_on: 'tower', stdout: 'ECONNREFUSED\n' });
+    expect(await peer.run(app, `${ask} ::1 1 .env`)).toMatchObject({
+      executed_on: 'tower',
+      stdout: 'ECONNREFUSED\n',
+    });
     await peer.type('desk', app, 'meshwork secrets send .env');
     expect(await peer.run(app, ask)).toMatchObject(reached);
     const kept = { executed_on: 'desk', route: expect.stringContaining('.env names port 6010') };
     expect(await peer.run(app, ask, '--no-ports')).toMatchObject(kept);
-    const other = peer.project({ ...program, 'config/db.yml': 'test:\n  host: localhost\n  port: 6010\n' });
+    const other = peer.project({
+      ...program,
+      'config/db.yml': 'test:\n  host: localhost\n  port: 6010\n',
+    });
     expect(await peer.run(other, ask)).toMatchObject(reached);
   });
 
@@ -322,14 +390,20 @@ describe.runIf(thorough)('ports', () => {
     await served(6011);
     const env = { API: 'http://localhost:6011/' };
     const reached = { executed_on: 'tower', stdout: '0 bye\n', notices: [] };
-    expect(await peer.run(root(), 'node p.mjs ask 6011', '--on tower', { env })).toMatchObject(reached);
-    expect(await peer.run(root(), 'make -v >/dev/null; node p.mjs ask 6011', '', { env })).toMatchObject(reached);
-    expect(await peer.run(root(), 'node p.mjs ask 6011 127.0.0.1 1 localhost:6011', '--on tower')).toMatchObject(
+    expect(await peer.run(root(), 'node p.mjs ask 6011', '--on tower', { env })).toMatchObject(
       reached,
     );
+    expect(
+      await peer.run(root(), 'make -v >/dev/null; node p.mjs ask 6011', '', { env }),
+    ).toMatchObject(reached);
+    expect(
+      await peer.run(root(), 'node p.mjs ask 6011 127.0.0.1 1 localhost:6011', '--on tower'),
+    ).toMatchObject(reached);
     // The server that this machine has at that port is another one than the job's.
     await keep('node p.mjs serve 6012').says('listens');
-    await keep('meshwork run --on tower -- node p.mjs serve 6012').says('localhost:6013 leads to tower');
+    await keep('meshwork run --on tower -- node p.mjs serve 6012').says(
+      'localhost:6013 leads to tower',
+    );
     const missed = await peer.run(root(), 'true localhost:6012', '--on tower');
     expect(missed.notices).toEqual([expect.stringContaining('misses your server')]);
   });
@@ -339,34 +413,57 @@ describe.runIf(thorough)('ports', () => {
     onTestFinished(() => rmSync(data, { recursive: true }));
     chmodSync(data, 0o777);
     const asNobody = `setpriv --reuid=nobody --regid=nogroup --clear-groups ${POSTGRES}`;
-    expect(await peer.type('desk', data, `${asNobody}/initdb -N -A trust -U app -D db`)).toMatchObject({ code: 0 });
-    await keep(`${asNobody}/postgres -D db -k ''`, { cwd: data }).says('ready to accept connections');
+    expect(
+      await peer.type('desk', data, `${asNobody}/initdb -N -A trust -U app -D db`),
+    ).toMatchObject({ code: 0 });
+    await keep(`${asNobody}/postgres -D db -k ''`, { cwd: data }).says(
+      'ready to accept connections',
+    );
     const env = { DATABASE_URL: 'postgres://app@localhost:5432/postgres' };
     const app = peer.project({
       Makefile: `test:\n\t@psql -qtA "$$DATABASE_URL" -c 'create table t as select 42; table t'\n`,
     });
-    expect(await peer.run(app, 'make test', '--auto', { env })).toMatchObject({ executed_on: 'tower', stdout: '42\n' });
-    expect((await peer.type('desk', app, `psql -tA $DATABASE_URL -c 'table t'`, { env })).stdout).toBe('42\n');
+    expect(await peer.run(app, 'make test', '--auto', { env })).toMatchObject({
+      executed_on: 'tower',
+      stdout: '42\n',
+    });
+    expect(
+      (await peer.type('desk', app, `psql -tA $DATABASE_URL -c 'table t'`, { env })).stdout,
+    ).toBe('42\n');
   });
 
   it.skipIf(lacks('chromium'))(
     'a page of `npx vite` there changes in the browser here when its source does',
     async () => {
-      const source = (word: string): string => `document.body.textContent = '${word}';\nimport.meta.hot.accept();\n`;
+      const source = (word: string): string =>
+        `document.body.textContent = '${word}';\nimport.meta.hot.accept();\n`;
       const { version } = JSON.parse(readFileSync('node_modules/vite/package.json', 'utf8'));
       const app = peer.project({
         '.gitignore': 'node_modules\n',
-        'package.json': JSON.stringify({ name: 'app', type: 'module', devDependencies: { vite: version } }),
+        'package.json': JSON.stringify({
+          name: 'app',
+          type: 'module',
+          devDependencies: { vite: version },
+        }),
         'index.html': '<body></body><script type="module" src="/main.js"></script>',
         'main.js': source('first'),
       });
-      execFileSync('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'], {
-        cwd: app,
-        env: { ...process.env, ...npmSettings },
-      });
-      await keep('meshwork run --on tower -- npx vite', { cwd: app }).says('localhost:5173 leads to tower');
+      execFileSync(
+        'npm',
+        ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'],
+        {
+          cwd: app,
+          env: { ...process.env, ...npmSettings },
+        },
+      );
+      await keep('meshwork run --on tower -- npx vite', { cwd: app }).says(
+        'localhost:5173 leads to tower',
+      );
       const executablePath = join(peer.homes.desk, 'browser');
-      writeScript(executablePath, `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`);
+      writeScript(
+        executablePath,
+        `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`,
+      );
       const browser = await startBrowser(executablePath);
       onTestFinished(() => browser.close());
       const page = await browser.newPage();

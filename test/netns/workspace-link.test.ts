@@ -56,8 +56,10 @@ function makeProject(root: string, random: Random): number {
     writeFileSync(join(root, path), content.subarray(at, at + bytes));
     at += bytes;
   };
-  for (let folder = 0; folder < 30; folder += 1) mkdirSync(join(root, `src/${folder}`), { recursive: true });
-  for (let i = 0; i < SMALL_FILES; i += 1) write(`src/${i % 30}/${i}.c`, Math.floor(random.next() * SMALL_BYTES_MAX));
+  for (let folder = 0; folder < 30; folder += 1)
+    mkdirSync(join(root, `src/${folder}`), { recursive: true });
+  for (let i = 0; i < SMALL_FILES; i += 1)
+    write(`src/${i % 30}/${i}.c`, Math.floor(random.next() * SMALL_BYTES_MAX));
   for (let i = 0; i < LARGE_FILES; i += 1) write(`large-${i}.bin`, LARGE_BYTES);
   execFileSync('git', ['init', '-q', '-b', 'main'], { cwd: root });
   return at;
@@ -66,7 +68,8 @@ function makeProject(root: string, random: Random): number {
 /** Kinds and paths, of files also permission bits and content, of all but what git keeps. */
 const DIGEST = `(find . -name .git -prune -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
 find . -name .git -prune -o -type f -printf '%m %p\\n' -o -printf '%y %p\\n' | LC_ALL=C sort) | sha256sum`;
-const digestHere = (root: string): string => execFileSync('sh', ['-c', DIGEST], { cwd: root, encoding: 'utf8' });
+const digestHere = (root: string): string =>
+  execFileSync('sh', ['-c', DIGEST], { cwd: root, encoding: 'utf8' });
 
 async function cut(kind: CutKind): Promise<void> {
   const { a, b, lan } = pair;
@@ -75,7 +78,11 @@ async function cut(kind: CutKind): Promise<void> {
       return pair.silenceFor(PAUSE_MS);
     case 'silence':
       return pair.silenceWhile(() =>
-        until('the link is given up', END_MS_MAX, async () => (await a.row(b))?.reachable === false),
+        until(
+          'the link is given up',
+          END_MS_MAX,
+          async () => (await a.row(b))?.reachable === false,
+        ),
       );
     case 'reset':
       expect(lan.resetConnections(lan.host(0)), 'connections that were reset').toBeGreaterThan(0);
@@ -103,7 +110,13 @@ interface Transfer {
  *
  * @returns bytes that crossed so far
  */
-async function cutTenTimes({ sender, receiver, bytes, random, isUnderWay }: Transfer): Promise<() => number> {
+async function cutTenTimes({
+  sender,
+  receiver,
+  bytes,
+  random,
+  isUnderWay,
+}: Transfer): Promise<() => number> {
   const before = pair.lan.receivedBytes(receiver);
   const crossed = (): number => pair.lan.receivedBytes(receiver) - before;
   let healed = crossed();
@@ -111,13 +124,21 @@ async function cutTenTimes({ sender, receiver, bytes, random, isUnderWay }: Tran
     const drawn = Math.round(((index + random.next()) / CUTS) * LAST_POINT * bytes);
     const point = Math.max(drawn, healed + GOES_ON_BYTES);
     pair.lan.setAllowance(sender, point - crossed());
-    await until(`it goes on, and ${point} of ${bytes} bytes crossed`, END_MS_MAX, () => crossed() >= point);
+    await until(
+      `it goes on, and ${point} of ${bytes} bytes crossed`,
+      END_MS_MAX,
+      () => crossed() >= point,
+    );
     expect(isUnderWay(), `the transfer goes on at cut ${index + 1}`).toBe(true);
     await cut(kind);
     healed = crossed();
   }
   pair.lan.setAllowance(sender, null);
-  await until('it goes on after the last cut', END_MS_MAX, () => crossed() >= healed + GOES_ON_BYTES);
+  await until(
+    'it goes on after the last cut',
+    END_MS_MAX,
+    () => crossed() >= healed + GOES_ON_BYTES,
+  );
   return crossed;
 }
 
@@ -132,12 +153,18 @@ describe.runIf(thorough)('cut at ten random points', () => {
       on: 'b',
       cwd: root,
       sync: SHIPPED,
-      onEvent: (event) => void (event.kind === 'state' && event.state !== states.at(-1) && states.push(event.state)),
+      onEvent: (event) =>
+        void (event.kind === 'state' && event.state !== states.at(-1) && states.push(event.state)),
     });
     const isUnderWay = (): boolean => !existsSync(runs);
     const [sender, receiver] = [pair.lan.host(0), pair.lan.host(1)];
     const crossed = await cutTenTimes({ sender, receiver, bytes, random, isUnderWay });
-    expect(await job.ended).toMatchObject({ reason: 'exited', return_code: 0, executed_on: 'b', attempts: 1 });
+    expect(await job.ended).toMatchObject({
+      reason: 'exited',
+      return_code: 0,
+      executed_on: 'b',
+      attempts: 1,
+    });
     const { out } = await job.ended;
     expect(out).toBe(digestHere(root));
     expect(readFileSync(runs, 'utf8')).toBe('run\n');
@@ -160,7 +187,13 @@ describe.runIf(thorough)('cut at ten random points', () => {
     job.ended.then(over, over);
     const [receiver, sender] = [pair.lan.host(0), pair.lan.host(1)];
     const isUnderWay = (): boolean => !isOver;
-    const crossed = await cutTenTimes({ sender, receiver, bytes: PRODUCT_BYTES, random, isUnderWay });
+    const crossed = await cutTenTimes({
+      sender,
+      receiver,
+      bytes: PRODUCT_BYTES,
+      random,
+      isUnderWay,
+    });
     const end = await job.ended;
     expect(end).toMatchObject({ reason: 'exited', return_code: 0, executed_on: 'b', attempts: 1 });
     expect(end.changes).toMatchObject({ returned: ['product'], conflicts: [], held_back: [] });

@@ -4,7 +4,14 @@ import { ranToEnd, type RunReport } from '../../src/client/run-reports.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 
 /** `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun. */
-export type ItemKind = 'short' | 'slow' | 'failing' | 'unstartable' | 'wordy' | 'leaving' | 'meeting';
+export type ItemKind =
+  | 'short'
+  | 'slow'
+  | 'failing'
+  | 'unstartable'
+  | 'wordy'
+  | 'leaving'
+  | 'meeting';
 
 export interface Item {
   readonly index: number;
@@ -99,7 +106,9 @@ export class BatchLedger {
   }
 
   onSubmitted({ group, command }: JobSpec): SentJob {
-    const items = (group?.commands ?? [command]).map((one) => this.itemOf(one.kind === 'line' ? one.line : ''));
+    const items = (group?.commands ?? [command]).map((one) =>
+      this.itemOf(one.kind === 'line' ? one.line : ''),
+    );
     const job = { items, sinceMs: this.#nowMs(), id: null };
     if (group !== undefined) this.seen.add('group');
     if (items.some((item) => this.#fateOf(item).job !== null)) this.seen.add('given back');
@@ -113,12 +122,15 @@ export class BatchLedger {
     fate.ranAs = id;
     if ((fate.job?.items.length ?? 0) > 1) this.seen.add(`${item.kind} item in a group`);
     if (fate.result !== null) {
-      if (!isUnknown(fate.result)) this.#broken(item, `begins after it was told to be ${fate.result.reason}`);
+      if (!isUnknown(fate.result))
+        this.#broken(item, `begins after it was told to be ${fate.result.reason}`);
       return;
     }
     this.#running.add(item);
-    if (this.#running.size > this.#width) this.#broken(item, `is one of ${this.#running.size} that run at once`);
-    if (this.#width === 1 && item.index < this.#lastBegun) this.#broken(item, `begins after item ${this.#lastBegun}`);
+    if (this.#running.size > this.#width)
+      this.#broken(item, `is one of ${this.#running.size} that run at once`);
+    if (this.#width === 1 && item.index < this.#lastBegun)
+      this.#broken(item, `begins after item ${this.#lastBegun}`);
     this.#lastBegun = item.index;
   }
 
@@ -143,7 +155,8 @@ export class BatchLedger {
     if (fate.result !== null) this.#broken(item, 'gets two results');
     fate.result = run;
     fate.resultAtMs = this.#nowMs();
-    if (this.#running.delete(item) && !isUnknown(run)) this.#broken(item, `is told to be ${run.reason} and runs`);
+    if (this.#running.delete(item) && !isUnknown(run))
+      this.#broken(item, `is told to be ${run.reason} and runs`);
     this.seen.add(`${run.reason} ${(fate.job?.items.length ?? 0) > 1 ? 'in a group' : 'alone'}`);
   }
 
@@ -162,12 +175,17 @@ export class BatchLedger {
         this.#checkOutput(item, fate, result);
       } else if (job === null || !this.#wasHit(job, fate.resultAtMs)) {
         this.#broken(item, `is ${result.reason} without a fault: ${result.error?.message}`);
-      } else if (result.reason === 'unknown') unknown[this.nodes.get(job.id ?? '') ?? HOME]?.add(job);
+      } else if (result.reason === 'unknown')
+        unknown[this.nodes.get(job.id ?? '') ?? HOME]?.add(job);
     }
     for (const [node, jobs] of unknown.entries()) {
-      const faults = this.faults.filter((fault) => fault.node === node || fault.node === HOME).length;
+      const faults = this.faults.filter(
+        (fault) => fault.node === node || fault.node === HOME,
+      ).length;
       if (jobs.size > faults * (slots[node] ?? 0))
-        this.violations.push(`${jobs.size} jobs of node ${node} are unknown after ${faults} faults`);
+        this.violations.push(
+          `${jobs.size} jobs of node ${node} are unknown after ${faults} faults`,
+        );
     }
   }
 
@@ -181,18 +199,28 @@ export class BatchLedger {
   #checkResult(item: Item, { job, ranAs, exitCode, resultAtMs }: Fate, run: RunReport): void {
     const told = `is told to be ${run.reason} (${run.error?.message ?? run.return_code})`;
     if (run.reason === 'cancelled') {
-      if (!this.isStopped && !this.cancelled.has(job?.id ?? '')) this.#broken(item, `${told}, which nobody asked for`);
-    } else if (run.reason === 'refused' && ranAs === null && job !== null && this.#wasHit(job, resultAtMs)) {
+      if (!this.isStopped && !this.cancelled.has(job?.id ?? ''))
+        this.#broken(item, `${told}, which nobody asked for`);
+    } else if (
+      run.reason === 'refused' &&
+      ranAs === null &&
+      job !== null &&
+      this.#wasHit(job, resultAtMs)
+    ) {
       this.seen.add('refused after a fault');
     } else if (item.kind === 'unstartable') {
       if (run.error?.code !== 'spawn_failed') this.#broken(item, `can't be started and ${told}`);
-    } else if (!ranToEnd(run) || run.return_code !== exitCode) this.#broken(item, `ended by ${exitCode} and ${told}`);
-    if (run.success === true && exitCode !== 0) this.#broken(item, `is a success and ended by ${exitCode}`);
-    if (ranAs !== null && run.job_id !== ranAs) this.#broken(item, `ran as ${ranAs} and ${told} as ${run.job_id}`);
+    } else if (!ranToEnd(run) || run.return_code !== exitCode)
+      this.#broken(item, `ended by ${exitCode} and ${told}`);
+    if (run.success === true && exitCode !== 0)
+      this.#broken(item, `is a success and ended by ${exitCode}`);
+    if (ranAs !== null && run.job_id !== ranAs)
+      this.#broken(item, `ran as ${ranAs} and ${told} as ${run.job_id}`);
   }
 
   #checkOutput(item: Item, { job, wrote, got, resultAtMs }: Fate, run: RunReport): void {
-    const saysSo = run.truncated || run.notices.some((notice) => notice.includes('while nobody read'));
+    const saysSo =
+      run.truncated || run.notices.some((notice) => notice.includes('while nobody read'));
     const mayLack = saysSo && job !== null && this.#wasHit(job, resultAtMs);
     for (const at of [0, 1] as const) {
       const bytes = Buffer.concat(got[at]);

@@ -42,7 +42,8 @@ interface Stage {
 }
 
 const below = (random: Random, end: number): number => Math.floor(random.next() * end);
-const oneOf = <T>(random: Random, choices: readonly [T, ...T[]]): T => pick(random, choices) ?? choices[0];
+const oneOf = <T>(random: Random, choices: readonly [T, ...T[]]): T =>
+  pick(random, choices) ?? choices[0];
 const someFaults = (random: Random): Mishap[] =>
   Array.from({ length: 1 + below(random, 3) }, () => oneOf(random, FAULTS));
 
@@ -64,12 +65,28 @@ function itemsOf(random: Random, width: number): Item[] {
     const usual: ItemKind = random.next() < 0.08 ? oneOf(random, ODD_KINDS) : 'short';
     const kind = partner !== null ? 'meeting' : index === wordy ? 'wordy' : usual;
     const durationMs = kind === 'slow' ? 200 + below(random, 1500) : 1 + below(random, 20);
-    const bytes = [kind === 'wordy' ? 1100 * KIB : 10 * below(random, 4), 7 * below(random, 2)] as const;
-    return { index, kind, durationMs, exitCode: kind === 'failing' ? 1 + below(random, 100) : 0, bytes, partner };
+    const bytes = [
+      kind === 'wordy' ? 1100 * KIB : 10 * below(random, 4),
+      7 * below(random, 2),
+    ] as const;
+    return {
+      index,
+      kind,
+      durationMs,
+      exitCode: kind === 'failing' ? 1 + below(random, 100) : 0,
+      bytes,
+      partner,
+    };
   });
 }
 
-function batchOf({ world, ledger }: Stage, items: Item[], width: number, halt: Halt | null, onEnd: () => void) {
+function batchOf(
+  { world, ledger }: Stage,
+  items: Item[],
+  width: number,
+  halt: Halt | null,
+  onEnd: () => void,
+) {
   const api: BatchApi = {
     call: (method, params) => world.api.call(method, params),
     get closed() {
@@ -94,7 +111,8 @@ function batchOf({ world, ledger }: Stage, items: Item[], width: number, halt: H
     groups: true,
     outputOf: () => {
       const own: typeof owner = (owner = {});
-      const to = (at: 0 | 1) => (bytes: Uint8Array) => own.item && ledger.onOutput(own.item, at, bytes);
+      const to = (at: 0 | 1) => (bytes: Uint8Array) =>
+        own.item && ledger.onOutput(own.item, at, bytes);
       return { onStdout: to(0), onStderr: to(1) };
     },
     specOf: (item) => lineSpec(lineOf((owner.item = item)), { cwd: '/work' }),
@@ -110,7 +128,11 @@ function batchOf({ world, ledger }: Stage, items: Item[], width: number, halt: H
   });
 }
 
-function strike({ clock, random, ledger, world, setup }: Stage, mishap: Mishap, stop: () => void): void {
+function strike(
+  { clock, random, ledger, world, setup }: Stage,
+  mishap: Mishap,
+  stop: () => void,
+): void {
   if (mishap === 'cancel all') {
     ledger.isStopped = true;
     return stop();
@@ -149,14 +171,17 @@ async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<Ba
   const batch = batchOf(stage, items, width, halt, () => {
     results += 1;
     for (const { mishap } of due.filter(({ after }) => after === results))
-      clock.after(random.next() * oneOf(random, [30, 300]), () => strike(stage, mishap, () => batch.stop(true)));
+      clock.after(random.next() * oneOf(random, [30, 300]), () =>
+        strike(stage, mishap, () => batch.stop(true)),
+      );
   });
   await runWithPromises(clock, BEGIN_MS, () => false);
   let hasEnded = false;
   const ended = batch.run().finally(() => (hasEnded = true));
   await runWithPromises(clock, END_MS_MAX, () => hasEnded && world.isIdle);
   if (hasEnded) await ended;
-  if (!hasEnded || !world.isIdle) ledger.violations.push(hasEnded ? 'jobs are left' : 'the batch does not end');
+  if (!hasEnded || !world.isIdle)
+    ledger.violations.push(hasEnded ? 'jobs are left' : 'the batch does not end');
   ledger.checkEnd(setup.nodes.map(({ slots }) => slots));
   return ledger;
 }
@@ -164,12 +189,17 @@ async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<Ba
 /** What has happened with the fixed seeds. */
 const seen = new Set<string>();
 
-async function playSeeds(plotOf: (random: Random, seed: number) => Plot, share = 0.5): Promise<void> {
+async function playSeeds(
+  plotOf: (random: Random, seed: number) => Plot,
+  share = 0.5,
+): Promise<void> {
   const seeds = shareOfSeeds(share);
   for (const [at, seed] of seeds.entries()) {
     const [clock, random] = [new VirtualClock(), seededRandom(seed)];
     try {
-      const ledger = await withVirtualTimers(clock, () => play(clock, random, plotOf(random, seed)));
+      const ledger = await withVirtualTimers(clock, () =>
+        play(clock, random, plotOf(random, seed)),
+      );
       if (ledger.violations.length > 0) throw new Error(ledger.violations.slice(0, 5).join('\n'));
       if (at < seeds.length / 2) for (const what of ledger.seen) seen.add(what);
     } catch (error) {
@@ -192,7 +222,8 @@ describe('a batch with groups', () => {
   it.runIf(thorough)('halts and is cancelled without a wrong result', () =>
     playSeeds((_random, seed) => {
       const how = (['cancel all', 'now', 'soon', 'cancel one'] as const)[seed % 4] ?? 'now';
-      if (how === 'now' || how === 'soon') return { mishaps: [], halt: { when: how, failures: 1, unit: 'jobs' } };
+      if (how === 'now' || how === 'soon')
+        return { mishaps: [], halt: { when: how, failures: 1, unit: 'jobs' } };
       return { mishaps: [how, 'cancel one'], halt: null };
     }),
   );
@@ -213,7 +244,14 @@ describe('a batch with groups', () => {
   it.skipIf(!thorough || simulationSeeds().length < SEEDS_USUAL)(
     'has met in these runs what they are there for',
     () => {
-      const inGroups = ['slow item', 'failing item', 'wordy item', 'meeting item', 'cancelled', 'unknown'];
+      const inGroups = [
+        'slow item',
+        'failing item',
+        'wordy item',
+        'meeting item',
+        'cancelled',
+        'unknown',
+      ];
       const others = ['given back', 'last item goes on', 'lost message', 'halt'];
       const wanted = [...inGroups.map((what) => `${what} in a group`), ...others];
       expect(wanted.filter((what) => !seen.has(what))).toEqual([]);

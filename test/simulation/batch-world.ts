@@ -1,5 +1,12 @@
 import { assert } from '../../src/util/assert.ts';
-import { attemptName, base32, type JobId, type LeaseId, type MeshId, type NodeId } from '../../src/util/ids.ts';
+import {
+  attemptName,
+  base32,
+  type JobId,
+  type LeaseId,
+  type MeshId,
+  type NodeId,
+} from '../../src/util/ids.ts';
 import { silentLogger } from '../../src/util/log.ts';
 import type { Random } from '../../src/util/random.ts';
 import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
@@ -23,7 +30,13 @@ import { framesTo, LocalSocket, SimulatedControl } from './simulated-control.ts'
 import { SimulatedExecutor } from './simulated-executor.ts';
 import { ItemProcesses } from './simulated-items.ts';
 import { SimulatedLinks } from './simulated-links.ts';
-import { factsOf, isForExecutor, loadOf, type MachineSetup, submissionOf } from './simulated-machine.ts';
+import {
+  factsOf,
+  isForExecutor,
+  loadOf,
+  type MachineSetup,
+  submissionOf,
+} from './simulated-machine.ts';
 import { SimulatedRunner } from './simulated-runner.ts';
 import { isSync } from './simulated-sync.ts';
 import type { VirtualClock } from './virtual-clock.ts';
@@ -102,7 +115,9 @@ export class BatchWorld {
       onUp: (peer) => this.#onUp(at, peer),
       onDown: (peer) => this.#onDown(at, peer),
       onMessage: (from, message) =>
-        at === HOME ? this.#atOrigin(this.#machine(from), message) : this.#atExecutor(this.#machine(at), message),
+        at === HOME
+          ? this.#atOrigin(this.#machine(from), message)
+          : this.#atExecutor(this.#machine(at), message),
     }));
     this.#machines = setup.nodes.map((node, index) => ({
       index,
@@ -128,7 +143,8 @@ export class BatchWorld {
 
   /** Whether every daemon runs and has nothing left to do. */
   get isIdle(): boolean {
-    const isFree = ({ executor, setup }: Machine): boolean => executor?.machine.slotsFree === setup.slots;
+    const isFree = ({ executor, setup }: Machine): boolean =>
+      executor?.machine.slotsFree === setup.slots;
     return this.#home?.service.openJobs.length === 0 && this.#machines.every(isFree);
   }
 
@@ -207,11 +223,13 @@ export class BatchWorld {
         send: (_to, message) => void (isSync(message) || machine.toOrigin?.send(message)),
         onViolation: (text) => this.#ledger.violations.push(text),
         onSyncedRun: () => undefined,
-        refusalsOf: ({ group }) => (group === undefined || setup.takesGroups ? [] : groupRefusals(exec)),
+        refusalsOf: ({ group }) =>
+          group === undefined || setup.takesGroups ? [] : groupRefusals(exec),
         onAttach: (attach) => {
           const { streams, stdout_offset: stdout, stderr_offset: stderr } = attach;
           const mux = machine.toOrigin?.mux;
-          if (mux !== undefined) processes.get(attemptName(attach))?.read(mux, streams, stdout, stderr);
+          if (mux !== undefined)
+            processes.get(attemptName(attach))?.read(mux, streams, stdout, stderr);
         },
       },
       machine.file,
@@ -228,18 +246,32 @@ export class BatchWorld {
     });
     machine.fromOrigin = over(toItself.first, (message) => this.#atExecutor(machine, message));
     machine.toOrigin = over(toItself.second, (message) => this.#atOrigin(machine, message));
-    const loop = new MachineLoop((error) => this.#ledger.violations.push(`the origin failed: ${String(error)}`));
+    const loop = new MachineLoop((error) =>
+      this.#ledger.violations.push(`the origin failed: ${String(error)}`),
+    );
     const endsWithClient = (job: JobId): boolean => service.endsWithClient(job);
     const nodes = (): NodeView[] => this.#machines.map((other) => this.#viewOf(other));
     const bounds = { keepMax: 10_000, keepDays: 1000, wallMs: () => Date.now() };
     const mesh = { id: MESH, links: { probe: () => undefined } };
     const timings = { clientMs: CLIENT_GRACE_MS };
     const service: OriginService = new OriginService({
-      ...fakeNode({ loop, self: () => machine.id, name: 'n0', mesh: () => mesh, factsOf: () => null, timings }),
+      ...fakeNode({
+        loop,
+        self: () => machine.id,
+        name: 'n0',
+        mesh: () => mesh,
+        factsOf: () => null,
+        timings,
+      }),
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),
       store: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
-      jobLinks: { executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null) },
-      prepare: async (job, spec) => ({ ...submissionOf(job, spec), ...(spec.group && { group: spec.group }) }),
+      jobLinks: {
+        executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null),
+      },
+      prepare: async (job, spec) => ({
+        ...submissionOf(job, spec),
+        ...(spec.group && { group: spec.group }),
+      }),
       ...(this.#setup.hasRounds ? { projects: this.#rounds() } : {}),
     });
     const control = new SimulatedControl(new LocalSocket(this.#clock, this.#random), service);
@@ -249,7 +281,8 @@ export class BatchWorld {
   }
 
   #linkTo(node: NodeId): JobLink | null {
-    const { index = HOME, fromOrigin: link = null } = this.#machines.find(({ id }) => id === node) ?? {};
+    const { index = HOME, fromOrigin: link = null } =
+      this.#machines.find(({ id }) => id === node) ?? {};
     if (link === null) return null;
     const send = (message: JobMessage): boolean => {
       if (message.t === 'job.start') this.#ledger.nodes.set(message.job, index);
@@ -290,7 +323,13 @@ export class BatchWorld {
     const load: Load = { ...loadOf(machine), jobs_running: jobsRunning, slots_free: slotsFree };
     const reachable = fromOrigin !== null;
     const state = reachable ? 'alive' : nowMs - downSinceMs < DEAD_AFTER_MS ? 'suspect' : 'dead';
-    const named = { id, name: `n${index}`, isSelf: index === HOME, ownPaths: true, acceptsOurs: true };
+    const named = {
+      id,
+      name: `n${index}`,
+      isSelf: index === HOME,
+      ownPaths: true,
+      acceptsOurs: true,
+    };
     return { ...named, facts: factsOf(machine), load, loadAtMs: nowMs, state, reachable, rttMs: 1 };
   }
 
@@ -343,15 +382,21 @@ export class BatchWorld {
 
   #newRunner(index: number): SimulatedRunner {
     const watch = { onProcessStart: () => undefined, onProcessEnd: () => undefined };
-    return new SimulatedRunner(`runner-${++this.#runners}`, this.#clock, this.#random, watch, (name) => {
-      const { starts, processes, toOrigin } = this.#machine(index);
-      const start = starts.get(attemptName(name));
-      assert(start !== undefined && toOrigin !== null, 'an attempt runs that nobody has sent');
-      const played = new ItemProcesses(this.#clock, this.#ledger, start);
-      played.read(toOrigin.mux, start.streams);
-      processes.set(attemptName(name), played);
-      return played;
-    });
+    return new SimulatedRunner(
+      `runner-${++this.#runners}`,
+      this.#clock,
+      this.#random,
+      watch,
+      (name) => {
+        const { starts, processes, toOrigin } = this.#machine(index);
+        const start = starts.get(attemptName(name));
+        assert(start !== undefined && toOrigin !== null, 'an attempt runs that nobody has sent');
+        const played = new ItemProcesses(this.#clock, this.#ledger, start);
+        played.read(toOrigin.mux, start.streams);
+        processes.set(attemptName(name), played);
+        return played;
+      },
+    );
   }
 
   #replaceRunner(machine: Machine): void {

@@ -16,7 +16,12 @@ export interface JobFacts {
 
 /** How a job ended, as its origin tells it. */
 export type ToldOutcome =
-  | { readonly kind: 'ended'; readonly attempt: number; readonly outcome: RunResult['outcome']; readonly late: boolean }
+  | {
+      readonly kind: 'ended';
+      readonly attempt: number;
+      readonly outcome: RunResult['outcome'];
+      readonly late: boolean;
+    }
   | { readonly kind: 'unknown'; readonly attempts: number }
   /** It never ran. */
   | { readonly kind: 'refused' | 'cancelled' | 'lost' };
@@ -54,7 +59,10 @@ export class JobLedger {
   readonly #nowMs: () => number;
   readonly #roomOf: (node: number) => { readonly slots: number; readonly cpus: number };
 
-  constructor(nowMs: () => number, roomOf: (node: number) => { readonly slots: number; readonly cpus: number }) {
+  constructor(
+    nowMs: () => number,
+    roomOf: (node: number) => { readonly slots: number; readonly cpus: number },
+  ) {
     this.#nowMs = nowMs;
     this.#roomOf = roomOf;
   }
@@ -77,8 +85,10 @@ export class JobLedger {
     const facts = this.jobs.get(job);
     const retries = facts?.retries ?? 0;
     if (facts === undefined) this.#violation(`${job} was started and never submitted`);
-    if (before.some((other) => other.attempt === attempt)) this.#violation(`${job}/${attempt} was executed twice`);
-    if (before.length > retries) this.#violation(`${job} was executed ${before.length + 1} times, retries ${retries}`);
+    if (before.some((other) => other.attempt === attempt))
+      this.#violation(`${job}/${attempt} was executed twice`);
+    if (before.length > retries)
+      this.#violation(`${job} was executed ${before.length + 1} times, retries ${retries}`);
     const alive = before.filter(({ endMs }) => endMs === null);
     if (alive.length > 0 && retries === 0) this.#violation(`${job} runs twice at once`);
     const told = this.outcomes.get(job);
@@ -118,7 +128,9 @@ export class JobLedger {
   }
 
   onProcessEnd(node: number, { job, attempt }: AttemptKey, result: RunResult): void {
-    const execution = this.executionsOf(job).find((one) => one.attempt === attempt && one.node === node);
+    const execution = this.executionsOf(job).find(
+      (one) => one.attempt === attempt && one.node === node,
+    );
     if (execution === undefined || execution.endMs !== null) {
       return this.#violation(`${job}/${attempt} ended and was not running`);
     }
@@ -130,7 +142,8 @@ export class JobLedger {
   /** What origins there know may be older from now: a last line that was not on the disk is told again. */
   onPowerCut(node: number): void {
     for (const [job, { origin }] of this.jobs) if (origin === node) this.#forgetful.add(job);
-    for (const execution of this.executions) if (execution.node === node) execution.mayBeLost = true;
+    for (const execution of this.executions)
+      if (execution.node === node) execution.mayBeLost = true;
   }
 
   onOutcome(job: JobId, told: ToldOutcome): void {
@@ -173,11 +186,15 @@ export class JobLedger {
 
   #checkEnd(job: JobId, { attempt, outcome }: Extract<ToldOutcome, { kind: 'ended' }>): void {
     const execution = this.executionsOf(job).find((one) => one.attempt === attempt);
-    if (execution === undefined) return this.#violation(`${job}/${attempt} is told to have ended and never ran`);
-    if (execution.endMs === null) return this.#violation(`${job}/${attempt} is told to have ended and runs`);
+    if (execution === undefined)
+      return this.#violation(`${job}/${attempt} is told to have ended and never ran`);
+    if (execution.endMs === null)
+      return this.#violation(`${job}/${attempt} is told to have ended and runs`);
     const real = JSON.stringify(execution.result?.outcome);
     if (outcome.kind !== 'unknown' && JSON.stringify(outcome) !== real) {
-      this.#violation(`${job}/${attempt} ended by ${real} and is told to have ended by ${JSON.stringify(outcome)}`);
+      this.#violation(
+        `${job}/${attempt} ended by ${real} and is told to have ended by ${JSON.stringify(outcome)}`,
+      );
     }
   }
 

@@ -1,5 +1,12 @@
 import { assert } from '../../src/util/assert.ts';
-import { type AttemptKey, base32, type JobId, type LeaseId, makeJobId, type NodeId } from '../../src/util/ids.ts';
+import {
+  type AttemptKey,
+  base32,
+  type JobId,
+  type LeaseId,
+  makeJobId,
+  type NodeId,
+} from '../../src/util/ids.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
 import type { Load } from '../../src/protocol/facts.ts';
@@ -9,7 +16,13 @@ import { PLAIN_JOB, SHIPPED } from '../fixtures/plain-spec.ts';
 import { JobLedger } from './job-ledger.ts';
 import { SimulatedExecutor } from './simulated-executor.ts';
 import { SimulatedLinks } from './simulated-links.ts';
-import { factsOf, isForExecutor, loadOf, type MachineSetup, submissionOf } from './simulated-machine.ts';
+import {
+  factsOf,
+  isForExecutor,
+  loadOf,
+  type MachineSetup,
+  submissionOf,
+} from './simulated-machine.ts';
 import { SimulatedOrigin } from './simulated-origin.ts';
 import { SimulatedRunner, type Program } from './simulated-runner.ts';
 import { isSync, isSyncForExecutor, type WorldMessage } from './simulated-sync.ts';
@@ -117,11 +130,17 @@ export class JobWorld {
       (node) => ({ slots: this.machine(node).setup.slots, cpus: this.machine(node).setup.cores }),
     );
     const times = { delayMsMax: setup.delayMsMax ?? 5, silenceMsMax: 6000, redialMsMax: 2000 };
-    this.#links = new SimulatedLinks(setup.nodes.length, this.clock, this.random, times, (index) => ({
-      onUp: (peer) => this.#onUp(index, peer),
-      onDown: (peer) => this.#onDown(index, peer),
-      onMessage: (from, message) => this.#onMessage(index, from, message),
-    }));
+    this.#links = new SimulatedLinks(
+      setup.nodes.length,
+      this.clock,
+      this.random,
+      times,
+      (index) => ({
+        onUp: (peer) => this.#onUp(index, peer),
+        onDown: (peer) => this.#onDown(index, peer),
+        onMessage: (from, message) => this.#onMessage(index, from, message),
+      }),
+    );
     this.machines = setup.nodes.map((machine, index) => ({
       index,
       id: base32(Uint8Array.from({ length: 32 }, () => this.random.next() * 256)) as NodeId,
@@ -250,7 +269,8 @@ export class JobWorld {
       return content;
     });
     this.ledger.onPowerCut(index);
-    for (const [job, { origin }] of this.ledger.jobs) if (origin === index) this.#mayBeForgotten.add(job);
+    for (const [job, { origin }] of this.ledger.jobs)
+      if (origin === index) this.#mayBeForgotten.add(job);
   }
 
   /** Starts the daemon, where none runs. */
@@ -261,7 +281,8 @@ export class JobWorld {
     if (machine.runner.isDead) this.#replaceRunner(machine);
     const peers = new Map<number, Peer>();
     for (const other of this.machines ?? []) {
-      if (other !== machine) peers.set(other.index, { load: null, downSinceMs: this.clock.nowMs, links: 0 });
+      if (other !== machine)
+        peers.set(other.index, { load: null, downSinceMs: this.clock.nowMs, links: 0 });
     }
     machine.daemon = this.#makeDaemon(machine, peers);
     this.#links.nodeUp(index);
@@ -290,7 +311,8 @@ export class JobWorld {
   leaks(): string[] {
     const found: string[] = this.unfinished.map((job) => `${job} has no outcome`);
     found.push(...this.ledger.unknownWithoutNeed());
-    for (const { job, attempt, node } of this.ledger.alive) found.push(`${job}/${attempt} still runs on node ${node}`);
+    for (const { job, attempt, node } of this.ledger.alive)
+      found.push(`${job}/${attempt} still runs on node ${node}`);
     for (const { index, daemon, setup } of this.machines) {
       if (daemon === null) continue;
       const { executor, origin } = daemon;
@@ -298,9 +320,12 @@ export class JobWorld {
         found.push(`node ${index} has ${executor.machine.slotsFree} slots`);
       const syncs = executor.sync.openCount + origin.sync.openCount;
       if (syncs > 0) found.push(`node ${index} has ${syncs} syncs under way`);
-      for (const job of origin.machine.resumedJobs) found.push(`node ${index} still takes ${job} for running`);
+      for (const job of origin.machine.resumedJobs)
+        found.push(`node ${index} still takes ${job} for running`);
       if (origin.machine.jobsKept + origin.openJobs.length > 0) {
-        found.push(`node ${index} keeps ${origin.machine.jobsKept} jobs: ${origin.openJobs.join(', ')}`);
+        found.push(
+          `node ${index} keeps ${origin.machine.jobsKept} jobs: ${origin.openJobs.join(', ')}`,
+        );
       }
     }
     return found;
@@ -319,7 +344,8 @@ export class JobWorld {
       random: this.random,
       slowShare: this.#slowShare,
       linkTo,
-      send: (to: NodeId, message: WorldMessage): void => this.#send(index, this.#indexOf(to), message),
+      send: (to: NodeId, message: WorldMessage): void =>
+        this.#send(index, this.#indexOf(to), message),
     };
     const load = (): Load => loadOf(machine);
     const executor = new SimulatedExecutor(
@@ -410,13 +436,22 @@ export class JobWorld {
       assert(program !== undefined, 'a job without a program');
       return program;
     };
-    return new SimulatedRunner(`runner-${this.#runners}`, this.clock, this.random, watch, programOf);
+    return new SimulatedRunner(
+      `runner-${this.#runners}`,
+      this.clock,
+      this.random,
+      watch,
+      programOf,
+    );
   }
 
   /** The process calls meshwork on its machine; where no daemon answers it gives up, and so does its client later. */
   #submitChild(index: number, parent: AttemptKey, child: JobSetup): void {
     const { runner } = this.machine(index);
-    if (!runner.running.some(({ job, attempt }) => job === parent.job && attempt === parent.attempt)) return;
+    if (
+      !runner.running.some(({ job, attempt }) => job === parent.job && attempt === parent.attempt)
+    )
+      return;
     const job = this.submit(index, { ...child, durable: false, parent: parent.job });
     if (job === null) runner.finish(parent.job);
   }
@@ -489,7 +524,8 @@ export class JobWorld {
     const machine = this.machine(index);
     if (machine.daemon !== null) {
       const load = this.#loadWithSlots(machine);
-      for (const other of machine.daemon.peers.keys()) this.#links.send(index, other, { t: 'load', load });
+      for (const other of machine.daemon.peers.keys())
+        this.#links.send(index, other, { t: 'load', load });
     }
     this.clock.after(LOAD_EVERY_MS * (0.9 + 0.2 * this.random.next()), () => this.#tellLoad(index));
   }
@@ -506,7 +542,11 @@ export class JobWorld {
   }
 
   /** What membership would tell of each node. */
-  #viewsOf(machine: Machine, executor: SimulatedExecutor, peers: ReadonlyMap<number, Peer>): NodeView[] {
+  #viewsOf(
+    machine: Machine,
+    executor: SimulatedExecutor,
+    peers: ReadonlyMap<number, Peer>,
+  ): NodeView[] {
     const { nowMs } = this.clock;
     return this.machines.map((other): NodeView => {
       const common = {
@@ -525,11 +565,20 @@ export class JobWorld {
           jobs_slotless: jobsSlotless,
           slots_free: slotsFree,
         };
-        return { ...common, isSelf: true, load, loadAtMs: nowMs, state: 'alive', reachable: true, rttMs: 0 };
+        return {
+          ...common,
+          isSelf: true,
+          load,
+          loadAtMs: nowMs,
+          state: 'alive',
+          reachable: true,
+          rttMs: 0,
+        };
       }
       const { downSinceMs } = peer;
       const told = { load: peer.load?.load ?? null, loadAtMs: peer.load?.atMs ?? 0, rttMs: 1 };
-      if (downSinceMs === null) return { ...common, isSelf: false, ...told, state: 'alive', reachable: true };
+      if (downSinceMs === null)
+        return { ...common, isSelf: false, ...told, state: 'alive', reachable: true };
       // Nobody listens there: suspect at once. Else only silence tells.
       const isRefused = other.daemon === null && !other.off;
       const suspectMs = downSinceMs + (isRefused ? 0 : SUSPECT_SILENCE_MS);

@@ -18,7 +18,10 @@ function worldOf(seed: number, ...slots: number[]) {
   return {
     world,
     pass,
-    on: (index: number): JobSetup['target'] & object => ({ kind: 'node', node: world.machine(index).id }),
+    on: (index: number): JobSetup['target'] & object => ({
+      kind: 'node',
+      node: world.machine(index).id,
+    }),
     submit: (setup: JobSetup, origin = 0): JobId => {
       const job = world.submit(origin, setup);
       assert(job !== null, 'no daemon runs');
@@ -31,26 +34,38 @@ function worldOf(seed: number, ...slots: number[]) {
   };
 }
 
-test.each(SEEDS)('jobs get a lock in their order, and those that wait hold up no other (seed %i)', (seed) => {
-  const { world, pass, submit, hasRun, expectSound } = worldOf(seed, 2);
-  const locked = Array.from({ length: 40 }, () => submit(LOCKED));
-  pass(300);
-  const others = [submit({ ...PLAIN, durationMs: 10 }), submit({ ...PLAIN, locks: ['gpu'] })];
-  pass(300);
-  expect(others.map(hasRun)).toEqual([true, true]);
-  pass(44_000);
-  expectSound();
-  expect(world.ledger.executions.map(({ job }) => job).filter((job) => locked.includes(job))).toEqual(locked);
-});
+test.each(SEEDS)(
+  'jobs get a lock in their order, and those that wait hold up no other (seed %i)',
+  (seed) => {
+    const { world, pass, submit, hasRun, expectSound } = worldOf(seed, 2);
+    const locked = Array.from({ length: 40 }, () => submit(LOCKED));
+    pass(300);
+    const others = [submit({ ...PLAIN, durationMs: 10 }), submit({ ...PLAIN, locks: ['gpu'] })];
+    pass(300);
+    expect(others.map(hasRun)).toEqual([true, true]);
+    pass(44_000);
+    expectSound();
+    expect(
+      world.ledger.executions.map(({ job }) => job).filter((job) => locked.includes(job)),
+    ).toEqual(locked);
+  },
+);
 
-test.each(SEEDS)('a job goes to a node whose lock is free, or says which job it waits for (seed %i)', (seed) => {
-  const { world, pass, submit } = worldOf(seed, 4, 4);
-  const [first, second, third] = [1, 2, 3].map(() => submit({ ...LOCKED, durationMs: LONG_MS }));
-  pass(5000);
-  expect(world.ledger.alive.map(({ node }) => node).toSorted()).toEqual([0, 1]);
-  const view = third === undefined ? null : world.machine(0).daemon?.origin.machine.view(third, world.clock.nowMs);
-  for (const holder of [first, second]) expect(view?.detail).toContain(`has given the lock db to job ${holder}`);
-});
+test.each(SEEDS)(
+  'a job goes to a node whose lock is free, or says which job it waits for (seed %i)',
+  (seed) => {
+    const { world, pass, submit } = worldOf(seed, 4, 4);
+    const [first, second, third] = [1, 2, 3].map(() => submit({ ...LOCKED, durationMs: LONG_MS }));
+    pass(5000);
+    expect(world.ledger.alive.map(({ node }) => node).toSorted()).toEqual([0, 1]);
+    const view =
+      third === undefined
+        ? null
+        : world.machine(0).daemon?.origin.machine.view(third, world.clock.nowMs);
+    for (const holder of [first, second])
+      expect(view?.detail).toContain(`has given the lock db to job ${holder}`);
+  },
+);
 
 test.each(SEEDS)("another origin gets its turn among a node's own jobs (seed %i)", (seed) => {
   const { pass, submit, hasRun } = worldOf(seed, 4, 0);
@@ -68,40 +83,49 @@ const ENDS: Readonly<Record<string, (world: JobWorld, holder: JobId) => void>> =
   'loses its runner': (world) => world.killRunner(0),
 };
 
-test.runIf(thorough).each(Object.entries(ENDS))('a lock holds over a restart, and ends when its job %s', (_, end) => {
-  const { world, pass, submit, hasRun } = worldOf(1, 4, 0);
-  const holder = submit({ ...LOCKED, durable: false, durationMs: LONG_MS }, 1);
-  pass(1000);
-  const waiter = submit(LOCKED);
-  pass(1000);
-  world.killDaemon(0);
-  world.start(0);
-  pass(20_000);
-  expect(world.ledger.alive.map(({ job }) => job)).toEqual([holder]);
-  expect(hasRun(waiter)).toBe(false);
-  end(world, holder);
-  world.clock.run(world.clock.nowMs + LONG_MS / 2, () => hasRun(waiter));
-  expect(hasRun(waiter)).toBe(true);
-  expect(world.ledger.violations).toEqual([]);
-});
+test.runIf(thorough).each(Object.entries(ENDS))(
+  'a lock holds over a restart, and ends when its job %s',
+  (_, end) => {
+    const { world, pass, submit, hasRun } = worldOf(1, 4, 0);
+    const holder = submit({ ...LOCKED, durable: false, durationMs: LONG_MS }, 1);
+    pass(1000);
+    const waiter = submit(LOCKED);
+    pass(1000);
+    world.killDaemon(0);
+    world.start(0);
+    pass(20_000);
+    expect(world.ledger.alive.map(({ job }) => job)).toEqual([holder]);
+    expect(hasRun(waiter)).toBe(false);
+    end(world, holder);
+    world.clock.run(world.clock.nowMs + LONG_MS / 2, () => hasRun(waiter));
+    expect(hasRun(waiter)).toBe(true);
+    expect(world.ledger.violations).toEqual([]);
+  },
+);
 
-test.each(SEEDS)('a nested job shares the lock, behind many that wait and by way of another node (seed %i)', (seed) => {
-  const { pass, submit, on, expectSound } = worldOf(seed, 3, 1);
-  const here = { ...LOCKED, target: on(0) };
-  submit({ ...here, child: { ...here, child: { ...PLAIN, target: on(1), child: here } } });
-  for (let count = 0; count < 40; count++) submit({ ...here, durationMs: 10 });
-  pass(60_000);
-  expectSound();
-});
+test.each(SEEDS)(
+  'a nested job shares the lock, behind many that wait and by way of another node (seed %i)',
+  (seed) => {
+    const { pass, submit, on, expectSound } = worldOf(seed, 3, 1);
+    const here = { ...LOCKED, target: on(0) };
+    submit({ ...here, child: { ...here, child: { ...PLAIN, target: on(1), child: here } } });
+    for (let count = 0; count < 40; count++) submit({ ...here, durationMs: 10 });
+    pass(60_000);
+    expectSound();
+  },
+);
 
-test.each(SEEDS)("a nested job borrows its parent's slot if the free one is behind a lock (seed %i)", (seed) => {
-  const { world, pass, submit, on } = worldOf(seed, 1, 4);
-  submit({ ...LOCKED, target: on(1), durationMs: LONG_MS });
-  const parent = submit({ ...LOCKED, target: on(0), child: LOCKED });
-  submit({ ...PLAIN, target: on(0) });
-  pass(20_000);
-  expect(world.ledger.outcomes.get(parent)?.kind).toBe('ended');
-});
+test.each(SEEDS)(
+  "a nested job borrows its parent's slot if the free one is behind a lock (seed %i)",
+  (seed) => {
+    const { world, pass, submit, on } = worldOf(seed, 1, 4);
+    submit({ ...LOCKED, target: on(1), durationMs: LONG_MS });
+    const parent = submit({ ...LOCKED, target: on(0), child: LOCKED });
+    submit({ ...PLAIN, target: on(0) });
+    pass(20_000);
+    expect(world.ledger.outcomes.get(parent)?.kind).toBe('ended');
+  },
+);
 
 const withLocks = (...locks: string[]): JobSetup => ({ ...PLAIN, locks });
 
@@ -118,42 +142,49 @@ const STREAMS: readonly (readonly [string, number, (setup: JobSetup) => JobSetup
 ];
 
 for (const [which, origin, wrapped] of STREAMS) {
-  test.each(SEEDS)(`a job with two locks is not passed for ever by jobs with one ${which} (seed %i)`, (seed) => {
-    const { world, pass, submit, hasRun } = worldOf(seed, 8, 0);
-    const open = new Map<string, JobId[]>();
-    /** Two jobs want each lock at any time, so no lock is ever free unless it is kept. */
-    const refill = (name: string): void => {
-      const jobs = (open.get(name) ?? []).filter((job) => !world.ledger.outcomes.has(job));
-      while (jobs.length < 2) jobs.push(submit(wrapped({ ...withLocks(name), durationMs: 3000 }), origin));
-      open.set(name, jobs);
-    };
-    refill('a');
-    pass(1500);
-    refill('b');
-    pass(500);
-    const both = submit(withLocks('a', 'b'));
-    for (let turn = 0; turn < 2000 && !hasRun(both); turn++) {
-      for (const name of ['a', 'b']) refill(name);
-      pass(300);
-    }
-    expect(hasRun(both)).toBe(true);
-    expect(world.ledger.violations).toEqual([]);
-  });
+  test.each(SEEDS)(
+    `a job with two locks is not passed for ever by jobs with one ${which} (seed %i)`,
+    (seed) => {
+      const { world, pass, submit, hasRun } = worldOf(seed, 8, 0);
+      const open = new Map<string, JobId[]>();
+      /** Two jobs want each lock at any time, so no lock is ever free unless it is kept. */
+      const refill = (name: string): void => {
+        const jobs = (open.get(name) ?? []).filter((job) => !world.ledger.outcomes.has(job));
+        while (jobs.length < 2)
+          jobs.push(submit(wrapped({ ...withLocks(name), durationMs: 3000 }), origin));
+        open.set(name, jobs);
+      };
+      refill('a');
+      pass(1500);
+      refill('b');
+      pass(500);
+      const both = submit(withLocks('a', 'b'));
+      for (let turn = 0; turn < 2000 && !hasRun(both); turn++) {
+        for (const name of ['a', 'b']) refill(name);
+        pass(300);
+      }
+      expect(hasRun(both)).toBe(true);
+      expect(world.ledger.violations).toEqual([]);
+    },
+  );
 }
 
-test.each(SEEDS)('a free lock is kept for a job that waits, until that job is cancelled (seed %i)', (seed) => {
-  const { world, pass, submit, hasRun } = worldOf(seed, 4, 0);
-  submit({ ...withLocks('b'), durationMs: LONG_MS });
-  const both = submit(withLocks('a', 'b'), 1);
-  pass(500);
-  const later = submit(withLocks('a'));
-  pass(60_000);
-  const view = world.machine(0).daemon?.origin.machine.view(later, world.clock.nowMs);
-  expect(view?.detail).toContain(`keeps the lock a for job ${both}`);
-  world.cancel(both);
-  pass(5000);
-  expect(hasRun(later)).toBe(true);
-});
+test.each(SEEDS)(
+  'a free lock is kept for a job that waits, until that job is cancelled (seed %i)',
+  (seed) => {
+    const { world, pass, submit, hasRun } = worldOf(seed, 4, 0);
+    submit({ ...withLocks('b'), durationMs: LONG_MS });
+    const both = submit(withLocks('a', 'b'), 1);
+    pass(500);
+    const later = submit(withLocks('a'));
+    pass(60_000);
+    const view = world.machine(0).daemon?.origin.machine.view(later, world.clock.nowMs);
+    expect(view?.detail).toContain(`keeps the lock a for job ${both}`);
+    world.cancel(both);
+    pass(5000);
+    expect(hasRun(later)).toBe(true);
+  },
+);
 
 test.each(SEEDS)(
   "a nested job passes the jobs that wait for its parent's lock, and those behind them (seed %i)",
@@ -172,16 +203,22 @@ test.each(SEEDS)(
   },
 );
 
-test.each(SEEDS)('the order of waiting makes no deadlock by way of another node (seed %i)', (seed) => {
-  const { pass, submit, on, hasRun, expectSound } = worldOf(seed, 4, 4, 1);
-  const at = (node: number, ...locks: string[]): JobSetup => ({ ...withLocks(...locks), target: on(node) });
-  submit({ ...PLAIN, target: on(2), durationMs: 2000 });
-  // The holder of x needs a, which is kept for `both`. That waits for the holder of b, which needs x.
-  submit({ ...at(1, 'x'), child: { ...PLAIN, target: on(2), child: at(0, 'a') } });
-  pass(200);
-  submit({ ...at(0, 'b'), child: at(1, 'x') });
-  const both = submit(at(0, 'a', 'b'));
-  pass(40_000);
-  expect(hasRun(both)).toBe(true);
-  expectSound();
-});
+test.each(SEEDS)(
+  'the order of waiting makes no deadlock by way of another node (seed %i)',
+  (seed) => {
+    const { pass, submit, on, hasRun, expectSound } = worldOf(seed, 4, 4, 1);
+    const at = (node: number, ...locks: string[]): JobSetup => ({
+      ...withLocks(...locks),
+      target: on(node),
+    });
+    submit({ ...PLAIN, target: on(2), durationMs: 2000 });
+    // The holder of x needs a, which is kept for `both`. That waits for the holder of b, which needs x.
+    submit({ ...at(1, 'x'), child: { ...PLAIN, target: on(2), child: at(0, 'a') } });
+    pass(200);
+    submit({ ...at(0, 'b'), child: at(1, 'x') });
+    const both = submit(at(0, 'a', 'b'));
+    pass(40_000);
+    expect(hasRun(both)).toBe(true);
+    expectSound();
+  },
+);

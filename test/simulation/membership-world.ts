@@ -1,12 +1,20 @@
 import type { MeshId, NodeId } from '../../src/util/ids.ts';
 import { pick, seededRandom, type Random } from '../../src/util/random.ts';
-import type { Member, MembershipEffect, MembershipInput } from '../../src/mesh/rules/membership/membership-types.ts';
+import type {
+  Member,
+  MembershipEffect,
+  MembershipInput,
+} from '../../src/mesh/rules/membership/membership-types.ts';
 import { DialSchedule, chooseLink } from '../../src/mesh/rules/membership/dialling.ts';
 import { Membership } from '../../src/mesh/rules/membership/membership.ts';
 import { FREEZE_LATE_MS } from '../../src/mesh/rules/membership/member-table.ts';
 import { HEARTBEAT_MS } from '../../src/protocol/timings.ts';
 import type { Facts } from '../../src/protocol/facts.ts';
-import { memberMessageSchema, type MemberAddress, type MemberMessage } from '../../src/protocol/membership.ts';
+import {
+  memberMessageSchema,
+  type MemberAddress,
+  type MemberMessage,
+} from '../../src/protocol/membership.ts';
 import { EventQueue } from './event-queue.ts';
 import { MembershipWatch } from './membership-watch.ts';
 
@@ -107,7 +115,11 @@ export class World {
 
   runFor(ms: number): void {
     const endMs = this.nowMs + ms;
-    for (let event = this.#queue.popUntil(endMs); event !== null; event = this.#queue.popUntil(endMs)) {
+    for (
+      let event = this.#queue.popUntil(endMs);
+      event !== null;
+      event = this.#queue.popUntil(endMs)
+    ) {
       this.nowMs = event.atMs;
       event.run();
     }
@@ -137,16 +149,25 @@ export class World {
   start(node: SimNode): void {
     if (node.process !== null) return;
     node.disk.incarnation += 1;
-    const process = new SimProcess(node, node.disk.incarnation, seededRandom(Math.floor(this.random.next() * 2 ** 32)));
+    const process = new SimProcess(
+      node,
+      node.disk.incarnation,
+      seededRandom(Math.floor(this.random.next() * 2 ** 32)),
+    );
     node.process = process;
     node.fate = 'stays';
     this.watch.started(node.id);
     this.step(node, { kind: 'trust_changed', trusted: new Set(this.nodes.map(({ id }) => id)) });
     this.step(node, { kind: 'local_changed', facts: simFacts(node, 0), addresses: [node.address] });
     // Static peers and last-known addresses: the first node, its neighbour and one at random. Records tell the rest.
-    const hints = [this.node(0), this.node((node.index + 1) % this.nodes.length), pick(this.random, this.nodes)];
+    const hints = [
+      this.node(0),
+      this.node((node.index + 1) % this.nodes.length),
+      pick(this.random, this.nodes),
+    ];
     for (const hint of hints) {
-      if (hint !== undefined && hint !== node) process.dials.want(hint.id, [hint.address], this.nowMs);
+      if (hint !== undefined && hint !== node)
+        process.dials.want(hint.id, [hint.address], this.nowMs);
     }
     this.#pump(node);
   }
@@ -286,7 +307,8 @@ export class World {
 
   #transmit(from: SimNode, link: LinkEnd, msg: MemberMessage): void {
     this.watch.sent(from, msg);
-    if (this.#messages++ % SCHEMA_SAMPLE === 0) memberMessageSchema.parse(JSON.parse(JSON.stringify(msg)));
+    if (this.#messages++ % SCHEMA_SAMPLE === 0)
+      memberMessageSchema.parse(JSON.parse(JSON.stringify(msg)));
     const copies = this.chance(this.weather.duplication) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
       if (this.chance(this.weather.loss) || this.apart(from, link.peer)) continue;
@@ -339,7 +361,11 @@ export class World {
       if (peer !== undefined) this.#dial(node, process, peer);
     }
     const atMs = process.dials.nextDeadlineMs();
-    if (atMs !== null) this.#queue.push(Math.max(atMs, this.nowMs), () => node.process === process && this.#pump(node));
+    if (atMs !== null)
+      this.#queue.push(
+        Math.max(atMs, this.nowMs),
+        () => node.process === process && this.#pump(node),
+      );
   }
 
   #dial(node: SimNode, process: SimProcess, peer: SimNode): void {
@@ -358,7 +384,13 @@ export class World {
       if (accepting.inbox !== null) return fail(HANDSHAKE_TIMEOUT_MS, false);
       const id = this.#nextLink++;
       const ours = { id, peer, peerIncarnation: accepting.instance, dialledByUs: true, heardMs: 0 };
-      const theirs = { id, peer: node, peerIncarnation: process.instance, dialledByUs: false, heardMs: 0 };
+      const theirs = {
+        id,
+        peer: node,
+        peerIncarnation: process.instance,
+        dialledByUs: false,
+        heardMs: 0,
+      };
       this.#established(peer, accepting, theirs);
       this.after(this.#delay(), () => {
         if (node.process === process) this.#established(node, process, ours);
@@ -382,7 +414,12 @@ export class World {
       if (stays === 'existing') return;
     }
     process.links.set(peer.id, incoming);
-    this.step(node, { kind: 'link_up', peer: peer.id, link: incoming.id, instance: incoming.peerIncarnation });
+    this.step(node, {
+      kind: 'link_up',
+      peer: peer.id,
+      link: incoming.id,
+      instance: incoming.peerIncarnation,
+    });
   }
 
   // ---- looking at it
@@ -396,7 +433,9 @@ export class World {
     const running = this.running;
     for (const subject of this.nodes) {
       const views = running.map((node) => ({ node, view: this.member(node, subject) }));
-      const rows = views.map(({ view }) => (view === null ? '-' : `${view.state} ${view.incarnation}.${view.version}`));
+      const rows = views.map(({ view }) =>
+        view === null ? '-' : `${view.state} ${view.incarnation}.${view.version}`,
+      );
       if (new Set(rows).size > 1) return `${subject.index}: ${rows.join(', ')}`;
       const allowed = subject.process === null ? ['dead', 'left'] : ['alive'];
       for (const { node, view } of views) {

@@ -52,7 +52,9 @@ function split(world: World, forMs: number): void {
 function cut(world: World, node: SimNode, forMs: number): void {
   const other = pick(world.random, world.nodes);
   if (other === undefined || other === node) return;
-  const cuts = world.chance(0.5) ? [`${node.id} ${other.id}`] : [`${node.id} ${other.id}`, `${other.id} ${node.id}`];
+  const cuts = world.chance(0.5)
+    ? [`${node.id} ${other.id}`]
+    : [`${node.id} ${other.id}`, `${other.id} ${node.id}`];
   for (const one of cuts) world.cuts.add(one);
   world.after(forMs, () => {
     for (const one of cuts) world.cuts.delete(one);
@@ -68,7 +70,8 @@ function chaosThenHeal(seed: number): void {
     delayMaxMs: world.between(5, 400),
   });
   const troubles = 3 + Math.floor(world.random.next() * 12);
-  for (let i = 0; i < troubles; i++) world.after(world.between(0, CHAOS_MS), () => misfortune(world));
+  for (let i = 0; i < troubles; i++)
+    world.after(world.between(0, CHAOS_MS), () => misfortune(world));
   world.runFor(CHAOS_MS);
 
   // Freezes and restarts that are still under way end within 25 s; no new ones come.
@@ -78,10 +81,12 @@ function chaosThenHeal(seed: number): void {
   // What was lost just before may still make a suspect.
   world.runFor(MEMBER_SILENCE_MS + 1000);
   const took = world.runUntil(() => world.disagreement() === '', AGREE_MS, 500);
-  if (took === null) throw new Error(`views differ ${AGREE_MS} ms after heal: ${world.disagreement()}`);
+  if (took === null)
+    throw new Error(`views differ ${AGREE_MS} ms after heal: ${world.disagreement()}`);
 
   world.watch.onChanged = (observer, { peer, was, state, cause }) => {
-    if (was !== state) throw new Error(`calm, but ${observer} moved ${peer} from ${was} to ${state} (${cause})`);
+    if (was !== state)
+      throw new Error(`calm, but ${observer} moved ${peer} from ${was} to ${state} (${cause})`);
   };
   world.runFor(CALM_MS);
   if (world.disagreement() !== '') throw new Error(`views parted again: ${world.disagreement()}`);
@@ -96,7 +101,8 @@ const FOUND_SEEDS = [2_511_497_652, 3_569_272_628];
 test.runIf(thorough)(
   'views agree after heal, nobody is resurrected, incarnations only grow',
   () => {
-    for (const seed of [...someOf(FOUND_SEEDS, 1), ...shareOfSeeds(sized(1, 0.3))]) runSeed(seed, chaosThenHeal);
+    for (const seed of [...someOf(FOUND_SEEDS, 1), ...shareOfSeeds(sized(1, 0.3))])
+      runSeed(seed, chaosThenHeal);
   },
   3_600_000,
 );
@@ -107,7 +113,8 @@ test.runIf(thorough).each([3, 5, 12, 30])(
     const world = formedMesh(count, count);
     const victim = world.node(1);
     const others = world.nodes.filter((node) => node !== victim);
-    const all = (state: string) => () => others.every((node) => world.member(node, victim)?.state === state);
+    const all = (state: string) => () =>
+      others.every((node) => world.member(node, victim)?.state === state);
     for (const other of others) expect(world.member(other, victim)?.state).toBe('alive');
     world.kill(victim);
     const suspectedAfterMs = world.runUntil(all('suspect'), 3500, 10);
@@ -139,7 +146,8 @@ test.runIf(thorough)('a calm mesh with slow links accuses nobody for ten minutes
   world.weather.delayMaxMs = 800;
   world.weather.duplication = 0.1;
   world.watch.onChanged = (observer, { peer, was, state, cause }) => {
-    if (was !== state) throw new Error(`${observer} moved ${peer} from ${was} to ${state} (${cause})`);
+    if (was !== state)
+      throw new Error(`${observer} moved ${peer} from ${was} to ${state} (${cause})`);
   };
   world.runFor(600_000);
   expect(world.disagreement()).toBe('');

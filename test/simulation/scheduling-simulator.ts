@@ -6,7 +6,11 @@ import type { AttemptResult, ExecutorInput } from '../../src/jobs/rules/executor
 import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
 import { Origin } from '../../src/jobs/rules/scheduling/origin.ts';
 import { HEARTBEAT_MS } from '../../src/protocol/timings.ts';
-import type { JobResult, OriginInput, Submission } from '../../src/jobs/rules/scheduling/origin-job.ts';
+import type {
+  JobResult,
+  OriginInput,
+  Submission,
+} from '../../src/jobs/rules/scheduling/origin-job.ts';
 import type { PlacementRequest } from '../../src/commands/rules/placement-request.ts';
 import type { Facts, Load } from '../../src/protocol/facts.ts';
 import type { JobMessage } from '../../src/protocol/jobs.ts';
@@ -67,7 +71,10 @@ const SLOW_MS = 14_000;
 const EVENTS_MAX = 3_000_000;
 
 const isForExecutor = (message: JobMessage): boolean =>
-  message.t === 'job.reserve' || message.t === 'job.release' || message.t === 'job.start' || message.t === 'job.cancel';
+  message.t === 'job.reserve' ||
+  message.t === 'job.release' ||
+  message.t === 'job.start' ||
+  message.t === 'job.cancel';
 
 export class SchedulingSimulator {
   readonly random: Random;
@@ -211,7 +218,8 @@ export class SchedulingSimulator {
           break;
         case 'start': {
           const { job, attempt, place } = effect;
-          const send = (): void => this.#send(node, place.node, startMessage(job, attempt, place.lease, place.cwd));
+          const send = (): void =>
+            this.#send(node, place.node, startMessage(job, attempt, place.lease, place.cwd));
           if (this.#isSlow()) this.#sendLate(node, place.node, send);
           else send();
           break;
@@ -248,7 +256,8 @@ export class SchedulingSimulator {
           break;
         case 'kill': {
           const process = node.processes.get(effect.job);
-          if (process !== undefined) this.#later(node, 20, () => this.#endProcess(node, process, true));
+          if (process !== undefined)
+            this.#later(node, 20, () => this.#endProcess(node, process, true));
           break;
         }
         case 'attach':
@@ -281,7 +290,8 @@ export class SchedulingSimulator {
     const process = { job, attempt, ended: false };
     node.processes.set(job, process);
     node.processesMost = Math.max(node.processesMost, node.processes.size);
-    if (node.processes.size > node.setup.slots) this.violations.push(`node ${node.index} runs more than its slots`);
+    if (node.processes.size > node.setup.slots)
+      this.violations.push(`node ${node.index} runs more than its slots`);
     this.#later(node, 1, () => this.stepExecutor(node, { kind: 'started', job, attempt }));
     const durationMs = (this.durations.get(job) ?? 0) / (node.setup.speed ?? 1);
     this.#later(node, 1 + durationMs, () => this.#endProcess(node, process, false));
@@ -294,7 +304,14 @@ export class SchedulingSimulator {
     const outcome: AttemptResult['outcome'] = killed
       ? { kind: 'cancelled', code: null, signal: 'SIGTERM' }
       : { kind: 'exited', code: 0 };
-    const result = { outcome, stdout_bytes: 0, stderr_bytes: 0, truncated: false, left_running: 0, duration_ms: 1 };
+    const result = {
+      outcome,
+      stdout_bytes: 0,
+      stderr_bytes: 0,
+      truncated: false,
+      left_running: 0,
+      duration_ms: 1,
+    };
     this.stepExecutor(node, { kind: 'ended', job: process.job, attempt: process.attempt, result });
   }
 
@@ -302,7 +319,8 @@ export class SchedulingSimulator {
     const target = this.nodes.find((node) => node.id === to);
     assert(target !== undefined, 'a message for nobody');
     const deliver = (): void => {
-      if (isForExecutor(message)) this.stepExecutor(target, { kind: 'message', from: from.id, message });
+      if (isForExecutor(message))
+        this.stepExecutor(target, { kind: 'message', from: from.id, message });
       else this.stepOrigin(target, { kind: 'message', from: from.id, message });
     };
     this.messagesSent++;
@@ -311,7 +329,10 @@ export class SchedulingSimulator {
     if (this.#down.has(key)) return;
     const cuts = this.#cut.get(key) ?? 0;
     const lane = `${from.index}>${target.index}`;
-    const atMs = Math.max(this.#lastDelivery.get(lane) ?? 0, this.nowMs + 0.1 + this.random.next() * this.#delayMsMax);
+    const atMs = Math.max(
+      this.#lastDelivery.get(lane) ?? 0,
+      this.nowMs + 0.1 + this.random.next() * this.#delayMsMax,
+    );
     this.#lastDelivery.set(lane, atMs);
     this.at(atMs, () => {
       if (!this.#down.has(key) && (this.#cut.get(key) ?? 0) === cuts) deliver();
@@ -372,7 +393,9 @@ export class SchedulingSimulator {
         name: `n${other.index}`,
         isSelf,
         facts: factsOf(other),
-        load: isSelf ? loadOf(self.setup, executor.jobsRunning, executor.slotsFree) : (heard?.load ?? null),
+        load: isSelf
+          ? loadOf(self.setup, executor.jobsRunning, executor.slotsFree)
+          : (heard?.load ?? null),
         loadAtMs: isSelf ? this.nowMs : (heard?.atMs ?? 0),
         state: isSelf || !this.#down.has(linkKey(self, other)) ? 'alive' : 'suspect',
         reachable: isSelf || !this.#down.has(linkKey(self, other)),
@@ -447,8 +470,21 @@ const linkKey = (a: SimulatedNode, b: SimulatedNode): string =>
 function factsOf(node: SimulatedNode): Facts {
   const { slots, cores } = node.setup;
   const platform = { os: 'linux', arch: 'x64', version: '0.1.0' } as const;
-  const more = { tools: { make: '4.3' }, labels: {}, gpus: [], on_battery: false, overridden: false };
-  return { name: `n${node.index}`, ...platform, cores: cores ?? 4, slots, memory_bytes: 2 ** 34, ...more };
+  const more = {
+    tools: { make: '4.3' },
+    labels: {},
+    gpus: [],
+    on_battery: false,
+    overridden: false,
+  };
+  return {
+    name: `n${node.index}`,
+    ...platform,
+    cores: cores ?? 4,
+    slots,
+    memory_bytes: 2 ** 34,
+    ...more,
+  };
 }
 
 function loadOf(setup: NodeSetup, jobsRunning: number, slotsFree: number): Load {

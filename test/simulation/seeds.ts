@@ -9,7 +9,9 @@ export function simulationSeeds(): number[] {
   if (one !== undefined && one !== '') return [Number(one)];
   const count = Number(process.env['MESHWORK_SEEDS'] ?? SEEDS_DEFAULT);
   const fixed = Math.ceil(count / 2);
-  return Array.from({ length: count }, (_, i) => (i < fixed ? i + 1 : 1 + Math.floor(Math.random() * 0xffff_ffff)));
+  return Array.from({ length: count }, (_, i) =>
+    i < fixed ? i + 1 : 1 + Math.floor(Math.random() * 0xffff_ffff),
+  );
 }
 
 /** A share of the run's seeds, at least two: from both ends, since the fixed ones are first and the new ones last. */
@@ -29,4 +31,6 @@ export function runSeed(seed: number, run: (seed: number) => void): void {
 }
 
 export const failureOf = (seed: number, error: unknown): Error =>
-  new Error(`seed ${seed} failed; to repeat it alone set MESHWORK_SEED=${seed}: ${String(error)}`, { cause: error });
+  new Error(`seed ${seed} failed; to repeat it alone set MESHWORK_SEED=${seed}: ${String(error)}`, {
+    cause: error,
+  });

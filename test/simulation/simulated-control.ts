@@ -2,7 +2,12 @@ import type { JobId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
 import { type ApiConnection, connectionLost } from '../../src/client/connection.ts';
 import type { OriginService } from '../../src/jobs/origin/origin-service.ts';
-import type { ApiMethod, ApiParams, GroupEvent, JobEvent } from '../../src/protocol/control-socket.ts';
+import type {
+  ApiMethod,
+  ApiParams,
+  GroupEvent,
+  JobEvent,
+} from '../../src/protocol/control-socket.ts';
 import { type SendFrame, StreamMux } from '../../src/protocol/stream-mux.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
@@ -92,7 +97,12 @@ export class SimulatedControl implements Omit<ApiConnection, 'onMessage' | 'onCl
   async #serve(method: ApiMethod, params: unknown, onEvent: OnEvent): Promise<unknown> {
     if (method === 'cancel') return this.#service.cancel((params as { job: JobId }).job);
     const asked = params as ApiParams<'submit'> & ApiParams<'attach'>;
-    const client = { ...asked.streams, stdin: null, mux: this.#socket.second, windowBytes: asked.window_bytes };
+    const client = {
+      ...asked.streams,
+      stdin: null,
+      mux: this.#socket.second,
+      windowBytes: asked.window_bytes,
+    };
     if (method === 'submit') return this.#service.submit(asked.spec, client, onEvent).result;
     if (method !== 'attach') throw new Error(`the simulated daemon has no method ${method}`);
     const received = { stdout: asked.stdout_offset, stderr: asked.stderr_offset };

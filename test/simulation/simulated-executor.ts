@@ -3,7 +3,10 @@ import { silentLogger } from '../../src/util/log.ts';
 import type { Random } from '../../src/util/random.ts';
 import { endedEntry, startedEntry } from '../../src/jobs/rules/executor/attempt-records.ts';
 import { Executor, type ExecutorOptions } from '../../src/jobs/rules/executor/executor.ts';
-import type { ExecutorEffect, ExecutorInput } from '../../src/jobs/rules/executor/executor-state.ts';
+import type {
+  ExecutorEffect,
+  ExecutorInput,
+} from '../../src/jobs/rules/executor/executor-state.ts';
 import { AttemptJournal } from '../../src/jobs/executor/attempt-journal.ts';
 import type { RunHandlers } from '../../src/processes/runner-client.ts';
 import type { Facts, Load } from '../../src/protocol/facts.ts';
@@ -73,7 +76,12 @@ export class SimulatedExecutor {
       step: (input) => this.step(input),
       later: (delayMs, run) => this.#later(delayMs, run),
     });
-    const bounds = { ageMsMax: 3_600_000, bytesMax: 2 ** 30, attemptsMax: around.keptMax, logBytesMax: 2 ** 20 };
+    const bounds = {
+      ageMsMax: 3_600_000,
+      bytesMax: 2 ** 30,
+      attemptsMax: around.keptMax,
+      logBytesMax: 2 ** 20,
+    };
     this.#journal = new AttemptJournal(file.open(), bounds, silentLogger, 'executor.journal');
     runner.connect();
     this.#restore();
@@ -107,7 +115,9 @@ export class SimulatedExecutor {
         const verdict = reasons.length === 0 ? taken : ({ ok: false, reasons } as const);
         const { random, slowShare } = this.#around;
         const judgeMs = random.next() * (random.next() < slowShare ? SLOW_MS : 4);
-        return this.#later(judgeMs, () => this.step({ kind: 'checked', job, attempt, from: effect.from, verdict }));
+        return this.#later(judgeMs, () =>
+          this.step({ kind: 'checked', job, attempt, from: effect.from, verdict }),
+        );
       }
       case 'send':
         return this.#send(effect.to, effect.message);
@@ -117,7 +127,9 @@ export class SimulatedExecutor {
         const { job, attempt } = effect.attach;
         this.#around.onAttach?.(effect.attach);
         const joinMs = this.#around.random.next() * STREAMS_END_MS_MAX;
-        return this.#later(joinMs, () => this.step({ kind: 'attach_ready', job, attempt, stdinOffset: 0 }));
+        return this.#later(joinMs, () =>
+          this.step({ kind: 'attach_ready', job, attempt, stdinOffset: 0 }),
+        );
       }
       case 'detach':
         this.#journal.record({ e: 'detached', ...keyOf(effect) });
@@ -151,13 +163,20 @@ export class SimulatedExecutor {
     const placed = synced ?? '/work';
     if (synced !== null) this.#around.onSyncedRun();
     if (cwd !== placed)
-      this.#around.onViolation(`${key.job}/${key.attempt} runs in ${cwd}, its files are in ${placed}`);
+      this.#around.onViolation(
+        `${key.job}/${key.attempt} runs in ${cwd}, its files are in ${placed}`,
+      );
     const { durable, nesting } = start.spec;
     if (this.#runner.isDead) {
       const reason = { code: 'other', text: 'its runner is gone' } as const;
       return this.#later(0, () => this.step({ kind: 'not_run', ...key, reason }));
     }
-    const shown = { cwd: start.cwd, command: 'make', instance: this.#runner.instance, startedAtMs: this.#wallMs };
+    const shown = {
+      cwd: start.cwd,
+      command: 'make',
+      instance: this.#runner.instance,
+      startedAtMs: this.#wallMs,
+    };
     this.#journal.record(startedEntry({ ...key, from, durable, nesting, grant, ...shown }));
     this.#runner.run(key, durable, this.#handlers(key));
   }

@@ -3,8 +3,18 @@ import type { JobId } from '../../src/util/ids.ts';
 import { GroupRun } from '../../src/processes/runner/group-run.ts';
 import { type Cause, outcomeOf } from '../../src/processes/runner/attempt.ts';
 import type { Command } from '../../src/protocol/job-spec.ts';
-import { emptyResult, type ItemEnd, type JobMessageOf, type Outcome, type RunResult } from '../../src/protocol/jobs.ts';
-import { type OutgoingStream, STREAM_WINDOW_BYTES, type StreamMux } from '../../src/protocol/stream-mux.ts';
+import {
+  emptyResult,
+  type ItemEnd,
+  type JobMessageOf,
+  type Outcome,
+  type RunResult,
+} from '../../src/protocol/jobs.ts';
+import {
+  type OutgoingStream,
+  STREAM_WINDOW_BYTES,
+  type StreamMux,
+} from '../../src/protocol/stream-mux.ts';
 import type { BatchLedger, Item } from './batch-ledger.ts';
 import type { Played } from './simulated-runner.ts';
 import type { VirtualClock } from './virtual-clock.ts';
@@ -71,11 +81,16 @@ export class ItemProcesses implements Played {
     this.#logs[1].read(mux, streams.stderr, stderrOffset);
   }
 
-  begin(onLastItemRuns: (ended: readonly ItemEnd[]) => void, onEnded: (result: RunResult) => void): void {
+  begin(
+    onLastItemRuns: (ended: readonly ItemEnd[]) => void,
+    onEnded: (result: RunResult) => void,
+  ): void {
     const { job, spec } = this.#start;
     this.#onEnded = onEnded;
     if (spec.group === undefined)
-      return this.#later(START_MS, () => this.#run(job, spec.command, (result) => this.#finish(result)));
+      return this.#later(START_MS, () =>
+        this.#run(job, spec.command, (result) => this.#finish(result)),
+      );
     const group = new GroupRun(job, spec.group, (ended) => onLastItemRuns([...ended]));
     this.#group = group;
     this.#later(START_MS, () => this.#runNext(group));
@@ -120,7 +135,10 @@ export class ItemProcesses implements Played {
       this.#running = null;
       const sizes = { stdout_bytes: written, stderr_bytes: exit === TERMINATED ? 0 : write(1) };
       this.#ledger.onItemEnd(item, exit.code);
-      const rest = { left_running: item.kind === 'leaving' ? 1 : 0, duration_ms: this.#clock.nowMs - sinceMs };
+      const rest = {
+        left_running: item.kind === 'leaving' ? 1 : 0,
+        duration_ms: this.#clock.nowMs - sinceMs,
+      };
       onEnded({ ...emptyResult(outcomeOf(this.#cause, exit)), ...sizes, ...rest });
     };
     const endIfFree = (): void => {
@@ -135,7 +153,8 @@ export class ItemProcesses implements Played {
 
   /** An attempt keeps its slot until its output is handed to the link. */
   #finish(result: RunResult): void {
-    if (this.#logs.some((log) => log.isHeldBack)) return this.#later(RECHECK_MS, () => this.#finish(result));
+    if (this.#logs.some((log) => log.isHeldBack))
+      return this.#later(RECHECK_MS, () => this.#finish(result));
     this.#isOver = true;
     for (const log of this.#logs) log.end('end');
     this.#onEnded(result);

@@ -61,7 +61,12 @@ export class SimulatedLinks<M> {
     this.#up = Array.from({ length: count }, () => false);
     for (let a = 0; a < count; a++) {
       for (let b = a + 1; b < count; b++) {
-        this.#pairs.set(keyOf(a, b), { cableIn: true, session: null, dialling: false, held: new Map() });
+        this.#pairs.set(keyOf(a, b), {
+          cableIn: true,
+          session: null,
+          dialling: false,
+          held: new Map(),
+        });
       }
     }
   }
@@ -113,7 +118,10 @@ export class SimulatedLinks<M> {
     const session = this.#pair(from, to).held.get(from);
     if (session === undefined || session.broken) return;
     const last = session.lastDeliveryMs.get(to) ?? 0;
-    const atMs = Math.max(last, this.#clock.nowMs + 0.1 + this.#random.next() * this.#times.delayMsMax);
+    const atMs = Math.max(
+      last,
+      this.#clock.nowMs + 0.1 + this.#random.next() * this.#times.delayMsMax,
+    );
     session.lastDeliveryMs.set(to, atMs);
     this.#clock.at(atMs, () => {
       if (session.broken || !session.seenBy.has(to)) return;
@@ -131,7 +139,9 @@ export class SimulatedLinks<M> {
         [a, b],
         [b, a],
       ] as const) {
-        this.#clock.after(this.#random.next() * noticeMsMax, () => this.#notice(side, other, session));
+        this.#clock.after(this.#random.next() * noticeMsMax, () =>
+          this.#notice(side, other, session),
+        );
       }
     }
     this.#dial(a, b);

@@ -28,10 +28,19 @@ export const isForExecutor = (message: JobMessage): boolean =>
     'job.resize',
   ].includes(message.t);
 
-export function submissionOf(job: JobId, { command, target, requires, sync, terminal, locks }: JobSpec): Submission {
+export function submissionOf(
+  job: JobId,
+  { command, target, requires, sync, terminal, locks }: JobSpec,
+): Submission {
   const where = { path: '/work', home_relative: null, boot_id: null, device: '1', inode: '1' };
   const cwd = { ...where, clean_commit: null, git_prefix: null };
-  const known = { jobClass: 'heavy', classReason: 'make', tools: ['make'], toolsHere: ['make'], pins: {} } as const;
+  const known = {
+    jobClass: 'heavy',
+    classReason: 'make',
+    tools: ['make'],
+    toolsHere: ['make'],
+    pins: {},
+  } as const;
   const placement = {
     ...known,
     target,
@@ -39,12 +48,23 @@ export function submissionOf(job: JobId, { command, target, requires, sync, term
     ...(locks && { locks }),
     ...(sync === null ? {} : { workspace: SENT_ANYWHERE }),
   };
-  return { job, command, cwd, placement: terminal !== null ? { ...placement, slotless: true } : placement };
+  return {
+    job,
+    command,
+    cwd,
+    placement: terminal !== null ? { ...placement, slotless: true } : placement,
+  };
 }
 
 export function factsOf({ index, setup }: Machine): Facts {
   const platform = { os: 'linux', arch: 'x64', version: '0.1.0' } as const;
-  const more = { tools: { make: '4.3' }, labels: {}, gpus: [], on_battery: false, overridden: false };
+  const more = {
+    tools: { make: '4.3' },
+    labels: {},
+    gpus: [],
+    on_battery: false,
+    overridden: false,
+  };
   return { name: `n${index}`, ...platform, ...setup, memory_bytes: 2 ** 34, ...more };
 }
 

@@ -13,7 +13,13 @@ import type {
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import { JobStore } from '../../src/jobs/origin/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/job-records.ts';
-import { unresolvedOf, NOT_PLACED, openEntryOf, placeEntryOf, termsOf } from '../../src/jobs/origin/active-job.ts';
+import {
+  unresolvedOf,
+  NOT_PLACED,
+  openEntryOf,
+  placeEntryOf,
+  termsOf,
+} from '../../src/jobs/origin/active-job.ts';
 import { restoredOf } from '../../src/jobs/origin/restore-jobs.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 import type { JobMessage } from '../../src/protocol/jobs.ts';
@@ -59,7 +65,8 @@ export class SimulatedOrigin {
 
   constructor(around: OriginSurroundings, file: MemoryJournalFile) {
     this.#around = around;
-    const endsWithClient = (job: JobId): boolean => this.#book.open.get(job)?.spec.durable === false;
+    const endsWithClient = (job: JobId): boolean =>
+      this.#book.open.get(job)?.spec.durable === false;
     this.machine = new Origin({
       nodes: around.nodes,
       rules: RULES,
@@ -93,11 +100,19 @@ export class SimulatedOrigin {
 
   /** @param onAccepted the job's id goes to the client: for a durable job once the journal has it */
   submit(job: JobId, spec: JobSpec, parent: JobId | null, onAccepted: () => void): void {
-    const entry = openEntryOf(job, spec, parent === null ? null : { job: parent, depth: 1 }, this.#wallMs);
+    const entry = openEntryOf(
+      job,
+      spec,
+      parent === null ? null : { job: parent, depth: 1 },
+      this.#wallMs,
+    );
     this.#book.note(entry);
     const accept = (): void => {
       onAccepted();
-      this.step({ kind: 'submit', submission: { ...this.#around.prepare(job, spec), terms: termsOf(entry) } });
+      this.step({
+        kind: 'submit',
+        submission: { ...this.#around.prepare(job, spec), terms: termsOf(entry) },
+      });
     };
     if (spec.durable) this.#synced(accept);
     else accept();
@@ -125,7 +140,8 @@ export class SimulatedOrigin {
     const open = this.#book.open.get(job);
     if (open === undefined || this.#waiting.has(job)) return false;
     this.#book.note({ e: 'detached', job });
-    if (open.place !== null) this.#around.send(open.place.node, { t: 'job.detach', job, attempt: open.attempt });
+    if (open.place !== null)
+      this.#around.send(open.place.node, { t: 'job.detach', job, attempt: open.attempt });
     return true;
   }
 
@@ -173,14 +189,26 @@ export class SimulatedOrigin {
       case 'rerun': {
         const { unresolved, text, over } = effect;
         const { job, attempt } = unresolved;
-        this.#book.note({ e: 'rerun', job, attempt, over, text, stdout_before: 0, stderr_before: 0 });
+        this.#book.note({
+          e: 'rerun',
+          job,
+          attempt,
+          over,
+          text,
+          stdout_before: 0,
+          stderr_before: 0,
+        });
         if (over) this.#acknowledge(unresolved);
         return;
       }
       case 'late':
         return this.#late(effect);
       case 'given_up':
-        this.#book.note({ e: 'settled', job: effect.unresolved.job, attempt: effect.unresolved.attempt });
+        this.#book.note({
+          e: 'settled',
+          job: effect.unresolved.job,
+          attempt: effect.unresolved.attempt,
+        });
         return;
       case 'finish':
         return this.#finish(effect.job, effect.result);
@@ -191,13 +219,15 @@ export class SimulatedOrigin {
   #start({ job, attempt, place }: Extract<OriginEffect, { kind: 'start' }>): void {
     const { random, slowShare, linkTo, send } = this.#around;
     const link = linkTo(place.node);
-    const notWritten = (): void => this.step({ kind: 'start_not_written', job, attempt, reason: 'the link went down' });
+    const notWritten = (): void =>
+      this.step({ kind: 'start_not_written', job, attempt, reason: 'the link went down' });
     if (link === null) return notWritten();
     this.#book.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: 0 });
     const write = (): void => {
       const open = this.#book.open.get(job);
       if (open?.attempt !== attempt) return;
-      if (linkTo(place.node) === link) send(place.node, startMessage(job, attempt, place, open.spec.durable));
+      if (linkTo(place.node) === link)
+        send(place.node, startMessage(job, attempt, place, open.spec.durable));
       else notWritten();
     };
     if (this.#book.open.get(job)?.spec.durable === true) this.#synced(write);
@@ -207,7 +237,8 @@ export class SimulatedOrigin {
 
   #attach({ job, attempt, place, unresolved }: Extract<OriginEffect, { kind: 'attach' }>): void {
     const open = unresolved ? undefined : this.#book.open.get(job);
-    if (open?.spec.durable === true) this.#around.send(place.node, { t: 'job.detach', job, attempt });
+    if (open?.spec.durable === true)
+      this.#around.send(place.node, { t: 'job.detach', job, attempt });
     const isRead = open?.spec.durable === false;
     const streams = isRead ? { stdin: null, stdout: 1, stderr: 2 } : null;
     const offsets = { stdout_offset: 0, stderr_offset: 0, window_bytes: 1 };
@@ -219,7 +250,12 @@ export class SimulatedOrigin {
     const { job, attempt } = unresolved;
     const record = this.#book.finished.get(job);
     const isNews = ended.outcome.kind !== 'unknown';
-    if (isNews && record !== undefined && record.attempts === attempt && record.reason === 'unknown') {
+    if (
+      isNews &&
+      record !== undefined &&
+      record.attempts === attempt &&
+      record.reason === 'unknown'
+    ) {
       this.#book.note({ e: 'late', record: { ...record, late: true, reason: 'exited' } });
       this.#around.onOutcome(job, { kind: 'ended', attempt, outcome: ended.outcome, late: true });
     }
@@ -251,10 +287,15 @@ export class SimulatedOrigin {
     }
     this.#book.note({ e: 'finished', record });
     this.#around.onOutcome(job, toldOf(result));
-    if (result.kind === 'ended') this.#acknowledge({ job, attempt: result.attempts, place: result.place });
+    if (result.kind === 'ended')
+      this.#acknowledge({ job, attempt: result.attempts, place: result.place });
   }
 
-  #acknowledge({ job, attempt, place }: Pick<UnresolvedAttempt, 'job' | 'attempt' | 'place'>): void {
+  #acknowledge({
+    job,
+    attempt,
+    place,
+  }: Pick<UnresolvedAttempt, 'job' | 'attempt' | 'place'>): void {
     this.#synced(() => this.#around.send(place.node, { t: 'job.ack', job, attempt }));
   }
 
@@ -325,7 +366,12 @@ function toldOf(result: JobResult): ToldOutcome {
   }
 }
 
-function startMessage(job: JobId, attempt: number, place: AttemptPlace, durable: boolean): JobMessage {
+function startMessage(
+  job: JobId,
+  attempt: number,
+  place: AttemptPlace,
+  durable: boolean,
+): JobMessage {
   return {
     t: 'job.start',
     job,

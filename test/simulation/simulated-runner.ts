@@ -14,7 +14,10 @@ export interface Program {
 
 /** A process that plays itself, and says how it has ended. */
 export interface Played {
-  begin(onLastItemRuns: (ended: readonly ItemEnd[]) => void, onEnded: (result: RunResult) => void): void;
+  begin(
+    onLastItemRuns: (ended: readonly ItemEnd[]) => void,
+    onEnded: (result: RunResult) => void,
+  ): void;
   cancel(): void;
   onRunnerKilled(): void;
 }
@@ -84,7 +87,9 @@ export class SimulatedRunner {
 
   get kept(): KeptAttempt[] {
     return [...this.#runs.values()].map(({ name, durable, result }) =>
-      result === null ? { ...name, kind: 'running', durable, stdinBytes: 0 } : { ...name, kind: 'ended', result },
+      result === null
+        ? { ...name, kind: 'running', durable, stdinBytes: 0 }
+        : { ...name, kind: 'ended', result },
     );
   }
 
@@ -106,7 +111,8 @@ export class SimulatedRunner {
       );
     }
     const { durationMs, exitCode } = program;
-    if (durationMs !== null) this.#later(5 + durationMs, () => this.#end(run, { kind: 'exited', code: exitCode }));
+    if (durationMs !== null)
+      this.#later(5 + durationMs, () => this.#end(run, { kind: 'exited', code: exitCode }));
   }
 
   /** What the process of that job waited for has come. */
@@ -114,7 +120,8 @@ export class SimulatedRunner {
     for (const run of this.#runs.values()) {
       if (run.name.job !== job) continue;
       const program = this.#programOf(run.name);
-      if ('exitCode' in program) this.#later(1, () => this.#end(run, { kind: 'exited', code: program.exitCode }));
+      if ('exitCode' in program)
+        this.#later(1, () => this.#end(run, { kind: 'exited', code: program.exitCode }));
     }
   }
 
@@ -170,7 +177,8 @@ export class SimulatedRunner {
    */
   kill(): AttemptKey[] {
     this.#dead = true;
-    for (const { played, result } of this.#runs.values()) if (result === null) played?.onRunnerKilled();
+    for (const { played, result } of this.#runs.values())
+      if (result === null) played?.onRunnerKilled();
     return this.running;
   }
 
@@ -196,7 +204,13 @@ export class SimulatedRunner {
   /** What an earlier runner left on the disk. */
   keep(ends: readonly KeptEnd[]): void {
     for (const { name, result } of ends) {
-      this.#runs.set(attemptName(name), { name, durable: true, result, handlers: null, killing: false });
+      this.#runs.set(attemptName(name), {
+        name,
+        durable: true,
+        result,
+        handlers: null,
+        killing: false,
+      });
     }
   }
 
@@ -229,5 +243,12 @@ export class SimulatedRunner {
 }
 
 function resultOf(outcome: RunResult['outcome']): RunResult {
-  return { outcome, stdout_bytes: 0, stderr_bytes: 0, truncated: false, left_running: 0, duration_ms: 1 };
+  return {
+    outcome,
+    stdout_bytes: 0,
+    stderr_bytes: 0,
+    truncated: false,
+    left_running: 0,
+    duration_ms: 1,
+  };
 }

@@ -15,8 +15,10 @@ export type SyncMessage = LeaseKey &
   );
 export type WorldMessage = JobMessage | SyncMessage;
 
-export const isSync = (message: WorldMessage): message is SyncMessage => message.t.startsWith('sync.');
-export const isSyncForExecutor = ({ t }: SyncMessage): boolean => t === 'sync.open' || t === 'sync.close';
+export const isSync = (message: WorldMessage): message is SyncMessage =>
+  message.t.startsWith('sync.');
+export const isSyncForExecutor = ({ t }: SyncMessage): boolean =>
+  t === 'sync.open' || t === 'sync.close';
 
 interface Surroundings {
   readonly random: Random;
@@ -85,7 +87,12 @@ export class SimulatedOriginSync {
     switch (message.t) {
       case 'sync.progress': {
         const phase = this.#around.random.next() < 0.5 ? 'syncing' : 'preparing';
-        return step({ kind: 'sync_progress', ...key, phase, detail: `${this.#around.random.next()}` });
+        return step({
+          kind: 'sync_progress',
+          ...key,
+          phase,
+          detail: `${this.#around.random.next()}`,
+        });
       }
       case 'sync.ready':
         return call(this.#around, () => {
@@ -127,11 +134,13 @@ export class SimulatedExecutorSync {
   receive(from: NodeId, { t, job, attempt, lease }: SyncMessage): void {
     const key = { job, attempt, lease };
     if (t === 'sync.close') {
-      if (this.#sessions.delete(lease)) this.#around.step({ kind: 'unlease', ...key, wasted: false });
+      if (this.#sessions.delete(lease))
+        this.#around.step({ kind: 'unlease', ...key, wasted: false });
       return;
     }
     const { machine, nowMs, send, random, later } = this.#around;
-    if (!machine().holdsLease(from, key, nowMs())) return send(from, { t: 'sync.failed', ...key, final: false });
+    if (!machine().holdsLease(from, key, nowMs()))
+      return send(from, { t: 'sync.failed', ...key, final: false });
     const session: Session = { key, from, cwd: null };
     this.#sessions.set(lease, session);
     const lastsMs = random.next() ** 3 * (random.next() < 0.05 ? 100_000 : 12_000);
@@ -158,7 +167,8 @@ export class SimulatedExecutorSync {
     if (!this.#sessions.has(key.lease) || session.cwd !== null) return;
     step({ kind: 'renew', ...key, ttlMs: TTL_MS });
     send(from, { t: 'sync.progress', ...key });
-    if (leftMs > 0) later(RENEW_EVERY_MS * random.next(), () => this.#goOn(session, leftMs - RENEW_EVERY_MS));
+    if (leftMs > 0)
+      later(RENEW_EVERY_MS * random.next(), () => this.#goOn(session, leftMs - RENEW_EVERY_MS));
   }
 
   /** Whether it is still wanted is for the machine to know. */

@@ -36,10 +36,14 @@ class VirtualTimer {
 }
 
 /** Puts the timers and clocks of this process on the virtual clock while `play` runs. */
-export async function withVirtualTimers<T>(clock: VirtualClock, play: () => Promise<T>): Promise<T> {
+export async function withVirtualTimers<T>(
+  clock: VirtualClock,
+  play: () => Promise<T>,
+): Promise<T> {
   const clear = (timer?: VirtualTimer | null): void => timer?.clear();
   const replaced = {
-    setTimeout: (run: () => void, delayMs: number) => new VirtualTimer(clock, run, Math.max(1, delayMs)),
+    setTimeout: (run: () => void, delayMs: number) =>
+      new VirtualTimer(clock, run, Math.max(1, delayMs)),
     setImmediate: (run: () => void) => new VirtualTimer(clock, run, 0),
     setInterval: (run: () => void, everyMs: number) => {
       const timer: VirtualTimer = new VirtualTimer(clock, () => (timer.refresh(), run()), everyMs);
@@ -63,7 +67,11 @@ export async function withVirtualTimers<T>(clock: VirtualClock, play: () => Prom
 }
 
 /** As `clock.run`, but the promises and streams that an event has woken go on before the next event. */
-export async function runWithPromises(clock: VirtualClock, untilMs: number, isDone: () => boolean): Promise<void> {
+export async function runWithPromises(
+  clock: VirtualClock,
+  untilMs: number,
+  isDone: () => boolean,
+): Promise<void> {
   while (!isDone() && clock.nowMs < untilMs) {
     let asked = 0;
     clock.run(untilMs, () => asked++ > 0);

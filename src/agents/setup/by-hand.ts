@@ -13,14 +13,20 @@ export const AGENTS_BY_HAND = Object.keys(BY_HAND) as AgentByHand[];
 
 /** Files in the user's home to which users add meshwork by hand: startup files of shells, and settings of agents. */
 export const FILES_BY_HAND = [
-  ...'.bashrc .bash_profile .profile .zshrc .zprofile .config/fish/config.fish .claude.json'.split(' '),
+  ...'.bashrc .bash_profile .profile .zshrc .zprofile .config/fish/config.fish .claude.json'.split(
+    ' ',
+  ),
   ...Object.values(BY_HAND).map(({ file }) => file.slice('~/'.length)),
 ];
 
 /** The line that puts the shims first in the user's `shell`, and the start file that it belongs into. */
-export function startLine(shell: string | undefined): { readonly line: string; readonly file: string } {
+export function startLine(shell: string | undefined): {
+  readonly line: string;
+  readonly file: string;
+} {
   const name = basename(shell ?? '');
-  if (name === 'fish') return { line: 'meshwork shims fish | source', file: '~/.config/fish/config.fish' };
+  if (name === 'fish')
+    return { line: 'meshwork shims fish | source', file: '~/.config/fish/config.fish' };
   const known = name === 'zsh' ? name : 'bash';
   return { line: `eval "$(meshwork shims ${known})"`, file: `~/.${known}rc` };
 }
@@ -28,7 +34,11 @@ export function startLine(shell: string | undefined): { readonly line: string; r
 /** Instructions for adding meshwork to an agent by hand, or removing it. Each is followed by the text to copy. */
 export function stepsByHand(
   agent: AgentByHand,
-  { shell, serverArgs, isRemoval }: { shell: string | undefined; serverArgs: readonly string[]; isRemoval: boolean },
+  {
+    shell,
+    serverArgs,
+    isRemoval,
+  }: { shell: string | undefined; serverArgs: readonly string[]; isRemoval: boolean },
 ): string[] {
   const { name, file } = BY_HAND[agent];
   const start = startLine(shell);
@@ -48,6 +58,8 @@ export function stepsByHand(
     ...(isOpencode ? ['In opencode 1 it is:', `  ${JSON.stringify({ mcp: local })}`] : []),
     ...(isRemoval
       ? []
-      : [`Then have ${name} run \`meshwork doctor\`: it says whether the shims come first in its PATH.`]),
+      : [
+          `Then have ${name} run \`meshwork doctor\`: it says whether the shims come first in its PATH.`,
+        ]),
   ];
 }

@@ -41,7 +41,11 @@ const statusLineEntry: Entry = {
  * installed package there, so the plugin always has the same version as the program that it calls.
  * @param plugin the plugin's folder, as a path that stays valid after an upgrade of the package
  */
-export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatusLine: boolean): AgentClient {
+export function claudeClient(
+  env: NodeJS.ProcessEnv,
+  plugin: string,
+  wantsStatusLine: boolean,
+): AgentClient {
   const { config, state } = claudePaths(env, '/');
   const link = join(config, 'skills', 'meshwork');
   const settings = join(config, 'settings.json');
@@ -51,19 +55,33 @@ export function claudeClient(env: NodeJS.ProcessEnv, plugin: string, wantsStatus
     isSetUp: () => isPlugin(target()),
     plan: (isRemoval) => {
       const before = target();
-      const isFree = before === null ? lstatSync(link, { throwIfNoEntry: false }) === undefined : isPlugin(before);
+      const isFree =
+        before === null
+          ? lstatSync(link, { throwIfNoEntry: false }) === undefined
+          : isPlugin(before);
       if (!isFree && !isRemoval) {
         const text = `${link} is there already, and setup did not make it; nothing was changed`;
-        throw new MeshError('refused', `${text}. Move it away if it is another copy of this plugin, and try again`);
+        throw new MeshError(
+          'refused',
+          `${text}. Move it away if it is another copy of this plugin, and try again`,
+        );
       }
       const read = readObject(textOf(settings));
-      if (!isRemoval && !read.ok) throw new MeshError('bad_config', unreadable(settings, read.error));
+      if (!isRemoval && !read.ok)
+        throw new MeshError('bad_config', unreadable(settings, read.error));
       const after = isRemoval ? null : plugin;
       const isDone =
-        !isFree || (before === null || after === null ? before === after : realFolder(before) === realFolder(after));
-      const statusLine = isRemoval || wantsStatusLine ? fileChange(settings, statusLineEntry, isRemoval) : null;
+        !isFree ||
+        (before === null || after === null
+          ? before === after
+          : realFolder(before) === realFolder(after));
+      const statusLine =
+        isRemoval || wantsStatusLine ? fileChange(settings, statusLineEntry, isRemoval) : null;
       return {
-        changes: [...(isDone ? [] : [planLink(link, before, after)]), ...(statusLine === null ? [] : [statusLine])],
+        changes: [
+          ...(isDone ? [] : [planLink(link, before, after)]),
+          ...(statusLine === null ? [] : [statusLine]),
+        ],
         notices: isRemoval ? [] : conflictNotices(settings, state, wantsStatusLine),
       };
     },
@@ -86,7 +104,9 @@ function isSandboxed(settingsFile: string): boolean {
 function whyWithoutHooks(file: string): string | null {
   if (isSandboxed(file))
     return `${file} switches on the sandbox, which no command leaves through meshwork; the MCP tools work there`;
-  return settingsIn(file)['disableAllHooks'] === true ? `disableAllHooks in ${file} switches its hooks off` : null;
+  return settingsIn(file)['disableAllHooks'] === true
+    ? `disableAllHooks in ${file} switches its hooks off`
+    : null;
 }
 
 /** Reads a file without its byte order mark, since Claude Code accepts files that have one. */
@@ -94,7 +114,8 @@ const textOf = (file: string): string => withoutBom(textOrEmpty(file));
 const readJson = (file: string): unknown => JSON.parse(withoutBom(readFileSync(file, 'utf8')));
 
 /** Whether a symlink's target is this plugin. Only the path is checked, since the package may have been deleted. */
-const isPlugin = (target: string | null): target is string => target?.endsWith('/integrations/claude') === true;
+const isPlugin = (target: string | null): target is string =>
+  target?.endsWith('/integrations/claude') === true;
 
 function planLink(link: string, before: string | null, after: string | null): Change {
   const put = (target: string | null): void => {
@@ -106,19 +127,30 @@ function planLink(link: string, before: string | null, after: string | null): Ch
   };
   return {
     path: link,
-    diff: [...(before === null ? [] : [`-link to ${before}`]), ...(after === null ? [] : [`+link to ${after}`])],
+    diff: [
+      ...(before === null ? [] : [`-link to ${before}`]),
+      ...(after === null ? [] : [`+link to ${after}`]),
+    ],
     make: () => put(after),
     undo: () => put(before),
   };
 }
 
-function conflictNotices(settingsFile: string, stateFile: string, wantsStatusLine: boolean): string[] {
+function conflictNotices(
+  settingsFile: string,
+  stateFile: string,
+  wantsStatusLine: boolean,
+): string[] {
   const { statusLine } = settingsIn(settingsFile);
-  const state = ifThere(() => readJson(stateFile), NO_ACCESS) as { mcpServers?: { meshwork?: object } } | null;
+  const state = ifThere(() => readJson(stateFile), NO_ACCESS) as {
+    mcpServers?: { meshwork?: object };
+  } | null;
   return [
     ...(state?.mcpServers?.meshwork === undefined
       ? []
-      : ['the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there']),
+      : [
+          'the plugin brings the MCP server meshwork: `claude mcp remove meshwork` takes out the one that is there',
+        ]),
     ...(wantsStatusLine && statusLine !== undefined && !isDeepStrictEqual(statusLine, STATUS_LINE)
       ? [`${settingsFile} has a status line already: it stays`]
       : []),
@@ -135,7 +167,12 @@ const PRINTED_LINE = /^planted (\S*) (.*)$/gm;
  * @param config Claude Code's settings folder. The test's files go there, since /tmp may forbid running programs.
  * @returns whether the command reached its program through a shim
  */
-async function hitsShim(command: string, plugin: string, config: string, given: NodeJS.ProcessEnv): Promise<boolean> {
+async function hitsShim(
+  command: string,
+  plugin: string,
+  config: string,
+  given: NodeJS.ProcessEnv,
+): Promise<boolean> {
   const { hooks } = JSON.parse(readFileSync(join(plugin, 'hooks/hooks.json'), 'utf8')) as {
     hooks: { SessionStart?: [{ hooks: [{ command: string }] }] };
   };
@@ -145,7 +182,9 @@ async function hitsShim(command: string, plugin: string, config: string, given: 
   try {
     const written = join(folder, 'session.sh');
     writeFileSync(written, '');
-    writeFileSync(join(folder, command.split(' ')[0] ?? ''), `#!/bin/sh\n${PRINT_ENV}\n`, { mode: 0o700 });
+    writeFileSync(join(folder, command.split(' ')[0] ?? ''), `#!/bin/sh\n${PRINT_ENV}\n`, {
+      mode: 0o700,
+    });
     const env = {
       ...given,
       PATH: `${folder}:${given['PATH']}`,
@@ -156,15 +195,32 @@ async function hitsShim(command: string, plugin: string, config: string, given: 
     };
     const options = { ...TRIAL, env, cwd: folder, stdin: 'ignore' } as const;
     const { exitCode, stderr } = await execa('/bin/sh', ['-c', hook], options);
-    if (exitCode !== 0) throw new MeshError('refused', `it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
-    const shell = [given['CLAUDE_CODE_SHELL'], given['SHELL']].find((path) => /(?:ba|z)sh$/.test(path ?? '')) ?? 'bash';
+    if (exitCode !== 0)
+      throw new MeshError(
+        'refused',
+        `it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`,
+      );
+    const shell =
+      [given['CLAUDE_CODE_SHELL'], given['SHELL']].find((path) => /(?:ba|z)sh$/.test(path ?? '')) ??
+      'bash';
     const start = basename(shell).endsWith('zsh') ? '"${ZDOTDIR:-$HOME}/.zshrc"' : '~/.bashrc';
-    const lines = [`[ ! -f ${start} ] || . ${start}`, `PATH=${quoteWord(folder)}:$PATH`, `. ${quoteWord(written)}`];
-    const { stdout = '' } = await execa(shell, ['-lc', [...lines, PRINT_ENV, command].join('\n')], options);
+    const lines = [
+      `[ ! -f ${start} ] || . ${start}`,
+      `PATH=${quoteWord(folder)}:$PATH`,
+      `. ${quoteWord(written)}`,
+    ];
+    const { stdout = '' } = await execa(
+      shell,
+      ['-lc', [...lines, PRINT_ENV, command].join('\n')],
+      options,
+    );
     const [before, within] = stdout.matchAll(PRINTED_LINE);
-    if (within?.[1] === 'off') throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
+    if (within?.[1] === 'off')
+      throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
     // A shim removes its folder from the PATH, and nothing else does. So this shows that the call went through a shim.
-    return isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '');
+    return (
+      isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '')
+    );
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

@@ -7,7 +7,15 @@ import { execa } from 'execa';
 import type { JSONPath } from 'jsonc-parser';
 import { isDeepStrictEqual } from 'node:util';
 import { parse, TomlError } from 'smol-toml';
-import { err, isTable, MeshError, ok, quoteWord, type Result, withoutBom } from '../../util/index.ts';
+import {
+  err,
+  isTable,
+  MeshError,
+  ok,
+  quoteWord,
+  type Result,
+  withoutBom,
+} from '../../util/index.ts';
 import { codexHome } from '../codex-hook.ts';
 import { textOrEmpty } from '../claude-settings.ts';
 import { type AgentClient, TRIAL } from './agent-interface.ts';
@@ -17,10 +25,15 @@ import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts'
 /** Codex's default timeout for a hook. */
 const CODEX_TIMEOUT_S = 600;
 const PROGRAM = 'dist/codex-hook';
-const isOwnProgram = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
+const isOwnProgram = (command: string): boolean =>
+  command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 
 /** Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package. */
-export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serverArgs: readonly string[]): AgentClient {
+export function codexClient(
+  env: NodeJS.ProcessEnv,
+  packageFolder: string,
+  serverArgs: readonly string[],
+): AgentClient {
   const home = codexHome(env);
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
@@ -44,16 +57,27 @@ export function codexClient(env: NodeJS.ProcessEnv, packageFolder: string, serve
       try {
         const record = join(folder, 'record.jsonl');
         writeFileSync(record, TURN_LINE);
-        const event = { cwd: folder, tool_name: 'Bash', tool_input: { command }, transcript_path: record };
+        const event = {
+          cwd: folder,
+          tool_name: 'Bash',
+          tool_input: { command },
+          transcript_path: record,
+        };
         const inShell = (line: string) =>
-          execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], { ...TRIAL, env, cwd: folder, input: JSON.stringify(event) });
+          execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], {
+            ...TRIAL,
+            env,
+            cwd: folder,
+            input: JSON.stringify(event),
+          });
         if ((await inShell('command -v meshwork')).exitCode !== 0) {
           const text = 'a login shell, in which Codex runs commands, does not find `meshwork`';
           const remedy = 'add its folder to PATH in the profile of that shell, such as ~/.profile';
           throw new MeshError('refused', `${text}: ${remedy}`);
         }
         const { stdout, stderr, exitCode } = await inShell(present()?.command ?? hook.command);
-        if (exitCode !== 0) throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
+        if (exitCode !== 0)
+          throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
         return stdout.includes('meshwork run --auto');
       } finally {
         rmSync(folder, { recursive: true, force: true });
@@ -68,14 +92,23 @@ function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): str
   const { trusted_hash: trusted, enabled } = hookState(withoutBom(config), key);
   if (hook === null || trusted === undefined)
     return 'Codex runs a new hook only once you trust it: type `/hooks` there';
-  if (trusted !== hashOf(hook)) return 'Codex runs a changed hook only once you trust it again: type `/hooks` there';
-  return enabled === false ? 'the hook is switched off in Codex: type `/hooks` there to switch it on' : null;
+  if (trusted !== hashOf(hook))
+    return 'Codex runs a changed hook only once you trust it again: type `/hooks` there';
+  return enabled === false
+    ? 'the hook is switched off in Codex: type `/hooks` there to switch it on'
+    : null;
 }
 
 /** Codex recognises a hook by the hash of its JSON, with the keys sorted and the defaults filled in. */
 function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): string {
   const seconds = timeout ?? CODEX_TIMEOUT_S;
-  const handler = { async: async ?? false, command, statusMessage, timeout: seconds, type: 'command' };
+  const handler = {
+    async: async ?? false,
+    command,
+    statusMessage,
+    timeout: seconds,
+    type: 'command',
+  };
   const text = JSON.stringify({ event_name: 'pre_tool_use', hooks: [handler], matcher });
   return `sha256:${createHash('sha256').update(text).digest('hex')}`;
 }
@@ -103,7 +136,10 @@ const HOOKS_PATH = ['hooks', 'PreToolUse'] as const;
 type IsOurs = (command: string) => boolean;
 
 /** Adds or removes our `PreToolUse` hook in hooks.json. Hooks of other installations (see `isOurs`) are replaced. */
-export function hookEntry({ matcher, command }: { matcher: string; command: string }, isOurs: IsOurs): Entry {
+export function hookEntry(
+  { matcher, command }: { matcher: string; command: string },
+  isOurs: IsOurs,
+): Entry {
   const remove: Entry['remove'] = (text) => {
     let rest = text;
     for (;;) {
@@ -119,7 +155,12 @@ export function hookEntry({ matcher, command }: { matcher: string; command: stri
       const present = ownHook(text, isOurs);
       const rest = present?.command === command ? null : remove(text);
       if (rest === null || !rest.ok) return rest ?? ok(text);
-      return ok(withValue(rest.value, [...HOOKS_PATH, -1], { matcher, hooks: [{ type: 'command', command }] }));
+      return ok(
+        withValue(rest.value, [...HOOKS_PATH, -1], {
+          matcher,
+          hooks: [{ type: 'command', command }],
+        }),
+      );
     },
     remove,
   };
@@ -173,7 +214,11 @@ function readHooks(text: string): Result<HooksFile, string> {
   const read = readObject(text);
   if (!read.ok) return read;
   const { hooks = {} } = read.value as HooksFile;
-  if (!isTable(hooks) || !Array.isArray(hooks.PreToolUse ?? []) || !(hooks.PreToolUse ?? []).every(isTable)) {
+  if (
+    !isTable(hooks) ||
+    !Array.isArray(hooks.PreToolUse ?? []) ||
+    !(hooks.PreToolUse ?? []).every(isTable)
+  ) {
     return err('has `hooks` of another shape than this version of meshwork knows');
   }
   return ok(read.value as HooksFile);
@@ -199,19 +244,25 @@ export function serverEntry(args: readonly string[]): Entry {
   return {
     add: (text) => {
       const read = readToml(text);
-      if (!read.ok || read.value.mcp_servers?.['meshwork'] !== undefined) return read.ok ? ok(text) : read;
+      if (!read.ok || read.value.mcp_servers?.['meshwork'] !== undefined)
+        return read.ok ? ok(text) : read;
       const eol = text.includes('\r\n') ? '\r\n' : '\n';
       const gap = text === '' ? '' : text.endsWith('\n') ? eol : eol + eol;
       const added = `${text}${gap}${lines.join(eol)}`;
-      return readToml(added).ok ? ok(added) : err(`has \`mcp_servers\` in one line, which takes no [${TABLE}]`);
+      return readToml(added).ok
+        ? ok(added)
+        : err(`has \`mcp_servers\` in one line, which takes no [${TABLE}]`);
     },
     remove: (text) => {
       const read = readToml(text);
       if (!read.ok || !text.includes(NOTE)) return read.ok ? ok(text) : read;
       const rest = withoutTable(text);
       const left = readToml(rest);
-      const isExact = left.ok && isDeepStrictEqual(withoutOurServer(left.value), withoutOurServer(read.value));
-      return isExact ? ok(rest) : err(`has [${TABLE}] in a form that can't be taken out without harm to the rest`);
+      const isExact =
+        left.ok && isDeepStrictEqual(withoutOurServer(left.value), withoutOurServer(read.value));
+      return isExact
+        ? ok(rest)
+        : err(`has [${TABLE}] in a form that can't be taken out without harm to the rest`);
     },
   };
 }
@@ -227,7 +278,9 @@ function readToml(text: string): Result<Settings, string> {
     return ok(parse(text) as Settings);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    return err(`is no TOML: line ${error.line}, column ${error.column}: ${error.message.split('\n')[0] ?? ''}`);
+    return err(
+      `is no TOML: line ${error.line}, column ${error.column}: ${error.message.split('\n')[0] ?? ''}`,
+    );
   }
 }
 

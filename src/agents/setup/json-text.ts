@@ -50,7 +50,10 @@ export function withValue(text: string, path: JSONPath, value: object): string {
     tabSize: indent.length,
     eol: start.includes('\r\n') ? '\r\n' : '\n',
   };
-  return applyEdits(start, modify(start, path, value, { formattingOptions, isArrayInsertion: path.at(-1) === -1 }));
+  return applyEdits(
+    start,
+    modify(start, path, value, { formattingOptions, isArrayInsertion: path.at(-1) === -1 }),
+  );
 }
 
 /** Removes one value, with its key and one comma. jsonc-parser's removal would also delete the comments before it. */
@@ -61,13 +64,16 @@ export function withoutValue(text: string, path: JSONPath): string {
   if (node === undefined) return text;
   const siblings = node.parent?.children ?? [];
   const earlier = siblings[siblings.indexOf(node) - 1];
-  const comma = commaAfter(text, node) ?? (earlier === undefined ? null : commaAfter(text, earlier));
+  const comma =
+    commaAfter(text, node) ?? (earlier === undefined ? null : commaAfter(text, earlier));
   const lineStart = /\r?\n?[ \t]*$/.exec(text.slice(0, node.offset))?.index ?? node.offset;
   const cuts = [
     [lineStart, node.offset + node.length] as const,
     ...(comma === null ? [] : [[comma, comma + 1] as const]),
   ];
-  return cuts.toSorted(([a], [b]) => b - a).reduce((rest, [from, to]) => rest.slice(0, from) + rest.slice(to), text);
+  return cuts
+    .toSorted(([a], [b]) => b - a)
+    .reduce((rest, [from, to]) => rest.slice(0, from) + rest.slice(to), text);
 }
 
 function commaAfter(text: string, { offset, length }: Node): number | null {

@@ -35,14 +35,20 @@ const keepingBom =
   (change: Entry['add']): Entry['add'] =>
   (text) => {
     const changed = change(withoutBom(text));
-    return changed.ok && text.startsWith(BYTE_ORDER_MARK) ? ok(BYTE_ORDER_MARK + changed.value) : changed;
+    return changed.ok && text.startsWith(BYTE_ORDER_MARK)
+      ? ok(BYTE_ORDER_MARK + changed.value)
+      : changed;
   };
 
 export const unreadable = (file: string, error: string): string =>
   `${file} ${error}. Nothing was changed: correct the file and try again`;
 
 /** How an entry changes a file; null if nothing changes. Throws MeshError `bad_config` if the file is malformed. */
-export function fileChange(file: string, { add, remove }: Entry, isRemoval: boolean): Change | null {
+export function fileChange(
+  file: string,
+  { add, remove }: Entry,
+  isRemoval: boolean,
+): Change | null {
   const entry = { add: keepingBom(add), remove: keepingBom(remove) };
   const before = textOf(file);
   const original = isRemoval ? originalOf(file, before, entry) : null;
@@ -57,7 +63,8 @@ export function fileChange(file: string, { add, remove }: Entry, isRemoval: bool
     diff: unifiedDiff(before, after),
     make: () => {
       // Agents write these files, too, and may have done so while the user was being asked.
-      if (textOf(file) !== before) throw new Error('it has just been changed by somebody else, so try again');
+      if (textOf(file) !== before)
+        throw new Error('it has just been changed by somebody else, so try again');
       mkdirSync(dirname(file), { recursive: true });
       if (original === null && before !== '') copyFileSync(file, backupOf(file));
       writeOrDelete(file, after);
@@ -71,13 +78,17 @@ export function fileChange(file: string, { add, remove }: Entry, isRemoval: bool
 function originalOf(file: string, text: string, { add, remove }: Entry): string | null {
   const original = [textOf(backupOf(file)), ''].find((earlier) => {
     const [added, bare] = [add(earlier), remove(earlier)];
-    return earlier !== text && added.ok && added.value === text && bare.ok && bare.value === earlier;
+    return (
+      earlier !== text && added.ok && added.value === text && bare.ok && bare.value === earlier
+    );
   });
   return original ?? null;
 }
 
 function unifiedDiff(before: string, after: string): string[] {
-  const patch = createTwoFilesPatch('', '', before, after, undefined, undefined, { context: CONTEXT_LINES });
+  const patch = createTwoFilesPatch('', '', before, after, undefined, undefined, {
+    context: CONTEXT_LINES,
+  });
   return patch.slice(patch.indexOf('@@')).trimEnd().split('\n');
 }
 

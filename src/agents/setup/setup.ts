@@ -41,9 +41,16 @@ export async function agentClients(options: SetupOptions) {
 
 /** The program `meshwork` as a shell finds it. Agents start it by that name. */
 async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
-  const given = Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined);
+  const given = Object.entries(env).filter(
+    (entry): entry is [string, string] => entry[1] !== undefined,
+  );
   const args = ['-c', 'command -v meshwork'];
-  const found = await outputOf({ file: 'sh', args, env: Object.fromEntries(given), timeoutMs: LOOKUP_MS_MAX });
+  const found = await outputOf({
+    file: 'sh',
+    args,
+    env: Object.fromEntries(given),
+    timeoutMs: LOOKUP_MS_MAX,
+  });
   return found?.trim() || null;
 }
 
@@ -51,7 +58,9 @@ async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
 function stablePath(program: string, packageFolder: string): string {
   const target = ifThere(() => readlinkSync(program), ['ENOENT', 'EINVAL']);
   const folder = target === null ? null : dirname(dirname(resolve(dirname(program), target)));
-  return folder !== null && realFolder(folder) === realFolder(packageFolder) ? folder : packageFolder;
+  return folder !== null && realFolder(folder) === realFolder(packageFolder)
+    ? folder
+    : packageFolder;
 }
 
 /** Makes all changes. If one fails, undoes the others. @throws MeshError `io` then, which names what can't be undone */
@@ -65,7 +74,11 @@ export function makeChanges(changes: readonly Change[]): void {
       const left = made.toReversed().flatMap(tryUndo);
       const rest = 'All else is as it was. Correct this and call the same command again';
       const state = left.length === 0 ? 'Nothing was changed' : [...left, rest].join('. ');
-      throw new MeshError('io', `${change.path} can't be written: ${messageOf(error)}. ${state}`, error);
+      throw new MeshError(
+        'io',
+        `${change.path} can't be written: ${messageOf(error)}. ${state}`,
+        error,
+      );
     }
   }
 }
@@ -89,9 +102,15 @@ export async function testHook({
   try {
     if (await intercepts(TRIAL_COMMAND)) return null;
     const reason = todo() ?? `settings of ${name} or of its shell keep them`;
-    return { why: `a test shows that heavy commands still run without meshwork: ${reason}`, isMended: false };
+    return {
+      why: `a test shows that heavy commands still run without meshwork: ${reason}`,
+      isMended: false,
+    };
   } catch (error) {
-    return { why: `its hook does not answer: ${messageOf(error)}`, isMended: !(error instanceof MeshError) };
+    return {
+      why: `its hook does not answer: ${messageOf(error)}`,
+      isMended: !(error instanceof MeshError),
+    };
   }
 }
 
@@ -116,24 +135,43 @@ const NAMES_SHOWN_MAX = 5;
 /** Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called it. */
 function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
   const { line, file } = startLine(env['SHELL']);
-  const finding = (ok: boolean, found: string, remedy: string | null) => ({ name: 'shims', ok, found, remedy });
+  const finding = (ok: boolean, found: string, remedy: string | null) => ({
+    name: 'shims',
+    ok,
+    found,
+    remedy,
+  });
   const entries = (env['PATH'] ?? '').split(':');
   const folder = entries.find(isShimFolder);
   if (folder === undefined)
-    return finding(true, `are not in this shell's PATH; \`${line}\` in ${file} puts them first`, null);
+    return finding(
+      true,
+      `are not in this shell's PATH; \`${line}\` in ${file} puts them first`,
+      null,
+    );
   const names = ifThere(() => readdirSync(folder), NO_ACCESS);
   if (names === null) return finding(false, `${folder} is in this shell's PATH, but is gone`, line);
   const missing = neededByShims(folder).find((path) => !existsSync(path));
   if (missing !== undefined)
-    return finding(false, `run every command here, because they need ${missing}, which is gone`, line);
-  const hiddenBy = (entry: string): string[] => names.filter((name) => existsSync(join(entry, name)));
-  const earlier = entries.slice(0, entries.indexOf(folder)).filter((entry) => hiddenBy(entry).length > 0);
-  if (earlier.length === 0) return finding(true, `come first in this shell's PATH: ${folder}`, null);
+    return finding(
+      false,
+      `run every command here, because they need ${missing}, which is gone`,
+      line,
+    );
+  const hiddenBy = (entry: string): string[] =>
+    names.filter((name) => existsSync(join(entry, name)));
+  const earlier = entries
+    .slice(0, entries.indexOf(folder))
+    .filter((entry) => hiddenBy(entry).length > 0);
+  if (earlier.length === 0)
+    return finding(true, `come first in this shell's PATH: ${folder}`, null);
   const hidden = [...new Set(earlier.flatMap(hiddenBy))];
   const shown = `${hidden.slice(0, NAMES_SHOWN_MAX).join(', ')}${hidden.length > NAMES_SHOWN_MAX ? ' and others' : ''}`;
   const found = `do not come first in this shell's PATH: ${shown} of ${earlier.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
   // It is normal that an activated environment (venv, conda, nvm) precedes the shims, so that is not a fault.
   const activated = [`${env['VIRTUAL_ENV']}/bin`, `${env['CONDA_PREFIX']}/bin`, env['NVM_BIN']];
-  const isExpected = earlier.every((entry) => activated.includes(entry) || entry.endsWith('node_modules/.bin'));
+  const isExpected = earlier.every(
+    (entry) => activated.includes(entry) || entry.endsWith('node_modules/.bin'),
+  );
   return finding(isExpected, found, line);
 }

@@ -44,7 +44,10 @@ const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
 const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '.venv/bin/python'];
 
 const isProgram = (path: string): boolean =>
-  ifThere(() => statSync(path).isFile() && accessSync(path, constants.X_OK) === undefined, UNREADABLE) === true;
+  ifThere(
+    () => statSync(path).isFile() && accessSync(path, constants.X_OK) === undefined,
+    UNREADABLE,
+  ) === true;
 
 /** Writes a file unless it has this text already. The write is atomic, since other shells may write or read it. */
 function writeIfChanged(path: string, text: string): void {
@@ -64,22 +67,32 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   const rules = new Map(Object.entries(parts.rules));
   if (!existsSync(home.shims)) ensureHome(home);
   const locked = lockedPrograms(home, cliPath, shownFolder());
-  for (const name of locked.map((path) => canonicalName(basename(path)))) rules.set(name, rules.get(name) ?? 'false');
+  for (const name of locked.map((path) => canonicalName(basename(path))))
+    rules.set(name, rules.get(name) ?? 'false');
   const programsIn = (folder: string): string[] =>
     (ifThere(() => readdirSync(folder), UNREADABLE) ?? []).filter(
       (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
     );
   // nvm finds the current version with `which node`, and would mistake a shim for the system's Node.js.
   if (env['NVM_DIR']) rules.delete('node');
-  const entries = [...new Set(env['PATH']?.split(':'))].filter((entry) => isAbsolute(entry) && !isShimFolder(entry));
-  const names = [...new Set(entries.flatMap(programsIn))].toSorted();
-  const inProject = PROJECT_FOLDERS.flatMap((own) => programsIn(own).map((name) => `${own}/${name}`));
-  const paths = [...USUAL_PATHS, ...inProject, ...locked.filter((path) => path.includes('/'))].flatMap((path) =>
-    path.startsWith('./') ? path : [path, `./${path}`],
+  const entries = [...new Set(env['PATH']?.split(':'))].filter(
+    (entry) => isAbsolute(entry) && !isShimFolder(entry),
   );
+  const names = [...new Set(entries.flatMap(programsIn))].toSorted();
+  const inProject = PROJECT_FOLDERS.flatMap((own) =>
+    programsIn(own).map((name) => `${own}/${name}`),
+  );
+  const paths = [
+    ...USUAL_PATHS,
+    ...inProject,
+    ...locked.filter((path) => path.includes('/')),
+  ].flatMap((path) => (path.startsWith('./') ? path : [path, `./${path}`]));
 
   for (const name of new Set([...names, ...paths.map((path) => basename(path)), 'bash']))
-    writeIfChanged(join(home.shims, 'rules', name), `${rules.get(canonicalName(name)) ?? parts.shellRule}\n`);
+    writeIfChanged(
+      join(home.shims, 'rules', name),
+      `${rules.get(canonicalName(name)) ?? parts.shellRule}\n`,
+    );
   const own: Readonly<Record<string, string>> = {
     home: home.path,
     socket: home.controlSocket,
@@ -87,7 +100,9 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
     cli: cliPath,
   };
   const program = join(home.shims, PROGRAM);
-  const script = parts.script.replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) => quoted(own[name] ?? ''));
+  const script = parts.script.replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) =>
+    quoted(own[name] ?? ''),
+  );
   const hasBash = isProgram(BASH) && existsSync(PROC_ENVIRON);
   writeIfChanged(program, hasBash ? script.replace('/bin/sh', `${BASH} -p`) : script);
   const hash = createHash('sha256').update(names.join('/')).digest('hex').slice(0, HASH_CHARS);
@@ -132,7 +147,8 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const shim = quoted(program);
   const call = (name: string, when: string): string =>
     `function ${name} { if [[ ${when} && -x ${shim} ]]; then ${shim} ${name} "$@"; else command ${name} "$@"; fi; }`;
-  const isLogin = '( ${1-} == -lc || ${1-} == -cl || ${2-} == -c && ( $1 == -l || $1 == --login ) )';
+  const isLogin =
+    '( ${1-} == -lc || ${1-} == -cl || ${2-} == -c && ( $1 == -l || $1 == --login ) )';
   const functions = [
     ...paths.map((path) => call(path, `-x ${path}`)),
     `typeset -f bash >/dev/null || ${call('bash', isLogin)}`,
@@ -144,7 +160,9 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
 
 function forFish({ folder, program, paths, command }: Shims): string {
   const again = command.map(quotedForFish).join(' ');
-  const abbreviations = paths.map((path) => `abbr --add -g -- ${path} 'meshwork-shim ${path}'`).join('\n');
+  const abbreviations = paths
+    .map((path) => `abbr --add -g -- ${path} 'meshwork-shim ${path}'`)
+    .join('\n');
   return `${fillScript(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations, again })}\n`;
 }
 

@@ -12,10 +12,12 @@ import type { Home } from '../../client/home-paths.ts';
 export const settingsFileOf = (root: string): string => join(root, '.meshwork.toml');
 
 /** Projects with the same name share a note, and replace it if their settings differ. */
-export const noteFileOf = (home: Home, root: string): string => join(home.shims, 'locks', basename(root));
+export const noteFileOf = (home: Home, root: string): string =>
+  join(home.shims, 'locks', basename(root));
 
 /** A file's content with one character for each byte; null if it can't be read. */
-export const contentOf = (file: string): string | null => ifThere(() => readFileSync(file, 'latin1'), UNREADABLE);
+export const contentOf = (file: string): string | null =>
+  ifThere(() => readFileSync(file, 'latin1'), UNREADABLE);
 
 /** The programs to which the project of this folder gives locks. If its settings have a fault, that is printed. */
 export function lockedPrograms(home: Home, cliPath: string, folder: string): string[] {
@@ -39,13 +41,18 @@ function notedLine(home: Home, root: string): string | null {
   const note = contentOf(noteFileOf(home, root));
   if (note === null) return null;
   const lineEnd = note.indexOf('\n');
-  return note.slice(lineEnd + 1) === contentOf(settingsFileOf(root)) ? note.slice(0, lineEnd) : null;
+  return note.slice(lineEnd + 1) === contentOf(settingsFileOf(root))
+    ? note.slice(0, lineEnd)
+    : null;
 }
 
 /** The parser runs in a process of its own, since each new shell would otherwise pay for loading it. */
 function parsedLine(home: Home, cliPath: string, root: string): string {
   const words = [cliPath, 'shim-locks', home.path, root];
-  const parsed = spawnSync(process.execPath, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] });
+  const parsed = spawnSync(process.execPath, words, {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   if (parsed.error !== undefined) throw parsed.error;
   return parsed.stdout;
 }

@@ -3,7 +3,12 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { escapeControls } from '../../util/index.ts';
-import { ALIASES, baseName, canonicalName, parsePattern } from '../../settings/rules/command-pattern.ts';
+import {
+  ALIASES,
+  baseName,
+  canonicalName,
+  parsePattern,
+} from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { resolveHome } from '../../client/home-paths.ts';
 import { checkProjectSettings } from '../../client/project-settings.ts';
@@ -17,14 +22,19 @@ const UNWRITABLE = [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'];
 const PLAIN_NAME = /^\w[\w.+-]*$/;
 const PLAIN_PATH = /^(?:\.\/)?\w[\w./+-]*$/;
 
-export async function noteLocksCommand([homePath = '', root = '']: readonly string[]): Promise<number> {
+export async function noteLocksCommand([
+  homePath = '',
+  root = '',
+]: readonly string[]): Promise<number> {
   const file = settingsFileOf(root);
   // The copy is taken first. If the file changes before it is parsed, the note is then out of date rather than wrong.
   const copy = ifThere(() => statSync(file).isFile(), UNREADABLE) === true ? contentOf(file) : null;
   const settings = await checkProjectSettings(root);
   if (!settings.ok) {
     const fault = escapeControls(settings.error);
-    process.stderr.write(`meshwork: ${fault} No command gets a lock of this project until that is corrected\n`);
+    process.stderr.write(
+      `meshwork: ${fault} No command gets a lock of this project until that is corrected\n`,
+    );
     return 1;
   }
   const line = [...new Set(Object.values(settings.value.locks).flat().flatMap(wordsFor))].join(' ');
@@ -48,7 +58,8 @@ function wordsFor(source: string): string[] {
 /** The write is atomic, since other shims may write or read the note. */
 function writeNote(note: string, content: string): void {
   const folder = dirname(note);
-  if ((ifThere(() => readdirSync(folder)) ?? []).length >= NOTES_MAX) rmSync(folder, { recursive: true, force: true });
+  if ((ifThere(() => readdirSync(folder)) ?? []).length >= NOTES_MAX)
+    rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   writeFileSync(`${note}.${process.pid}`, content, { encoding: 'latin1', mode: 0o600 });
   renameSync(`${note}.${process.pid}`, note);

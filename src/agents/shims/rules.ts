@@ -1,5 +1,10 @@
 // Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a call may be heavy.
-import { type CommandPattern, parsePattern, ALIASES, VERSIONED } from '../../settings/rules/command-pattern.ts';
+import {
+  type CommandPattern,
+  parsePattern,
+  ALIASES,
+  VERSIONED,
+} from '../../settings/rules/command-pattern.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
 import { heavyWords } from '../../commands/rules/heavy-words.ts';
@@ -35,7 +40,8 @@ function prefixPattern({ source, ends }: CommandPattern): string {
 }
 
 /** Makes a `case` pattern for calls that have the class pattern's first word anywhere, since options may precede it. */
-const anywhere = ({ operands, options }: CommandPattern): string => `*' ${operands[0] ?? options[0]}'[' =']*`;
+const anywhere = ({ operands, options }: CommandPattern): string =>
+  `*' ${operands[0] ?? options[0]}'[' =']*`;
 
 const branch = (patterns: readonly string[], command: string): string =>
   patterns.length === 0 ? '' : `${[...new Set(patterns)].join('|')}) ${command};; `;
@@ -68,8 +74,12 @@ export function shimParts(template: string): ShimParts {
     ...ALIASES.keys(),
     ...defaultClassPatterns.bound.filter((name) => launchers.has(name)),
   ]);
-  const names = [...new Set([...programs, ...tools, ...launchers])].filter((name) => !without.has(name));
-  const rules = Object.fromEntries(names.map((name) => [name, ruleOf(name, programs.has(name), launchers.has(name))]));
+  const names = [...new Set([...programs, ...tools, ...launchers])].filter(
+    (name) => !without.has(name),
+  );
+  const rules = Object.fromEntries(
+    names.map((name) => [name, ruleOf(name, programs.has(name), launchers.has(name))]),
+  );
   const lists: Readonly<Record<string, string>> = {
     prefix: SHIM_FOLDER_PREFIX,
     keepers: ['node', TIMEOUT].flatMap(spellings).join(' | '),

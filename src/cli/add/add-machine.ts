@@ -1,6 +1,14 @@
 // The steps of `meshwork add`, for new machines and for updates, and how they are undone.
 import { once } from 'node:events';
-import { countOf, isNodeName, MeshError, messageOf, MIB, type NodeId, cliCommand } from '../../util/index.ts';
+import {
+  countOf,
+  isNodeName,
+  MeshError,
+  messageOf,
+  MIB,
+  type NodeId,
+  cliCommand,
+} from '../../util/index.ts';
 import { formatSshUrl, parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
 import type { ApiClient, JoinReport, NodeReport, StatusReport } from '../../client/types.ts';
 import { nullIfDown } from '../command-context.ts';
@@ -54,7 +62,10 @@ interface AddState {
 }
 
 /** Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be undone. */
-export async function install(survey: MachineSurvey, { ssh, cliPath, host, say, undo }: AddState): Promise<RemoteNode> {
+export async function install(
+  survey: MachineSurvey,
+  { ssh, cliPath, host, say, undo }: AddState,
+): Promise<RemoteNode> {
   const remote = remoteNode(ssh, host, survey);
   undo.push({ what: 'its copy of meshwork', act: () => remote.removeUnpacked() });
   await remote.unpack(cliPath);
@@ -70,8 +81,14 @@ const ownNameIn = ({ nodes, local_node: own }: StatusReport): string | undefined
   nodes.find(({ id }) => id === own)?.name;
 
 /** Links this node to the new one, through ssh if its port can't be reached. @returns the address that answered */
-export async function link(id: string, sshUrl: string, { api, host, say }: AddState): Promise<string> {
-  const addresses = await waitForStatus(api, id, ({ addresses: said }) => (said.length > 0 ? said : null));
+export async function link(
+  id: string,
+  sshUrl: string,
+  { api, host, say }: AddState,
+): Promise<string> {
+  const addresses = await waitForStatus(api, id, ({ addresses: said }) =>
+    said.length > 0 ? said : null,
+  );
   const { address } = await api
     .call('reach', { node: id as NodeId, peers: [...addresses, sshUrl] })
     .catch((error: unknown) => {
@@ -79,16 +96,32 @@ export async function link(id: string, sshUrl: string, { api, host, say }: AddSt
       throw new MeshError('node_unreachable', text, error);
     });
   await waitForStatus(api, id, ({ reachable }) => reachable || null);
-  say(address === sshUrl ? `linked through ssh, since its port cannot be reached` : `linked at ${address}`);
+  say(
+    address === sshUrl
+      ? `linked through ssh, since its port cannot be reached`
+      : `linked at ${address}`,
+  );
   return address;
 }
 
 /** Waits until a node's status has what `find` looks for. @throws MeshError `timeout` after STATUS_WAIT_MS_MAX */
-async function waitForStatus<T>(api: ApiClient, id: string, find: (node: NodeReport) => T | null): Promise<T> {
-  const findIn = ({ nodes }: StatusReport): T | null => nodes.filter((one) => one.id === id).map(find)[0] ?? null;
-  const found = await pollFor(() => api.call('status', {}).then(findIn), POLL_MS, STATUS_WAIT_MS_MAX);
+async function waitForStatus<T>(
+  api: ApiClient,
+  id: string,
+  find: (node: NodeReport) => T | null,
+): Promise<T> {
+  const findIn = ({ nodes }: StatusReport): T | null =>
+    nodes.filter((one) => one.id === id).map(find)[0] ?? null;
+  const found = await pollFor(
+    () => api.call('status', {}).then(findIn),
+    POLL_MS,
+    STATUS_WAIT_MS_MAX,
+  );
   if (found !== null) return found;
-  throw new MeshError('timeout', `nothing was heard of its node within ${STATUS_WAIT_MS_MAX / 1000} s`);
+  throw new MeshError(
+    'timeout',
+    `nothing was heard of its node within ${STATUS_WAIT_MS_MAX / 1000} s`,
+  );
 }
 
 /** Waits for a step unless `stop` is aborted. The step must change nothing, since an aborted one is not undone. */
@@ -108,7 +141,10 @@ async function allowLinkKey({ ssh, sshKey, say, undo }: AddState): Promise<void>
   const file = '~/.ssh/authorized_keys';
   // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not remove it.
   if ((await ssh.run(`grep -qF ${quote(key)} ${file}`)).code === 0) return;
-  undo.push({ what: `the key in ${file}`, act: () => ssh.mustRun('removing the key', withoutKey(key, file)) });
+  undo.push({
+    what: `the key in ${file}`,
+    act: () => ssh.mustRun('removing the key', withoutKey(key, file)),
+  });
   // If the last line has no newline, the new key would become a part of it.
   const end = `[ -z "$(tail -c 1 ${file} 2>/dev/null)" ] || echo >> ${file}`;
   const add = `printf '%s\\n' ${quote(line)} >> ${file}`;
@@ -129,7 +165,10 @@ export async function addMachine(
   const { host } = to.value;
   const { api, stop } = parts;
   if (options.name !== undefined && !isNodeName(options.name))
-    throw new MeshError('bad_argument', `--name ${options.name}: give ${NAME_RULE}; nothing was changed`);
+    throw new MeshError(
+      'bad_argument',
+      `--name ${options.name}: give ${NAME_RULE}; nothing was changed`,
+    );
   const before = await api.call('status', {});
   // Only an admin can get a token, so ask for it before anything is changed on the other machine.
   const { token } = await api.call('invite', { ttl_ms: TOKEN_MS, admin: false });
@@ -137,15 +176,18 @@ export async function addMachine(
     stop.throwIfAborted();
     parts.say(`${host}: ${text}`);
   };
-  const ssh = await SshSession.open(to.value, options.sshOption ?? [], stop).catch(async (error: unknown) => {
-    throw await undoSteps(error, { host, stop, undo: [] });
-  });
+  const ssh = await SshSession.open(to.value, options.sshOption ?? [], stop).catch(
+    async (error: unknown) => {
+      throw await undoSteps(error, { host, stop, undo: [] });
+    },
+  );
   const adding: AddState = { ...parts, ssh, to: to.value, host, options, before, say, undo: [] };
   try {
     const { remote, ...added } = await takeSteps(token, adding).catch(async (error: unknown) => {
       ssh.ignoreAbort();
       if (adding.undo.length > 0) {
-        if (stop.aborted) parts.say(`${host}: undoing what was done there; a second signal ends this at once`);
+        if (stop.aborted)
+          parts.say(`${host}: undoing what was done there; a second signal ends this at once`);
         await ssh.waitForScript();
       }
       throw await undoSteps(error, adding);
@@ -171,7 +213,8 @@ async function takeSteps(token: string, adding: AddState): Promise<Steps> {
   if (options.linkKey === true) await allowLinkKey(adding);
   await remote.noteMadeFolders();
   const address = await unlessAborted(stop, link(id, sshUrl, adding));
-  const needsAgent = address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey)));
+  const needsAgent =
+    address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey)));
   // The other machine wrote these notices, and "here" in them means that machine, so each is prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
   const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
@@ -200,7 +243,11 @@ function requireFreeName(name: string | undefined, { nodes }: StatusReport, host
 type NewNode = Readonly<Record<'id' | 'name', string>>;
 
 /** Starts the node, or restarts it with the meshwork that was just installed. */
-async function startNode(remote: RemoteNode, { hasHome }: MachineSurvey, adding: AddState): Promise<NewNode> {
+async function startNode(
+  remote: RemoteNode,
+  { hasHome }: MachineSurvey,
+  adding: AddState,
+): Promise<NewNode> {
   const { host, options, before, say, undo } = adding;
   const { name } = options;
   const running = hasHome ? await remote.status().catch(nullIfDown) : null;
@@ -241,14 +288,20 @@ async function joinMesh(
     },
   });
   const peers = port === null ? [] : ['--passing-peer', `127.0.0.1:${port}`];
-  const joined = (await remote.command(['join', '-', '--name', name, ...peers], `${token}\n`)) as JoinReport;
+  const joined = (await remote.command(
+    ['join', '-', '--name', name, ...peers],
+    `${token}\n`,
+  )) as JoinReport;
   await ssh.endForward(here);
   say('joined this mesh');
   return joined;
 }
 
 /** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
-async function undoSteps(fault: unknown, adding: Pick<AddState, 'host' | 'undo' | 'stop'>): Promise<unknown> {
+async function undoSteps(
+  fault: unknown,
+  adding: Pick<AddState, 'host' | 'undo' | 'stop'>,
+): Promise<unknown> {
   const { host, undo, stop } = adding;
   // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not that failure.
   const error: unknown = stop.aborted ? stop.reason : fault;
@@ -256,18 +309,27 @@ async function undoSteps(fault: unknown, adding: Pick<AddState, 'host' | 'undo' 
   for (const { what, act } of undo.toReversed())
     await act().catch((why: unknown) => left.push(`${what} (${messageOf(why)})`));
   if (!(error instanceof MeshError) || (undo.length === 0 && !stop.aborted)) return error;
-  const state = left.length === 0 ? `${host} is as it was` : `at ${host} this could not be undone: ${left.join(', ')}`;
+  const state =
+    left.length === 0
+      ? `${host} is as it was`
+      : `at ${host} this could not be undone: ${left.join(', ')}`;
   return new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${state}`, error);
 }
 
-const hintsAfterAdding = ({ findsLocalBin }: MachineSurvey, host: string, needsAgent: boolean): string[] => [
+const hintsAfterAdding = (
+  { findsLocalBin }: MachineSurvey,
+  host: string,
+  needsAgent: boolean,
+): string[] => [
   ...(needsAgent
     ? [
         'this link needs your ssh agent, which a daemon that starts with this machine does not have: give it a key of its own with `--link-key`, see "Links through ssh" in docs/cli.md',
       ]
     : []),
   `after a reboot its daemon has to be started; \`ssh ${host} '~/.local/bin/meshwork service install'\` has it start with the machine`,
-  ...(findsLocalBin ? [] : ['there the command is ~/.local/bin/meshwork: that folder is not in its PATH']),
+  ...(findsLocalBin
+    ? []
+    : ['there the command is ~/.local/bin/meshwork: that folder is not in its PATH']),
 ];
 
 /**
@@ -294,7 +356,8 @@ async function updateMember(survey: MachineSurvey, adding: AddState): Promise<St
   const isSame = survey.installed?.hash === own.hash;
   if (!isSame) {
     // This undo step runs last, after the earlier version is restored.
-    if (running !== null) undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
+    if (running !== null)
+      undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
     await install(survey, adding);
     await remote.command(['restart']);
     say('restarted its node, and its jobs ran on');
@@ -303,7 +366,9 @@ async function updateMember(survey: MachineSurvey, adding: AddState): Promise<St
   await remote.noteMadeFolders();
   const isLinked = isSame && row.reachable;
   const linkedAt = row.linked_through ?? row.addresses[0] ?? '';
-  const address = isLinked ? linkedAt : await unlessAborted(stop, link(row.id, formatSshUrl(to), adding));
+  const address = isLinked
+    ? linkedAt
+    : await unlessAborted(stop, link(row.id, formatSshUrl(to), adding));
   const { name } = row;
   const rename = `its name stays ${name}: \`ssh ${host} '~/.local/bin/meshwork rename ${options.name}'\` changes it`;
   const notices = options.name === undefined || options.name === name ? [] : [rename];

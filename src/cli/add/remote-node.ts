@@ -1,6 +1,14 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { type ErrorCode, fillScript, KIB, MeshError, MIB, parseJson, splitAtEquals } from '../../util/index.ts';
+import {
+  type ErrorCode,
+  fillScript,
+  KIB,
+  MeshError,
+  MIB,
+  parseJson,
+  splitAtEquals,
+} from '../../util/index.ts';
 import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
@@ -99,11 +107,15 @@ function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
   if (!['linux', 'darwin'].includes(survey.platform))
     refuse(`runs ${survey.platform}, and a node needs Linux or macOS`);
   if (survey.node === null) {
-    const has = survey.nodeVersion === '' ? 'has no Node.js' : `has Node.js ${survey.nodeVersion}, which is too old`;
+    const has =
+      survey.nodeVersion === ''
+        ? 'has no Node.js'
+        : `has Node.js ${survey.nodeVersion}, which is too old`;
     refuse(`${has}. This line installs it there: ${installLine(survey)}`);
   }
   const free = `${Math.floor(survey.freeBytes / MIB)} MiB free in ${survey.home}`;
-  if (survey.freeBytes < FREE_BYTES_MIN) refuse(`has ${free}, of ${FREE_BYTES_MIN / MIB} that are needed`);
+  if (survey.freeBytes < FREE_BYTES_MIN)
+    refuse(`has ${free}, of ${FREE_BYTES_MIN / MIB} that are needed`);
 }
 
 /** A command that installs the Node.js version of this machine in ~/.local, which needs no administrator. */
@@ -144,9 +156,17 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       copyPackage(root, folder);
       // A Mac's tar would add a file `._NAME` for extended attributes, which would make the copy another package.
       const env = { COPYFILE_DISABLE: '1' };
-      const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { env, buffer: false, reject: false });
+      const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], {
+        env,
+        buffer: false,
+        reject: false,
+      });
       try {
-        await ssh.mustRun('copying', `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`, tar.stdout);
+        await ssh.mustRun(
+          'copying',
+          `rm -rf ${next} && mkdir -p ${next} && tar -xzof - -C ${next}`,
+          tar.stdout,
+        );
       } catch (error) {
         tar.kill();
         throw error;
@@ -157,7 +177,10 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     /** Has the copied package run a small job with files, on scratch nodes of its own. */
     async proveUnpacked(): Promise<void> {
       const words = [survey.node ?? 'node', `${lib}.new/dist/cli.js`, 'upgrade', '--prove'];
-      await ssh.mustRun('running a small job with the new build', `exec ${words.map(quote).join(' ')}`);
+      await ssh.mustRun(
+        'running a small job with the new build',
+        `exec ${words.map(quote).join(' ')}`,
+      );
     },
     removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${next}`),
     /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
@@ -187,7 +210,9 @@ function launcherOf(lib: string, { node, meshworkHome: home }: MachineSurvey): s
   return [
     '# Made by `meshwork add`.',
     `node=${quote(node ?? 'node')}; [ -x "$node" ] || node=node`,
-    ...(home === '' ? [] : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(home)}; export MESHWORK_HOME`]),
+    ...(home === ''
+      ? []
+      : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(home)}; export MESHWORK_HOME`]),
     `exec "$node" ${quote(`${lib}/dist/cli.js`)} "$@"`,
     '',
   ].join('\n');

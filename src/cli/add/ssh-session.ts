@@ -34,7 +34,8 @@ export async function linksWithoutAgent(to: SshDestination, key: string): Promis
 
 /** The public half of this node's key for links through ssh, which is made if it does not exist. */
 export async function linkKey(path: string): Promise<string> {
-  if (!existsSync(path)) await execa('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'meshwork', '-f', path]);
+  if (!existsSync(path))
+    await execa('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'meshwork', '-f', path]);
   return readFileSync(`${path}.pub`, 'utf8').trim();
 }
 
@@ -51,7 +52,14 @@ export class SshSession {
   private constructor(to: SshDestination, options: readonly string[], stop: AbortSignal) {
     this.#host = to.host;
     this.folder = mkdtempSync(join(tmpdir(), 'mw-ssh-'));
-    this.#words = ['-S', this.#socket, ...options, '-o', 'ControlMaster=no', ...destinationWords(to)];
+    this.#words = [
+      '-S',
+      this.#socket,
+      ...options,
+      '-o',
+      'ControlMaster=no',
+      ...destinationWords(to),
+    ];
     this.#mark = `/tmp/${basename(this.folder)}.step`;
     this.#stop = stop;
     process.once('exit', this.close);
@@ -62,7 +70,11 @@ export class SshSession {
   }
 
   /** Logs in, for which ssh may ask questions at the terminal. `stop` aborts the login or a running script. */
-  static async open(to: SshDestination, options: readonly string[], stop: AbortSignal): Promise<SshSession> {
+  static async open(
+    to: SshDestination,
+    options: readonly string[],
+    stop: AbortSignal,
+  ): Promise<SshSession> {
     const session = new SshSession(to, options, stop);
     try {
       await session.#connect([...options, ...destinationWords(to)]);
@@ -80,15 +92,24 @@ export class SshSession {
     { input = '', msMax = 0 }: { readonly input?: string | Readable; readonly msMax?: number } = {},
   ): Promise<{ code: number; stdout: string; stderr: string; timedOut: boolean }> {
     const marked = `touch ${this.#mark}; (${script}\n); code=$?; rm -f ${this.#mark}; exit $code`;
-    const ran = await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(marked)}`], {
-      input,
-      reject: false,
-      maxBuffer: OUTPUT_CHARS_MAX,
-      timeout: msMax,
-      ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
-    });
+    const ran = await execa(
+      'ssh',
+      [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(marked)}`],
+      {
+        input,
+        reject: false,
+        maxBuffer: OUTPUT_CHARS_MAX,
+        timeout: msMax,
+        ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
+      },
+    );
     this.#stop?.throwIfAborted();
-    return { code: ran.exitCode ?? 1, stdout: ran.stdout, stderr: plain(ran.stderr), timedOut: ran.timedOut };
+    return {
+      code: ran.exitCode ?? 1,
+      stdout: ran.stdout,
+      stderr: plain(ran.stderr),
+      timedOut: ran.timedOut,
+    };
   }
 
   /** Stops obeying the abort signal `stop`, so that cleanup scripts can still run after Ctrl-C. */
@@ -100,14 +121,20 @@ export class SshSession {
   async waitForScript(): Promise<void> {
     // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#mark} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
-    await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(wait)}`], { input: '', reject: false });
+    await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(wait)}`], {
+      input: '',
+      reject: false,
+    });
   }
 
   /** @throws MeshError `io` if the script fails */
   async mustRun(what: string, script: string, input: string | Readable = ''): Promise<string> {
     const { code, stdout, stderr } = await this.run(script, { input });
     if (code === 0) return stdout;
-    throw new MeshError('io', `${what} at ${this.#host} failed: ${stderr.trim() || `exit code ${code}`}`);
+    throw new MeshError(
+      'io',
+      `${what} at ${this.#host} failed: ${stderr.trim() || `exit code ${code}`}`,
+    );
   }
 
   /** Forwards a loopback port of the other machine to `address` here. @returns that port; null if ssh refuses */
@@ -130,12 +157,21 @@ export class SshSession {
   };
 
   #control(order: 'forward' | 'cancel', address: string) {
-    return execa('ssh', ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#words], { reject: false });
+    return execa('ssh', ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#words], {
+      reject: false,
+    });
   }
 
   /** Logs in. ssh then stays in the background, where Ctrl-C does not end it, because undoing needs the connection. */
   async #connect(words: readonly string[]): Promise<void> {
-    const background = ['-f', '-M', '-N', '-S', this.#socket, ...sshOptions(`ControlPersist=${IDLE_S_MAX}`)];
+    const background = [
+      '-f',
+      '-M',
+      '-N',
+      '-S',
+      this.#socket,
+      ...sshOptions(`ControlPersist=${IDLE_S_MAX}`),
+    ];
     // ssh prompts for passwords on the terminal directly, so it needs neither stdin nor stdout.
     const master = execa('ssh', [...BASE_SSH_OPTIONS, ...background, ...words], {
       stdio: ['ignore', 'ignore', 'pipe'],
@@ -151,7 +187,11 @@ export class SshSession {
     });
     const fault = await new Promise<string | null>((settle) => {
       master.once('error', (error) =>
-        settle(systemCodeOf(error) === 'ENOENT' ? 'this machine has no ssh: install openssh-client' : error.message),
+        settle(
+          systemCodeOf(error) === 'ENOENT'
+            ? 'this machine has no ssh: install openssh-client'
+            : error.message,
+        ),
       );
       // The ssh in the background may keep stderr open.
       master.once('exit', (code) => code === 0 && settle(null));
@@ -161,7 +201,8 @@ export class SshSession {
       });
     });
     master.stderr.destroy();
-    if (fault !== null) throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
+    if (fault !== null)
+      throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
   }
 }
 
@@ -169,7 +210,8 @@ const plain = (errorOutput: string): string => errorOutput.replaceAll('\r', '').
 
 const REMEDIES: Readonly<Record<SshFault, (host: string) => string>> = {
   host_unknown: (host) => `. Connect once by \`ssh ${host}\`, and compare the key that it shows`,
-  refused_login: (host) => `. \`ssh ${host}\` has to let you in first, such as after \`ssh-copy-id ${host}\``,
+  refused_login: (host) =>
+    `. \`ssh ${host}\` has to let you in first, such as after \`ssh-copy-id ${host}\``,
   unreachable: () => '. See whether the name is right, and whether sshd runs there',
   other: () => '',
 };

@@ -12,7 +12,11 @@ const SILENT_CODES: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost']
 export type Steer = (steering: Steering) => Promise<Steered>;
 
 /** Sends a `steer` request, and prints `failure` if that fails while the job runs. @returns null if it failed */
-export async function steerOrWarn(steer: Steer, steering: Steering, failure: string): Promise<Steered | null> {
+export async function steerOrWarn(
+  steer: Steer,
+  steering: Steering,
+  failure: string,
+): Promise<Steered | null> {
   try {
     return await steer(steering);
   } catch (error) {
@@ -48,7 +52,11 @@ export class Suspension {
   async onKey(): Promise<void> {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
-    const steered = await steerOrWarn(this.#steer, { act: 'suspend' }, 'Ctrl-Z does not stop the command');
+    const steered = await steerOrWarn(
+      this.#steer,
+      { act: 'suspend' },
+      'Ctrl-Z does not stop the command',
+    );
     // Stop the whole process group (0), as a terminal would, so that a calling script stops, too.
     this.#finish(steered?.stopped === true ? 0 : null, steered?.stopped === true);
   }
@@ -62,7 +70,10 @@ export class Suspension {
     let target: number | null = process.pid;
     const onContinue = (): void => void (target = null);
     process.once('SIGCONT', onContinue);
-    await waitUpTo(steerOrWarn(this.#steer, { act: 'stop' }, 'the command is not stopped'), STOP_MS_MAX);
+    await waitUpTo(
+      steerOrWarn(this.#steer, { act: 'stop' }, 'the command is not stopped'),
+      STOP_MS_MAX,
+    );
     process.off('SIGCONT', onContinue);
     this.#finish(target, true);
   }
@@ -78,7 +89,8 @@ export class Suspension {
       process.on('SIGTSTP', this.#onSignal);
     }
     this.#state = 'running';
-    if (mayBeStopped) void steerOrWarn(this.#steer, { act: 'continue' }, 'the command was not told to go on');
+    if (mayBeStopped)
+      void steerOrWarn(this.#steer, { act: 'continue' }, 'the command was not told to go on');
     if (target !== null) this.#lender?.onContinue();
   }
 }
@@ -105,7 +117,9 @@ export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boole
     if (isForProgram) pass(Uint8Array.of(CTRL_P));
   };
   return (keys) => {
-    const end = keys.findIndex((key, at) => key === CTRL_Q && (at === 0 ? sawCtrlP : keys[at - 1] === CTRL_P));
+    const end = keys.findIndex(
+      (key, at) => key === CTRL_Q && (at === 0 ? sawCtrlP : keys[at - 1] === CTRL_P),
+    );
     release(end !== 0);
     if (end > 1) pass(keys.subarray(0, end - 1));
     if (end >= 0) return leave();
@@ -159,7 +173,8 @@ export class ReadDetector {
     const nowMs = performance.now();
     const mayBePrompt = !text.endsWith('\n') || nowMs - this.#outputAtMs > QUIET_MS;
     this.#outputAtMs = nowMs;
-    if (mayBePrompt && this.#prompts.take(nowMs)) await waitUpTo(this.#checkReading(), PROMPT_MS_MAX);
+    if (mayBePrompt && this.#prompts.take(nowMs))
+      await waitUpTo(this.#checkReading(), PROMPT_MS_MAX);
   }
 
   async #poll(): Promise<void> {

@@ -27,7 +27,8 @@ interface Candidate {
 }
 
 const oneOf = (words: readonly Candidate[]): Completion => ({ kind: 'words', words });
-const wordsOf = (...words: readonly string[]): readonly Candidate[] => words.map((word) => ({ word, about: '' }));
+const wordsOf = (...words: readonly string[]): readonly Candidate[] =>
+  words.map((word) => ({ word, about: '' }));
 
 const nodes = async (api: ApiClient): Promise<readonly Candidate[]> =>
   (await api.call('status', {})).nodes.map(({ name, state }) => ({ word: name, about: state }));
@@ -58,26 +59,40 @@ const SOURCES: Readonly<Record<string, Source>> = {
 };
 
 /** Finds what can complete a command line. `words` are those after `meshwork`; the last one is empty or incomplete. */
-async function completionOf(program: Command, words: readonly string[], connect: Connect): Promise<Completion> {
+async function completionOf(
+  program: Command,
+  words: readonly string[],
+  connect: Connect,
+): Promise<Completion> {
   const before = words.slice(0, -1);
   const last = words.at(-1) ?? '';
   const split = splitAtCommand(program, before);
   const option = optionOf(program, split.command, before.at(-1) ?? '');
   if (option !== undefined) return valuesOf(option.flags, connect);
-  if (takesCommand(split.command) && (split.words.length > 0 || before.at(-1) === '--' || !last.startsWith('-'))) {
+  if (
+    takesCommand(split.command) &&
+    (split.words.length > 0 || before.at(-1) === '--' || !last.startsWith('-'))
+  ) {
     return { kind: 'command', at: before.length - split.words.length };
   }
   const command = innermost(split.command ?? program, split.own);
   if (last.startsWith('-')) {
     const options = [...command.options, ...program.options].filter((one) => !one.hidden);
-    return oneOf(options.map(({ long, short, description }) => ({ word: long ?? short ?? '', about: description })));
+    return oneOf(
+      options.map(({ long, short, description }) => ({
+        word: long ?? short ?? '',
+        about: description,
+      })),
+    );
   }
   const named = command.createHelp().visibleCommands(command);
   const spellings = (one: Command): Candidate[] =>
     [one.name(), ...one.aliases()].map((word) => ({ word, about: one.description() }));
   if (named.length > 0) return oneOf(named.flatMap(spellings));
   const [first, second] = command.registeredArguments;
-  const hasFirst = split.own.slice(split.own.indexOf(command.name()) + 1).some((word) => !word.startsWith('-'));
+  const hasFirst = split.own
+    .slice(split.own.indexOf(command.name()) + 1)
+    .some((word) => !word.startsWith('-'));
   const argument = hasFirst ? (second ?? first) : first;
   return argument === undefined ? oneOf([]) : valuesOf(`<${argument.name()}>`, connect);
 }
@@ -105,19 +120,26 @@ function completionText(completion: Completion, last: string): string {
   if (completion.kind !== 'words') return `:${completion.kind}\n`;
   return completion.words
     .filter(({ word }) => word.startsWith(last))
-    .map(({ word, about }) => `${word}\t${about.replaceAll(/[^ -~]+/g, ' ').slice(0, ABOUT_CHARS_MAX)}\n`)
+    .map(
+      ({ word, about }) =>
+        `${word}\t${about.replaceAll(/[^ -~]+/g, ' ').slice(0, ABOUT_CHARS_MAX)}\n`,
+    )
     .join('');
 }
 
 export function addCompletionCommands(program: CliCommand): void {
   const connect: Connect = () => program.invocation.context().connect();
   program
-    .subcommand('completion', 'print a script that completes commands, options, names of nodes and ids of jobs')
+    .subcommand(
+      'completion',
+      'print a script that completes commands, options, names of nodes and ids of jobs',
+    )
     .argument('<shell>', SHELLS.join(', '))
     .example(`echo 'eval "$(meshwork completion bash)"' >> ~/.bashrc`)
     .action((shell: string) => {
       const script = COMPLETION_SCRIPTS.get(shell);
-      if (script === undefined) throw new MeshError('bad_argument', `${shell}: give one of ${SHELLS.join(', ')}`);
+      if (script === undefined)
+        throw new MeshError('bad_argument', `${shell}: give one of ${SHELLS.join(', ')}`);
       printText(script);
     });
   program
@@ -148,7 +170,9 @@ export function manualPage(program: Command, version: string): string {
     '.SH COMMANDS',
     ...commands.flatMap((command) => sectionOf(command)),
     '.SH SEE ALSO',
-    escapeRoff('meshwork COMMAND --help; the folder docs of the package, with exit codes, settings and files.'),
+    escapeRoff(
+      'meshwork COMMAND --help; the folder docs of the package, with exit codes, settings and files.',
+    ),
   ].join('\n');
 }
 
@@ -167,7 +191,9 @@ function sectionOf(command: Command): readonly string[] {
 function parametersOf(command: Command): readonly string[] {
   const help = command.createHelp();
   // `--help` is listed only once, among the options of meshwork itself.
-  const options = help.visibleOptions(command).filter(({ long }) => long !== '--help' || command.parent === null);
+  const options = help
+    .visibleOptions(command)
+    .filter(({ long }) => long !== '--help' || command.parent === null);
   return [...help.visibleArguments(command), ...options].flatMap((one) => [
     '.TP',
     `.B ${escapeRoff('flags' in one ? one.flags : one.name())}`,
@@ -185,4 +211,8 @@ const examplesFor = (command: Command): readonly string[] =>
 
 /** Escapes characters that roff would interpret, such as a dot at the start, or a hyphen that may become a dash. */
 const escapeRoff = (plain: string): string =>
-  plain.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll('"', '\\(dq').replace(/^[.']/, '\\&$&');
+  plain
+    .replaceAll('\\', '\\e')
+    .replaceAll('-', '\\-')
+    .replaceAll('"', '\\(dq')
+    .replace(/^[.']/, '\\&$&');

@@ -2,7 +2,20 @@ import { type Command, type CommanderError, Help, type HelpConfiguration } from 
 
 /** The headings of `meshwork --help`, with their commands in the order in which people need them. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  'Daily use:': ['run', 'shell', 'map', 'explain', 'status', 'jobs', 'logs', 'attach', 'wait', 'cancel', 'ports', 'ui'],
+  'Daily use:': [
+    'run',
+    'shell',
+    'map',
+    'explain',
+    'status',
+    'jobs',
+    'logs',
+    'attach',
+    'wait',
+    'cancel',
+    'ports',
+    'ui',
+  ],
   'Machines:':
     'up down restart service add upgrade invite join rename promote leave uninstall revoke drain undrain doctor audit link'.split(
       ' ',
@@ -26,11 +39,13 @@ export const HELP: HelpConfiguration = {
 export function groupCommands(program: Command): void {
   program.commandsGroup(REST).helpCommand(true);
   const order = Object.values(GROUPS).flat();
-  const placeOf = (command: Command): number => (order.indexOf(command.name()) + order.length + 1) % (order.length + 1);
+  const placeOf = (command: Command): number =>
+    (order.indexOf(command.name()) + order.length + 1) % (order.length + 1);
   // Commander shows groups in the order of this list, and has no call that changes it.
   (program.commands as Command[]).sort((a, b) => placeOf(a) - placeOf(b));
   for (const command of program.commands) {
-    const [heading = REST] = Object.entries(GROUPS).find(([, names]) => names.includes(command.name())) ?? [];
+    const [heading = REST] =
+      Object.entries(GROUPS).find(([, names]) => names.includes(command.name())) ?? [];
     command.helpGroup(heading);
   }
 }
@@ -68,7 +83,10 @@ export const DAILY_HELP = `Usage: meshwork COMMAND
 const isHarmless = (word: string): boolean => !NEVER_SUGGESTED.has(word);
 
 /** Says what is wrong with a command line, and what may have been meant. */
-export function usageErrorText({ code, message }: CommanderError, command: Command | undefined): string {
+export function usageErrorText(
+  { code, message }: CommanderError,
+  command: Command | undefined,
+): string {
   const parts = command?.commands.map((part) => part.name()) ?? [];
   if (code === 'commander.excessArguments' && parts.length > 0) {
     return parts.every(isHarmless)
@@ -77,8 +95,12 @@ export function usageErrorText({ code, message }: CommanderError, command: Comma
   }
   if (code === 'commander.excessArguments' && command?.name() === 'rename')
     return '`rename` takes only the new name: run it on the machine that is to get it';
-  const [, fault = message, similar] = /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
+  const [, fault = message, similar] =
+    /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
   const known = EQUIVALENTS.get(/unknown command '(.*)'/.exec(fault)?.[1] ?? '');
-  const meant = known === undefined ? (similar?.split(', ').filter(isHarmless) ?? []) : [`\`meshwork ${known}\``];
+  const meant =
+    known === undefined
+      ? (similar?.split(', ').filter(isHarmless) ?? [])
+      : [`\`meshwork ${known}\``];
   return `${fault.replaceAll(/^error: |\.$/g, '')}${meant.length === 0 ? '' : ` (Did you mean ${meant.join(' or ')}?)`}`;
 }

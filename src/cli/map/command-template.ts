@@ -25,7 +25,8 @@ const VALUES: Readonly<Record<string, (item: Item) => string>> = {
 /** Matches `{}` anywhere, and the other placeholders only outside of `${…}`, where they would be shell syntax. */
 const PLACEHOLDER = /(\{\}|(?=\{)(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
 /** GNU parallel's placeholders that `map` does not support: `{1}`, `{2/.}`, `{= perl =}` and those of `--plus`. */
-const UNSUPPORTED = /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
+const UNSUPPORTED =
+  /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
 
 /** The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte for byte. */
 export class CommandTemplate {
@@ -42,12 +43,20 @@ export class CommandTemplate {
     const line = command.length === 1 ? command[0] : undefined;
     const isAdded = !command.some((word) => PLACEHOLDER.test(word));
     // Without a placeholder, append `{}`. Trailing newlines are cut first, or the argument would run as a command.
-    const words = !isAdded ? command : line === undefined ? [...command, '{}'] : [`${line.replace(/\n\s*$/, '')} {}`];
+    const words = !isAdded
+      ? command
+      : line === undefined
+        ? [...command, '{}']
+        : [`${line.replace(/\n\s*$/, '')} {}`];
     this.#words = words.map((word) => word.split(PLACEHOLDER));
     this.#line = line === undefined ? null : new LineTemplate(this.#words[0] ?? [], isAdded);
     this.hasSlot = this.#words.some((parts) => parts.includes('{%}'));
-    const found = command.flatMap((word) => [...word.matchAll(UNSUPPORTED)].map((match) => match[2] ?? ''));
-    this.unsupported = [...new Set(found)].filter((word) => !(word in VALUES) && (line ?? command).includes(word));
+    const found = command.flatMap((word) =>
+      [...word.matchAll(UNSUPPORTED)].map((match) => match[2] ?? ''),
+    );
+    this.unsupported = [...new Set(found)].filter(
+      (word) => !(word in VALUES) && (line ?? command).includes(word),
+    );
   }
 
   /** Says why the item's values can't be quoted safely where their placeholders stand; null if they can. */
@@ -58,11 +67,15 @@ export class CommandTemplate {
   /** The command with the item's values filled in. It must not be run if `faultOf` reports a fault for the item. */
   wordsFor(item: Item): string[] {
     if (this.#line !== null) return [this.#line.filledWith(this.#valuesInLine(item))];
-    return this.#words.map((parts) => parts.map((part, at) => (at % 2 === 0 ? part : valueOf(part, item))).join(''));
+    return this.#words.map((parts) =>
+      parts.map((part, at) => (at % 2 === 0 ? part : valueOf(part, item))).join(''),
+    );
   }
 
   #valuesInLine(item: Item): string[] {
-    return (this.#words[0] ?? []).filter((_, at) => at % 2 === 1).map((name) => valueOf(name, item));
+    return (this.#words[0] ?? [])
+      .filter((_, at) => at % 2 === 1)
+      .map((name) => valueOf(name, item));
   }
 }
 

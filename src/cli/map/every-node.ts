@@ -1,13 +1,28 @@
 // `meshwork run --on all`: runs a command on every node, and prints the output of one node after the other.
 import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
-import type { ApiClient, JobSpec, NodeReport, RunReport, StatusReport, StopSignal } from '../../client/types.ts';
+import type {
+  ApiClient,
+  JobSpec,
+  NodeReport,
+  RunReport,
+  StatusReport,
+  StopSignal,
+} from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
 import type { BatchJob, JobSource } from '../../client/batch/batch-job.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash } from '../job-options.ts';
 import type { OutStream } from '../screen.ts';
-import { JsonOutput, printDimError, printError, printJson, printLine, withOutput, writeTo } from '../output.ts';
+import {
+  JsonOutput,
+  printDimError,
+  printError,
+  printJson,
+  printLine,
+  withOutput,
+  writeTo,
+} from '../output.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from '../run/exit-code.ts';
@@ -17,10 +32,15 @@ import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 const ALL = 'all';
 
 /** The status of the mesh if `--on all` means every node; else null, as when a node is really named `all`. */
-export async function meshIfAll(connect: Connect, { on, isShell }: JobOptions): Promise<StatusReport | null> {
+export async function meshIfAll(
+  connect: Connect,
+  { on, isShell }: JobOptions,
+): Promise<StatusReport | null> {
   if (on?.toLowerCase() !== ALL || isShell === true) return null;
   const status = await askDaemon(connect, 'status', {});
-  return status.nodes.some(({ name, state }) => name.toLowerCase() === ALL && state !== 'left') ? null : status;
+  return status.nodes.some(({ name, state }) => name.toLowerCase() === ALL && state !== 'left')
+    ? null
+    : status;
 }
 
 /** `run --on all`: runs the command in parallel on each node that accepts jobs. @returns the highest exit code */
@@ -32,7 +52,8 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   if (open.length > 0) throw openFilesRefusal(open, 'the jobs of `--on all`');
   const spec = jobSpecOf(words, options, false);
   const { nodes, notices } = eligibleNodes(status);
-  if (nodes.length === 0) throw new MeshError('no_capable_node', `${notices.join('; ')}; nothing was run`);
+  if (nodes.length === 0)
+    throw new MeshError('no_capable_node', `${notices.join('; ')}; nothing was run`);
   const round = await withApi(connect, async (api) => {
     const missingCwd = options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
     const names = missingCwd.map(({ name }) => name).join(', ');
@@ -59,7 +80,11 @@ const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
   target: { kind: 'node', node: id },
 });
 
-async function nodesMissingCwd(api: ApiClient, spec: JobSpec, nodes: readonly NodeReport[]): Promise<NodeReport[]> {
+async function nodesMissingCwd(
+  api: ApiClient,
+  spec: JobSpec,
+  nodes: readonly NodeReport[],
+): Promise<NodeReport[]> {
   const asked = nodes.map(async (node) => {
     if (!node.reachable) return [];
     const { rejected } = await api.call('explain', { spec: specOn(node, spec) });
@@ -67,38 +92,57 @@ async function nodesMissingCwd(api: ApiClient, spec: JobSpec, nodes: readonly No
     return reasons.some(({ code }) => code === 'cwd_missing') ? [node] : [];
   });
   // A job reports any other fault itself, under the name of its node.
-  return (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+  return (await Promise.allSettled(asked)).flatMap((one) =>
+    one.status === 'fulfilled' ? one.value : [],
+  );
 }
 
 /** The nodes to run on: this one, then the others by name. Unreachable ones are included, so they count as failed. */
-function eligibleNodes({ nodes, local_node: self }: StatusReport): { nodes: NodeReport[]; notices: string[] } {
+function eligibleNodes({ nodes, local_node: self }: StatusReport): {
+  nodes: NodeReport[];
+  notices: string[];
+} {
   const whyNot = ({ id, roles, slots, draining }: NodeReport): string | null => {
     if (slots === 0 || (id !== self && !roles.includes('run'))) return 'takes no jobs';
     return id !== self && draining === true ? 'is drained' : null;
   };
   const members = nodes
     .filter(({ id, state, roles }) => id === self || (state !== 'left' && roles.length > 0))
-    .toSorted((a, b) => Number(b.id === self) - Number(a.id === self) || a.name.localeCompare(b.name));
+    .toSorted(
+      (a, b) => Number(b.id === self) - Number(a.id === self) || a.name.localeCompare(b.name),
+    );
   return {
     nodes: members.filter((node) => whyNot(node) === null),
-    notices: members.flatMap((node) => (whyNot(node) === null ? [] : `${node.name} is left out: it ${whyNot(node)}`)),
+    notices: members.flatMap((node) =>
+      whyNot(node) === null ? [] : `${node.name} is left out: it ${whyNot(node)}`,
+    ),
   };
 }
 
-type NodesPlan = Pick<JobSource<NodeReport, SpooledJob>, 'cwd' | 'specOf'> & { readonly items: readonly NodeReport[] };
+type NodesPlan = Pick<JobSource<NodeReport, SpooledJob>, 'cwd' | 'specOf'> & {
+  readonly items: readonly NodeReport[];
+};
 type NodeRun = { readonly node: string; readonly node_id: string } & RunReport;
 
 function reportRuns(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
-  const seen = runs.reduce((sum, run) => addChanges(sum, run.changes, run.executed_on), EMPTY_TOTALS);
+  const seen = runs.reduce(
+    (sum, run) => addChanges(sum, run.changes, run.executed_on),
+    EMPTY_TOTALS,
+  );
   printChanges(seen, cwd, sync?.root ?? null);
-  const failed = runs.filter((run) => exitCodeOf(run) !== 0).map((run) => `${run.node} (${endOf(run)})`);
-  if (failed.length > 0) printError(`failed on ${failed.length} of ${runs.length}: ${failed.join(', ')}`);
+  const failed = runs
+    .filter((run) => exitCodeOf(run) !== 0)
+    .map((run) => `${run.node} (${endOf(run)})`);
+  if (failed.length > 0)
+    printError(`failed on ${failed.length} of ${runs.length}: ${failed.join(', ')}`);
 }
 
 function endOf(run: RunReport): string {
   if (run.error?.code === 'node_unreachable') return 'unreachable';
   if (run.reason === 'timeout') return 'timed out';
-  return run.reason === 'exited' ? `exit ${exitCodeOf(run)}` : (run.signal ?? run.reason ?? 'unknown');
+  return run.reason === 'exited'
+    ? `exit ${exitCodeOf(run)}`
+    : (run.signal ?? run.reason ?? 'unknown');
 }
 
 /** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
@@ -122,16 +166,23 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
       if (endedBy === 'SIGPIPE') return;
       const { name, id } = job.item;
       if (!json) for (const notice of run.notices) printError(`${name}: ${notice}`);
-      if (!json && run.error !== undefined) printError(`${name}: ${run.error.message} [${run.error.code}]`);
+      if (!json && run.error !== undefined)
+        printError(`${name}: ${run.error.message} [${run.error.code}]`);
       runs.push({ node: name, node_id: id, ...run });
     },
   });
   onSignal(end);
   await batch.run().finally(() => spool.close());
-  return { exitCode: endedBy === null ? Math.max(...runs.map(exitCodeOf)) : signalExitCode(endedBy), runs };
+  return {
+    exitCode: endedBy === null ? Math.max(...runs.map(exitCodeOf)) : signalExitCode(endedBy),
+    runs,
+  };
 }
 
-async function withJsonOutput({ output, ended }: BatchJob<NodeReport, SpooledJob>): Promise<RunReport> {
+async function withJsonOutput({
+  output,
+  ended,
+}: BatchJob<NodeReport, SpooledJob>): Promise<RunReport> {
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
   await output.stdout.drain((bytes) => stdout.push(bytes));
   await output.stderr.drain((bytes) => stderr.push(bytes));

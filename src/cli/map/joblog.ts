@@ -34,24 +34,42 @@ export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntr
   const { exitCode, signal } = joblogEnd(run);
   const words = command.replaceAll('\n', '\0');
   // The host of a job that did not run is `:`.
-  return [seq, run.executed_on ?? ':', start, runtime, 0, run.stdout_bytes, exitCode, signal, words].join('\t');
+  return [
+    seq,
+    run.executed_on ?? ':',
+    start,
+    runtime,
+    0,
+    run.stdout_bytes,
+    exitCode,
+    signal,
+    words,
+  ].join('\t');
 }
 
 /** The columns Exitval and Signal. After a signal, Exitval is 0. A cancelled job counts as ended by SIGTERM. */
-export function joblogEnd(result: RunReport): { readonly exitCode: number; readonly signal: number } {
+export function joblogEnd(result: RunReport): {
+  readonly exitCode: number;
+  readonly signal: number;
+} {
   if (result.reason === 'cancelled') return { exitCode: 0, signal: constants.signals.SIGTERM };
   const numbers: Readonly<Record<string, number>> = constants.signals;
-  const signal = result.reason === 'signaled' && result.signal !== null ? (numbers[result.signal] ?? 0) : 0;
+  const signal =
+    result.reason === 'signaled' && result.signal !== null ? (numbers[result.signal] ?? 0) : 0;
   return signal > 0 ? { exitCode: 0, signal } : { exitCode: exitCodeOf(result), signal: 0 };
 }
 
 /** Reads the results in a joblog of meshwork or GNU parallel, by job number. `cut` is an incomplete last line or ''. */
-export function parseJoblog(text: string, path: string): { jobs: Map<number, JoblogOutcome>; cut: string } {
+export function parseJoblog(
+  text: string,
+  path: string,
+): { jobs: Map<number, JoblogOutcome>; cut: string } {
   const jobs = new Map<number, JoblogOutcome>();
   const [first = '', ...lines] = text.replace(/^\uFEFF/, '').split('\n');
   const lineEnd = first.endsWith('\r') ? '\r' : '';
   if (first !== HEADER + lineEnd && text !== '') {
-    const remedy = 'nothing was run and the file is as it was: give another file, or remove this one';
+    const remedy =
+      'nothing was run and the file is as it was: give another file, or remove this one';
     throw new MeshError('bad_argument', `--joblog ${path} exists and is no joblog; ${remedy}`);
   }
   const last = lines.at(-1) ?? '';
@@ -64,10 +82,16 @@ export function parseJoblog(text: string, path: string): { jobs: Map<number, Job
     const [seq, exitCode, signal] = [fields[0], fields[6], fields[7]].map(Number);
     if (seq === undefined || !Number.isInteger(seq) || seq < 1 || fields.length < COLUMNS) {
       const remedy = 'nothing was run: correct or remove that line';
-      throw new MeshError('bad_argument', `--joblog ${path}, line ${index + 2}: not the line of a joblog; ${remedy}`);
+      throw new MeshError(
+        'bad_argument',
+        `--joblog ${path}, line ${index + 2}: not the line of a joblog; ${remedy}`,
+      );
     }
     const words = fields.slice(COLUMNS - 1).join('\t');
-    jobs.set(seq, { succeeded: exitCode === 0 && signal === 0, command: words.replaceAll('\0', '\n') });
+    jobs.set(seq, {
+      succeeded: exitCode === 0 && signal === 0,
+      command: words.replaceAll('\0', '\n'),
+    });
   }
   return { jobs, cut };
 }
@@ -88,7 +112,10 @@ export class Joblog {
       const { size } = fstatSync(fd);
       if (size > JOBLOG_BYTES_MAX) {
         const most = formatSize(JOBLOG_BYTES_MAX);
-        throw new MeshError('limit', `--joblog ${path} is larger than ${most}; nothing was run: give another file`);
+        throw new MeshError(
+          'limit',
+          `--joblog ${path} is larger than ${most}; nothing was run: give another file`,
+        );
       }
       const text = size === 0 ? '' : readFileSync(path, 'utf8');
       const { jobs, cut } = parseJoblog(text, path);

@@ -2,11 +2,24 @@
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
-import { jobCommandOf, jobSpecOf, wholeNumber, type JobOptions, badArgument } from '../job-options.ts';
+import {
+  jobCommandOf,
+  jobSpecOf,
+  wholeNumber,
+  type JobOptions,
+  badArgument,
+} from '../job-options.ts';
 import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
 import { ARGUMENT_BYTES_MAX, argumentsIn } from './map-arguments.ts';
-import { JsonOutput, printDimError, printError, printJson, withOutput, writeTo } from '../output.ts';
+import {
+  JsonOutput,
+  printDimError,
+  printError,
+  printJson,
+  withOutput,
+  writeTo,
+} from '../output.ts';
 import { ProgressBar, progressLine } from '../progress-bar.ts';
 import { beginRow, type OutStream } from '../screen.ts';
 import type { CliContext } from '../command-context.ts';
@@ -33,10 +46,16 @@ export interface MapOptions extends JobOptions {
 const PARALLEL_DEFAULT = 64;
 
 /** Runs `map`. The words are the command, `:::` and its arguments; without `:::`, each line of stdin is an argument */
-export async function mapCommand({ connect, words, json }: CliContext, options: MapOptions): Promise<number> {
+export async function mapCommand(
+  { connect, words, json }: CliContext,
+  options: MapOptions,
+): Promise<number> {
   const separator = words.indexOf(':::');
   const command = separator < 0 ? words : words.slice(0, separator);
-  const width = options.jobs === undefined ? PARALLEL_DEFAULT : wholeNumber('-j', options.jobs, 1, PARALLEL_MAX);
+  const width =
+    options.jobs === undefined
+      ? PARALLEL_DEFAULT
+      : wholeNumber('-j', options.jobs, 1, PARALLEL_MAX);
   const halt = parseHalt(options.halt ?? 'never');
   if (!halt.ok) throw badArgument(`--halt ${halt.error}`);
   if (options.resumeFailed === true && options.joblog === undefined)
@@ -56,7 +75,10 @@ export async function mapCommand({ connect, words, json }: CliContext, options: 
   let joblog: Joblog | null = null;
   let seen = EMPTY_TOTALS;
   try {
-    joblog = options.joblog === undefined ? null : new Joblog(options.joblog, options.resumeFailed === true);
+    joblog =
+      options.joblog === undefined
+        ? null
+        : new Joblog(options.joblog, options.resumeFailed === true);
     const plan: MapPlan = {
       command: checked,
       specOf: (filled) => ({ ...template, command: jobCommandOf(filled, options) }),
@@ -74,7 +96,8 @@ export async function mapCommand({ connect, words, json }: CliContext, options: 
     const batch = new MapBatch(api, plan, new Spool());
     onSignal((signal) => batch.end(signal));
     // The reader of the output has gone, as in `map … | head`.
-    for (const stream of [process.stdout, process.stderr]) stream.on('error', () => batch.end('SIGPIPE'));
+    for (const stream of [process.stdout, process.stderr])
+      stream.on('error', () => batch.end('SIGPIPE'));
     const exitCode = await batch.run();
     if (!json) printChanges(seen, cwd, sync?.root ?? null);
     return exitCode;
@@ -151,7 +174,8 @@ export class MapBatch {
     this.#batch = new Batch<Argument, SpooledJob>(api, {
       items: this.#arguments(),
       // With this, the batch looks up how long each command took before, for the order and for the time left.
-      commandOf: width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
+      commandOf:
+        width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
       specOf: (item) => this.#specOf(item),
       outputOf: () => new SpooledJob(spool, (notice) => this.#announce(notice), this.#reach),
       cwd,
@@ -182,12 +206,17 @@ export class MapBatch {
       clearInterval(timer);
       this.#showProgress(true);
       this.#spool.close();
-      for (const [notice, count] of this.#repeated) if (count > 0) printError(`${count} more: ${notice}`);
+      for (const [notice, count] of this.#repeated)
+        if (count > 0) printError(`${count} more: ${notice}`);
       const unstarted = this.#batch.unstarted + this.#neverRan;
-      if (this.#signal === null && unstarted > 0) printError(`${unstarted} of the arguments read were not started`);
-      if (this.#signal === null && this.#isEmpty) printError('there were no arguments: nothing was run');
+      if (this.#signal === null && unstarted > 0)
+        printError(`${unstarted} of the arguments read were not started`);
+      if (this.#signal === null && this.#isEmpty)
+        printError('there were no arguments: nothing was run');
     }
-    return this.#signal === null ? mapExitCode(this.#batch.progress.failed) : signalExitCode(this.#signal);
+    return this.#signal === null
+      ? mapExitCode(this.#batch.progress.failed)
+      : signalExitCode(this.#signal);
   }
 
   /** Ends all running jobs and starts no more. Their output so far is still printed, if it has a reader. */
@@ -210,7 +239,10 @@ export class MapBatch {
         const what = `job ${seq} was \`${earlier.command}\`, and would now be \`${lineIn(1)}\``;
         const state = this.#hasStarted ? 'no more jobs are started' : 'nothing was run';
         const remedy = 'Give the same command and arguments, or another --joblog';
-        throw new MeshError('bad_argument', `the joblog is of another batch: ${what}; ${state}. ${remedy}`);
+        throw new MeshError(
+          'bad_argument',
+          `the joblog is of another batch: ${what}; ${state}. ${remedy}`,
+        );
       }
       if (earlier?.succeeded !== true) yield { seq, arg, slot: 1 };
     }
@@ -222,9 +254,15 @@ export class MapBatch {
     while (this.#plan.command.hasSlot && this.#takenSlots.has(item.slot)) item.slot += 1;
     this.#takenSlots.add(item.slot);
     if (arg.length > ARGUMENT_BYTES_MAX)
-      throw new MeshError('limit', `the argument is longer than ${ARGUMENT_BYTES_MAX} bytes; it was not run`);
+      throw new MeshError(
+        'limit',
+        `the argument is longer than ${ARGUMENT_BYTES_MAX} bytes; it was not run`,
+      );
     if (arg.includes('\0'))
-      throw new MeshError('bad_argument', 'the arguments end with null bytes: give `-0`; nothing was run');
+      throw new MeshError(
+        'bad_argument',
+        'the arguments end with null bytes: give `-0`; nothing was run',
+      );
     const fault = this.#plan.command.faultOf(item);
     if (fault !== null) throw new MeshError('bad_argument', `${fault}; it was not run`);
     // Only ports that lead `back` here are tunnelled, since a job that runs here may need to listen on the others.
@@ -232,7 +270,10 @@ export class MapBatch {
   }
 
   /** Adds a job that has ended to the joblog, unless it was cancelled before it ran. */
-  #onEnd({ item, output, startedMs, hasBegun }: BatchJob<Argument, SpooledJob>, run: RunReport): void {
+  #onEnd(
+    { item, output, startedMs, hasBegun }: BatchJob<Argument, SpooledJob>,
+    run: RunReport,
+  ): void {
     this.#takenSlots.delete(item.slot);
     output.stdout.seal();
     output.stderr.seal();
@@ -240,7 +281,13 @@ export class MapBatch {
     if (run.reason === 'cancelled' && !hasBegun) return void (this.#neverRan += 1);
     const tookMs = run.job_id === null ? performance.now() - startedMs : run.duration_ms;
     const command = commandText(this.#plan.command.wordsFor(item));
-    this.#plan.joblog?.append({ seq: item.seq, command, startMs: Date.now() - tookMs, runtimeMs: tookMs, run });
+    this.#plan.joblog?.append({
+      seq: item.seq,
+      command,
+      startMs: Date.now() - tookMs,
+      runtimeMs: tookMs,
+      run,
+    });
   }
 
   /** Prints a job's output when it has ended, or live from now on if the spool has no space for later jobs. */
@@ -316,7 +363,8 @@ export class MapBatch {
     const { bar } = this.#plan;
     if (bar === null) return;
     const { progress } = this.#batch;
-    const share = progress.complete && progress.arguments > 0 ? progress.finished / progress.arguments : null;
+    const share =
+      progress.complete && progress.arguments > 0 ? progress.finished / progress.arguments : null;
     bar.show(() => progressLine(progress, isLast), share, isLast);
   }
 }

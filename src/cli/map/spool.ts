@@ -53,12 +53,16 @@ export class Spool {
   /** Stores a piece of output of at most BLOCK_BYTES. @returns null if there is no space */
   keep(bytes: Uint8Array): Piece | null {
     const { memoryBytesMax, fileBytesMax } = this.#limits;
-    const piece = this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
+    const piece =
+      this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
     if (piece !== null) return piece;
     this.full = true;
     this.#onFull();
     if (!this.mustOverflow()) return null;
-    return this.#inFile(bytes, this.#blocksMax) ?? this.#inMemory(bytes, OVERFLOW_FACTOR * memoryBytesMax);
+    return (
+      this.#inFile(bytes, this.#blocksMax) ??
+      this.#inMemory(bytes, OVERFLOW_FACTOR * memoryBytesMax)
+    );
   }
 
   #inMemory(bytes: Uint8Array, bytesMax: number): Piece | null {
@@ -75,7 +79,9 @@ export class Spool {
   }
 
   #inFile(bytes: Uint8Array, blocksMax: number): Piece | null {
-    const block = this.#freeBlocks.pop() ?? (this.#blocks < Math.min(blocksMax, this.#blocksMax) ? this.#blocks : null);
+    const block =
+      this.#freeBlocks.pop() ??
+      (this.#blocks < Math.min(blocksMax, this.#blocksMax) ? this.#blocks : null);
     if (block === null) return null;
     try {
       const { fd } = (this.#file ??= openFile());
@@ -93,14 +99,17 @@ export class Spool {
   read(piece: Piece): Uint8Array {
     if (piece.kind === 'memory') return piece.bytes;
     const bytes = Buffer.alloc(piece.size);
-    if (this.#file !== null) readSync(this.#file.fd, bytes, 0, piece.size, piece.block * BLOCK_BYTES);
+    if (this.#file !== null)
+      readSync(this.#file.fd, bytes, 0, piece.size, piece.block * BLOCK_BYTES);
     return bytes;
   }
 
   /** Settles when there may be space again. Rejects if even the overflow is full, since the wait might never end. */
   whenSpaceIsFree(): Promise<void> {
     if (!this.mustOverflow()) return new Promise((resolve) => this.#waiting.push(resolve));
-    return Promise.reject(new MeshError('io', `it was ended, since its output has no room in ${tmpdir()}: set TMPDIR`));
+    return Promise.reject(
+      new MeshError('io', `it was ended, since its output has no room in ${tmpdir()}: set TMPDIR`),
+    );
   }
 
   wake(): void {

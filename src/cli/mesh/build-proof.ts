@@ -47,10 +47,22 @@ class ScratchMesh {
   }
 
   /** Runs a command of the build at one node. @returns its stdout @throws MeshError if it fails, or once `late` aborts */
-  async must(name: NodeName, words: readonly string[], late: AbortSignal, input = ''): Promise<string> {
-    const { failed, isCanceled, stdout, stderr, shortMessage } = await this.#run(name, words, late, input);
+  async must(
+    name: NodeName,
+    words: readonly string[],
+    late: AbortSignal,
+    input = '',
+  ): Promise<string> {
+    const { failed, isCanceled, stdout, stderr, shortMessage } = await this.#run(
+      name,
+      words,
+      late,
+      input,
+    );
     if (!failed) return stdout;
-    const why = isCanceled ? `the time of ${PROOF_MS_MAX / MS_PER_SECOND} s ran out` : stderr.trim() || shortMessage;
+    const why = isCanceled
+      ? `the time of ${PROOF_MS_MAX / MS_PER_SECOND} s ran out`
+      : stderr.trim() || shortMessage;
     throw new MeshError('refused', `\`${words[0]}\` failed: ${why}`);
   }
 
@@ -69,15 +81,28 @@ class ScratchMesh {
   }
 
   #run(name: NodeName, words: readonly string[], cancelSignal: AbortSignal, input: string) {
-    const inherited = Object.entries(withoutShims(process.env)).filter(([key]) => !key.startsWith('MESHWORK'));
+    const inherited = Object.entries(withoutShims(process.env)).filter(
+      ([key]) => !key.startsWith('MESHWORK'),
+    );
     const env = {
       ...Object.fromEntries(inherited),
       HOME: this.#folder,
       SHELL: '/bin/sh',
       MESHWORK_FACTS_FILE: this.#facts,
     };
-    const options = { env, extendEnv: false, cwd: this.project, input, cancelSignal, reject: false };
-    return execa(process.execPath, [this.#cliPath, '--home', this.#homeOf(name), ...words], options);
+    const options = {
+      env,
+      extendEnv: false,
+      cwd: this.project,
+      input,
+      cancelSignal,
+      reject: false,
+    };
+    return execa(
+      process.execPath,
+      [this.#cliPath, '--home', this.#homeOf(name), ...words],
+      options,
+    );
   }
 
   #homeOf(name: NodeName): string {

@@ -1,7 +1,13 @@
 // `meshwork doctor` and `meshwork audit`, which look for faults and change nothing.
 import { countOf, escapeControls } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
-import { askDaemon, type CliCommand, type CliContext, type Connect, type Examine } from '../command-context.ts';
+import {
+  askDaemon,
+  type CliCommand,
+  type CliContext,
+  type Connect,
+  type Examine,
+} from '../command-context.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';
 import { displayWidth, type Paint, painter, wrapped } from '../text-table.ts';
@@ -14,13 +20,25 @@ const GAP = '  ';
 
 export function addDoctorCommand(program: CliCommand, examine: Examine): void {
   program
-    .subcommand('doctor', 'look for faults of this machine and its peers, and show how to mend them; changes nothing')
-    .option('--try', 'also run a tiny project on each node: files there and back, exit code, stdin, terminal, cancel')
+    .subcommand(
+      'doctor',
+      'look for faults of this machine and its peers, and show how to mend them; changes nothing',
+    )
+    .option(
+      '--try',
+      'also run a tiny project on each node: files there and back, exit code, stdin, terminal, cancel',
+    )
     .example('meshwork doctor --try')
-    .runs((context, options: { try?: boolean }) => doctorCommand(context, examine, options.try === true));
+    .runs((context, options: { try?: boolean }) =>
+      doctorCommand(context, examine, options.try === true),
+    );
 }
 
-async function doctorCommand({ home, json }: CliContext, examine: Examine, tries: boolean): Promise<number> {
+async function doctorCommand(
+  { home, json }: CliContext,
+  examine: Examine,
+  tries: boolean,
+): Promise<number> {
   const trial = tries ? new AbortController() : null;
   const interrupted = trial === null ? null : onSignal(() => trial.abort());
   const checks = await examine(home, trial?.signal ?? null);
@@ -46,7 +64,8 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
   const widthLeft = columns === null ? null : columns - indent.length;
   const lines: string[] = [];
   for (const [at, { name, node, ok, found, remedy }] of checks.entries()) {
-    if (node !== checks[at - 1]?.node) lines.push(...(at === 0 ? [] : ['']), paint('bold', escapeControls(node)));
+    if (node !== checks[at - 1]?.node)
+      lines.push(...(at === 0 ? [] : ['']), paint('bold', escapeControls(node)));
     const label = `${ok ? '  ' : MARK}${name}${' '.repeat(width - displayWidth(name))}`;
     const text = wrapped(escapeControls(found), widthLeft).replaceAll('\n', `\n${indent}`);
     lines.push(`${ok ? label : paint('red', label)}${GAP}${text}`);
@@ -59,7 +78,10 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
 const EXIT_TAMPERED = 1;
 
 export function addAuditCommand(program: CliCommand): void {
-  const audit = program.subcommand('audit', 'the record of who ran what on this machine (audit.log)');
+  const audit = program.subcommand(
+    'audit',
+    'the record of who ran what on this machine (audit.log)',
+  );
   audit
     .subcommand(
       'verify',
@@ -74,7 +96,11 @@ async function verifyCommand({ home, json, connect }: CliContext): Promise<numbe
   const check = await verifyAudit(home, () => lastHash(connect));
   const { segments, lines, faults, cut, gaps, more } = check;
   const ok = faults.length === 0;
-  printAnswer({ json }, { ok, segments, lines, faults, cut, gaps, more }, linesOf(check, home.auditLog));
+  printAnswer(
+    { json },
+    { ok, segments, lines, faults, cut, gaps, more },
+    linesOf(check, home.auditLog),
+  );
   return ok ? 0 : EXIT_TAMPERED;
 }
 
@@ -97,7 +123,10 @@ function linesOf({ segments, lines, faults, cut, gaps, more }: AuditCheck, path:
     const end = `${path} is not whole (${size}): ${why}. It no longer proves who ran what here; a backup of it may`;
     return [...notes, end];
   }
-  return [...notes, gaps.length === 0 ? `${path} is whole: ${size}` : `${path} is whole but for that: ${size}`];
+  return [
+    ...notes,
+    gaps.length === 0 ? `${path} is whole: ${size}` : `${path} is whole but for that: ${size}`,
+  ];
 }
 
 const gapText = ({ segment, line, entries, since, until }: AuditCheck['gaps'][number]): string => {
@@ -105,4 +134,5 @@ const gapText = ({ segment, line, entries, since, until }: AuditCheck['gaps'][nu
   return `${segment}, line ${line} tells of a gap: ${missing} missing from ${since} to ${until}, when the log could not be written`;
 };
 
-const andMore = (count: number, what: string): string[] => (count === 0 ? [] : [`… and ${count} more lines ${what}`]);
+const andMore = (count: number, what: string): string[] =>
+  count === 0 ? [] : [`… and ${count} more lines ${what}`];

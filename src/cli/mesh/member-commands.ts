@@ -1,9 +1,20 @@
 import { existsSync } from 'node:fs';
 import { escapeControls, isNodeName, MeshError, cliCommand } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import { checkSettings, installedService, saveName, mergedFlags } from '../../client/daemon-control.ts';
+import {
+  checkSettings,
+  installedService,
+  saveName,
+  mergedFlags,
+} from '../../client/daemon-control.ts';
 import { resolveNode } from '../../client/nodes.ts';
-import { askDaemon, type CliCommand, type CliContext, nullIfDown, withApi } from '../command-context.ts';
+import {
+  askDaemon,
+  type CliCommand,
+  type CliContext,
+  nullIfDown,
+  withApi,
+} from '../command-context.ts';
 import { nameAndId, printAnswer, requireYes } from '../output.ts';
 import { quote } from '../argument-bytes.ts';
 import { restartDaemon } from './mesh-commands.ts';
@@ -17,12 +28,18 @@ export function addMemberCommands(program: CliCommand): void {
     .example('meshwork rename desk')
     .runs(renameCommand);
   program
-    .subcommand('promote', 'make another node an admin, for good: it may then invite and revoke, too')
+    .subcommand(
+      'promote',
+      'make another node an admin, for good: it may then invite and revoke, too',
+    )
     .argument('<node>', which)
     .example('meshwork promote laptop')
     .runs(promoteCommand);
   program
-    .subcommand('revoke', 'exclude another node for good: for a machine that was lost, stolen or given away')
+    .subcommand(
+      'revoke',
+      'exclude another node for good: for a machine that was lost, stolen or given away',
+    )
     .argument('<node>', which)
     .option('-y, --yes', 'do not ask at a terminal')
     .example('meshwork revoke laptop')
@@ -33,8 +50,13 @@ export function addMemberCommands(program: CliCommand): void {
 async function renameCommand(context: CliContext, name: string): Promise<void> {
   const { home, cliPath } = context;
   if (!isNodeName(name))
-    throw new MeshError('bad_argument', `"${name}" is no name: give ${NAME_RULE}; nothing was changed`);
-  const before = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(nullIfDown);
+    throw new MeshError(
+      'bad_argument',
+      `"${name}" is no name: give ${NAME_RULE}; nothing was changed`,
+    );
+  const before = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(
+    nullIfDown,
+  );
   if (before === null && !existsSync(home.identity)) {
     const text = `there is no node in ${home.path}; nothing was changed. \`${cliCommand('up --name NAME')}\` makes one`;
     throw new MeshError('daemon_not_running', text);
@@ -43,9 +65,15 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
   const service = await installedService(home);
   service?.requireOwnFile();
   if (before !== null && before !== name) (await restartDaemon(context, { name })).api.close();
-  else await service?.renew({ cliPath, flags: mergedFlags(service.flags, flagWords({ name })), env: service.env });
+  else
+    await service?.renew({
+      cliPath,
+      flags: mergedFlags(service.flags, flagWords({ name })),
+      env: service.env,
+    });
   await saveName(home.config, name);
-  const done = before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
+  const done =
+    before === name ? `this node is called ${name} already` : `renamed ${before} to ${name}`;
   printAnswer(context, { name, name_before: before }, [
     before === null ? `this node is called ${name} from its next start on` : done,
   ]);
@@ -68,12 +96,18 @@ async function promoteCommand(context: CliContext, node: string): Promise<void> 
   const promoted = await askDaemon(context.connect, 'promote', { node });
   const who = nameAndId(promoted.name, promoted.node);
   printAnswer(context, promoted, [
-    promoted.changed ? `${who} is an admin now: it may invite and revoke` : `${who} is an admin already`,
+    promoted.changed
+      ? `${who} is an admin now: it may invite and revoke`
+      : `${who} is an admin already`,
     ...promoted.notices,
   ]);
 }
 
-async function revokeCommand(context: CliContext, typed: string, { yes }: { readonly yes?: boolean }): Promise<void> {
+async function revokeCommand(
+  context: CliContext,
+  typed: string,
+  { yes }: { readonly yes?: boolean },
+): Promise<void> {
   const asks = yes !== true && process.stdin.isTTY && process.stderr.isTTY;
   const node = asks ? await confirmRevoke(context, typed) : typed;
   const revoked = await askDaemon(context.connect, 'revoke', { node });
@@ -87,11 +121,15 @@ async function revokeCommand(context: CliContext, typed: string, { yes }: { read
 async function confirmRevoke(context: CliContext, typed: string): Promise<string> {
   const status = await askDaemon(context.connect, 'status', {});
   const found = resolveNode(typed, status);
-  if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
+  if (!found.ok)
+    throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
   const { id, name } = found.value;
-  const isAdmin = status.nodes.some((node) => node.id === status.local_node && node.roles.includes('admin'));
+  const isAdmin = status.nodes.some(
+    (node) => node.id === status.local_node && node.roles.includes('admin'),
+  );
   if (isAdmin && id !== status.local_node) {
-    const effect = 'Its jobs end, and it can come back only by `meshwork leave` there and a new token.';
+    const effect =
+      'Its jobs end, and it can come back only by `meshwork leave` there and a new token.';
     await requireYes(`${effect}\nRevoke ${escapeControls(name)} (${id.slice(0, 8)}) for good?`);
   }
   return id;
@@ -115,7 +153,11 @@ export function addDrainCommands(program: CliCommand): void {
 }
 
 /** `drain` and `undrain`. @param typed the node's name or id as the user typed it; undefined means this node */
-async function drainCommand(context: CliContext, typed: string | undefined, drain: boolean): Promise<void> {
+async function drainCommand(
+  context: CliContext,
+  typed: string | undefined,
+  drain: boolean,
+): Promise<void> {
   const params = { drain, ...(typed === undefined ? {} : { node: typed }) };
   const report = await askDaemon(context.connect, 'drain', params);
   const { node, name, changed, notices } = report;

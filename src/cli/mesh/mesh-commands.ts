@@ -26,7 +26,14 @@ import type { CliCommand, CliContext, CliParts } from '../command-context.ts';
 import { askDaemon, nullIfDown, collect, withApi, withDaemon } from '../command-context.ts';
 import { nameAndId, printAnswer, printError, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
-import { checkUpFlags, conflictingFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
+import {
+  checkUpFlags,
+  conflictingFlags,
+  daemonFlagsOf,
+  flagWords,
+  type UpOptions,
+  withFlags,
+} from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
 import { removeHome, uncheckedWork } from '../../client/home-paths.ts';
 import { keepName } from '../../client/kept-name.ts';
@@ -44,22 +51,34 @@ const PEER_ADDRESS = 'HOST:PORT, or ssh://[USER@]HOST if only ssh reaches it; ma
 const addDaemonFlags = (command: CliCommand): CliCommand =>
   command
     .option('--name <name>', "name of this node; default: the host's name")
-    .option('--listen <host:port>', 'where other nodes connect; default: 0.0.0.0:47470, on all addresses')
+    .option(
+      '--listen <host:port>',
+      'where other nodes connect; default: 0.0.0.0:47470, on all addresses',
+    )
     .option('--peer <address>', `a node that mDNS does not find: ${PEER_ADDRESS}`, collect)
     .option('--no-mdns', 'do not use mDNS to announce this node and to find others')
     .option('--slots <n>', 'how many jobs may run here at once; default: one per core')
-    .option('--label <key=value>', 'a label that `--need label:KEY=VALUE` finds; may be repeated', collect);
+    .option(
+      '--label <key=value>',
+      'a label that `--need label:KEY=VALUE` finds; may be repeated',
+      collect,
+    );
 
 export function addMeshCommands(program: CliCommand, parts: CliParts): void {
   addDaemonFlags(
     program
-      .subcommand('up', "start this node's daemon; the first start makes its identity and a mesh of one")
+      .subcommand(
+        'up',
+        "start this node's daemon; the first start makes its identity and a mesh of one",
+      )
       .option('--foreground', 'stay in the foreground and log to stderr')
       .addOption(new Option('--detached-child', 'internal: started by `up`').hideHelp()),
   )
     .example('meshwork up --name desk --label room=office')
     .runs((context, options: UpOptions) =>
-      options.foreground === true ? parts.runDaemon(context.home, options) : upCommand(context, options),
+      options.foreground === true
+        ? parts.runDaemon(context.home, options)
+        : upCommand(context, options),
     );
   program
     .subcommand('down', 'end all jobs, then the daemon')
@@ -70,22 +89,37 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
     .subcommand('invite', 'print a one-use token that lets one machine join this mesh')
     .option('--ttl <duration>', 'how long the token is valid, such as 5m; at most 24h', '10m')
     .option('--admin', 'let the new node invite and revoke nodes, too')
-    .option('--for <duration>', 'end its membership after this time, such as 90d, if no admin can renew it')
+    .option(
+      '--for <duration>',
+      'end its membership after this time, such as 90d, if no admin can renew it',
+    )
     .example('meshwork invite --ttl 5m')
     .runs(inviteCommand);
   program
     .subcommand('join', 'join the mesh of the node that made the token')
-    .argument('[token]', 'better given on stdin or when asked, since other accounts can see it here')
+    .argument(
+      '[token]',
+      'better given on stdin or when asked, since other accounts can see it here',
+    )
     .option('--name <name>', 'new name of this node')
-    .option('--peer <address>', `another address of the node that made the token: ${PEER_ADDRESS}`, collect)
+    .option(
+      '--peer <address>',
+      `another address of the node that made the token: ${PEER_ADDRESS}`,
+      collect,
+    )
     .option('--submit-only', 'run no jobs of other nodes here')
-    .addOption(new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp())
+    .addOption(
+      new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp(),
+    )
     .example('meshwork join')
     .runs(joinCommand);
   program
     .subcommand('leave', 'take this node out of its mesh')
     .option('--purge', 'then end the daemon and remove all files of this node')
-    .option('--force', 'leave even if the others then have no admin, or --purge deletes only copies')
+    .option(
+      '--force',
+      'leave even if the others then have no admin, or --purge deletes only copies',
+    )
     .example('meshwork leave')
     .runs(leaveCommand);
   addDaemonFlags(
@@ -102,9 +136,20 @@ export function addMeshCommands(program: CliCommand, parts: CliParts): void {
 async function upCommand(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
   const flags = flagWords(options);
-  const { api, started } = await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags });
-  const asked = started ? api.call('status', {}) : requireFlags(api, options).then(() => api.call('status', {}));
-  const { daemon_pid, local_node, mesh_id, nodes, notices: ofDaemon } = await asked.finally(() => api.close());
+  const { api, started } = await ensureDaemon(context.home, 'cli', {
+    cliPath: context.cliPath,
+    flags,
+  });
+  const asked = started
+    ? api.call('status', {})
+    : requireFlags(api, options).then(() => api.call('status', {}));
+  const {
+    daemon_pid,
+    local_node,
+    mesh_id,
+    nodes,
+    notices: ofDaemon,
+  } = await asked.finally(() => api.close());
   const notices = [...ofDaemon, ...(await keepName(context.home, options.name))];
   const { name = '?', addresses = [] } = nodes.find(({ id }) => id === local_node) ?? {};
   const what = started ? 'started' : 'already running';
@@ -123,17 +168,24 @@ async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
 }
 
 /** `down`: ends the daemon; `drain` lets jobs finish first. The service restarts it only at the next boot or login. */
-async function downCommand(context: CliContext, { drain = false }: { readonly drain?: boolean }): Promise<void> {
+async function downCommand(
+  context: CliContext,
+  { drain = false }: { readonly drain?: boolean },
+): Promise<void> {
   const api = await context.connect().catch(nullIfDown);
   if (api !== null && drain) await warnOfEndlessJobs(api);
   const jobsEnded = api === null ? 0 : await bringDown(api, drain);
   const startsAgain = await stopService(context.home);
   const ended = jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : '';
   const again = `its service starts it again at the next ${startsAgain}: \`${cliCommand('service uninstall')}\` ends that`;
-  printAnswer(context, { stopped: api !== null, jobs_ended: jobsEnded, starts_again: startsAgain }, [
-    api === null ? 'no daemon is running' : `stopped (pid ${api.daemon.pid})${ended}`,
-    ...(startsAgain === null ? [] : [again]),
-  ]);
+  printAnswer(
+    context,
+    { stopped: api !== null, jobs_ended: jobsEnded, starts_again: startsAgain },
+    [
+      api === null ? 'no daemon is running' : `stopped (pid ${api.daemon.pid})${ended}`,
+      ...(startsAgain === null ? [] : [again]),
+    ],
+  );
 }
 
 /** Warns of jobs that `down --drain` may wait for forever: those without a slot (shells, servers, `ports open`). */
@@ -144,7 +196,9 @@ async function warnOfEndlessJobs(api: ApiClient): Promise<void> {
   ]);
   for (const { job, command, slotless, origin_id: origin, executed_on_id: executor } of jobs)
     if (slotless === true && (origin === self || executor === self))
-      printError(`waits for \`${command}\`, which may not end by itself: \`${cliCommand(`cancel ${job}`)}\` ends it`);
+      printError(
+        `waits for \`${command}\`, which may not end by itself: \`${cliCommand(`cancel ${job}`)}\` ends it`,
+      );
 }
 
 type InviteOptions = { readonly ttl?: string; readonly admin?: boolean; readonly for?: string };
@@ -163,7 +217,10 @@ async function inviteCommand(context: CliContext, options: InviteOptions): Promi
   );
   if (invite.term_ms !== termMs) {
     const text = `this node's daemon is of an earlier release, which knows no --for: run \`${cliCommand('restart')}\``;
-    throw new MeshError('refused', `${text}. The token that it made is not shown, and ends by itself`);
+    throw new MeshError(
+      'refused',
+      `${text}. The token that it made is not shown, and ends by itself`,
+    );
   }
   const { token, expires_in_s, notices } = invite;
   printReport(context, { token, expires_in_s, notices }, () => token);
@@ -174,7 +231,8 @@ async function inviteCommand(context: CliContext, options: InviteOptions): Promi
 /** Reads the value of `--for`. @returns milliseconds */
 function termOf(text: string): number {
   const ms = durationMs(text);
-  if (ms !== null && ms >= TERM_DAYS_MIN * DAY_MS && ms <= TERM_DAYS_MAX * DAY_MS) return Math.round(ms);
+  if (ms !== null && ms >= TERM_DAYS_MIN * DAY_MS && ms <= TERM_DAYS_MAX * DAY_MS)
+    return Math.round(ms);
   const range = `give ${TERM_DAYS_MIN}d to ${TERM_DAYS_MAX}d, such as 90d`;
   throw new MeshError('bad_argument', `--for ${text}: ${range}; no token was made`);
 }
@@ -187,11 +245,18 @@ interface JoinOptions {
 }
 
 /** `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name` is a new name. */
-async function joinCommand(context: CliContext, word: string | undefined, options: JoinOptions): Promise<void> {
+async function joinCommand(
+  context: CliContext,
+  word: string | undefined,
+  options: JoinOptions,
+): Promise<void> {
   const badPeer = options.peer?.find((peer) => peer === '' || peer.length > PEER_CHARS_MAX);
   if (badPeer !== undefined) {
     const what = badPeer === '' ? 'is empty' : `has ${badPeer.length} characters`;
-    throw new MeshError('bad_argument', `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`);
+    throw new MeshError(
+      'bad_argument',
+      `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`,
+    );
   }
   const token = await tokenOf(word, () => process.stdin);
   const { name, passingPeer } = options;
@@ -213,7 +278,9 @@ async function joinCommand(context: CliContext, word: string | undefined, option
     }
   }
   printAnswer(context, joined, [
-    ...(joined.already === true ? [] : [`joined the mesh of ${joined.inviter} (${joined.inviter_id.slice(0, 8)})`]),
+    ...(joined.already === true
+      ? []
+      : [`joined the mesh of ${joined.inviter} (${joined.inviter_id.slice(0, 8)})`]),
     ...joined.notices,
   ]);
 }
@@ -239,13 +306,19 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
   // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later starts.
   const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
   const leave = (api: ApiClient) => api.call('leave', { force, purge });
-  const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch((error: unknown) =>
-    leaveWithoutDaemon(context, options, error),
+  const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch(
+    (error: unknown) => leaveWithoutDaemon(context, options, error),
   );
   const wasAlone = 'already' in left;
-  const renewed = wasAlone ? 'it has a new key now' : 'this node is a mesh of one again, with a new key';
+  const renewed = wasAlone
+    ? 'it has a new key now'
+    : 'this node is a mesh of one again, with a new key';
   const after = purge ? await removeNode(context) : renewed;
-  printAnswer(context, { ...left, purged: purge }, [...(wasAlone ? [] : ['left the mesh']), ...left.notices, after]);
+  printAnswer(context, { ...left, purged: purge }, [
+    ...(wasAlone ? [] : ['left the mesh']),
+    ...left.notices,
+    after,
+  ]);
 }
 
 function refuseUncheckedWork({ home }: CliContext): void {
@@ -256,14 +329,21 @@ function refuseUncheckedWork({ home }: CliContext): void {
 }
 
 /** Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws the error. */
-async function leaveWithoutDaemon(context: CliContext, { purge, force }: LeaveOptions, error: unknown) {
-  if (purge !== true || !(error instanceof MeshError) || (await isDaemonRunning(context))) throw error;
+async function leaveWithoutDaemon(
+  context: CliContext,
+  { purge, force }: LeaveOptions,
+  error: unknown,
+) {
+  if (purge !== true || !(error instanceof MeshError) || (await isDaemonRunning(context)))
+    throw error;
   if (force !== true && error.code === 'refused') {
     const stopped = `This node is stopped: \`${cliCommand('up')}\` starts it`;
     throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
   }
   if (force === true) {
-    const notices = ['no other node could be told: they see this one as unreachable until an admin revokes it'];
+    const notices = [
+      'no other node could be told: they see this one as unreachable until an admin revokes it',
+    ];
     return { left_mesh_id: null, mesh_id: null, notices };
   }
   const remedy = `\`${cliCommand('leave --purge --force')}\` removes this node without telling the others`;
@@ -285,8 +365,12 @@ export async function removeNode(context: CliContext): Promise<string> {
   await service?.remove();
   const stays = removeHome(home);
   const removed =
-    stays === null ? `removed ${home.path}` : `removed all of this node in ${home.path}; the folder stays: ${stays}`;
-  return copy === null ? removed : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;
+    stays === null
+      ? `removed ${home.path}`
+      : `removed all of this node in ${home.path}; the folder stays: ${stays}`;
+  return copy === null
+    ? removed
+    : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;
 }
 
 /** Copies a service's file to a new name, which no service manager reads. @returns that name */
@@ -300,7 +384,10 @@ function copyAside(file: string): string {
 const TOKEN_CHARS_MAX = 4096;
 
 /** The token for `join`. If `word` is missing or `-`, the token is read from stdin, which other accounts can't see. */
-export async function tokenOf(word: string | undefined, stdin: () => Readable & { isTTY?: boolean }): Promise<string> {
+export async function tokenOf(
+  word: string | undefined,
+  stdin: () => Readable & { isTTY?: boolean },
+): Promise<string> {
   const token = word === undefined || word === '-' ? await readToken(stdin()) : word;
   if (token === '') {
     const text = `no token was given; nothing was changed. Type \`${cliCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
@@ -332,7 +419,10 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
 }
 
 /** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while it is incomplete. */
-function tokenIn(text: string, isIncomplete: (token: string) => boolean): { token: string; isOver: boolean } {
+function tokenIn(
+  text: string,
+  isIncomplete: (token: string) => boolean,
+): { token: string; isOver: boolean } {
   const lines = text.split('\n').map((line) => line.replaceAll(/\s/g, ''));
   const unfinished = lines.pop() ?? '';
   let token = '';
@@ -353,10 +443,15 @@ async function restartCommand(context: CliContext, options: UpOptions): Promise<
   const { daemon } = api;
   api.close();
   for (const notice of await keepName(context.home, options.name)) printError(notice);
-  const ran = jobs === 0 ? 'no job was running' : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
-  printAnswer(context, { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs }, [
-    `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
-  ]);
+  const ran =
+    jobs === 0
+      ? 'no job was running'
+      : `${jobs} ${jobs === 1 ? 'job ran' : 'jobs ran'} on meanwhile`;
+  printAnswer(
+    context,
+    { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs },
+    [`restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`],
+  );
 }
 
 /** What a daemon reports when it exits for a restart: how it was started, and how many of its jobs keep running. */
@@ -389,12 +484,18 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
     // `detached`: `up` started it in the background. One that is not ours is restarted by whatever started it.
     return { ...released, isOurs: released.detached || isOfService };
   });
-  const api = answer.isOurs ? await startAgain(context, answer, options) : await waitForSupervisor(context);
+  const api = answer.isOurs
+    ? await startAgain(context, answer, options)
+    : await waitForSupervisor(context);
   return { api, jobs: answer.jobs_running };
 }
 
 /** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */
-async function startAgain(context: CliContext, { flags, env }: HandOver, options: UpOptions): Promise<ApiClient> {
+async function startAgain(
+  context: CliContext,
+  { flags, env }: HandOver,
+  options: UpOptions,
+): Promise<ApiClient> {
   const start = async (words: readonly string[]): Promise<ApiClient> =>
     (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
   try {
@@ -402,13 +503,21 @@ async function startAgain(context: CliContext, { flags, env }: HandOver, options
   } catch (error) {
     if (!(error instanceof MeshError) || flagWords(options).length === 0) throw error;
     (await start(flags)).close();
-    throw new MeshError(error.code, `${error.message}. The daemon runs again with the flags it had`, error);
+    throw new MeshError(
+      error.code,
+      `${error.message}. The daemon runs again with the flags it had`,
+      error,
+    );
   }
 }
 
 /** Waits until a supervisor, such as systemd, has started the daemon. @throws MeshError after SUPERVISOR_MS_MAX */
 async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
-  const api = await pollFor(() => context.connect().catch(nullIfDown), RECHECK_MS, SUPERVISOR_MS_MAX);
+  const api = await pollFor(
+    () => context.connect().catch(nullIfDown),
+    RECHECK_MS,
+    SUPERVISOR_MS_MAX,
+  );
   if (api !== null) return api;
   const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${cliCommand('up')}\``;
   throw new MeshError('daemon_not_running', text);

@@ -1,10 +1,22 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
 // A service `isForeign` if its file was changed by hand or is not meshwork's, and `requireOwnFile` then throws.
 import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
-import { checkSettings, ensureDaemon, isDefaultHome, linkNotices, settingsOfEnv } from '../../client/daemon-control.ts';
+import {
+  checkSettings,
+  ensureDaemon,
+  isDefaultHome,
+  linkNotices,
+  settingsOfEnv,
+} from '../../client/daemon-control.ts';
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
-import { askDaemon, type CliCommand, type CliContext, nullIfDown, withApi } from '../command-context.ts';
+import {
+  askDaemon,
+  type CliCommand,
+  type CliContext,
+  nullIfDown,
+  withApi,
+} from '../command-context.ts';
 import { printAnswer } from '../output.ts';
 import { handOver, type HandOver } from './mesh-commands.ts';
 
@@ -24,7 +36,10 @@ export function addServiceCommand(program: CliCommand): void {
     .example('meshwork service install');
   service
     .subcommand('install', 'start the daemon at boot or login; if it runs already, its jobs run on')
-    .option('--system', 'install it for the whole machine: the daemon runs as root; only root may do this')
+    .option(
+      '--system',
+      'install it for the whole machine: the daemon runs as root; only root may do this',
+    )
     .option('--force', 'replace a unit that was changed by hand')
     .example('meshwork service install')
     .runs(installCommand);
@@ -34,13 +49,18 @@ export function addServiceCommand(program: CliCommand): void {
     .example('meshwork service uninstall')
     .runs(uninstallCommand);
   service
-    .subcommand('status', 'show whether the service is installed, enabled and running', { isDefault: true })
+    .subcommand('status', 'show whether the service is installed, enabled and running', {
+      isDefault: true,
+    })
     .example('meshwork service status --json')
     .runs(statusCommand);
 }
 
 /** `service install`: lets the service run the daemon from now on. If the daemon must restart, its jobs go on. */
-async function installCommand(context: CliContext, { system = false, force = false }: InstallOptions): Promise<void> {
+async function installCommand(
+  context: CliContext,
+  { system = false, force = false }: InstallOptions,
+): Promise<void> {
   const service = new SystemService(context.home, system ? 'system' : 'user');
   await requireInstallable(context, service, system);
   if (!force) service.requireOwnFile();
@@ -48,7 +68,8 @@ async function installCommand(context: CliContext, { system = false, force = fal
   service.requireDiskSpace();
   const running = await runningDaemon(context, service);
   if (running === 'elsewhere') {
-    const text = 'the daemon runs in the foreground, in a terminal or under a supervisor of yours; nothing was changed';
+    const text =
+      'the daemon runs in the foreground, in a terminal or under a supervisor of yours; nothing was changed';
     throw new MeshError('refused', `${text}. End it there, then install the service`);
   }
   const path = process.env['PATH'] ?? '';
@@ -73,7 +94,10 @@ async function installCommand(context: CliContext, { system = false, force = fal
     throw new MeshError(code, `${messageOf(error).replace(/\.$/, '')}. ${state}${after}`, error);
   }
   const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
-  await finishInstall(context, service, summary, { changed: true, jobs: released?.jobs_running ?? 0 });
+  await finishInstall(context, service, summary, {
+    changed: true,
+    jobs: released?.jobs_running ?? 0,
+  });
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
@@ -83,7 +107,11 @@ const startOf = ({ cliPath }: CliContext, service: SystemService, released: Hand
     : { cliPath, flags: released.flags, env: released.env };
 
 /** Checks that the service can be installed as asked. @throws MeshError `refused` with what to do instead */
-async function requireInstallable(context: CliContext, service: SystemService, isSystem: boolean): Promise<void> {
+async function requireInstallable(
+  context: CliContext,
+  service: SystemService,
+  isSystem: boolean,
+): Promise<void> {
   const itself = [process.execPath, context.cliPath].map(quote).join(' ');
   if (isSystem && service.scope === 'user') {
     const text = `this node has a service of your account already, ${service.file}; nothing was changed`;
@@ -108,18 +136,27 @@ async function requireInstallable(context: CliContext, service: SystemService, i
 /** Who started the daemon: this service, a command such as `up`, or a terminal or supervisor. Null if none runs. */
 function runningDaemon(context: CliContext, service: SystemService): Promise<StartedBy | null> {
   return withApi(context.connect, async (api) => {
-    if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid) return 'its own';
+    if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid)
+      return 'its own';
     return (await api.call('settings', {})).detached === false ? 'elsewhere' : 'detached';
   }).catch(nullIfDown);
 }
 
-async function startDaemon({ home, cliPath }: CliContext, { flags, env }: StartedWith): Promise<number> {
+async function startDaemon(
+  { home, cliPath }: CliContext,
+  { flags, env }: StartedWith,
+): Promise<number> {
   const { api } = await ensureDaemon(home, 'cli', { cliPath, flags, env });
   api.close();
   return api.daemon.pid;
 }
 
-async function finishInstall(context: CliContext, service: SystemService, summary: string, done: Installed) {
+async function finishInstall(
+  context: CliContext,
+  service: SystemService,
+  summary: string,
+  done: Installed,
+) {
   const refusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();
   const { changed, jobs } = done;
@@ -127,14 +164,21 @@ async function finishInstall(context: CliContext, service: SystemService, summar
     `the links could not be checked: ${messageOf(error)}`,
   ]);
   const noLingering = `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${refusal})`;
-  const notices = unlinked.concat(refusal === null ? [] : noLingering, service.upgradeWarning ?? []);
+  const notices = unlinked.concat(
+    refusal === null ? [] : noLingering,
+    service.upgradeWarning ?? [],
+  );
   const { pid } = await service.host.state();
   const runs = pid === null ? '' : `, and runs it now (pid ${pid})`;
   const jobsRunOn = jobs === 0 ? '' : `; ${countOf(jobs, 'job runs', 'jobs run')} on`;
-  printAnswer(context, { changed, ...serviceFacts(service), starts_at: startsAt, daemon_pid: pid, notices }, [
-    `${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`,
-    ...notices.map((notice) => `! ${notice}`),
-  ]);
+  printAnswer(
+    context,
+    { changed, ...serviceFacts(service), starts_at: startsAt, daemon_pid: pid, notices },
+    [
+      `${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`,
+      ...notices.map((notice) => `! ${notice}`),
+    ],
+  );
 }
 
 const serviceFacts = (service: SystemService) => ({
@@ -145,15 +189,22 @@ const serviceFacts = (service: SystemService) => ({
 });
 
 /** `service uninstall`: a daemon that the service ran is restarted without the service. Its jobs keep running. */
-async function uninstallCommand(context: CliContext, { force: isForced = false }: InstallOptions): Promise<void> {
+async function uninstallCommand(
+  context: CliContext,
+  { force: isForced = false }: InstallOptions,
+): Promise<void> {
   const service = new SystemService(context.home);
-  if (!isForced) service.requireOwnFile(`\`${cliCommand('service uninstall --force')}\` removes it`);
+  if (!isForced)
+    service.requireOwnFile(`\`${cliCommand('service uninstall --force')}\` removes it`);
   if (!service.isInstalled && !service.isForeign)
     return printAnswer(context, { removed: false, daemon_pid: null }, ['no service is installed']);
   const { file } = service;
   const running = await runningDaemon(context, service);
   const released = running === 'its own' ? await withApi(context.connect, handOver) : null;
-  const lingers = service.scope === 'user' && service.host.manager === 'systemd' && (await service.host.startsAtBoot());
+  const lingers =
+    service.scope === 'user' &&
+    service.host.manager === 'systemd' &&
+    (await service.host.startsAtBoot());
   await service.host.stop();
   await service.remove();
   const pid = released === null ? null : await startDaemon(context, released);
@@ -165,13 +216,17 @@ async function uninstallCommand(context: CliContext, { force: isForced = false }
       : `the daemon runs on without it (pid ${pid}), until it ends or the machine does`;
   printAnswer(context, { removed: true, file, daemon_pid: pid }, [
     `removed the service ${file}: ${after}`,
-    ...(lingers ? ['lingering stays on for other services of yours; `loginctl disable-linger` turns it off'] : []),
+    ...(lingers
+      ? ['lingering stays on for other services of yours; `loginctl disable-linger` turns it off']
+      : []),
   ]);
 }
 
 async function statusCommand(context: CliContext): Promise<void> {
   const service = new SystemService(context.home);
-  const { enabled, pid } = service.isInstalled ? await service.host.state() : { enabled: false, pid: null };
+  const { enabled, pid } = service.isInstalled
+    ? await service.host.state()
+    : { enabled: false, pid: null };
   const startsAt = enabled ? await service.startsAt() : null;
   const isKnown = service.isInstalled && !service.isForeign;
   const runsThis = isKnown ? service.isCurrent({ cliPath: context.cliPath }) : null;
@@ -187,13 +242,19 @@ async function statusCommand(context: CliContext): Promise<void> {
   const install = `\`${cliCommand('service install')}\``;
   if (!service.isInstalled) {
     const where = isDefaultHome(context.home) ? '' : ` for ${context.home.path}`;
-    return printAnswer(context, document, [`not installed${where}: ${install} has the daemon start with the machine`]);
+    return printAnswer(context, document, [
+      `not installed${where}: ${install} has the daemon start with the machine`,
+    ]);
   }
   const renew = `\`${cliCommand(pid === null ? 'up' : 'restart')}\``;
   printAnswer(context, document, [
     `installed: ${service.file}${service.isForeign ? ', changed by hand' : ''}`,
-    enabled ? `enabled: starts the daemon at ${startsAt}` : `not enabled: ${install} has it start again`,
+    enabled
+      ? `enabled: starts the daemon at ${startsAt}`
+      : `not enabled: ${install} has it start again`,
     pid === null ? `not running: ${renew} starts it` : `running: pid ${pid}`,
-    ...(runsThis === false ? [`! it starts another program than this one: ${renew} changes that`] : []),
+    ...(runsThis === false
+      ? [`! it starts another program than this one: ${renew} changes that`]
+      : []),
   ]);
 }

@@ -2,7 +2,13 @@
 import { connect } from 'node:net';
 import { once } from 'node:events';
 import { escapeControls, MeshError, messageOf, cliCommand } from '../../util/index.ts';
-import { askDaemon, type CliCommand, type CliContext, collect, withDaemon } from '../command-context.ts';
+import {
+  askDaemon,
+  type CliCommand,
+  type CliContext,
+  collect,
+  withDaemon,
+} from '../command-context.ts';
 import type { AddOptions } from '../add/add-machine.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';
 import { reportFailure } from '../run/run-report.ts';
@@ -20,7 +26,11 @@ export function addAddCommand(program: CliCommand): void {
       '--link-key',
       'give the daemon a key of its own for links through ssh, which may do nothing else there: for one that starts without your ssh agent',
     )
-    .option('--ssh-option <word>', 'a word for ssh before the host, such as -p2222; may be repeated', collect)
+    .option(
+      '--ssh-option <word>',
+      'a word for ssh before the host, such as -p2222; may be repeated',
+      collect,
+    )
     .example('meshwork add ada@tower')
     .runs(addCommand);
 }
@@ -34,9 +44,17 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
   let added;
   try {
     added = await withDaemon(context, (api) => {
-      stoppedBy = onSignal((signal) => stop.abort(new MeshError('cancelled', `ended by ${signal}`)));
+      stoppedBy = onSignal((signal) =>
+        stop.abort(new MeshError('cancelled', `ended by ${signal}`)),
+      );
       const { cliPath, home } = context;
-      return addMachine(host, options, { api, cliPath, sshKey: home.sshKey, say, stop: stop.signal });
+      return addMachine(host, options, {
+        api,
+        cliPath,
+        sshKey: home.sshKey,
+        say,
+        stop: stop.signal,
+      });
     });
   } catch (error) {
     const signal = stoppedBy();
@@ -87,7 +105,10 @@ async function linkCommand(context: CliContext): Promise<void> {
   socket.write(first);
   process.stdin.pipe(socket).pipe(process.stdout);
   await once(socket, 'close').catch((error: unknown) => {
-    throw new MeshError('io', `the connection to this node's daemon at ${address} ended: ${messageOf(error)}`);
+    throw new MeshError(
+      'io',
+      `the connection to this node's daemon at ${address} ended: ${messageOf(error)}`,
+    );
   });
   process.stdin.destroy();
 }

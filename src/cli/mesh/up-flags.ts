@@ -43,7 +43,10 @@ function labelsOf(labels: readonly string[]): Record<string, string> {
 export function checkUpFlags(options: UpOptions): void {
   labelsOf(options.label ?? []);
   if (options.slots !== undefined && !/^\d+$/.test(options.slots))
-    throw new MeshError('bad_argument', `--slots ${options.slots}: give a whole number; nothing was started`);
+    throw new MeshError(
+      'bad_argument',
+      `--slots ${options.slots}: give a whole number; nothing was started`,
+    );
 }
 
 export function flagWords(options: UpOptions): string[] {

@@ -33,7 +33,13 @@ import {
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { printAnswer } from '../output.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { checkSettings, daemonsOf, ensureDaemon, installedService, waitForExit } from '../../client/daemon-control.ts';
+import {
+  checkSettings,
+  daemonsOf,
+  ensureDaemon,
+  installedService,
+  waitForExit,
+} from '../../client/daemon-control.ts';
 import { handOver } from './mesh-commands.ts';
 
 /** Longer than a node needs to stop its daemon, give up on the new one or on its proof, and restart the old one. */
@@ -50,14 +56,24 @@ interface InternalOptions {
 
 export function addUpgradeCommand(program: CliCommand): void {
   program
-    .subcommand('upgrade', 'bring the program that runs here to other nodes, and restart them; their jobs run on')
+    .subcommand(
+      'upgrade',
+      'bring the program that runs here to other nodes, and restart them; their jobs run on',
+    )
     .argument('[node...]', 'names, or starts of ids; default: all other nodes')
-    .addOption(new Option('--install <ticket>', 'internal: started by the daemon that got a package').hideHelp())
+    .addOption(
+      new Option(
+        '--install <ticket>',
+        'internal: started by the daemon that got a package',
+      ).hideHelp(),
+    )
     .addOption(new Option('--prove', 'internal: started by the daemon of a new build').hideHelp())
     .example('meshwork upgrade tower laptop')
     .runs(async (context, nodes: string[], { install, prove }: InternalOptions) => {
       if (prove === true) return (await import('./build-proof.ts')).proveBuild(context.cliPath);
-      return install === undefined ? upgradeCommand(context, nodes) : installUpgrade(context, install);
+      return install === undefined
+        ? upgradeCommand(context, nodes)
+        : installUpgrade(context, install);
     });
 }
 
@@ -71,23 +87,33 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
       const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;
       throw new MeshError('bad_argument', text);
     });
-    const others = status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
-    const isAdmin = status.nodes.some(({ id, roles }) => id === status.local_node && roles.includes('admin'));
+    const others = status.nodes.filter(
+      ({ id, state }) => id !== status.local_node && state !== 'left',
+    );
+    const isAdmin = status.nodes.some(
+      ({ id, roles }) => id === status.local_node && roles.includes('admin'),
+    );
     const root = dirname(dirname(context.cliPath));
     let packed: Buffer | undefined;
     const program = { build: buildHashOf(root), pack: () => (packed ??= packProgram(root)) };
     const nodes = [];
     for (const node of new Set(typed.length === 0 ? others : named)) {
       const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
-      const result = await upgradeNode(node, program, send).catch((error: unknown): UpgradeResult => {
-        // A node that is no admin still sends the request, so that the other node's audit log records the attempt.
-        if (hasCode(error, 'not_permitted') && !isAdmin) throw error;
-        return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
-      });
+      const result = await upgradeNode(node, program, send).catch(
+        (error: unknown): UpgradeResult => {
+          // A node that is no admin still sends the request, so that the other node's audit log records the attempt.
+          if (hasCode(error, 'not_permitted') && !isAdmin) throw error;
+          return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
+        },
+      );
       nodes.push({ node: node.id, name: node.name, ok: GOOD.includes(result.outcome), ...result });
       if (!context.json) printAnswer(context, result, [`${node.name} ${result.message}`]);
     }
-    printAnswer(context, { version: VERSION, nodes }, nodes.length === 0 ? ['this mesh has no other node'] : []);
+    printAnswer(
+      context,
+      { version: VERSION, nodes },
+      nodes.length === 0 ? ['this mesh has no other node'] : [],
+    );
     return nodes.every(({ ok }) => ok) ? 0 : 1;
   });
 }
@@ -98,7 +124,11 @@ async function upgradeNode(
   { build, pack }: { readonly build: string; readonly pack: () => Buffer },
   send: Send,
 ): Promise<UpgradeResult> {
-  if (!reachable) throw new MeshError('node_unreachable', `it is not linked, and \`${cliCommand('doctor')}\` says why`);
+  if (!reachable)
+    throw new MeshError(
+      'node_unreachable',
+      `it is not linked, and \`${cliCommand('doctor')}\` says why`,
+    );
   const earlier = earlierRelease(protocol);
   if (earlier !== null) {
     const ifAdded = `If \`add\` installed it, run \`${cliCommand(`add ${name}`)}\` here instead`;
@@ -110,12 +140,22 @@ async function upgradeNode(
   if (result.outcome !== 'pending') return result;
   const packed = pack();
   for (let at = 0; result.outcome === 'pending' && at < packed.length; at += UPGRADE_PART_BYTES_MAX)
-    result = await send({ step: 'part', id, bytes: packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX) });
+    result = await send({
+      step: 'part',
+      id,
+      bytes: packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX),
+    });
   if (result.outcome !== 'pending') return result;
   // From here on the node restarts, so a failed request counts as pending, and the result is polled for.
-  const orPending = (error: unknown): UpgradeResult => ({ outcome: 'pending', message: messageOf(error) });
+  const orPending = (error: unknown): UpgradeResult => ({
+    outcome: 'pending',
+    message: messageOf(error),
+  });
   result = await send({ step: 'install', id, sha256: sha256Of(packed) }).catch(orPending);
-  for (const endMs = performance.now() + RESULT_MS_MAX; result.outcome === 'pending' && performance.now() < endMs;) {
+  for (
+    const endMs = performance.now() + RESULT_MS_MAX;
+    result.outcome === 'pending' && performance.now() < endMs;
+  ) {
     await pause(RECHECK_MS);
     result = await send({ step: 'result', id }).catch(orPending);
   }
@@ -141,11 +181,17 @@ async function installUpgrade(context: CliContext, ticket: string): Promise<numb
   const [id = '', by = ''] = ticket.split(':');
   const report: Report = ({ outcome, message }) =>
     withApi(context.connect, (api) =>
-      api.call('upgrade_ended', { id, by, outcome, message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX) }),
+      api.call('upgrade_ended', {
+        id,
+        by,
+        outcome,
+        message: message.slice(0, UPGRADE_MESSAGE_CHARS_MAX),
+      }),
     );
   const root = dirname(dirname(context.cliPath));
   const { folder, fresh, old } = upgradePaths(root);
-  const clear = (): void => [fresh, old].forEach((path) => rmSync(path, { recursive: true, force: true }));
+  const clear = (): void =>
+    [fresh, old].forEach((path) => rmSync(path, { recursive: true, force: true }));
   try {
     const packed = await buffer(process.stdin);
     await requireRestartable(context);
@@ -180,9 +226,15 @@ async function requireRestartable({ home, connect }: CliContext): Promise<void> 
   service?.requireOwnFile(byHand);
   service?.requireDiskSpace();
   await withApi(connect, async (api) => {
-    if ((await api.call('settings', {})).detached === true || (await service?.host.state())?.pid === api.daemon.pid)
+    if (
+      (await api.call('settings', {})).detached === true ||
+      (await service?.host.state())?.pid === api.daemon.pid
+    )
       return;
-    throw new MeshError('refused', `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`);
+    throw new MeshError(
+      'refused',
+      `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`,
+    );
   });
 }
 
@@ -211,7 +263,11 @@ async function whenSocketIsClosed(home: CliContext['home']): Promise<void> {
 }
 
 /** Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the old package. */
-async function switchOver({ home, cliPath, connect }: CliContext, root: string, report: Report): Promise<void> {
+async function switchOver(
+  { home, cliPath, connect }: CliContext,
+  root: string,
+  report: Report,
+): Promise<void> {
   const { fresh, old } = upgradePaths(root);
   // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile is a new one, too.
   exchange(root, fresh, old);
@@ -226,9 +282,13 @@ async function switchOver({ home, cliPath, connect }: CliContext, root: string, 
     const hasEnded = api.closed;
     api.close();
     if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
-    const jobs = released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
+    const jobs =
+      released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
     // The new daemon answers this only after its build has proved itself, and with an error if that fails.
-    await report({ outcome: 'upgraded', message: `went from version ${VERSION} to ${api.daemon.version}${jobs}` });
+    await report({
+      outcome: 'upgraded',
+      message: `went from version ${VERSION} to ${api.daemon.version}${jobs}`,
+    });
   } catch (error) {
     exchange(root, old, fresh);
     // A daemon that hangs is killed, not asked to stop: that would end the jobs.

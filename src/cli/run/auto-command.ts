@@ -56,9 +56,14 @@ export async function whyInPlace({ connect, words, options }: JobCall): Promise<
   const spec = jobSpecOf(words, options, false);
   if (process.env['MESHWORK'] === 'off') return '';
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<void>((resolve) => (timer = deadline(resolve, ANSWER_MS_MAX))).then(() => {
-    throw new MeshError('timeout', `this machine's daemon did not answer within ${ANSWER_MS_MAX / MS_PER_SECOND} s`);
-  });
+  const late = new Promise<void>((resolve) => (timer = deadline(resolve, ANSWER_MS_MAX))).then(
+    () => {
+      throw new MeshError(
+        'timeout',
+        `this machine's daemon did not answer within ${ANSWER_MS_MAX / MS_PER_SECOND} s`,
+      );
+    },
+  );
   const asked = withApi(connect, (api) => Promise.race([needsNoSlot(api, spec), late]));
   try {
     return (await Promise.race([asked, late])) ? '' : null;
@@ -121,14 +126,21 @@ function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): rea
   }
   const first = nohup === true ? ["trap '' HUP"] : [];
   const carried = droppedByShell({ ...inheritedEnvironment(), ...env });
-  return wrapInShell(isOfShim ? { kind: 'argv', argv: [...words] } : command, { first, last, carried });
+  return wrapInShell(isOfShim ? { kind: 'argv', argv: [...words] } : command, {
+    first,
+    last,
+    carried,
+  });
 }
 
 /**
  * Runs a command here that needs no job, or can't get one. With MESHWORK=off, the daemon is told before and after the
  * run: if the command has just failed on another node, its exit code here shows whether it needs this machine.
  */
-export async function runWithoutJob({ connect, words, options }: JobCall, why: string): Promise<number> {
+export async function runWithoutJob(
+  { connect, words, options }: JobCall,
+  why: string,
+): Promise<number> {
   const spec = jobSpecOf(words, options, false);
   const notify = (code: number | null) =>
     askDaemon(connect, 'run_in_place', { spec, exit_code: code }).catch(nullIfRefused);
@@ -152,8 +164,11 @@ export async function runInPlace(
 ): Promise<number> {
   const startedMs = performance.now();
   const cause = why.replace(/(?:; nothing was run|\.)$/, '');
-  const shown = process.stderr.isTTY ? cause : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
-  if (cause !== '') printRemarks([`${shown}. So the command runs here, without waiting for a slot`]);
+  const shown = process.stderr.isTTY
+    ? cause
+    : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
+  if (cause !== '')
+    printRemarks([`${shown}. So the command runs here, without waiting for a slot`]);
   const [program = '', ...words] = startWords(spec, options);
   const further = Array.from({ length: Math.max(2, ...open) - 2 }, (_, at) => at + 3);
   lendScreen();
@@ -173,7 +188,9 @@ export async function runInPlace(
   const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
   const [took, before] = [performance.now() - startedMs, startedMs].map(formatDuration);
   if (options.trace === true)
-    printRemarks([`ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`]);
+    printRemarks([
+      `ran here, as a child of this program and no job, in ${took}; deciding that took ${before}`,
+    ]);
   return signal === null ? (code ?? 0) : signalExitCode(signal);
 }
 

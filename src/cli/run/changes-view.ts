@@ -1,7 +1,14 @@
 // Prints what a job changed: which files came back, and which stayed on other nodes.
 import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { escapeControls, formatSize, literalGlob, countOf, namesOf, quoted } from '../../util/index.ts';
+import {
+  escapeControls,
+  formatSize,
+  literalGlob,
+  countOf,
+  namesOf,
+  quoted,
+} from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts, isExplained } from '../../client/run-reports.ts';
 import type { Changes, LeftThere } from '../../client/types.ts';
@@ -49,14 +56,18 @@ export function addChanges(
   notices: readonly string[] = [],
 ): ChangeTotals {
   const counts = changeCounts(changes);
-  const known = (left: LeftThere): boolean => seen.left.some((one) => one.path === left.path && one.node === node);
+  const known = (left: LeftThere): boolean =>
+    seen.left.some((one) => one.path === left.path && one.node === node);
   const news = changes.left_there.filter((left) => !known(left) && !isExplained(left, notices));
   return {
     returned: withFiles(seen.returned, changes.returned, counts.returned),
     deleted: withFiles(seen.deleted, changes.deleted, counts.deleted),
     conflicts: withFiles(seen.conflicts, changes.conflicts, counts.conflicts),
     heldBack: withFiles(seen.heldBack, changes.held_back, counts.heldBack),
-    left: [...seen.left, ...news.slice(0, LEFT_SHOWN_MAX).map((left) => ({ ...left, node }))].slice(0, LEFT_SHOWN_MAX),
+    left: [...seen.left, ...news.slice(0, LEFT_SHOWN_MAX).map((left) => ({ ...left, node }))].slice(
+      0,
+      LEFT_SHOWN_MAX,
+    ),
     leftCount: seen.leftCount + news.length + counts.leftThere - changes.left_there.length,
   };
 }
@@ -78,11 +89,18 @@ function clauseOf({ count, names }: SomeFiles, what: string): string[] {
   return [count === 1 ? `${listed} ${what}` : `${files(count)} ${what} (${listed})`];
 }
 
-export function returnedLine({ returned, deleted, conflicts, heldBack }: ChangeTotals): string | null {
+export function returnedLine({
+  returned,
+  deleted,
+  conflicts,
+  heldBack,
+}: ChangeTotals): string | null {
   const clauses = [
     ...clauseOf(returned, 'came back'),
     ...clauseOf(deleted, 'deleted'),
-    ...clauseOf(conflicts, 'changed here too').map((clause) => `${clause}: one version was kept aside`),
+    ...clauseOf(conflicts, 'changed here too').map(
+      (clause) => `${clause}: one version was kept aside`,
+    ),
     ...clauseOf(heldBack, 'held back'),
   ];
   return clauses.length === 0 ? null : clauses.join('; ');
@@ -130,7 +148,8 @@ export function folderInProject(cwd: string, syncRoot: string | null): string {
   if (syncRoot !== null) return relative(syncRoot, cwd);
   // A link may lead into another project.
   const realCwd = ifThere(() => realpathSync(cwd)) ?? cwd;
-  const isRoot = (folder: string): boolean => ROOT_MARKS.some((mark) => existsSync(join(folder, mark)));
+  const isRoot = (folder: string): boolean =>
+    ROOT_MARKS.some((mark) => existsSync(join(folder, mark)));
   return relative(withParents(realCwd).find(isRoot) ?? realCwd, realCwd);
 }
 

@@ -59,7 +59,8 @@ interface Loss {
 }
 
 function isSameNews(known: Loss, away: NodeAway, atMs: number): boolean {
-  if (known.away.restarting === true || away.restarting === true) return known.away.restarting === away.restarting;
+  if (known.away.restarting === true || away.restarting === true)
+    return known.away.restarting === away.restarting;
   return known.away.fate === away.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS;
 }
 
@@ -78,7 +79,8 @@ export class LinkReporter {
   }
 
   onEvent(event: JobEvent): void {
-    if (event.kind === 'state' && event.away !== undefined && event.node !== null) this.note(event.node, event.away);
+    if (event.kind === 'state' && event.away !== undefined && event.node !== null)
+      this.note(event.node, event.away);
   }
 
   /** Records whether a node is reachable, and prints changes. @param away null if the node is reachable */
@@ -121,14 +123,20 @@ export async function withLiveNotices<T>(
   const [line, stop] = [new LinkReporter(), new AbortController()];
   const poll = async (): Promise<T> => {
     let id = job;
-    for (await pause(ASK_AGAIN_MS, stop.signal); !stop.signal.aborted; await pause(ASK_AGAIN_MS, stop.signal)) {
+    for (
+      await pause(ASK_AGAIN_MS, stop.signal);
+      !stop.signal.aborted;
+      await pause(ASK_AGAIN_MS, stop.signal)
+    ) {
       // The caller's own request gets the same error, and reports it if it lasts.
       const record = await api.call('job', { job: id }).catch(nullIfRefused);
       if (record === null) continue;
       if (stop.signal.aborted || record.state === 'finished') break;
       id = record.job;
-      if (only !== 'notices' && record.executed_on !== null) line.note(record.executed_on, record.away ?? null);
-      if (only !== 'reach') for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
+      if (only !== 'notices' && record.executed_on !== null)
+        line.note(record.executed_on, record.away ?? null);
+      if (only !== 'reach')
+        for (const notice of record.notices) if (!wasShown(notice)) showNotice(notice);
     }
     return awaited;
   };

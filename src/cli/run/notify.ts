@@ -39,7 +39,9 @@ export async function notifyAfter(
   if (stderr.isTTY && (notify ?? (await isWantedBySettings(connect)))) {
     const command = escapeControls(commandText(words)).slice(0, COMMAND_CHARS_MAX);
     const how = code === 0 ? 'done' : `exit ${code}`;
-    stderr.write(`${notificationFor(process.env, `${how} after ${formatDuration(tookMs)}: ${command}`)}${BELL}`);
+    stderr.write(
+      `${notificationFor(process.env, `${how} after ${formatDuration(tookMs)}: ${command}`)}${BELL}`,
+    );
   }
   return code;
 }
@@ -51,7 +53,10 @@ const isWantedBySettings = (connect: Connect): Promise<boolean> =>
     .catch(() => false);
 
 /** The escape sequence by which the terminal shows a text as a desktop notification; '' if it is not known to do so. */
-export function notificationFor(env: Readonly<Record<string, string | undefined>>, text: string): string {
+export function notificationFor(
+  env: Readonly<Record<string, string | undefined>>,
+  text: string,
+): string {
   const { TERM = '', TERM_PROGRAM: program = '', TMUX: tmux } = env;
   if (tmux !== undefined) return '';
   // Only kitty's protocol can ask that the notification is left out while the terminal has the focus.

@@ -8,7 +8,8 @@ import { resolveNode } from '../../client/nodes.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
-const NAMED = /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
+const NAMED =
+  /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
 
 /** These options work only for a job. Those that choose the files to send are not listed, since nothing is sent. */
 const NEEDING_JOB = {
@@ -31,7 +32,8 @@ const NEEDING_JOB = {
 export function referencedFds(words: readonly string[]): number[] {
   const text = words.join(' ');
   const named = new Set(Array.from(text.matchAll(NAMED), ([, fd]) => Number(fd)));
-  const isOpenedByLine = (fd: number): boolean => new RegExp(`(?:^|[\\s;&|(])${fd}(?:<|>)(?!&${fd}\\b)`).test(text);
+  const isOpenedByLine = (fd: number): boolean =>
+    new RegExp(`(?:^|[\\s;&|(])${fd}(?:<|>)(?!&${fd}\\b)`).test(text);
   return [...named].filter((fd) => fd > 2 && !isOpenedByLine(fd) && isInherited(fd));
 }
 
@@ -39,7 +41,8 @@ export function referencedFds(words: readonly string[]): number[] {
 function isInherited(fd: number): boolean {
   const stats = statsOf(fd);
   if (stats === null) return false;
-  if (!stats.isFIFO()) return stats.isFile() || stats.isDirectory() || stats.isSocket() || stats.isCharacterDevice();
+  if (!stats.isFIFO())
+    return stats.isFile() || stats.isDirectory() || stats.isSocket() || stats.isCharacterDevice();
   const same = readdirSync('/dev/fd')
     .map(Number)
     .filter((other) => statsOf(other)?.ino === stats.ino);
@@ -54,12 +57,20 @@ export const openFilesText = ([fd]: readonly number[]): string =>
 
 /** @param what names the thing that can't have the descriptors, such as a node or a job with some option */
 export function openFilesRefusal(open: readonly number[], what: string): MeshError {
-  const remedy = "Put the whole line in quotes, as in 'cat <(echo one)', or use a file of the project";
-  return new MeshError('refused', `${openFilesText(open)}, and ${what} cannot have it; nothing was run. ${remedy}`);
+  const remedy =
+    "Put the whole line in quotes, as in 'cat <(echo one)', or use a file of the project";
+  return new MeshError(
+    'refused',
+    `${openFilesText(open)}, and ${what} cannot have it; nothing was run. ${remedy}`,
+  );
 }
 
 /** @throws MeshError `refused` if the options name another node, or need a job */
-export async function checkRunsHere(open: readonly number[], options: JobOptions, connect: Connect): Promise<void> {
+export async function checkRunsHere(
+  open: readonly number[],
+  options: JobOptions,
+  connect: Connect,
+): Promise<void> {
   const { on } = options;
   if (on !== undefined) {
     const status = await askDaemon(connect, 'status', {});

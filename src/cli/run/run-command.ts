@@ -17,7 +17,14 @@ import { withApi } from '../command-context.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
-import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
+import {
+  JsonOutput,
+  printDimError,
+  printError,
+  printJson,
+  printLine,
+  withOutput,
+} from '../output.ts';
 import { hasOneOutput } from '../screen.ts';
 import { showNotice, writeJobOutput } from './live-notices.ts';
 import {
@@ -42,7 +49,8 @@ export async function runCommand(call: JobCall): Promise<number> {
     checkCombination(options, json);
     if (options.nohup === true) process.on('SIGHUP', () => undefined);
     const { splitId = '' } = options;
-    if (isJobId(splitId)) return await (await import('./split-host.ts')).hostSplitRun(call, splitId);
+    if (isJobId(splitId))
+      return await (await import('./split-host.ts')).hostSplitRun(call, splitId);
     const mesh = await meshIfAll(connect, options);
     if (mesh !== null) return await runOnEveryNode(call, mesh);
     const open = referencedFds(words);
@@ -60,17 +68,25 @@ export async function runCommand(call: JobCall): Promise<number> {
 
 function checkCombination(options: JobOptions, json: boolean): void {
   if (options.trace === true && options.background === true)
-    throw clash('--trace', '--background', 'once the job has ended, `trace` of `jobs --json` has its steps');
+    throw clash(
+      '--trace',
+      '--background',
+      'once the job has ended, `trace` of `jobs --json` has its steps',
+    );
   if (options.junit !== undefined && (options.split !== true || options.junit === ''))
     throw badArgument('--junit needs the name of a file, and --split');
   const unsplit = (['tty', 'trace', 'live'] as const).find((name) => options[name] === true);
   if (options.split === true && unsplit !== undefined) throw clash('--split', `--${unsplit}`);
-  if (options.split === true && options.on?.toLowerCase() === 'all') throw clash('--split', '--on all');
+  if (options.split === true && options.on?.toLowerCase() === 'all')
+    throw clash('--split', '--on all');
   if (options.tty === true && json && options.background !== true) throw clash('--tty', '--json');
   if (options.tty === true && options.n === true) throw clash('--tty', '-n');
 }
 
-async function runWithOpenFiles({ connect, words, options, json }: JobCall, open: readonly number[]): Promise<number> {
+async function runWithOpenFiles(
+  { connect, words, options, json }: JobCall,
+  open: readonly number[],
+): Promise<number> {
   const spec = jobSpecOf(words, options, false);
   await checkRunsHere(open, options, connect);
   if (json) throw openFilesRefusal(open, 'a job with --json');
@@ -84,7 +100,8 @@ async function runInBackground(call: JobCall): Promise<number> {
   const plain = jobSpecOf(words, options, false);
   const asked = options.tty === true ? withTerminal(plain) : plain;
   const result = await withApi(connect, async (api) => {
-    const { spec } = options.split === true ? await asSplitRun(api, asked, call, []) : { spec: asked };
+    const { spec } =
+      options.split === true ? await asSplitRun(api, asked, call, []) : { spec: asked };
     return api.submit(spec).result;
   });
   const isAccepted = result.error === undefined;
@@ -93,7 +110,9 @@ async function runInBackground(call: JobCall): Promise<number> {
     if (isAccepted) printLine(result.job_id);
     reportEnd(result, true);
     if (isAccepted && process.stdout.isTTY && process.stderr.isTTY)
-      printDimError(`\`${cliCommand('attach')}\` joins it; \`${cliCommand('ports')}\` lists the ports that it opens`);
+      printDimError(
+        `\`${cliCommand('attach')}\` joins it; \`${cliCommand('ports')}\` lists the ports that it opens`,
+      );
   }
   return isAccepted ? 0 : exitCodeOf(result);
 }
@@ -107,25 +126,50 @@ interface PlannedJob {
 }
 
 /** Splits a command if `--split` says so, or its project's `[split] auto`. */
-async function planJob(api: ApiClient, spec: JobSpec, call: JobCall, hasTerminal: boolean): Promise<PlannedJob> {
+async function planJob(
+  api: ApiClient,
+  spec: JobSpec,
+  call: JobCall,
+  hasTerminal: boolean,
+): Promise<PlannedJob> {
   const { options, json } = call;
-  const mayBeAutomatic = options.auto === true && ![options.tty, options.trace, options.live].includes(true);
-  const isSplit = options.split === true || (mayBeAutomatic && (await askSplitOffer(api, spec, null)).auto);
+  const mayBeAutomatic =
+    options.auto === true && ![options.tty, options.trace, options.live].includes(true);
+  const isSplit =
+    options.split === true || (mayBeAutomatic && (await askSplitOffer(api, spec, null)).auto);
   if (!isSplit) return { spec, splitId: null, notices: [] };
   if (json) return asSplitRun(api, spec, call, ['--json']);
   // With pipes, only this process knows when all output has come, and whether its last line is finished.
   return asSplitRun(api, spec, call, hasTerminal ? [] : ['--split-quiet']);
 }
 
-async function asSplitRun(api: ApiClient, spec: JobSpec, call: JobCall, more: readonly string[]): Promise<PlannedJob> {
+async function asSplitRun(
+  api: ApiClient,
+  spec: JobSpec,
+  call: JobCall,
+  more: readonly string[],
+): Promise<PlannedJob> {
   const { junit } = call.options;
-  const job = await splitJobOf(api, spec, call, junit === undefined ? more : [...more, `--junit=${resolve(junit)}`]);
+  const job = await splitJobOf(
+    api,
+    spec,
+    call,
+    junit === undefined ? more : [...more, `--junit=${resolve(junit)}`],
+  );
   if (typeof job !== 'string') return { spec: job, splitId: job.batch, notices: [] };
-  return { spec, splitId: null, notices: [junit === undefined ? job : `${job}, and ${junit} is not written`] };
+  return {
+    spec,
+    splitId: null,
+    notices: [junit === undefined ? job : `${job}, and ${junit} is not written`],
+  };
 }
 
 /** A `typed` job survives a lost link as long as a shell. With `keeps_leftovers`, processes that it leaves go on. */
-const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTerminal | null): JobSpec => ({
+const inForeground = (
+  spec: JobSpec,
+  { shim, auto }: JobOptions,
+  terminal: JobTerminal | null,
+): JobSpec => ({
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
   ...(isUserTyped() ? { typed: true } : {}),
   // Two pipes would not keep the order of the lines.
@@ -136,7 +180,8 @@ const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: JobTe
 /** Runs a job and reports its end. @param terminal null if the command gets pipes */
 async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, words, options, json } = call;
-  const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToForward(options);
+  const stdin =
+    terminal !== null ? terminal.keys : options.n === true ? null : stdinToForward(options);
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
   const planned = await planJob(api, spec, call, terminal !== null).catch(closing(api));
@@ -156,7 +201,11 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
       else if (!json) waitLine[isTerse(options) ? 'onEventBriefly' : 'onEvent'](event);
     },
   });
-  const interrupted = onSignal((signal) => job.cancel(signal), options.nohup, terminal?.handleSignal);
+  const interrupted = onSignal(
+    (signal) => job.cancel(signal),
+    options.nohup,
+    terminal?.handleSignal,
+  );
   const endControl = controlJob(job, terminal, options);
   const release = (): void => {
     endControl();
@@ -166,14 +215,16 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   try {
     const refusal = mayRunInPlace(options) && !json ? await refusalOf(job.result) : null;
     // A refused command may run directly instead, unless it needs a lock, which only a job can hold.
-    const stdinRead = refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
+    const stdinRead =
+      refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
     if (refusal !== null && stdinRead !== null) {
       release();
       const unread = stdin === null || terminal !== null ? null : stdinRead;
       return await runInPlace(spec, options, refusal, unread);
     }
     const ended = await job.result;
-    const result = planned.splitId === null ? await withSplitNotices(api, spec, ended, planned.notices) : ended;
+    const result =
+      planned.splitId === null ? await withSplitNotices(api, spec, ended, planned.notices) : ended;
     release();
     if (terminal !== null && result.state !== 'finished') return reportDetached(result.job_id);
     if (terminal !== null && result.error?.code === 'spawn_failed') {
@@ -181,17 +232,21 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
       if (options.tty === true) printError(`${result.error.message} It is run with pipes instead.`);
       return await runJob(call, null);
     }
-    const isOwnEnd = interrupted() !== null || output.isReaderGone() || terminal?.hasEndedJob === true;
+    const isOwnEnd =
+      interrupted() !== null || output.isReaderGone() || terminal?.hasEndedJob === true;
     if (json) printJson(await documentOf(api, call, planned, withOutput(result, stdout, stderr)));
     else if (planned.splitId !== null) {
       printSplitSummary(await readSplitFacts(call.home, planned.splitId), spec);
       reportEnd(result, isOwnEnd);
     } else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
     // A job may end before it learns that its reader has gone. Run locally, the program would have died of SIGPIPE.
-    const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
+    const isCutShort =
+      result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
     if (output.isReaderGone() && isCutShort) return signalExitCode('SIGPIPE');
     const signal = interrupted();
-    return signal !== null && result.reason === 'cancelled' ? signalExitCode(signal) : exitCodeOf(result);
+    return signal !== null && result.reason === 'cancelled'
+      ? signalExitCode(signal)
+      : exitCodeOf(result);
   } finally {
     release();
     api.close();
@@ -206,13 +261,22 @@ const closing =
   };
 
 /** What `--json` prints for a job that has ended. */
-async function documentOf(api: ApiClient, call: JobCall, { splitId }: PlannedJob, result: RunObject): Promise<object> {
+async function documentOf(
+  api: ApiClient,
+  call: JobCall,
+  { splitId }: PlannedJob,
+  result: RunObject,
+): Promise<object> {
   if (splitId !== null) return withSplitFacts(result, await readSplitFacts(call.home, splitId));
   return call.options.trace === true ? { ...result, ...(await traceOf(api, result)) } : result;
 }
 
 /** Writes the command's output to stdout and stderr, and notices when their reader has gone. */
-function outputWriters(waitLine: WaitLine, terminal: JobTerminal | null, onReaderGone: (name: Stream) => void) {
+function outputWriters(
+  waitLine: WaitLine,
+  terminal: JobTerminal | null,
+  onReaderGone: (name: Stream) => void,
+) {
   const closed = new Set<Stream>();
   const writer =
     (name: Stream) =>
@@ -229,7 +293,11 @@ function outputWriters(waitLine: WaitLine, terminal: JobTerminal | null, onReade
         onReaderGone(name);
       }
     };
-  return { stdout: writer('stdout'), stderr: writer('stderr'), isReaderGone: (): boolean => closed.size > 0 };
+  return {
+    stdout: writer('stdout'),
+    stderr: writer('stderr'),
+    isReaderGone: (): boolean => closed.size > 0,
+  };
 }
 
 /** The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is a terminal. */

@@ -13,7 +13,14 @@ import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { changeCounts, nullIfRefused, refusalReport } from '../../client/run-reports.ts';
 import type { SplitFacts } from '../../client/split/own-run.ts';
 import type { ApiClient, JobSpec, JobTrace, RunObject } from '../../client/types.ts';
-import { addChanges, folderInProject, leftLines, EMPTY_TOTALS, printRemarks, printChanges } from './changes-view.ts';
+import {
+  addChanges,
+  folderInProject,
+  leftLines,
+  EMPTY_TOTALS,
+  printRemarks,
+  printChanges,
+} from './changes-view.ts';
 import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
 import { outputError, printError, printJson } from '../output.ts';
@@ -26,13 +33,15 @@ import { allLocks } from '../../client/job-spec.ts';
 export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
   printWaitingNotices();
   const cancellation = isOwnEnd ? [] : cancellationOf(result);
-  for (const line of [...otherNotices(result), ...failureOf(result), ...cancellation]) printError(line);
+  for (const line of [...otherNotices(result), ...failureOf(result), ...cancellation])
+    printError(line);
 }
 
 /** Prints the changes and last lines of a split run; nothing if its job has left no lines to print. */
 export function printSplitSummary(facts: SplitFacts | null, { cwd, sync }: JobSpec): void {
   if (facts?.lastLines === undefined) return;
-  if (facts.changes !== undefined) printChanges(addChanges(EMPTY_TOTALS, facts.changes, null), cwd, sync?.root ?? null);
+  if (facts.changes !== undefined)
+    printChanges(addChanges(EMPTY_TOTALS, facts.changes, null), cwd, sync?.root ?? null);
   for (const line of facts.lastLines) printError(line);
 }
 
@@ -44,15 +53,20 @@ function remedyOf({ reason, notices, job_id: job }: RunObject): string | undefin
 const otherNotices = (result: RunObject): string[] =>
   result.notices.filter((one) => one !== remedyOf(result) && !wasShown(one));
 
-const isExitHidden = ({ reason, error }: RunObject): boolean => reason === 'exited' && error?.code === 'incomplete';
+const isExitHidden = ({ reason, error }: RunObject): boolean =>
+  reason === 'exited' && error?.code === 'incomplete';
 
 function failureOf(result: RunObject): string[] {
   const { error, reason, executed_on: node } = result;
   const remedy = remedyOf(result)?.replace(/^./, (first) => `. ${first.toUpperCase()}`) ?? '';
   // meshwork itself exits with 125 in this case, so only this message tells the command's exit code.
-  const known = isExitHidden(result) ? `the command ended with exit ${result.return_code}, but ` : '';
+  const known = isExitHidden(result)
+    ? `the command ended with exit ${result.return_code}, but `
+    : '';
   if (error !== undefined) return [`${known}${error.message}${remedy} [${error.code}]`];
-  return reason === 'timeout' ? [`the command reached its time limit on ${node} and was ended`] : [];
+  return reason === 'timeout'
+    ? [`the command reached its time limit on ${node} and was ended`]
+    : [];
 }
 
 /** The message for a cancelled job. It is needed because its exit code of 130 alone looks like a Ctrl-C here. */
@@ -70,18 +84,29 @@ interface ReportContext {
   readonly ownName: Promise<string | null> | null;
 }
 
-export async function reportToPeople(api: ApiClient, result: RunObject, context: ReportContext): Promise<void> {
+export async function reportToPeople(
+  api: ApiClient,
+  result: RunObject,
+  context: ReportContext,
+): Promise<void> {
   const { spec, options, isOwnEnd, ownName } = context;
-  const failedOn = options.auto === true && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
+  const failedOn =
+    options.auto === true && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
   // The hint that the command failed on another node is printed last, and is never shortened.
-  const last = failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
+  const last =
+    failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
   const root = spec.sync?.root ?? null;
   const seen = addChanges(EMPTY_TOTALS, result.changes, result.executed_on, result.notices);
   // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
   if (isTerse(options) && result.reason !== 'refused') {
     const cancellation = isOwnEnd ? [] : cancellationOf(result);
     const left = leftLines(seen, folderInProject(spec.cwd, root));
-    const end = endLine(result, [...failureOf(result), ...cancellation, ...otherNotices(result), ...left]);
+    const end = endLine(result, [
+      ...failureOf(result),
+      ...cancellation,
+      ...otherNotices(result),
+      ...left,
+    ]);
     const line = [end, last].filter((part) => part !== null).join('; ');
     if (line !== '') printError(line);
     return;
@@ -130,7 +155,12 @@ export const ownNameOf = (api: ApiClient): Promise<string | null> =>
 /** The other node on which the command itself failed; null if it did not fail, ran on this node or got Ctrl-C. */
 async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
   const { reason, return_code: code, executed_on: node } = result;
-  if ((reason !== 'exited' && reason !== 'signaled') || code === 0 || code === signalExitCode('SIGINT')) return null;
+  if (
+    (reason !== 'exited' && reason !== 'signaled') ||
+    code === 0 ||
+    code === signalExitCode('SIGINT')
+  )
+    return null;
   return node === (await ownNameOf(api)) ? null : node;
 }
 
@@ -180,7 +210,11 @@ export const isTerse = (options: JobOptions): boolean =>
   options.auto === true && options.trace !== true && !process.stderr.isTTY;
 
 /** Joins remarks to a short line. If they don't fit, it ends with `whereAll`, which says where to read them. */
-export function inOneLine(remarks: readonly string[], whereAll: string, charsMax = LINE_CHARS_MAX): string {
+export function inOneLine(
+  remarks: readonly string[],
+  whereAll: string,
+  charsMax = LINE_CHARS_MAX,
+): string {
   const chars = Array.from(escapeControls(remarks.join('; ').replaceAll(/\s+/g, ' ')));
   if (chars.length <= charsMax) return chars.join('');
   return `${wholeClauses(chars.join(''), chars.slice(0, charsMax - whereAll.length - 2).join('').length)}… ${whereAll}`;
@@ -188,18 +222,26 @@ export function inOneLine(remarks: readonly string[], whereAll: string, charsMax
 
 /** The text up to the last end of a clause that fits, or else of a word. A command in backquotes is never cut. */
 function wholeClauses(text: string, lengthMax: number): string {
-  const masked = text.replaceAll(/`[^`]*`/g, (command) => '`'.repeat(command.length)).slice(0, lengthMax + 1);
+  const masked = text
+    .replaceAll(/`[^`]*`/g, (command) => '`'.repeat(command.length))
+    .slice(0, lengthMax + 1);
   const [kept] = /^.+(?=[,;:.] )/.exec(masked) ?? /^.+(?= )/.exec(masked) ?? [];
   return text.slice(0, kept?.length ?? lengthMax);
 }
 
 /** Says that a command failed on a node that the user did not choose, and how to run it here: the node may be why. */
-export function failedThereText(node: string, command: JobSpec['command'], locks?: readonly string[]): string {
+export function failedThereText(
+  node: string,
+  command: JobSpec['command'],
+  locks?: readonly string[],
+): string {
   const line = command.kind === 'line' ? command.line : commandText(command.argv);
-  const fits = line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
+  const fits =
+    line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
   // MESHWORK=off would bypass locks, so for a command with locks the advice is `run --local --lock …`.
   const named = locks?.map((name) => `--lock ${quote(name)}`).join(' ');
-  const start = named === undefined ? 'MESHWORK=off' : cliCommand(`run --local ${named} -- `).trimEnd();
+  const start =
+    named === undefined ? 'MESHWORK=off' : cliCommand(`run --local ${named} -- `).trimEnd();
   const words = named !== undefined && command.kind === 'line' ? quote(line) : line;
   const remedy = fits ? `\`${start} ${words}\`` : `\`${start}\` before the command`;
   return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
@@ -220,18 +262,30 @@ export function endLine(result: RunObject, remarks: readonly string[]): string |
 }
 
 /** What `run --trace` prints: each step that took place, with its duration and details. */
-export function traceView(trace: JobTrace, { executed_on: node, changes }: RunObject, wholeMs: number): string {
+export function traceView(
+  trace: JobTrace,
+  { executed_on: node, changes }: RunObject,
+  wholeMs: number,
+): string {
   const { sent_files: sentFiles = 0, sent_bytes: sentBytes = 0 } = trace;
   const { returned, deleted } = changeCounts(changes);
   const steps: readonly (readonly [what: string, ms: number | undefined, more?: string])[] = [
     ['reading the command and its project', trace.reading_ms],
     ['choosing a node', trace.choosing_ms, node === null ? '' : escapeControls(node)],
     ['waiting for a slot', trace.waiting_ms],
-    ['sending files', trace.sending_ms, sentFiles === 0 ? 'none' : `${files(sentFiles)}, ${formatSize(sentBytes)}`],
+    [
+      'sending files',
+      trace.sending_ms,
+      sentFiles === 0 ? 'none' : `${files(sentFiles)}, ${formatSize(sentBytes)}`,
+    ],
     ['preparing dependencies', trace.preparing_ms],
     ['starting the command', trace.starting_ms],
     ['running it', trace.running_ms],
-    ['bringing changes back', trace.returning_ms, returned + deleted === 0 ? 'none' : files(returned + deleted)],
+    [
+      'bringing changes back',
+      trace.returning_ms,
+      returned + deleted === 0 ? 'none' : files(returned + deleted),
+    ],
   ];
   const inDaemonMs = steps.reduce((sum, [, ms = 0]) => sum + ms, 0);
   const rows = [
@@ -241,15 +295,21 @@ export function traceView(trace: JobTrace, { executed_on: node, changes }: RunOb
     ['the whole', wholeMs] as const,
   ];
   const cells = rows.flatMap(([what, ms, more = '']) =>
-    ms === undefined ? [] : [[{ text: what }, { text: formatDuration(ms), right: true }, { text: more }]],
+    ms === undefined
+      ? []
+      : [[{ text: what }, { text: formatDuration(ms), right: true }, { text: more }]],
   );
   return textTable(cells, painter(false));
 }
 
-const files = (count: number): string => (count === 1 ? '1 file' : `${count.toLocaleString('en-US')} files`);
+const files = (count: number): string =>
+  count === 1 ? '1 file' : `${count.toLocaleString('en-US')} files`;
 
 /** Fetches the field `trace` for the run object of a finished job; empty if the daemon does not have it. */
-export async function traceOf(api: ApiClient, { job_id: job }: RunObject): Promise<{ readonly trace?: JobTrace }> {
+export async function traceOf(
+  api: ApiClient,
+  { job_id: job }: RunObject,
+): Promise<{ readonly trace?: JobTrace }> {
   const { trace } = (await api.call('job', { job }).catch(nullIfRefused)) ?? {};
   return trace === undefined ? {} : { trace };
 }

@@ -28,13 +28,20 @@ const PARENT_CHECK_MS = 500;
 /** @param words as catchers/call.sh passes them @returns the exit code */
 export async function splitCallCommand(words: readonly string[]): Promise<number> {
   const [folder = '', nodeOptions = '', v8Coverage = '', name = '', count = '', ...argv] = words;
-  const misuse = new MeshError('bad_argument', 'split-call is only for the catchers of `run --split`');
+  const misuse = new MeshError(
+    'bad_argument',
+    'split-call is only for the catchers of `run --split`',
+  );
   if (name !== CUSTOM_RUNNER && !RUNNERS.has(name)) throw misuse;
   const session = new Session(folder);
   const orders = session.readOrders();
   const runner = RUNNERS.get(name) ?? customRunner(orders.split);
   if (runner === undefined) throw misuse;
-  const given = { ...process.env, NODE_OPTIONS: nodeOptions, NODE_V8_COVERAGE: v8Coverage || undefined };
+  const given = {
+    ...process.env,
+    NODE_OPTIONS: nodeOptions,
+    NODE_V8_COVERAGE: v8Coverage || undefined,
+  };
   const call = callOf(argv.slice(0, Number(count)), argv.slice(Number(count)), given, orders);
   const streams = ownStreams();
   const here = new ChildPrograms(call, session.makeScratchFolder(), streams);
@@ -44,10 +51,15 @@ export async function splitCallCommand(words: readonly string[]): Promise<number
   const lineOf = lineMakerOf(call, orders);
   const noted = { cwd: call.cwd, line: lineOf(runner.typedAs(call)) };
   session.noteCall({ ...noted, result: null });
-  const result = await resultOf({ runner, call, here, streams }, orders).finally(() => streams.showProgress(null));
+  const result = await resultOf({ runner, call, here, streams }, orders).finally(() =>
+    streams.showProgress(null),
+  );
   const cases = result.cases?.map((test) => {
     if (test.status !== 'failed') return test;
-    return { ...test, rerun: test.unit === '' ? noted.line : lineOf(runner.wordsToRunAlone(call, test)) };
+    return {
+      ...test,
+      rerun: test.unit === '' ? noted.line : lineOf(runner.wordsToRunAlone(call, test)),
+    };
   });
   session.noteCall({ ...noted, result: { ...result, cases: cases ?? null } });
   return result.exitCode;
@@ -84,7 +96,13 @@ async function resultOf(parts: CallParts, orders: SessionOrders): Promise<CallRe
   const connecting = connectNextDaemon(home);
   try {
     try {
-      caught = await CaughtCall.prepare({ ...parts, api: await connecting, home, spec, root: orders.root });
+      caught = await CaughtCall.prepare({
+        ...parts,
+        api: await connecting,
+        home,
+        spec,
+        root: orders.root,
+      });
     } catch (error) {
       if (error instanceof MeshError) return await resultWithoutDaemon(parts, error);
       throw error;
@@ -96,7 +114,10 @@ async function resultOf(parts: CallParts, orders: SessionOrders): Promise<CallRe
   }
 }
 
-async function resultWithoutDaemon({ runner, call, here }: CallParts, error: MeshError): Promise<CallResult> {
+async function resultWithoutDaemon(
+  { runner, call, here }: CallParts,
+  error: MeshError,
+): Promise<CallResult> {
   const { exitCode, report } = await runWhole(runner, call, here);
   return {
     exitCode,
@@ -113,7 +134,8 @@ async function resultWithoutDaemon({ runner, call, here }: CallParts, error: Mes
 
 /** Calls `stop` for each signal. They often come twice: to the process group, and passed on by a package manager. */
 function onStop(stop: (signal: StopSignal) => void): void {
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop(signal));
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.on(signal, () => stop(signal));
   const parent = process.ppid;
   const timer = setInterval(() => {
     if (process.ppid === parent) return;
@@ -129,7 +151,8 @@ function ownStreams(): CallStreams {
   noteUnseenOutput();
   return {
     // If the output's reader has gone, the suite still runs to its verdict.
-    write: async (stream, bytes) => void (await Promise.allSettled([writeTo(process[stream], bytes)])),
+    write: async (stream, bytes) =>
+      void (await Promise.allSettled([writeTo(process[stream], bytes)])),
     announce: printDimError,
     showProgress: (line) => {
       if (line === null) lendScreen();

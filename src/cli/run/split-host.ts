@@ -11,10 +11,19 @@ import { catchingVariables, withoutCatchers } from '../../client/split/catching.
 import { writeJunit } from '../../client/split/junit.ts';
 import { lineOf, reportFileOf, type SplitFacts } from '../../client/split/own-run.ts';
 import { type SplitSettings, splitSettingsAt } from '../../client/split/project-split.ts';
-import { CUSTOM_RUNNER, listingNoticeOf, wordsOfLine } from '../../client/split/runners/custom/custom-runner.ts';
+import {
+  CUSTOM_RUNNER,
+  listingNoticeOf,
+  wordsOfLine,
+} from '../../client/split/runners/custom/custom-runner.ts';
 import { installOwnCatchers } from '../../client/split/runners/custom/own-catchers.ts';
 import { standsFor } from '../../client/split/runners/custom/stands-for.ts';
-import { digestsOf, type NotedCall, Session, type SessionOrders } from '../../client/split/session.ts';
+import {
+  digestsOf,
+  type NotedCall,
+  Session,
+  type SessionOrders,
+} from '../../client/split/session.ts';
 import { commandHistory } from '../../client/split/suite-history.ts';
 import { failureLinesOf, type Summary, summaryOf } from '../../client/split/summary.ts';
 import type { JobSpec } from '../../client/types.ts';
@@ -41,7 +50,10 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     const stoppedBy = onSignal(() => undefined, options.nohup);
     const exitCode = await runWithCatchers(call, spec, session, orders);
     const calls = await endedCalls(session);
-    const summary = calls.length === 0 ? null : summaryOf(calls, realpathSync(spec.cwd), performance.now() - beganMs);
+    const summary =
+      calls.length === 0
+        ? null
+        : summaryOf(calls, realpathSync(spec.cwd), performance.now() - beganMs);
     const isCancelled = stoppedBy() !== null;
     const unsplit = isCancelled ? { notices: [] } : nothingCaught(call, settings);
     const facts = summary === null ? unsplit : withJunitWritten(summary, options.junit);
@@ -58,7 +70,12 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
   }
 }
 
-function ordersOf({ home }: JobCall, spec: SessionOrders['spec'], root: string, split: SplitSettings): SessionOrders {
+function ordersOf(
+  { home }: JobCall,
+  spec: SessionOrders['spec'],
+  root: string,
+  split: SplitSettings,
+): SessionOrders {
   const { env, named_env: namedInherited = [] } = spec;
   return {
     home: home.path,
@@ -66,7 +83,9 @@ function ordersOf({ home }: JobCall, spec: SessionOrders['spec'], root: string, 
     spec: { ...spec, cwd: realpathSync(spec.cwd), env: {} },
     root: realpathSync(root),
     split,
-    namedVariables: Object.keys(env).filter((name) => namedInherited.includes(name) || !isInheritedVariable(name)),
+    namedVariables: Object.keys(env).filter(
+      (name) => namedInherited.includes(name) || !isInheritedVariable(name),
+    ),
     variableDigests: digestsOf(withoutCatchers(process.env)),
   };
 }
@@ -79,7 +98,9 @@ function runWithCatchers(
 ): Promise<number> {
   const { command } = spec;
   const catching = catchingVariables(process.env, session.folder, cliPath);
-  const PATH = [...installOwnCatchers(session.folder, orders, process.env), catching['PATH']].join(delimiter);
+  const PATH = [...installOwnCatchers(session.folder, orders, process.env), catching['PATH']].join(
+    delimiter,
+  );
   const env = { ...spec.env, ...catching, PATH };
   // In another folder, the same words are another suite.
   const isReplaced = orders.spec.cwd === orders.root && standsFor(orders.split, command);
@@ -90,7 +111,8 @@ function runWithCatchers(
 }
 
 async function endedCalls(session: Session): Promise<NotedCall[]> {
-  const isRunning = ({ pid, result }: NotedCall): boolean => result === null && system.process(pid) !== null;
+  const isRunning = ({ pid, result }: NotedCall): boolean =>
+    result === null && system.process(pid) !== null;
   const untilMs = performance.now() + CALLS_END_MS_MAX;
   for (;;) {
     const calls = session.readCalls();
@@ -107,7 +129,11 @@ function nothingCaught({ options }: JobCall, { run }: SplitSettings): SplitFacts
     run === null
       ? '[split] in .meshwork.toml can describe another'
       : "the lines of [split] replace only their runner alone, or what `command` there names, typed in the project's root";
-  return { notices: [`the suite runs whole${junit}: no runner that meshwork knows was started here; ${remedy}`] };
+  return {
+    notices: [
+      `the suite runs whole${junit}: no runner that meshwork knows was started here; ${remedy}`,
+    ],
+  };
 }
 
 function withJunitWritten({ facts, cases }: Summary, file: string | undefined): SplitFacts {
@@ -117,12 +143,18 @@ function withJunitWritten({ facts, cases }: Summary, file: string | undefined): 
   } catch (error) {
     return {
       ...facts,
-      error: { code: 'io', message: `the tests ran, but ${file} can't be written: ${messageOf(error)}` },
+      error: {
+        code: 'io',
+        message: `the tests ran, but ${file} can't be written: ${messageOf(error)}`,
+      },
     };
   }
 }
 
-function lastLinesOf({ notices, tests, route, error }: SplitFacts, settings: SplitSettings): string[] {
+function lastLinesOf(
+  { notices, tests, route, error }: SplitFacts,
+  settings: SplitSettings,
+): string[] {
   const failures = tests === undefined ? [] : failureLinesOf(tests);
   const fault = error === undefined ? [] : `${error.message} [${error.code}]`;
   // The call has said this one before its listing.
@@ -131,7 +163,10 @@ function lastLinesOf({ notices, tests, route, error }: SplitFacts, settings: Spl
 }
 
 /** Prints the summary as output of this job. Only a terminal can tell whether the command has ended its last line. */
-function printIntoLog(facts: Required<Pick<SplitFacts, 'lastLines'>> & SplitFacts, spec: JobSpec): void {
+function printIntoLog(
+  facts: Required<Pick<SplitFacts, 'lastLines'>> & SplitFacts,
+  spec: JobSpec,
+): void {
   if (!process.stderr.isTTY && facts.lastLines.length > 0) printErrorLines('\n');
   printSplitSummary(facts, spec);
 }

@@ -11,7 +11,13 @@ import { agentSessionOf } from '../../client/job-spec.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printControls, printError } from '../output.ts';
 import { noteRawTerminal } from '../screen.ts';
-import { ReadDetector, type Steer, steerOrWarn, Suspension, watchLeaveKeys } from '../attach/job-keys.ts';
+import {
+  ReadDetector,
+  type Steer,
+  steerOrWarn,
+  Suspension,
+  watchLeaveKeys,
+} from '../attach/job-keys.ts';
 import { signalExitCode } from './exit-code.ts';
 
 const CELLS_MAX = 10_000;
@@ -27,7 +33,9 @@ const CANCEL_WINDOW_MS = 1000;
 export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boolean): boolean {
   if (tty !== undefined) return tty;
   if (isWithoutStdin === true || json || isStdinNull()) return false;
-  return process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY && system.isInForeground();
+  return (
+    process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY && system.isInForeground()
+  );
 }
 
 /** Whether a person has typed the command: it runs in the foreground of a terminal, and not for a coding agent. */
@@ -41,19 +49,31 @@ export const terminalSize = (): TerminalSize => ({
 
 /** Gives a job a terminal with the size and the settings of this one. */
 export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): JobSpec {
-  return { ...spec, terminal: terminalSize(), ...(stty.length === 0 ? {} : { context: { ...spec.context, stty } }) };
+  return {
+    ...spec,
+    terminal: terminalSize(),
+    ...(stty.length === 0 ? {} : { context: { ...spec.context, stty } }),
+  };
 }
 
 /** Defaults of a job's terminal, for the settings that users change and that stty(1) names alike on Linux and macOS. */
-const NEW_KEYS = 'intr=^C quit=^\\ erase=^? kill=^U eof=^D start=^Q stop=^S susp=^Z werase=^W lnext=^V'.split(' ');
-const NEW_FLAGS = '-iutf8 icrnl ixon -ixoff ixany echo echoe echok echoctl echoke iexten -noflsh -tostop'.split(' ');
+const NEW_KEYS =
+  'intr=^C quit=^\\ erase=^? kill=^U eof=^D start=^Q stop=^S susp=^Z werase=^W lnext=^V'.split(' ');
+const NEW_FLAGS =
+  '-iutf8 icrnl ixon -ixoff ixany echo echoe echok echoctl echoke iexten -noflsh -tostop'.split(
+    ' ',
+  );
 
 /** The arguments of `stty` that make a job's terminal like the one that `stty -a` has described. */
 export function sttyWordsOf(settings: string): string[] {
-  const keys = [...settings.matchAll(/(\w+) = (\^[?-_]|<undef>|[!-~]);/g)].flatMap(([, name = '', key = '']) => {
-    const usual = NEW_KEYS.find((one) => one.startsWith(`${name}=`));
-    return usual === undefined || usual === `${name}=${key}` ? [] : [name, key === '<undef>' ? 'undef' : key];
-  });
+  const keys = [...settings.matchAll(/(\w+) = (\^[?-_]|<undef>|[!-~]);/g)].flatMap(
+    ([, name = '', key = '']) => {
+      const usual = NEW_KEYS.find((one) => one.startsWith(`${name}=`));
+      return usual === undefined || usual === `${name}=${key}`
+        ? []
+        : [name, key === '<undef>' ? 'undef' : key];
+    },
+  );
   const present = settings.split(/\s+/);
   const opposites = NEW_FLAGS.map((flag) => (flag.startsWith('-') ? flag.slice(1) : `-${flag}`));
   return [...keys, ...opposites.filter((flag) => present.includes(flag))];
@@ -62,7 +82,11 @@ export function sttyWordsOf(settings: string): string[] {
 /** The `stty` arguments that copy the terminal at stdin; none if stdin is no terminal, or `stty` is missing. */
 function ownSttyWords(): string[] {
   const env = { ...process.env, LC_ALL: 'C' };
-  const { status, stdout } = spawnSync('stty', ['-a'], { stdio: ['inherit', 'pipe', 'ignore'], env, encoding: 'utf8' });
+  const { status, stdout } = spawnSync('stty', ['-a'], {
+    stdio: ['inherit', 'pipe', 'ignore'],
+    env,
+    encoding: 'utf8',
+  });
   return status === 0 ? sttyWordsOf(stdout) : [];
 }
 
@@ -114,7 +138,10 @@ export class JobTerminal {
 
   /** @throws MeshError `bad_argument` if stdin or stdout is no terminal */
   static open(options: JobOptions): JobTerminal {
-    const missing = [...(process.stdin.isTTY ? [] : ['stdin']), ...(process.stdout.isTTY ? [] : ['stdout'])];
+    const missing = [
+      ...(process.stdin.isTTY ? [] : ['stdin']),
+      ...(process.stdout.isTTY ? [] : ['stdout']),
+    ];
     if (missing.length === 0) return new JobTerminal(options);
     const text = `--tty needs a terminal, and ${missing.join(' and ')} here ${missing.length === 1 ? 'is none' : 'are none'}; nothing was run: leave --tty out`;
     throw new MeshError('bad_argument', text);
@@ -129,9 +156,11 @@ export class JobTerminal {
   attachTo(job: JobControls): void {
     this.#job = job;
     this.#suspension = new Suspension(job.steer, this);
-    this.#leaveKeys = job.leave === null ? null : watchLeaveKeys(this.#forward, job.leave, !this.#isShell);
+    this.#leaveKeys =
+      job.leave === null ? null : watchLeaveKeys(this.#forward, job.leave, !this.#isShell);
     this.keys.on('drain', this.#resumeInput);
-    if (this.#defersInput && job.leave === null) this.#detector = new ReadDetector(job.steer, () => this.#startInput());
+    if (this.#defersInput && job.leave === null)
+      this.#detector = new ReadDetector(job.steer, () => this.#startInput());
     if (this.#detector !== null) process.stdin.pause();
     process.stdin.on('data', this.#onTyped).on('end', this.#onClosed).on('error', this.#onClosed);
     process.on('SIGQUIT', this.#onQuit);
@@ -155,7 +184,8 @@ export class JobTerminal {
 
   /** Handles a signal caused by a key or a closed window. @returns false if the caller should end the job instead */
   readonly handleSignal = (signal: StopSignal): boolean => {
-    if (signal !== 'SIGHUP' || !this.#isShell) return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
+    if (signal !== 'SIGHUP' || !this.#isShell)
+      return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
     this.#onClosed();
     return true;
   };
@@ -179,7 +209,9 @@ export class JobTerminal {
     // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes that are not set.
     this.#modes.read(text);
     // Unless it is raw, this terminal adds the carriage returns again.
-    await write(Buffer.from(this.#detector === null ? text : text.replaceAll('\r\n', '\n'), 'latin1'));
+    await write(
+      Buffer.from(this.#detector === null ? text : text.replaceAll('\r\n', '\n'), 'latin1'),
+    );
   }
 
   /** Gives the terminal to the user's shell, as it was before the program changed it. */
@@ -224,7 +256,11 @@ export class JobTerminal {
     this.#detector?.stop();
     process.off('SIGQUIT', this.#onQuit);
     clearTimeout(this.#pollAgain);
-    process.stdin.off('data', this.#onTyped).off('end', this.#onClosed).off('error', this.#onClosed).pause();
+    process.stdin
+      .off('data', this.#onTyped)
+      .off('end', this.#onClosed)
+      .off('error', this.#onClosed)
+      .pause();
     process.stdout.off('resize', this.#onResize);
     process.off('SIGCONT', this.onContinue);
     process.off('exit', this.#restore);
@@ -246,7 +282,8 @@ export class JobTerminal {
 
   /** Sends the job the key that this terminal turned into a signal. @returns false if no key was sent */
   #typeSignalKey(key: number): boolean {
-    if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob) return false;
+    if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob)
+      return false;
     // The job's terminal echoes the key, too. Its echo overwrites the one here.
     if (!this.stty.includes('-echo') && !this.stty.includes('-echoctl')) printControls('\b\b');
     this.#forward(Uint8Array.of(key));
@@ -294,7 +331,12 @@ export class JobTerminal {
     const typed = [...bytes].filter((byte) => byte === CTRL_C).map(() => nowMs);
     this.#interruptsMs = [...this.#interruptsMs, ...typed].slice(-CANCEL_PRESSES);
     const [firstMs = nowMs] = this.#interruptsMs;
-    if (typed.length === 0 || this.#interruptsMs.length < CANCEL_PRESSES || nowMs - firstMs > CANCEL_WINDOW_MS) return;
+    if (
+      typed.length === 0 ||
+      this.#interruptsMs.length < CANCEL_PRESSES ||
+      nowMs - firstMs > CANCEL_WINDOW_MS
+    )
+      return;
     this.hasEndedJob = true;
     cancel();
     // From now on Ctrl-C is a signal: another one ends this process, however long that node takes.
@@ -331,7 +373,11 @@ const cells = (count: number, unknown: number): number =>
  * @param terminal null if the command has pipes
  * @returns a function that ends this control, and that may be called more than once
  */
-export function controlJob(job: JobHandle, terminal: JobTerminal | null, { isShell }: JobOptions): () => void {
+export function controlJob(
+  job: JobHandle,
+  terminal: JobTerminal | null,
+  { isShell }: JobOptions,
+): () => void {
   const steer: Steer = (steering) => job.steer(steering);
   if (terminal === null) {
     const suspension = new Suspension(steer, null);
@@ -343,7 +389,8 @@ export function controlJob(job: JobHandle, terminal: JobTerminal | null, { isShe
       if (!hasCode(error, 'lost')) printError(`the shell can't be left: ${messageOf(error)}`);
     });
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.
-  const ends = isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };
+  const ends =
+    isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };
   terminal.attachTo({ steer, resize: (size) => job.resize(size), ...ends });
   return () => terminal.release();
 }

@@ -35,7 +35,10 @@ interface CopyProcess {
 
 export function addCopyCommand(program: CliCommand): void {
   program
-    .subcommand('cp', 'copy files and folders to or from another node; a file that is replaced stays as NAME.~1~')
+    .subcommand(
+      'cp',
+      'copy files and folders to or from another node; a file that is replaced stays as NAME.~1~',
+    )
     .usage('[NODE:]PATH… [NODE:]PATH')
     .argument(
       '<path...>',
@@ -47,18 +50,21 @@ export function addCopyCommand(program: CliCommand): void {
     .runs(copyCommand);
 }
 
-const badArgument = (what: string): MeshError => new MeshError('bad_argument', `${what}; nothing was copied`);
+const badArgument = (what: string): MeshError =>
+  new MeshError('bad_argument', `${what}; nothing was copied`);
 
 async function copyCommand({ connect, json }: CliContext, paths: readonly string[]): Promise<void> {
   return withApi(connect, async (api) => {
     const status = await api.call('status', {});
     const sources = paths.map((typed) => placeOf(typed, status));
     const target = sources.pop();
-    if (target === undefined || sources.length === 0) throw badArgument('give a source and a target');
+    if (target === undefined || sources.length === 0)
+      throw badArgument('give a source and a target');
     if (target.node === null && sources.some(({ node }) => node === null))
       throw badArgument('neither source nor target names a node: write NODE:PATH');
     // Several sources need a folder that exists. With a slash alone, the first would become that folder.
-    const to = sources.length === 1 ? target : { ...target, path: `${target.path.replace(/\/+$/, '')}/.` };
+    const to =
+      sources.length === 1 ? target : { ...target, path: `${target.path.replace(/\/+$/, '')}/.` };
     const notices: string[] = [];
     const faults: string[] = [];
     // As with cp and scp, a source that fails does not keep the others from being copied.
@@ -68,7 +74,8 @@ async function copyCommand({ connect, json }: CliContext, paths: readonly string
       else if (json) notices.push(...lines);
       else for (const line of lines) printError(line);
     }
-    const rest = faults.length < sources.length ? ['the other sources were copied', ...notices] : [];
+    const rest =
+      faults.length < sources.length ? ['the other sources were copied', ...notices] : [];
     if (faults.length > 0) throw new MeshError('io', [...faults, ...rest].join('; '));
     if (json) printJson({ notices, copied: sources.map(({ typed }) => typed), to: target.typed });
   });
@@ -81,19 +88,34 @@ function placeOf(word: string, status: StatusReport): Place {
   const path = name === undefined ? word : there.replace(/^~(?:\/+|$)/, '') || '.';
   const node = name === undefined ? null : requireNode(name, status);
   const mayBeInProject = name !== undefined && !/^(?:~\/|~?$)/.test(there);
-  return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word), mayBeInProject };
+  return {
+    node,
+    path: /^\.{0,2}\//.test(path) ? path : `./${path}`,
+    typed: wellFormed(word),
+    mayBeInProject,
+  };
 }
 
 /** Where a path lies in the node's tree of the current project; null if there is no such place. */
-async function pathInTree(api: ApiClient, { node, path, mayBeInProject }: Place): Promise<string | null> {
+async function pathInTree(
+  api: ApiClient,
+  { node, path, mayBeInProject }: Place,
+): Promise<string | null> {
   if (node === null || !mayBeInProject) return null;
   const cwd = shownFolder();
   // A daemon of an earlier release has no such request, and then the home alone counts.
-  const roots = (await api.call('tree_root', { cwd, node: node.id as NodeId }).catch(nullIfRefused))?.roots ?? null;
+  const roots =
+    (await api.call('tree_root', { cwd, node: node.id as NodeId }).catch(nullIfRefused))?.roots ??
+    null;
   // The project is known by its real path, but `$PWD/build` may lead there through a link.
   const shown = directoryAsShown(process.env['PWD'], cwd);
-  const here = resolvePath(cwd, isAbsolute(path) && isAtOrBelow(shown, path) ? relative(shown, path) : path);
-  return roots !== null && isAtOrBelow(roots.here, here) ? join(roots.there, relative(roots.here, here)) : null;
+  const here = resolvePath(
+    cwd,
+    isAbsolute(path) && isAtOrBelow(shown, path) ? relative(shown, path) : path,
+  );
+  return roots !== null && isAtOrBelow(roots.here, here)
+    ? join(roots.there, relative(roots.here, here))
+    : null;
 }
 
 /** Copies one file or folder. @returns why it failed, or what both ends have remarked, such as replaced files */
@@ -101,16 +123,36 @@ async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done']
   const last = from.path.split('/').findLast((part) => part !== '') ?? '.';
   // As with `cp -r folder/. target`, a folder without a name of its own is merged into the target.
   const name = last === '..' ? '.' : last;
-  const [token, archive, serves] = [randomUUID(), new PassThrough(), `cp ${from.typed} ${to.typed}`];
+  const [token, archive, serves] = [
+    randomUUID(),
+    new PassThrough(),
+    `cp ${from.typed} ${to.typed}`,
+  ];
   const write = (bytes: Uint8Array): Promise<void> =>
-    new Promise((resolve) => (archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve())));
-  const [unrecorded, inTree] = await Promise.all([canLeaveUnrecorded(api, from), pathInTree(api, from)]);
+    new Promise((resolve) =>
+      archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve()),
+    );
+  const [unrecorded, inTree] = await Promise.all([
+    canLeaveUnrecorded(api, from),
+    pathInTree(api, from),
+  ]);
   const paths = inTree === null ? [from.path] : [from.path, inTree];
-  const sender = start(api, from, { serves, words: ['send', ...paths], stdin: null, write, unrecorded });
+  const sender = start(api, from, {
+    serves,
+    words: ['send', ...paths],
+    stdin: null,
+    write,
+    unrecorded,
+  });
   // A source that is missing starts no receiver, whose job would fail as well.
   const early = await Promise.race([once(archive, 'readable').then(() => null), sender.done]);
   if (early?.ok === false) return early;
-  const receiver = start(api, to, { serves, words: ['receive', to.path, name, token], stdin: archive, write });
+  const receiver = start(api, to, {
+    serves,
+    words: ['receive', to.path, name, token],
+    stdin: archive,
+    write,
+  });
   // The receiver places files only if the token follows the archive: tar takes some cut archives for whole ones.
   void sender.done.then(({ ok }) => archive.end(ok ? token : ''));
   const received = await receiver.done;
@@ -139,30 +181,48 @@ interface ProcessSpec {
 }
 
 /** Starts the sender or the receiver: as a job on `node`, or else as a child process. Its `done` never rejects. */
-function start(api: ApiClient, { node }: Place, { serves, words, stdin, write, unrecorded }: ProcessSpec): CopyProcess {
+function start(
+  api: ApiClient,
+  { node }: Place,
+  { serves, words, stdin, write, unrecorded }: ProcessSpec,
+): CopyProcess {
   const argv = [...COPY_ARGV, ...words];
   const errorOutput = new HeadAndTail(STDERR_BYTES_MAX, STDERR_BYTES_MAX);
   const ended = (ok: boolean, fault?: string): Awaited<CopyProcess['done']> => {
     const { head, tail } = errorOutput.parts();
-    const lines = `${Buffer.concat([head, tail]).toString()}\n${fault ?? ''}`.split('\n').filter((line) => line !== '');
+    const lines = `${Buffer.concat([head, tail]).toString()}\n${fault ?? ''}`
+      .split('\n')
+      .filter((line) => line !== '');
     const all = lines.length === 0 && !ok ? ['the transfer broke off'] : lines;
     return { ok, lines: all.map((line) => (node === null ? line : `on ${node.name}: ${line}`)) };
   };
   const failed = (error: Error): Awaited<CopyProcess['done']> => ended(false, error.message);
   if (node !== null) {
     const spec = { ...helperJobSpec(serves, node.id, argv, stdin !== null), unrecorded };
-    const job = api.submit(spec, { stdin, onStdout: write, onStderr: (bytes) => errorOutput.push(bytes) });
-    const done = job.result.then((run) => ended(run.success === true && !run.truncated, run.error?.message), failed);
+    const job = api.submit(spec, {
+      stdin,
+      onStdout: write,
+      onStderr: (bytes) => errorOutput.push(bytes),
+    });
+    const done = job.result.then(
+      (run) => ended(run.success === true && !run.truncated, run.error?.message),
+      failed,
+    );
     return { done, stop: () => job.cancel() };
   }
   // Only bash can pass on bytes that are not UTF-8.
-  const child = words.every(isUtf8) ? spawn('sh', argv.slice(1)) : spawn('bash', ['-c', argv.map(quote).join(' ')]);
+  const child = words.every(isUtf8)
+    ? spawn('sh', argv.slice(1))
+    : spawn('bash', ['-c', argv.map(quote).join(' ')]);
   child.stderr.on('data', (bytes: Buffer) => errorOutput.push(bytes));
   // A receiver that stops reading has failed, and says why.
   stdin?.pipe(child.stdin).on('error', () => stdin.unpipe());
   const output = (async (): Promise<void> => {
     for await (const bytes of child.stdout as AsyncIterable<Buffer>) await write(bytes);
   })();
-  const done = Promise.all([once(child, 'close'), output]).then(([[code]]) => ended(code === 0), failed);
+  const done = Promise.all([once(child, 'close'), output]).then(
+    ([[code]]) => ended(code === 0),
+    failed,
+  );
   return { done, stop: () => child.stdout.destroy() };
 }

@@ -16,11 +16,20 @@ const POLL_MS = 100;
 
 export function addPortsCommand(program: CliCommand): void {
   const ports = program
-    .subcommand('ports', 'list, open or close the TCP ports that lead to your jobs on other nodes, and back')
+    .subcommand(
+      'ports',
+      'list, open or close the TCP ports that lead to your jobs on other nodes, and back',
+    )
     .example('meshwork ports');
-  ports.subcommand('ls', 'list these ports', { isDefault: true }).example('meshwork ports ls --json').runs(listPorts);
   ports
-    .subcommand('open', 'lead a port here to a port of another node until you close it, as `ssh -L` does')
+    .subcommand('ls', 'list these ports', { isDefault: true })
+    .example('meshwork ports ls --json')
+    .runs(listPorts);
+  ports
+    .subcommand(
+      'open',
+      'lead a port here to a port of another node until you close it, as `ssh -L` does',
+    )
     .argument('<node:port>', 'a port of localhost on that node')
     .argument('[local]', 'its number on this machine; default: the same, or the next free one')
     .example('meshwork ports open tower:5432 15432')
@@ -36,20 +45,34 @@ async function listPorts({ connect, json }: CliContext): Promise<void> {
   const report = await askDaemon(connect, 'ports', {});
   if (json) printJson(report);
   else if (report.ports.length > 0)
-    printLine(`${portsView(report.ports)}\n\`${cliCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`);
+    printLine(
+      `${portsView(report.ports)}\n\`${cliCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`,
+    );
   else printLine('no ports: one opens here when a job of yours listens on another node');
 }
 
 function portOf(typed: string, verb: string): number {
-  const port = Number(/^(?:(?:https?:\/\/)?(?:localhost|127\.0\.0\.1)?:)?(\d{1,5})\/?$/.exec(typed)?.[1] ?? 0);
+  const port = Number(
+    /^(?:(?:https?:\/\/)?(?:localhost|127\.0\.0\.1)?:)?(\d{1,5})\/?$/.exec(typed)?.[1] ?? 0,
+  );
   if (port >= 1 && port <= PORT_MAX) return port;
-  throw new MeshError('bad_argument', `${typed} is no port: give a number from 1 to ${PORT_MAX}; nothing was ${verb}`);
+  throw new MeshError(
+    'bad_argument',
+    `${typed} is no port: give a number from 1 to ${PORT_MAX}; nothing was ${verb}`,
+  );
 }
 
-async function openPort(context: CliContext, remote: string, local: string | undefined): Promise<void> {
+async function openPort(
+  context: CliContext,
+  remote: string,
+  local: string | undefined,
+): Promise<void> {
   const [, typed, there] = /^([^:]+):(.+)$/.exec(remote) ?? [];
   if (typed === undefined || there === undefined)
-    throw new MeshError('bad_argument', `${remote}: give NODE:PORT, such as tower:5432; nothing was opened`);
+    throw new MeshError(
+      'bad_argument',
+      `${remote}: give NODE:PORT, such as tower:5432; nothing was opened`,
+    );
   const forward = {
     port_there: portOf(there, 'opened'),
     port: local === undefined ? undefined : portOf(local, 'opened'),
@@ -57,8 +80,13 @@ async function openPort(context: CliContext, remote: string, local: string | und
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
     const { id, name } = requireNode(typed, status);
-    if (id === status.local_node) throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
-    const spec = { ...helperJobSpec(`ports open ${name}:${there}`, id, SLEEP_ARGV, false), durable: true, forward };
+    if (id === status.local_node)
+      throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
+    const spec = {
+      ...helperJobSpec(`ports open ${name}:${there}`, id, SLEEP_ARGV, false),
+      durable: true,
+      forward,
+    };
     const job = await api.submit(spec).job;
     const line = await whenOpen(api, job);
     const { ports } = await api.call('ports', {});
@@ -72,10 +100,12 @@ async function whenOpen(api: ApiClient, job: string): Promise<string> {
     const { state, ports = [], notices, error } = await api.call('job', { job });
     const line = notices.find((one) => /^localhost:|is not open here|opens no port/.test(one));
     if (ports.length > 0 && line !== undefined) return line;
-    if (state === 'finished') throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');
+    if (state === 'finished')
+      throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');
     if (line !== undefined || waitedMs >= OPEN_MS_MAX) {
       await api.call('cancel', { job });
-      const why = line ?? 'that node has not offered the port in time: it may run an earlier release';
+      const why =
+        line ?? 'that node has not offered the port in time: it may run an earlier release';
       throw new MeshError('refused', `${why}; nothing was opened`);
     }
     await pause(POLL_MS);
@@ -86,11 +116,13 @@ async function closePort(context: CliContext, typed: string): Promise<void> {
   const close = portOf(typed, 'closed');
   const report = await withApi(context.connect, async (api) => {
     const answer = await api.call('ports', { close });
-    for (const { job, by_hand: byHand } of answer.closed ?? []) if (byHand === true) await api.call('cancel', { job });
+    for (const { job, by_hand: byHand } of answer.closed ?? [])
+      if (byHand === true) await api.call('cancel', { job });
     return answer;
   });
   const lines = (report.closed ?? []).map(
-    (one) => `closed ${endsOf(one).join(' → ')}${one.by_hand === true ? '' : `; job ${one.job} goes on`}`,
+    (one) =>
+      `closed ${endsOf(one).join(' → ')}${one.by_hand === true ? '' : `; job ${one.job} goes on`}`,
   );
   printAnswer(context, report, lines);
 }
@@ -103,9 +135,16 @@ function endsOf({ port, port_there: there, node, leads }: ListedPort): readonly 
 
 function portsView(ports: readonly ListedPort[]): string {
   const header = headerOf(['PORT', 'LEADS TO', 'JOB', 'COMMAND'], []);
-  const starts = ports.map((one) => [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })));
-  const widthLeft = Math.max(COMMAND_CELLS_MIN, (terminalColumns() ?? Infinity) - widthOf(starts) - 2);
-  const commands = ports.map(({ command }) => ({ text: cutToWidth(escapeControls(command), widthLeft, 'start') }));
+  const starts = ports.map((one) =>
+    [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })),
+  );
+  const widthLeft = Math.max(
+    COMMAND_CELLS_MIN,
+    (terminalColumns() ?? Infinity) - widthOf(starts) - 2,
+  );
+  const commands = ports.map(({ command }) => ({
+    text: cutToWidth(escapeControls(command), widthLeft, 'start'),
+  }));
   const rows = starts.map((cells, at) => [...cells, ...commands.slice(at, at + 1)]);
   return textTable([header, ...rows], painter(colourWanted()));
 }

@@ -16,7 +16,8 @@ export interface Trace {
   readonly remove: () => unknown;
 }
 
-const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
+const textOf = (file: string): string =>
+  ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
 const removeAll = (path: string): void => rmSync(path, { recursive: true, force: true });
 
 /** The line of `meshwork add --link-key` in ~/.ssh/authorized_keys. */
@@ -43,8 +44,13 @@ export const ownLineNotices = (): string[] =>
   FILES_BY_HAND.flatMap((file) =>
     textOf(join(homedir(), file))
       .split('\n')
-      .flatMap((line, at) => (/\b(meshwork|mw) (shims|completion)|"meshwork": *\{/.test(line) ? [at + 1] : []))
-      .map((number) => `line ${number} of ~/${file} calls meshwork: you added it, so take it out yourself`),
+      .flatMap((line, at) =>
+        /\b(meshwork|mw) (shims|completion)|"meshwork": *\{/.test(line) ? [at + 1] : [],
+      )
+      .map(
+        (number) =>
+          `line ${number} of ~/${file} calls meshwork: you added it, so take it out yourself`,
+      ),
   );
 
 /** The shelf's refs and notes in the repositories at and below these folders, submodules included. */
@@ -54,11 +60,23 @@ export async function repositoryTraces(roots: readonly string[]): Promise<Trace[
   const shared = new Set<string>();
   for (const root of new Set(roots)) {
     // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what it has found.
-    const search = [root, '-name', 'node_modules', '-prune', '-o', '-name', '.git', '-prune', '-print0'];
+    const search = [
+      root,
+      '-name',
+      'node_modules',
+      '-prune',
+      '-o',
+      '-name',
+      '.git',
+      '-prune',
+      '-print0',
+    ];
     const { stdout = '' } = await execa('find', search, { reject: false });
     for (const found of stdout.split('\0').filter((path) => path !== '')) {
       // Git refuses a `.git` that is no repository, which then has nothing of ours.
-      const answer = await execa('git', ['--git-dir', found, 'rev-parse', '--git-common-dir'], { reject: false });
+      const answer = await execa('git', ['--git-dir', found, 'rev-parse', '--git-common-dir'], {
+        reject: false,
+      });
       if (!answer.failed) shared.add(realpathSync(answer.stdout));
     }
   }
@@ -66,12 +84,19 @@ export async function repositoryTraces(roots: readonly string[]): Promise<Trace[
   for (const folder of shared) {
     const names = ['refs/meshwork', 'logs/refs/meshwork', 'meshwork-node-entries', 'meshwork-copy'];
     const paths = names.map((name) => join(folder, name));
-    const { stdout: refs } = await git(folder, 'for-each-ref', '--format=%(refname)', 'refs/meshwork/');
+    const { stdout: refs } = await git(
+      folder,
+      'for-each-ref',
+      '--format=%(refname)',
+      'refs/meshwork/',
+    );
     const remove = async (): Promise<void> => {
-      for (const ref of refs.match(/.+/g) ?? []) await git(folder, 'update-ref', '--no-deref', '-d', ref);
+      for (const ref of refs.match(/.+/g) ?? [])
+        await git(folder, 'update-ref', '--no-deref', '-d', ref);
       paths.filter(existsSync).forEach(removeAll);
     };
-    if (refs !== '' || paths.some(existsSync)) traces.push({ what: `refs/meshwork and notes in ${folder}`, remove });
+    if (refs !== '' || paths.some(existsSync))
+      traces.push({ what: `refs/meshwork and notes in ${folder}`, remove });
   }
   return traces;
 }
@@ -87,7 +112,9 @@ const isPackage = (folder: string): boolean =>
  */
 export function programTraces(packageFolder: string): Trace[] {
   const [lib, bin] = [addedPackage(), join(homedir(), '.local/bin/meshwork')];
-  const upgrades = [lib, packageFolder].map((folder) => join(dirname(folder), `.${basename(folder)}.upgrade`));
+  const upgrades = [lib, packageFolder].map((folder) =>
+    join(dirname(folder), `.${basename(folder)}.upgrade`),
+  );
   const paths = [
     ...[bin, `${bin}.old`].filter((path) => textOf(path).includes('# Made by `meshwork add`.')),
     ...[lib, `${lib}.old`, `${lib}.new`].filter(isPackage),
@@ -109,11 +136,16 @@ export function removalLine(packageFolder: string): string | null {
 
 function npmLine(packageFolder: string): string | null {
   // After `npm link` the package is a checkout, so only the path by which the program was called shows npm's prefix.
-  const prefixes = [dirname(dirname(dirname(packageFolder))), dirname(dirname(process.argv[1] ?? '/'))];
-  const isAt = (path: string): boolean => ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;
+  const prefixes = [
+    dirname(dirname(dirname(packageFolder))),
+    dirname(dirname(process.argv[1] ?? '/')),
+  ];
+  const isAt = (path: string): boolean =>
+    ifThere(() => realpathSync(path), UNREADABLE) === packageFolder;
   const global = prefixes.find((prefix) => isAt(join(prefix, 'lib/node_modules/meshwork')));
   if (global !== undefined) return `npm uninstall -g --prefix ${quoteWord(global)} meshwork`;
   const project = dirname(dirname(packageFolder));
-  const isLocal = isAt(join(project, 'node_modules/meshwork')) && existsSync(join(project, 'package.json'));
+  const isLocal =
+    isAt(join(project, 'node_modules/meshwork')) && existsSync(join(project, 'package.json'));
   return isLocal ? `npm uninstall --prefix ${quoteWord(project)} meshwork` : null;
 }

@@ -1,10 +1,23 @@
 // `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { escapeControls, formatSize, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
+import {
+  escapeControls,
+  formatSize,
+  MeshError,
+  messageOf,
+  nullOn,
+  cliCommand,
+} from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
 import { heldChangesTexts } from '../../protocol/sync/only-copies.ts';
-import { bringDown, ensureDaemon, installedService, linkNotices, stopService } from '../../client/daemon-control.ts';
+import {
+  bringDown,
+  ensureDaemon,
+  installedService,
+  linkNotices,
+  stopService,
+} from '../../client/daemon-control.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { handOver, removeNode, NO_LISTEN_FLAGS } from '../mesh/mesh-commands.ts';
 import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
@@ -34,8 +47,14 @@ const NO_MEMBER =
 
 export function addUninstallCommand(program: CliCommand): void {
   program
-    .subcommand('uninstall', 'remove all that meshwork has made, here and on other nodes; shows it and asks first')
-    .option('-y, --yes', 'do not ask; it still refuses while jobs run or changes have not come home')
+    .subcommand(
+      'uninstall',
+      'remove all that meshwork has made, here and on other nodes; shows it and asks first',
+    )
+    .option(
+      '-y, --yes',
+      'do not ask; it still refuses while jobs run or changes have not come home',
+    )
     .option('--dry-run', 'only show what would be removed')
     .option('--force', 'also end running jobs, and give up changes that have not come home')
     .example('meshwork uninstall --dry-run')
@@ -47,7 +66,9 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
   const { home, cliPath } = context;
   const interrupt = new AbortController();
   // Catch Ctrl-C, or it would leave a daemon running that was started only for this. A second one exits at once.
-  process.on('SIGINT', () => (interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort()));
+  process.on('SIGINT', () =>
+    interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort(),
+  );
   const options = { ...typed, interrupt: interrupt.signal };
   if (!hasNode(home)) return uninstall(context, options, null, () => findingsWithoutKey(home));
   // A daemon that is started only for this should accept no links. But an installed service would keep the flags that
@@ -57,7 +78,10 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
   if (typeof daemon === 'string') {
     const loss = `the daemon does not start, so its jobs and changes are unknown, and no other node is told: ${daemon}`;
     const stored = await storedFindings(home);
-    return uninstall(context, options, null, async () => ({ ...stored, losses: [...stored.losses, loss] }));
+    return uninstall(context, options, null, async () => ({
+      ...stored,
+      losses: [...stored.losses, loss],
+    }));
   }
   const { api, started } = daemon;
   try {
@@ -66,7 +90,8 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
   } finally {
     if (started && !api.closed) {
       // Jobs outlive a daemon that crashed, and `down` would end them.
-      if ((await nodeFindings(api, home)).jobs.length === 0) await bringDown(api, false).then(() => stopService(home));
+      if ((await nodeFindings(api, home)).jobs.length === 0)
+        await bringDown(api, false).then(() => stopService(home));
       else if (flags.length > 0) await handOver(api);
     }
     api.close();
@@ -75,7 +100,12 @@ async function uninstallCommand(context: CliContext, typed: UninstallOptions): P
 
 async function uninstall(
   context: CliContext,
-  { yes = false, dryRun = false, force = false, interrupt }: UninstallOptions & { readonly interrupt: AbortSignal },
+  {
+    yes = false,
+    dryRun = false,
+    force = false,
+    interrupt,
+  }: UninstallOptions & { readonly interrupt: AbortSignal },
   api: ApiClient | null,
   find: () => Promise<NodeFindings>,
 ): Promise<number> {
@@ -116,7 +146,8 @@ async function uninstall(
   const madeFolders = readMadeFolders(context.home);
   const faults: string[] = [];
   for (const { what, remove } of traces) {
-    if (interrupt.aborted) return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, reported);
+    if (interrupt.aborted)
+      return interrupted(`\`${cliCommand('uninstall')}\` removes the rest`, reported);
     try {
       const message = await remove();
       if (typeof message === 'string') reported.push(message);
@@ -154,24 +185,38 @@ function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
 /** What to remove on this machine, in order. The program and agents' settings stay if another node is the default. */
 async function tracesOf(context: CliContext, roots: readonly string[]) {
   const { home, cliPath } = context;
-  const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } = await import('./traces.ts');
+  const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
+    await import('./traces.ts');
   const service = await installedService(home);
   const what = `${service === null ? '' : `the service ${service.file}, and `}the node in ${home.path}: its daemon, key, logs and shims`;
   const node: Trace[] =
-    service !== null || nodeOwnedPaths(home).length > 0 ? [{ what, remove: () => removeNode(context) }] : [];
+    service !== null || nodeOwnedPaths(home).length > 0
+      ? [{ what, remove: () => removeNode(context) }]
+      : [];
   const own = [...(await repositoryTraces(roots)), ...node];
   const usual = resolveHome(undefined, process.env);
   if (usual.path !== home.path && existsSync(usual.identity))
-    return { traces: own, npm: null, notices: [`the program and agents' settings stay for the node in ${usual.path}`] };
+    return {
+      traces: own,
+      npm: null,
+      notices: [`the program and agents' settings stay for the node in ${usual.path}`],
+    };
   const folder = dirname(dirname(cliPath));
   const traces = [...(await settingsTraces(folder)), ...own, ...programTraces(folder)];
   return { traces, npm: removalLine(folder), notices: ownLineNotices() };
 }
 
 /** Ends the jobs, since a tree in use can't be deleted, then leaves the mesh. @returns notices about the other nodes */
-async function leaveMesh(api: ApiClient, jobs: readonly string[], givesUp: boolean): Promise<string[]> {
+async function leaveMesh(
+  api: ApiClient,
+  jobs: readonly string[],
+  givesUp: boolean,
+): Promise<string[]> {
   for (const job of jobs)
-    await api.call('cancel', { job }).catch(nullOn('job_finished')).catch(nullOn('job_unreachable'));
+    await api
+      .call('cancel', { job })
+      .catch(nullOn('job_finished'))
+      .catch(nullOn('job_unreachable'));
   const deadlineMs = performance.now() + CANCEL_MS_MAX;
   for (const job of jobs)
     await api
@@ -204,11 +249,14 @@ async function storedFindings(home: Home, running: readonly string[] = []): Prom
   const changes = pending
     .filter(({ job }) => !running.includes(job))
     .map(
-      ({ job, terms }) => `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
+      ({ job, terms }) =>
+        `changes of job ${job} are still on ${terms.nodeName}: ${advice('apply', job)} brings them`,
     );
   // `products_at` is set if jobs left a project's newest products on another node.
   const products = projects.flatMap(({ root, products_at: at }) =>
-    at === null ? [] : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
+    at === null
+      ? []
+      : `${root} lacks ${at.what}: ${advice('cp', 'NODE:PATH PATH')} fetches such files`,
   );
   const roots = projects.flatMap(({ root, repository }) => [root, repository ?? root]);
   return { jobs: [], roots, removes: [], losses: [...changes, ...products], notices: [] };
@@ -220,12 +268,18 @@ async function findingsWithoutKey(home: Home): Promise<NodeFindings> {
   return unchecked === null ? stored : { ...stored, losses: [...stored.losses, unchecked] };
 }
 
-const advice = (command: string, words: string): string => `\`${cliCommand(`${command} ${words}`)}\``;
+const advice = (command: string, words: string): string =>
+  `\`${cliCommand(`${command} ${words}`)}\``;
 
 async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
   const { nodes, local_node: self } = await api.call('status', {});
   const known = await api.call('jobs', { all: false });
-  const { workspaces, projects = [], unfetched = [], losses = [] } = await api.call('workspaces', { proves: true });
+  const {
+    workspaces,
+    projects = [],
+    unfetched = [],
+    losses = [],
+  } = await api.call('workspaces', { proves: true });
   const running = known.jobs.filter(
     (job) => job.state !== 'finished' && (job.origin_id === self || job.executed_on_id === self),
   );
@@ -242,13 +296,16 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
     roots: [...stored.roots, ...projects.map(({ root }) => root)],
     removes: [
       ...(others.length === 0 ? [] : ["this node's membership of its mesh"]),
-      ...reached.map((name) => `on ${name}: the copies of this node's projects, and the output of its jobs`),
+      ...reached.map(
+        (name) => `on ${name}: the copies of this node's projects, and the output of its jobs`,
+      ),
       ...workspaces.map(
         ({ root, origin, only_copies: paths = [] }) =>
           `the copy of ${origin}:${root}${paths.length > 0 ? ', with files that jobs left only here' : ''}`,
       ),
       ...projects.map(
-        ({ root, bytes }) => `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
+        ({ root, bytes }) =>
+          `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
       ),
     ],
     losses: [
@@ -257,7 +314,9 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
           `job ${job} (${command}) has not finished: ${advice('wait', job)} waits for it, and \`cancel\` ends it`,
       ),
       ...projects.flatMap(heldChangesTexts),
-      ...unfetched.map((job) => `the node that submitted job ${job} has not fetched its result: start that node`),
+      ...unfetched.map(
+        (job) => `the node that submitted job ${job} has not fetched its result: start that node`,
+      ),
       ...stored.losses,
       ...losses,
     ],
@@ -270,7 +329,9 @@ async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFindings> {
             `${name} cannot be reached, and keeps its copies of this node's projects: run \`meshwork workspaces rm\` there. An admin ends this node's membership by \`meshwork revoke ${self.slice(0, 8)}\``,
         ),
       ...(isOnlyAdmin
-        ? [`this is the only admin: the others can invite no node afterwards. ${advice('promote', 'NODE')} avoids that`]
+        ? [
+            `this is the only admin: the others can invite no node afterwards. ${advice('promote', 'NODE')} avoids that`,
+          ]
         : []),
     ],
   };

@@ -51,7 +51,12 @@ export class BatchJob<T, O extends JobOutput> {
   #secondCopy: 'no' | 'allowed' | 'asked' = 'no';
   #end: (run: RunReport) => void = () => undefined;
 
-  constructor(api: BatchApi, dispatch: Dispatch, source: JobSource<T, O>, { item, estimateS }: WaitingItem<T>) {
+  constructor(
+    api: BatchApi,
+    dispatch: Dispatch,
+    source: JobSource<T, O>,
+    { item, estimateS }: WaitingItem<T>,
+  ) {
     this.#api = api;
     this.#dispatch = dispatch;
     this.#source = source;
@@ -112,7 +117,10 @@ export class BatchJob<T, O extends JobOutput> {
     try {
       const { executed_on_id: node } = await this.#api.call('job', { job });
       if (node === null || this.#secondCopy !== 'asked') return;
-      this.#submit({ ...this.#spec, avoid: [...this.#spec.avoid, node] }, this.#source.outputOf(this.item));
+      this.#submit(
+        { ...this.#spec, avoid: [...this.#spec.avoid, node] },
+        this.#source.outputOf(this.item),
+      );
     } catch {
       // A second execution is only meant to save time, so its failure does not matter.
       this.#secondCopy = 'no';
@@ -126,7 +134,8 @@ export class BatchJob<T, O extends JobOutput> {
       onStderr: output.onStderr,
       onEvent: (event) => {
         output.onEvent?.(event);
-        if (event.kind === 'state' && event.state !== 'syncing') this.hasBegun = event.state === 'running';
+        if (event.kind === 'state' && event.state !== 'syncing')
+          this.hasBegun = event.state === 'running';
         if (event.kind === 'accepted') seen.job = event.job;
         else if (event.state === 'running') {
           seen.node = event.node ?? seen.node;

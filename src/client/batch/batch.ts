@@ -76,9 +76,17 @@ export class Batch<T, O extends JobOutput> {
   constructor(api: BatchApi, plan: BatchPlan<T, O>) {
     this.#api = api;
     const { width, groups = false, halt = null } = plan;
-    this.#dispatch = new Dispatch(api, { width, groups, halts: halt !== null, onCapacity: () => this.#startMore() });
+    this.#dispatch = new Dispatch(api, {
+      width,
+      groups,
+      halts: halt !== null,
+      onCapacity: () => this.#startMore(),
+    });
     const batch = makeJobId(Date.now(), randomBytes(16));
-    this.#plan = plan.areAlone === true ? plan : { ...plan, specOf: (item) => ({ batch, ...plan.specOf(item) }) };
+    this.#plan =
+      plan.areAlone === true
+        ? plan
+        : { ...plan, specOf: (item) => ({ batch, ...plan.specOf(item) }) };
   }
 
   /** Resolves when every started job has ended and was printed. @throws what the items, `onEnd` or `print` threw */
@@ -138,7 +146,8 @@ export class Batch<T, O extends JobOutput> {
         this.#readCount += 1;
         this.#unqueued.push({ seq: this.#readCount, item });
         void this.#enqueue();
-        while (!this.#isStopped && this.#readCount - this.#nextToPrint >= WINDOW_MAX) await this.#nextChange();
+        while (!this.#isStopped && this.#readCount - this.#nextToPrint >= WINDOW_MAX)
+          await this.#nextChange();
         if (this.#isStopped) break;
       }
     } catch (error) {
@@ -158,7 +167,8 @@ export class Batch<T, O extends JobOutput> {
       this.#unqueued = [];
       const commands = asked.flatMap(({ item }) => this.#plan.commandOf?.(item) ?? []);
       const seconds = await estimates(this.#api, this.#plan.cwd, commands);
-      for (const [at, one] of asked.entries()) this.#waiting.add({ ...one, estimateS: seconds[at] ?? null });
+      for (const [at, one] of asked.entries())
+        this.#waiting.add({ ...one, estimateS: seconds[at] ?? null });
       this.#startMore();
       this.#wakeWaiting();
     }
@@ -236,11 +246,17 @@ export class Batch<T, O extends JobOutput> {
   /** Once no job waits for a slot, copies idempotent jobs that take far longer than expected to other nodes. */
   #copyStragglers(): void {
     const running = [...this.#running];
-    if (this.#isStopped || !this.#hasReadAll || this.unstarted > 0 || running.some(({ isWaiting }) => isWaiting))
+    if (
+      this.#isStopped ||
+      !this.#hasReadAll ||
+      this.unstarted > 0 ||
+      running.some(({ isWaiting }) => isWaiting)
+    )
       return;
     for (const job of running) {
       const dueMs = this.#durations.tailCopyAfterMs(job.estimateMs);
-      if (dueMs !== null && performance.now() - (job.runningSinceMs ?? 0) > dueMs) void job.copyElsewhere();
+      if (dueMs !== null && performance.now() - (job.runningSinceMs ?? 0) > dueMs)
+        void job.copyElsewhere();
     }
   }
 

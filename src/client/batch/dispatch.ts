@@ -16,9 +16,16 @@ const LONG_MS = 1000;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
 /** These errors mean that the daemon has not accepted a job. */
-const NOT_ACCEPTED: readonly string[] = ['protocol_mismatch', 'bad_argument', 'limit', 'queue_full'];
+const NOT_ACCEPTED: readonly string[] = [
+  'protocol_mismatch',
+  'bad_argument',
+  'limit',
+  'queue_full',
+];
 
-export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & { readonly result: Promise<RunReport> };
+export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & {
+  readonly result: Promise<RunReport>;
+};
 
 export interface DispatchPlan {
   /** How many jobs may be under way at once. A group is one job, since it runs one item at a time. */
@@ -58,7 +65,8 @@ function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobS
   return retries === 0 && !idempotent && !durable && terminal === null && !stdin && !hasOwnTree;
 }
 
-const charsOf = ({ command }: JobSpec): number => (command.kind === 'line' ? command.line : command.argv.join()).length;
+const charsOf = ({ command }: JobSpec): number =>
+  (command.kind === 'line' ? command.line : command.argv.join()).length;
 
 /** Submits the items of a batch in their order: as jobs of their own or, once they have proved short, in groups. */
 export class Dispatch {
@@ -92,7 +100,14 @@ export class Dispatch {
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
     const state = { isAlone: false, isCancelled: false, job: null };
-    const item: Item = { place: this.#submitted++, estimateMs: estimateMs ?? 0, spec, io, end, ...state };
+    const item: Item = {
+      place: this.#submitted++,
+      estimateMs: estimateMs ?? 0,
+      spec,
+      io,
+      end,
+      ...state,
+    };
     if (this.#plan.groups && fitsGroup(spec)) this.#queue.push(item);
     else this.#sendAlone(item);
     return {
@@ -116,12 +131,16 @@ export class Dispatch {
 
   /** Whether the next job, of this many items, should be held back, since its items may yet form a better group. */
   #isQueueFull(items: number): boolean {
-    if (items > 1) return this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting') >= GROUPS_WAITING_MAX;
+    if (items > 1)
+      return (
+        this.#count(({ isGroup, stage }) => isGroup && stage === 'waiting') >= GROUPS_WAITING_MAX
+      );
     const jobs = [...this.#jobs.values()];
     const waiting = jobs.filter(({ stage }) => stage === 'waiting');
     if (!this.#sizes.hasEnoughJobs(jobs.length, waiting.length)) return false;
     if (jobs.some(({ isGroup, stage }) => isGroup && stage !== 'waiting')) return true;
-    const isLong = ({ sinceMs = Number.POSITIVE_INFINITY }: SentJob): boolean => performance.now() - sinceMs > LONG_MS;
+    const isLong = ({ sinceMs = Number.POSITIVE_INFINITY }: SentJob): boolean =>
+      performance.now() - sinceMs > LONG_MS;
     const areAllStuck = waiting.length === jobs.length && waiting.some(isLong);
     return !areAllStuck && !jobs.some((job) => job.stage === 'running' && isLong(job));
   }
@@ -136,7 +155,8 @@ export class Dispatch {
     const wanted = this.#queue.slice(0, this.#sizes.next(this.#queue.length));
     const { shortMs } = this.#sizes;
     const unfit = wanted.findIndex(
-      ({ isAlone, estimateMs, spec }) => isAlone || estimateMs > shortMs || (chars += charsOf(spec)) > GROUP_CHARS_MAX,
+      ({ isAlone, estimateMs, spec }) =>
+        isAlone || estimateMs > shortMs || (chars += charsOf(spec)) > GROUP_CHARS_MAX,
     );
     return Math.max(1, unfit < 0 ? wanted.length : unfit);
   }
@@ -159,7 +179,9 @@ export class Dispatch {
       sent.stage = event.state === 'running' ? 'running' : hasRun ? 'returning' : 'starting';
       if (sent.stage !== before) sent.sinceMs = performance.now();
       if (before !== 'waiting') return;
-      this.#sizes.noteSlotsHeld(this.#count(({ stage }) => stage === 'starting' || stage === 'running'));
+      this.#sizes.noteSlotsHeld(
+        this.#count(({ stage }) => stage === 'starting' || stage === 'running'),
+      );
       this.#plan.onCapacity();
     };
     const job = this.#api.submit(spec, { ...io, stdin: null, onEvent });
@@ -196,21 +218,28 @@ export class Dispatch {
       follower.io.onGroupEvent?.(event);
     };
     const sent: SentJob = { isGroup: true, stage: 'waiting' };
-    const job = this.#send(sent, { ...first.spec, group }, { ...follower.io, onGroupEvent }, (run) => {
-      const isRejected =
-        run.reason === 'refused' && (run.job_id !== null || NOT_ACCEPTED.includes(run.error?.code ?? ''));
-      if (isRejected && !follower.isCountKnown)
-        return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
-      if (run.reason === 'exited' && follower.members.length > 0 && sent.isGroup)
-        this.#sizes.noteItem(run.duration_ms / follower.members.length, run.dispatch_ms);
-      follower.finish(run);
-      this.#plan.onCapacity();
-    });
+    const job = this.#send(
+      sent,
+      { ...first.spec, group },
+      { ...follower.io, onGroupEvent },
+      (run) => {
+        const isRejected =
+          run.reason === 'refused' &&
+          (run.job_id !== null || NOT_ACCEPTED.includes(run.error?.code ?? ''));
+        if (isRejected && !follower.isCountKnown)
+          return follower.io.onGroupEvent?.({ kind: 'begun', count: 0, sizes: [] });
+        if (run.reason === 'exited' && follower.members.length > 0 && sent.isGroup)
+          this.#sizes.noteItem(run.duration_ms / follower.members.length, run.dispatch_ms);
+        follower.finish(run);
+        this.#plan.onCapacity();
+      },
+    );
     for (const item of items) {
       // A halting batch cancels its waiting items. That must not cancel the group while an earlier item of it runs.
       const cancel = (signal?: StopSignal): void => {
         const stage = this.#jobs.get(job)?.stage;
-        if (stage === 'waiting' || (stage !== undefined && follower.current === item)) job.cancel(signal);
+        if (stage === 'waiting' || (stage !== undefined && follower.current === item))
+          job.cancel(signal);
       };
       item.job = { cancel, detach: () => Promise.resolve(false) };
     }
@@ -236,5 +265,10 @@ export class Dispatch {
 }
 
 function endUnsent({ end, spec }: Item): void {
-  end(refusalReport(new MeshError('cancelled', 'it was cancelled before it began; nothing was run'), spec.cwd));
+  end(
+    refusalReport(
+      new MeshError('cancelled', 'it was cancelled before it began; nothing was run'),
+      spec.cwd,
+    ),
+  );
 }

@@ -43,7 +43,11 @@ export class Durations {
    */
   remainingMs({ aheadKnownMs, aheadUnknown, running }: WorkLeft, elapsedMs: number): number | null {
     const usualMs = this.#count > 0 ? this.#sumMs / this.#count : null;
-    if (usualMs === null && (aheadUnknown > 0 || running.some(({ estimateMs }) => estimateMs === null))) return null;
+    if (
+      usualMs === null &&
+      (aheadUnknown > 0 || running.some(({ estimateMs }) => estimateMs === null))
+    )
+      return null;
     const left = running.map(({ ranMs, estimateMs }) => {
       const whole = estimateMs === null ? (usualMs ?? 0) : estimateMs * this.#calibration;
       return Math.max(whole - ranMs, OVERDUE_SHARE * ranMs);

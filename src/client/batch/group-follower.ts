@@ -49,7 +49,11 @@ class OutputSplitter {
 /** Adds the group's error to an item's result, because only the group's result says whether output was lost. */
 function withLossOf({ error, notices }: RunReport, run: RunReport): RunReport {
   const isLost = error?.code === 'incomplete' && run.error === undefined;
-  return { ...run, notices: [...new Set([...run.notices, ...notices])], ...(isLost && { success: false, error }) };
+  return {
+    ...run,
+    notices: [...new Set([...run.notices, ...notices])],
+    ...(isLost && { success: false, error }),
+  };
 }
 
 export interface GroupMember {
@@ -72,8 +76,14 @@ export class GroupFollower<M extends GroupMember> {
     this.#members = [...members];
     this.#giveBack = giveBack;
     const endComplete = (): void => this.#endComplete();
-    const [stdout, stderr] = [members.map(({ io }) => io.onStdout), members.map(({ io }) => io.onStderr)];
-    this.#splitters = [new OutputSplitter(stdout, endComplete), new OutputSplitter(stderr, endComplete)];
+    const [stdout, stderr] = [
+      members.map(({ io }) => io.onStdout),
+      members.map(({ io }) => io.onStderr),
+    ];
+    this.#splitters = [
+      new OutputSplitter(stdout, endComplete),
+      new OutputSplitter(stderr, endComplete),
+    ];
   }
 
   /** The members that have begun, or all of them until that is known. */
@@ -106,7 +116,9 @@ export class GroupFollower<M extends GroupMember> {
     for (; this.#ended < this.#members.length; this.#ended++) {
       const run = this.#runs.get(this.#ended);
       const hasAll = this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended));
-      this.#members[this.#ended]?.end(run === undefined ? otherwise : hasAll ? run : withLossOf(whole, run));
+      this.#members[this.#ended]?.end(
+        run === undefined ? otherwise : hasAll ? run : withLossOf(whole, run),
+      );
     }
   }
 
@@ -117,7 +129,12 @@ export class GroupFollower<M extends GroupMember> {
       const isNews = !this.isCountKnown;
       this.isCountKnown = true;
       const back = this.#members.splice(event.count);
-      const running = this.#lastState ?? { kind: 'state', state: 'running', node: null, detail: '' };
+      const running = this.#lastState ?? {
+        kind: 'state',
+        state: 'running',
+        node: null,
+        detail: '',
+      };
       for (const { io } of isNews ? this.#members : []) io.onEvent?.(running);
       for (const [at, splitter] of this.#splitters.entries())
         splitter.setSizes(event.sizes.map((sizes) => sizes[at] ?? 0));
@@ -128,7 +145,11 @@ export class GroupFollower<M extends GroupMember> {
 
   /** Ends the members that have their result and all their output. The last one's output ends with the group. */
   #endComplete(): void {
-    for (let run = this.#runs.get(this.#ended); run !== undefined; run = this.#runs.get(this.#ended)) {
+    for (
+      let run = this.#runs.get(this.#ended);
+      run !== undefined;
+      run = this.#runs.get(this.#ended)
+    ) {
       if (!this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended))) return;
       this.#members[this.#ended++]?.end(run);
     }

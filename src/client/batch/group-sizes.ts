@@ -43,11 +43,16 @@ export class GroupSizes {
   }
 
   get areItemsShort(): boolean {
-    return !this.#needsSamples && this.#emptyGroups < EMPTY_GROUPS_MAX && this.meanMs <= this.shortMs;
+    return (
+      !this.#needsSamples && this.#emptyGroups < EMPTY_GROUPS_MAX && this.meanMs <= this.shortMs
+    );
   }
 
   get meanMs(): number {
-    return Math.max(1, this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0) / this.#latest.length);
+    return Math.max(
+      1,
+      this.#latest.reduce((sum, { itemMs }) => sum + itemMs, 0) / this.#latest.length,
+    );
   }
 
   /** The longest item that is worth putting into a group. */
@@ -70,7 +75,9 @@ export class GroupSizes {
   next(waiting: number): number {
     if (!this.areItemsShort) return 1;
     const share = Math.ceil(Math.max(waiting / (2 * this.#slots), this.#overheadMs / this.meanMs));
-    const planned = Math.floor(Math.min(PLANNED_MS_MAX, PLANNED_FACTOR * this.#overheadMs) / this.meanMs);
+    const planned = Math.floor(
+      Math.min(PLANNED_MS_MAX, PLANNED_FACTOR * this.#overheadMs) / this.meanMs,
+    );
     return Math.min(this.#halts ? HALTING.itemsMax : GROUP_ITEMS_MAX, planned, share);
   }
 

@@ -19,13 +19,16 @@ export function parseHalt(text: string): Result<Halt | null, string> {
   const [, when, digits, percent] = /^(now|soon),fail=(\d+)(%?)$/.exec(text) ?? [];
   const failures = Number(digits);
   const unit = percent === '%' ? 'percent' : 'jobs';
-  const isGood = Number.isSafeInteger(failures) && failures >= 1 && (unit === 'jobs' || failures <= 100);
+  const isGood =
+    Number.isSafeInteger(failures) && failures >= 1 && (unit === 'jobs' || failures <= 100);
   if (isGood) return ok({ when: when === 'now' ? 'now' : 'soon', failures, unit });
   return err(`"${text}": give now,fail=N, soon,fail=N, N% for a share of those finished, or never`);
 }
 
 export const haltReached = ({ failures, unit }: Halt, failed: number, finished: number): boolean =>
-  unit === 'jobs' ? failed >= failures : finished >= PERCENT_FINISHED_MIN && failed * 100 >= failures * finished;
+  unit === 'jobs'
+    ? failed >= failures
+    : finished >= PERCENT_FINISHED_MIN && failed * 100 >= failures * finished;
 
 /** Cancels a job. It is no error if the job has finished meanwhile. */
 export async function endJob(api: Pick<BatchApi, 'call'>, job: string): Promise<void> {
@@ -55,7 +58,8 @@ export async function enforceHalt(
       if (isHalted || !haltReached(halt, failed, finished)) return;
       isHalted = true;
       for (const other of left) {
-        if (halt.when === 'soon' && (await api.call('job', { job: other })).state === 'running') continue;
+        if (halt.when === 'soon' && (await api.call('job', { job: other })).state === 'running')
+          continue;
         await endJob(api, other);
       }
     }),

@@ -27,7 +27,12 @@ export class CallNodes {
     return new CallNodes(spec, explained, status, secrets);
   }
 
-  private constructor(spec: JobSpec, explained: ExplainReport, status: StatusReport, secrets: SecretsReport | null) {
+  private constructor(
+    spec: JobSpec,
+    explained: ExplainReport,
+    status: StatusReport,
+    secrets: SecretsReport | null,
+  ) {
     this.#spec = spec;
     this.explained = explained;
     this.status = status;
@@ -42,7 +47,10 @@ export class CallNodes {
 
   /** False if the user's options ask for something else than a run in the user's own folder. */
   get mayRunInPlace(): boolean {
-    return this.#spec.sync?.clean !== true && !rulesOutThisNode(this.#spec, this.explained, this.status.local_node);
+    return (
+      this.#spec.sync?.clean !== true &&
+      !rulesOutThisNode(this.#spec, this.explained, this.status.local_node)
+    );
   }
 
   /** The fields that pin a job to a node. @param ownFiles globs of files that must not travel */
@@ -51,14 +59,21 @@ export class CallNodes {
     const isHere = id === this.status.local_node;
     // The split run's own job holds the locks of this node.
     if (isHere && sync?.clean !== true) {
-      const amounts = { ...REQUIRES_NOTHING, cpus: requires.cpus, memory_bytes: requires.memory_bytes };
+      const amounts = {
+        ...REQUIRES_NOTHING,
+        cpus: requires.cpus,
+        memory_bytes: requires.memory_bytes,
+      };
       return { target: { kind: 'local' }, sync: null, requires: amounts, locks: undefined };
     }
     // A part is a script, whose tools routing would not see, and other nodes must have their versions.
     const tools = this.explained.tools.map((tool) => `tool:${tool}`);
     return {
       target: { kind: 'node', node: id },
-      sync: sync === null ? null : { ...sync, exclude: [...sync.exclude, ...ownFiles], handed_over: [...ownFiles] },
+      sync:
+        sync === null
+          ? null
+          : { ...sync, exclude: [...sync.exclude, ...ownFiles], handed_over: [...ownFiles] },
       requires: { ...requires, capabilities: [...new Set([...requires.capabilities, ...tools])] },
       locks: isHere ? undefined : locks,
     };

@@ -17,21 +17,33 @@ const isPathCatcher = (folder: string): boolean =>
   basename(dirname(folder)) === CATCHERS_FOLDER && CAUGHT_IN_PATH.includes(basename(folder));
 
 /** The variables with which a command's test runners report to this session. @param cliPath that of dist/cli.js */
-export function catchingVariables(given: Variables, session: string, cliPath: string): Record<string, string> {
+export function catchingVariables(
+  given: Variables,
+  session: string,
+  cliPath: string,
+): Record<string, string> {
   const env = withoutCatchers(given);
   const catchers = join(dirname(cliPath), CATCHERS_FOLDER);
   // A script that looks for a program must not find a catcher in the place of one that is not installed.
   const installed = CAUGHT_IN_PATH.filter((name) => findInPath(name, env) !== null);
   return {
-    PATH: [...installed.map((name) => join(catchers, name)), session, ...foldersOf(env['PATH'])].join(delimiter),
-    NODE_OPTIONS: [`--require="${join(catchers, NODE_CATCHER)}"`, env['NODE_OPTIONS'] ?? []].flat().join(' '),
+    PATH: [
+      ...installed.map((name) => join(catchers, name)),
+      session,
+      ...foldersOf(env['PATH']),
+    ].join(delimiter),
+    NODE_OPTIONS: [`--require="${join(catchers, NODE_CATCHER)}"`, env['NODE_OPTIONS'] ?? []]
+      .flat()
+      .join(' '),
     PYTHONPATH: [...foldersOf(env['PYTHONPATH']), pythonFolderOf(session)].join(delimiter),
   };
 }
 
 /** The environment without the catchers of any split run. A variable that only they filled is undefined. */
 export function withoutCatchers(env: Variables): Variables {
-  const path = foldersOf(env['PATH']).filter((folder) => !isInSession(folder) && !isPathCatcher(folder));
+  const path = foldersOf(env['PATH']).filter(
+    (folder) => !isInSession(folder) && !isPathCatcher(folder),
+  );
   const pythonPath = foldersOf(env['PYTHONPATH']).filter((folder) => !isInSession(folder));
   return {
     ...env,
@@ -58,11 +70,19 @@ function isProgram(path: string): boolean {
  * A catcher knows the interpreter by its absolute path, which another node need not have. Unless it lies in the project,
  * it is called by its name, and the PATH is made to find this very one, whose version the other nodes then have to match.
  */
-export function byNameInPath(program: string, env: Variables, root: string): { program: string; env: Variables } {
+export function byNameInPath(
+  program: string,
+  env: Variables,
+  root: string,
+): { program: string; env: Variables } {
   if (!isAbsolute(program) || isAtOrBelow(root, program)) return { program, env };
   const name = basename(program);
   const found = findInPath(name, env);
   // The python of a virtual environment is a link to the system's, so the folders are compared and not the files.
-  if (found !== null && realpathSync(dirname(found)) === realpathSync(dirname(program))) return { program: name, env };
-  return { program: name, env: { ...env, PATH: [dirname(program), ...foldersOf(env['PATH'])].join(delimiter) } };
+  if (found !== null && realpathSync(dirname(found)) === realpathSync(dirname(program)))
+    return { program: name, env };
+  return {
+    program: name,
+    env: { ...env, PATH: [dirname(program), ...foldersOf(env['PATH'])].join(delimiter) },
+  };
 }

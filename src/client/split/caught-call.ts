@@ -85,7 +85,9 @@ export class CaughtCall {
   }
 
   async run(): Promise<CallResult> {
-    const verdict = await this.#reachVerdict().finally(() => Promise.all(this.#allJobs.map((jobs) => jobs.stop())));
+    const verdict = await this.#reachVerdict().finally(() =>
+      Promise.all(this.#allJobs.map((jobs) => jobs.stop())),
+    );
     return {
       ...verdict,
       noun: this.#suite?.noun ?? 'file',
@@ -107,15 +109,21 @@ export class CaughtCall {
       return this.#runWhole(whyOf(error));
     }
     const { single } = prepared.plan;
-    if (single !== null) this.#notices.add(`the suite ran whole on ${single.node.name}: ${single.why}`);
+    if (single !== null)
+      this.#notices.add(`the suite ran whole on ${single.node.name}: ${single.why}`);
     const runsInPlace = single?.node.isHere === true && this.#nodes.mayRunInPlace;
-    if (runsInPlace && this.#options.runner.runWhole !== undefined) return this.#runPlannedHere(prepared);
+    if (runsInPlace && this.#options.runner.runWhole !== undefined)
+      return this.#runPlannedHere(prepared);
     return this.#runParts(prepared, jobs);
   }
 
   #newJobs(): PartJobs {
     // Parts get no time limit and no retries: the limit is for the whole command, and lost parts are planned anew.
-    const jobs = new PartJobs(this.#options.api, { ...this.#options.spec, timeout_ms: null, retries: 0 });
+    const jobs = new PartJobs(this.#options.api, {
+      ...this.#options.spec,
+      timeout_ms: null,
+      retries: 0,
+    });
     this.#allJobs.push(jobs);
     return jobs;
   }
@@ -124,7 +132,12 @@ export class CaughtCall {
     if (this.#options.spec.locks !== undefined) return;
     for (const { id, sync_bytes: bytes } of this.#nodes.explained.candidates) {
       if ((bytes ?? 0) <= EARLY_SYNC_BYTES_MIN) continue;
-      const { ended } = jobs.start({ what: 'sending files', text: 'true', live: null, spec: this.#nodes.specOn(id) });
+      const { ended } = jobs.start({
+        what: 'sending files',
+        text: 'true',
+        live: null,
+        spec: this.#nodes.specOn(id),
+      });
       void ended.then((run) => this.#runs.push(run));
     }
   }
@@ -133,7 +146,8 @@ export class CaughtCall {
   async #prepareSuite(): Promise<Prepared> {
     const { runner, call, here, streams, spec, root } = this.#options;
     const { explained, status, secrets } = this.#nodes;
-    if (explained.candidates.length === 0) throw new CannotSplit(explained.error?.message ?? 'no node can take it');
+    if (explained.candidates.length === 0)
+      throw new CannotSplit(explained.error?.message ?? 'no node can take it');
     if (runner.noticeBeforeListing !== undefined) {
       here.announce(runner.noticeBeforeListing);
       this.#notices.add(runner.noticeBeforeListing);
@@ -147,20 +161,28 @@ export class CaughtCall {
     this.#suite = suite;
     const history = await this.#historyFile.read();
     if (history.stays_whole?.settings === settingsHashOf(suite))
-      throw new CannotSplit(`${history.stays_whole.why}. It is not split again until its settings change`);
+      throw new CannotSplit(
+        `${history.stays_whole.why}. It is not split again until its settings change`,
+      );
     const nodes = nodesOf(explained, status, suite, history);
     const needsSamePaths = 'its results can be merged only from nodes with the same paths';
     if (nodes.length === 0) throw new CannotSplit(needsSamePaths);
     const route = nodes.length < explained.candidates.length ? needsSamePaths : explained.route;
     const known = new KnownHere(call, suite, history, secrets);
     const inputs = { suite, cwd: call.cwd, nodes, history, known, listingMs, route };
-    return { suite, known, history, plan: planOf({ ...inputs, holdsLock: spec.locks !== undefined }) };
+    return {
+      suite,
+      known,
+      history,
+      plan: planOf({ ...inputs, holdsLock: spec.locks !== undefined }),
+    };
   }
 
   async #runParts(prepared: Prepared, jobs: PartJobs): Promise<Verdict> {
     if (this.#stoppedBy !== null) return this.#cancelled();
     const { api, streams } = this.#options;
-    const specOn = ({ id }: { readonly id: string }) => this.#nodes.specOn(id, prepared.suite.ownFiles);
+    const specOn = ({ id }: { readonly id: string }) =>
+      this.#nodes.specOn(id, prepared.suite.ownFiles);
     const parts = new Parts({ ...prepared, api, jobs, streams, specOn });
     this.#parts = parts;
     const end = await parts.run();
@@ -171,7 +193,9 @@ export class CaughtCall {
       case 'cancelled':
         return { ...this.#cancelled(), cases: parts.cases, places: placesOf(parts) };
       case 'no node left':
-        return this.#nodes.mayRunInPlace ? this.#runWhole(end.why) : lost(`${end.why}, and no other node is left`);
+        return this.#nodes.mayRunInPlace
+          ? this.#runWhole(end.why)
+          : lost(`${end.why}, and no other node is left`);
       case 'no verdict':
         return this.#runWholeFromNowOn(prepared, end.why);
       default:
@@ -184,15 +208,18 @@ export class CaughtCall {
     let exitCode = parts.exitCode;
     try {
       if (suite.merge !== undefined) exitCode = await suite.merge.run(parts.ended, exitCode);
-      if (suite.junit !== undefined) writeJunit(resolve(this.#options.call.cwd, suite.junit), parts.cases);
+      if (suite.junit !== undefined)
+        writeJunit(resolve(this.#options.call.cwd, suite.junit), parts.cases);
     } catch (error) {
       return this.#runWholeFromNowOn(prepared, whyOf(error));
     }
     if (this.#stoppedBy !== null) return this.#cancelled();
     const hasFailed = hasFailure(parts.cases);
-    if (hasFailed && exitCode === 0) return this.#runWholeFromNowOn(prepared, 'its merged report lacks a failed test');
+    if (hasFailed && exitCode === 0)
+      return this.#runWholeFromNowOn(prepared, 'its merged report lacks a failed test');
     await this.#learn(prepared, parts.cases, parts.longestUnitMs);
-    if (exitCode === 0 || hasFailed) return { exitCode, cases: parts.cases, places: placesOf(parts) };
+    if (exitCode === 0 || hasFailed)
+      return { exitCode, cases: parts.cases, places: placesOf(parts) };
     const why = `it ended with exit ${exitCode} on the results of all parts`;
     const cases = [...parts.cases, failureOf(suite.merge?.name ?? '', this.#nodes.here.name, why)];
     return { exitCode, cases, places: placesOf(parts) };
@@ -205,11 +232,17 @@ export class CaughtCall {
     const { verdict, report } = await this.#runInPlace();
     const tookMs = Math.round(performance.now() - beganMs);
     const units = prepared.suite.units.length;
-    const part = { node: this.#nodes.here.name, job_id: null, units, return_code: verdict.exitCode };
+    const part = {
+      node: this.#nodes.here.name,
+      job_id: null,
+      units,
+      return_code: verdict.exitCode,
+    };
     this.#partReports.push({ ...part, duration_ms: tookMs });
     if (report === null || single === null || report.ran.size < units) return verdict;
     lanes.note(single.node, pieces, tookMs, report.ran);
-    for (const result of [...resultsOf(pieces, report).values()].flat()) prepared.known.note(result);
+    for (const result of [...resultsOf(pieces, report).values()].flat())
+      prepared.known.note(result);
     const longestMs = [...report.ran.values()].reduce((most, ms) => Math.max(most, ms), 0);
     await this.#learn(prepared, verdict.cases ?? [], longestMs);
     return verdict;
@@ -226,7 +259,8 @@ export class CaughtCall {
 
   async #runWhole(why: string): Promise<Verdict> {
     if (this.#stoppedBy !== null) return this.#cancelled();
-    for (const notice of this.#notices) if (notice.startsWith('the suite ran whole')) this.#notices.delete(notice);
+    for (const notice of this.#notices)
+      if (notice.startsWith('the suite ran whole')) this.#notices.delete(notice);
     this.#notices.add(`the suite runs whole: ${why}`);
     return this.#nodes.mayRunInPlace ? (await this.#runInPlace()).verdict : this.#runAsOneJob();
   }
@@ -237,7 +271,10 @@ export class CaughtCall {
     const { exitCode, report } = await runWhole(runner, call, here);
     // A runner reports the tests that the signal has ended as failed.
     if (this.#stoppedBy !== null)
-      return { verdict: { exitCode, cases: null, places: [place], isCancelled: true }, report: null };
+      return {
+        verdict: { exitCode, cases: null, places: [place], isCancelled: true },
+        report: null,
+      };
     const cases = report?.cases.map((one) => ({ ...one, node: place.name })) ?? null;
     return { verdict: { exitCode, cases, places: [place] }, report };
   }
@@ -253,15 +290,25 @@ export class CaughtCall {
     this.#runs.push(run);
     for (const notice of run.notices) this.#notices.add(notice);
     if (this.#stoppedBy !== null) return this.#cancelled();
-    if (!ranToEnd(run) || run.error !== undefined) return lost(run.error?.message ?? `its job is ${run.reason}`);
+    if (!ranToEnd(run) || run.error !== undefined)
+      return lost(run.error?.message ?? `its job is ${run.reason}`);
     return { exitCode: exitCodeOf(run), cases: null, places: [placeOf(run)] };
   }
 
   #cancelled(): Verdict {
-    return { exitCode: signalExitCode(this.#stoppedBy ?? 'SIGINT'), cases: null, places: [], isCancelled: true };
+    return {
+      exitCode: signalExitCode(this.#stoppedBy ?? 'SIGINT'),
+      cases: null,
+      places: [],
+      isCancelled: true,
+    };
   }
 
-  #learn({ suite, plan, known, history }: Prepared, cases: readonly JudgedCase[], longestMs: number): Promise<void> {
+  #learn(
+    { suite, plan, known, history }: Prepared,
+    cases: readonly JudgedCase[],
+    longestMs: number,
+  ): Promise<void> {
     const learned = plan.lanes.learned;
     const costs = new Map([...history.costs_ms, ...learned.costs_ms]);
     const costs_ms = [...costs].filter(isAmong(suite));
@@ -270,7 +317,9 @@ export class CaughtCall {
     return this.#store({
       costs_ms,
       speeds: { ...history.speeds, ...learned.speeds },
-      failed: [...new Set(cases.filter(({ status }) => status === 'failed').map(({ unit }) => unit))],
+      failed: [
+        ...new Set(cases.filter(({ status }) => status === 'failed').map(({ unit }) => unit)),
+      ],
       longest_ms: longestMs,
       seen_here: known.toStore(suite.units),
     });

@@ -7,16 +7,24 @@ import { CannotSplit, type RunnerCall, type Suite, type Variables } from './runn
 import { line } from './shell-lines.ts';
 
 /** Returns the suite as it has to run under such a tool, or unchanged if there is none. @throws CannotSplit */
-export function underCoverageTool(suite: Suite, { env, cwd }: RunnerCall, root: string, { sync }: JobSpec): Suite {
+export function underCoverageTool(
+  suite: Suite,
+  { env, cwd }: RunnerCall,
+  root: string,
+  { sync }: JobSpec,
+): Suite {
   const names = measuringVariablesIn(env);
   if (names.length === 0) return suite;
-  const comesHome = sync?.returns === true && isAtOrBelow(root, resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.'));
-  if (!comesHome) throw new CannotSplit('the coverage that parts write on other nodes would not come home');
+  const comesHome =
+    sync?.returns === true && isAtOrBelow(root, resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.'));
+  if (!comesHome)
+    throw new CannotSplit('the coverage that parts write on other nodes would not come home');
   const checks = names.map((name) => unfitWithout(name, env[name] ?? ''));
   return {
     ...suite,
     needsOwnPath: true,
-    partLine: (ids, isHere) => line(...(isHere === true ? [] : checks), suite.partLine(ids, isHere)),
+    partLine: (ids, isHere) =>
+      line(...(isHere === true ? [] : checks), suite.partLine(ids, isHere)),
   };
 }
 

@@ -45,15 +45,27 @@ function encodingOf(bytes: Buffer): string {
 function withoutForbiddenCharacters(text: string): string {
   const ifAllowed = (reference: string, digits: string): string => {
     const code = Number(digits.replace('x', '0x'));
-    return code <= CODE_POINT_MAX && String.fromCodePoint(code).search(NOT_XML) < 0 ? reference : '';
+    return code <= CODE_POINT_MAX && String.fromCodePoint(code).search(NOT_XML) < 0
+      ? reference
+      : '';
   };
-  return text.replaceAll(COLOUR, '').replaceAll(NOT_XML, '').replaceAll(CHARACTER_REFERENCE, ifAllowed);
+  return text
+    .replaceAll(COLOUR, '')
+    .replaceAll(NOT_XML, '')
+    .replaceAll(CHARACTER_REFERENCE, ifAllowed);
 }
 
 function casesIn(element: XmlElement, above: readonly string[]): JunitCase[] {
-  const { name = '', file = '', classname = '', time = '', status: state = '' } = element.attributes;
+  const {
+    name = '',
+    file = '',
+    classname = '',
+    time = '',
+    status: state = '',
+  } = element.attributes;
   const children = element.children.filter((child) => child instanceof XmlElement);
-  const child = (...names: string[]): XmlElement | undefined => children.find((one) => names.includes(one.name));
+  const child = (...names: string[]): XmlElement | undefined =>
+    children.find((one) => names.includes(one.name));
   const fault = child('failure', 'error');
   const own = [file, classname, ...above, name].filter((place) => place !== '');
   const inner = children.flatMap((one) => casesIn(one, own));
@@ -61,10 +73,14 @@ function casesIn(element: XmlElement, above: readonly string[]): JunitCase[] {
   if (element.name !== 'testcase' && fault === undefined) return inner;
   const skip = child('skipped');
   const isSkipped = skip !== undefined || state === 'disabled' || state === 'notrun';
-  const status = fault !== undefined || state === 'fail' ? 'failed' : isSkipped ? 'skipped' : 'passed';
+  const status =
+    fault !== undefined || state === 'fail' ? 'failed' : isSkipped ? 'skipped' : 'passed';
   const details = fault === undefined ? '' : fault.text.trim() || child('system-out')?.text.trim();
   const message = [(fault ?? skip)?.attributes['message'], details].filter(Boolean).join('\n');
-  return [...inner, { name, status, ms: (Number(time) || 0) * MS_PER_SECOND, message, places: own }];
+  return [
+    ...inner,
+    { name, status, ms: (Number(time) || 0) * MS_PER_SECOND, message, places: own },
+  ];
 }
 
 const escaped = (text: string): string =>
@@ -92,7 +108,11 @@ export function junitOf(cases: readonly JudgedCase[]): string {
     ...own.map(caseXml),
     '  </testsuite>',
   ]);
-  const lines = ['<?xml version="1.0" encoding="UTF-8"?>', `<testsuites ${totalsOf(cases)}>`, ...suites];
+  const lines = [
+    '<?xml version="1.0" encoding="UTF-8"?>',
+    `<testsuites ${totalsOf(cases)}>`,
+    ...suites,
+  ];
   return `${lines.join('\n')}\n</testsuites>\n`;
 }
 

@@ -24,7 +24,9 @@ export interface UnitResult {
 }
 
 const skipsIn = (cases: readonly TestCase[]): string[] =>
-  cases.filter((one) => one.status === 'skipped' && one.isSkippedEverywhere !== true).map(({ name }) => name);
+  cases
+    .filter((one) => one.status === 'skipped' && one.isSkippedEverywhere !== true)
+    .map(({ name }) => name);
 
 export class KnownHere {
   readonly #cwd: string;
@@ -45,7 +47,10 @@ export class KnownHere {
       .filter(({ decision }) => decision !== 'send')
       .map(({ name }) => name);
     const variables = Object.keys(call.env).filter((name) => call.env[name]);
-    const files = (secrets?.files ?? []).map(({ path }) => [path, stampOf(resolve(secrets?.root ?? '', path))]);
+    const files = (secrets?.files ?? []).map(({ path }) => [
+      path,
+      stampOf(resolve(secrets?.root ?? '', path)),
+    ]);
     this.#surroundings = JSON.stringify([suite.settings, variables.toSorted(), files]);
   }
 
@@ -56,7 +61,8 @@ export class KnownHere {
   needsThisMachine(unit: Unit): boolean {
     if (this.#withheldVariables.length === 0) return false;
     return this.#filesOf(unit).some((file) => {
-      const read = (): string => (statSync(file).size > SEARCHED_BYTES_MAX ? '' : readFileSync(file, 'latin1'));
+      const read = (): string =>
+        statSync(file).size > SEARCHED_BYTES_MAX ? '' : readFileSync(file, 'latin1');
       const text = ifThere(read, [...UNREADABLE, 'EISDIR']) ?? '';
       return this.#withheldVariables.some((name) => text.includes(name));
     });
@@ -69,13 +75,16 @@ export class KnownHere {
 
   /** @returns why this result from another node does not count, as words after that node's name; null if it does */
   whyInDoubt({ unit, cases, makeup, isCutShort }: UnitResult): string | null {
-    if (cases.some(({ status, name }) => status === 'failed' && name === '')) return 'could not run them';
+    if (cases.some(({ status, name }) => status === 'failed' && name === ''))
+      return 'could not run them';
     if (this.#failsOnlyHere && hasFailure(cases)) return 'had failed tests';
     const known = new Set([...(unit.skips ?? []), ...(this.#current(unit)?.skips ?? [])]);
     if (skipsIn(cases).some((name) => !known.has(name))) return 'skipped tests';
-    if (unit.makeup !== undefined && makeup !== undefined && makeup !== unit.makeup) return 'found other tests';
+    if (unit.makeup !== undefined && makeup !== undefined && makeup !== unit.makeup)
+      return 'found other tests';
     // An outdated count costs at most one more run here, which corrects it.
-    const expected = unit.tests ?? this.#seen.get(unit.id)?.tests ?? (unit.makeup === undefined ? 1 : 0);
+    const expected =
+      unit.tests ?? this.#seen.get(unit.id)?.tests ?? (unit.makeup === undefined ? 1 : 0);
     return cases.length < expected && !isCutShort ? 'found fewer tests' : null;
   }
 
@@ -83,7 +92,12 @@ export class KnownHere {
   note({ unit, cases, isCutShort }: UnitResult): void {
     if (isCutShort) return;
     const circumstances = this.#circumstancesOf(unit);
-    this.#seen.set(unit.id, { tests: cases.length, skips: skipsIn(cases), circumstances, at_ms: Date.now() });
+    this.#seen.set(unit.id, {
+      tests: cases.length,
+      skips: skipsIn(cases),
+      circumstances,
+      at_ms: Date.now(),
+    });
   }
 
   /** What is to be stored of the units that still exist. */

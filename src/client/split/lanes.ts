@@ -39,14 +39,17 @@ interface Lane {
   readonly isHere: boolean;
 }
 
-const costOf = (pieces: readonly Piece[]): number => pieces.reduce((sum, { costMs }) => sum + costMs, 0);
+const costOf = (pieces: readonly Piece[]): number =>
+  pieces.reduce((sum, { costMs }) => sum + costMs, 0);
 export const unitsOf = (pieces: readonly Piece[]): Unit[] => pieces.flatMap(({ units }) => units);
 
 /** Sorts the pieces that only this node may run first, then those that failed last time, then the longest. */
 export const byPriority = (pieces: readonly Piece[]): Piece[] =>
   pieces.toSorted(
     (a, b) =>
-      Number(b.staysHere) - Number(a.staysHere) || Number(b.hasFailed) - Number(a.hasFailed) || b.costMs - a.costMs,
+      Number(b.staysHere) - Number(a.staysHere) ||
+      Number(b.hasFailed) - Number(a.hasFailed) ||
+      b.costMs - a.costMs,
   );
 
 /** Joins the units that can't run apart. */
@@ -69,7 +72,8 @@ function assign(pieces: readonly Piece[], lanes: readonly Lane[], startMs: numbe
   }));
   const here = loads.find(({ isHere }) => isHere);
   for (const piece of pieces) {
-    const endWith = ({ endMs, speed }: (typeof loads)[number]): number => endMs + piece.costMs / speed;
+    const endWith = ({ endMs, speed }: (typeof loads)[number]): number =>
+      endMs + piece.costMs / speed;
     const earliest = loads.reduce((least, load) => (endWith(load) < endWith(least) ? load : least));
     const best = piece.staysHere ? (here ?? earliest) : earliest;
     best.endMs = endWith(best);
@@ -94,12 +98,17 @@ export function nextPart(
   const rest = share.slice(first.length);
   const restMsMin = (isMeasured ? MEASURED_REST_STARTS_MIN : REST_STARTS_MIN) * startMs;
   const isRestSmall = costOf(rest) / own.speed < restMsMin || unitsOf(rest).length < own.width;
-  const charsOf = ({ units }: Piece): number => units.reduce((sum, { id }) => sum + id.length + UNIT_EXTRA_CHARS, 0);
+  const charsOf = ({ units }: Piece): number =>
+    units.reduce((sum, { id }) => sum + id.length + UNIT_EXTRA_CHARS, 0);
   return takeWhile(isRestSmall || others.length === 0 ? share : first, PART_CHARS_MAX, charsOf);
 }
 
 /** The first pieces, up to the one that reaches the bound. */
-function takeWhile(pieces: readonly Piece[], bound: number, sizeOf: (piece: Piece) => number): Piece[] {
+function takeWhile(
+  pieces: readonly Piece[],
+  bound: number,
+  sizeOf: (piece: Piece) => number,
+): Piece[] {
   let sum = 0;
   const last = pieces.findIndex((piece) => (sum += sizeOf(piece)) >= bound);
   return pieces.slice(0, last < 0 ? undefined : last + 1);
@@ -111,7 +120,8 @@ function takeWhile(pieces: readonly Piece[], bound: number, sizeOf: (piece: Piec
  */
 function sharesOfTime(reportedMs: readonly number[], workMs: number, width: number): number[] {
   const sum = reportedMs.reduce((all, ms) => all + ms, 0);
-  const extraMs = Math.max(0, workMs * Math.min(width, reportedMs.length) - sum) / reportedMs.length;
+  const extraMs =
+    Math.max(0, workMs * Math.min(width, reportedMs.length) - sum) / reportedMs.length;
   return reportedMs.map((ms) => ((ms + extraMs) * workMs) / (sum + extraMs * reportedMs.length));
 }
 
@@ -142,20 +152,33 @@ export interface Node {
   /** The build folders here that the tests may use, and that don't travel to the node. */
   readonly lackedBuilds: readonly string[];
   part: Part | null;
-  readonly done: { readonly costMs: number; readonly workMs: number; readonly times: Map<string, number> }[];
+  readonly done: {
+    readonly costMs: number;
+    readonly workMs: number;
+    readonly times: Map<string, number>;
+  }[];
 }
 
 /** On this node, one job and some use of the processor are the split run's own. */
-function hasOtherWork({ jobs_running: jobs, cpu_percent: cpuPercent }: StatusReport['nodes'][number], isHere: boolean) {
+function hasOtherWork(
+  { jobs_running: jobs, cpu_percent: cpuPercent }: StatusReport['nodes'][number],
+  isHere: boolean,
+) {
   if (isHere) return (jobs ?? 0) > 1;
   return (jobs ?? 0) > 0 || (cpuPercent ?? 0) >= BUSY_PERCENT;
 }
 
 /** The nodes that automatic routing would take, this one first. `slowness`: the time there divided by that here. */
-export function nodesOf(explained: ExplainReport, status: StatusReport, suite: Suite, history: CallHistory): Node[] {
+export function nodesOf(
+  explained: ExplainReport,
+  status: StatusReport,
+  suite: Suite,
+  history: CallHistory,
+): Node[] {
   // If the user has ruled this node out, the other nodes' own builds are the ones that were asked for.
   const usesBuildsHere =
-    suite.buildsOnEachNode !== true && explained.candidates.some(({ id }) => id === status.local_node);
+    suite.buildsOnEachNode !== true &&
+    explained.candidates.some(({ id }) => id === status.local_node);
   const nodes = explained.candidates.flatMap(
     ({ id, name, slowness, slowness_source, terms, lacked_builds }): Node[] => {
       const member = status.nodes.find((one) => one.id === id);
@@ -163,11 +186,16 @@ export function nodesOf(explained: ExplainReport, status: StatusReport, suite: S
       if (suite.needsOwnPath === true && member?.other_paths === true && !isHere) return [];
       const byRouting = suite.isParallel || slowness_source === 'history' ? 1 / slowness : 1;
       // A part that runs here borrows the slot of the split run's own job.
-      const waitMs = isHere ? 0 : ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
+      const waitMs = isHere
+        ? 0
+        : ((terms['sync'] ?? 0) + (terms['queue_wait'] ?? 0)) * MS_PER_SECOND;
       const width = suite.isParallel ? (member?.cores ?? 1) : 1;
       const lackedBuilds = usesBuildsHere ? (lacked_builds ?? []) : [];
       const isBusy = member !== undefined && hasOtherWork(member, isHere);
-      const speed = { expected: history.speeds[id] ?? byRouting, isSpeedMeasured: id in history.speeds && !isBusy };
+      const speed = {
+        expected: history.speeds[id] ?? byRouting,
+        isSpeedMeasured: id in history.speeds && !isBusy,
+      };
       const known = { id, name, isHere, width, lackedBuilds, ...speed };
       return [{ ...known, readyMs: performance.now() + waitMs, part: null, done: [] }];
     },
@@ -196,9 +224,14 @@ export class Lanes {
 
   /** The cost that a node completes per millisecond. Without enough data, it is estimated from all finished parts. */
   #speedOf({ done, expected }: Node): number {
-    const isReliable = this.areCostsKnown || sumOf(done, ({ times }) => times.size) >= SAMPLE_UNITS_MIN;
-    if (isReliable && done.length > 0) return sumOf(done, ({ costMs }) => costMs) / sumOf(done, ({ workMs }) => workMs);
-    const workMs = sumOf(this.all, (node) => node.expected * sumOf(node.done, (part) => part.workMs));
+    const isReliable =
+      this.areCostsKnown || sumOf(done, ({ times }) => times.size) >= SAMPLE_UNITS_MIN;
+    if (isReliable && done.length > 0)
+      return sumOf(done, ({ costMs }) => costMs) / sumOf(done, ({ workMs }) => workMs);
+    const workMs = sumOf(
+      this.all,
+      (node) => node.expected * sumOf(node.done, (part) => part.workMs),
+    );
     return workMs === 0
       ? expected
       : (expected * sumOf(this.all, (node) => sumOf(node.done, (part) => part.costMs))) / workMs;
@@ -208,7 +241,8 @@ export class Lanes {
     const { part, width, isHere } = node;
     const nowMs = performance.now();
     const speed = this.#speedOf(node);
-    const waitMs = node.done.length > 0 || part?.output.beganMs != null ? 0 : Math.max(0, node.readyMs - nowMs);
+    const waitMs =
+      node.done.length > 0 || part?.output.beganMs != null ? 0 : Math.max(0, node.readyMs - nowMs);
     if (part === null) return { speed, width, isHere, freeInMs: waitMs };
     const ranMs = nowMs - (part.output.beganMs ?? nowMs) - this.startMs;
     const leftMs = costOf(part.pieces) / speed - ranMs;
@@ -230,12 +264,21 @@ export class Lanes {
   }
 
   /** Notes a part that ran to its end. @param ran the time of each unit, as the runner reports it */
-  note(node: Node, pieces: readonly Piece[], tookMs: number, ran: ReadonlyMap<string, number>): void {
+  note(
+    node: Node,
+    pieces: readonly Piece[],
+    tookMs: number,
+    ran: ReadonlyMap<string, number>,
+  ): void {
     const workMs = Math.max(1, tookMs - this.startMs, tookMs * WORK_SHARE_MIN);
     const ids = unitsOf(pieces).map(({ id }) => id);
     const reportedMs = ids.map((id) => Math.max(0, ran.get(id) ?? 0));
     const shares = sharesOfTime(reportedMs, workMs, node.width);
-    node.done.push({ costMs: costOf(pieces), workMs, times: new Map(ids.map((id, at) => [id, shares[at] ?? 0])) });
+    node.done.push({
+      costMs: costOf(pieces),
+      workMs,
+      times: new Map(ids.map((id, at) => [id, shares[at] ?? 0])),
+    });
   }
 
   /** The unit costs and node speeds that this run has measured, relative to the first node. */
@@ -247,6 +290,9 @@ export class Lanes {
         [...times].map(([id, ms]): [string, number] => [id, Math.ceil(ms * speedOf(node))]),
       ),
     );
-    return { costs_ms: costs, speeds: Object.fromEntries(this.all.map((node) => [node.id, speedOf(node)])) };
+    return {
+      costs_ms: costs,
+      speeds: Object.fromEntries(this.all.map((node) => [node.id, speedOf(node)])),
+    };
   }
 }

@@ -25,7 +25,11 @@ const NO_OFFER: SplitOffer = { auto: false, hint: null };
  * Decides whether to split a command automatically. If `tookMs` is given, the command has just run unsplit, and may get
  * a one-time hint about `--split` instead. Most commands are known to be short, and cost only one file lookup.
  */
-export async function offerFor(spec: JobSpec, tookMs: number | null, known: OfferContext): Promise<SplitOffer> {
+export async function offerFor(
+  spec: JobSpec,
+  tookMs: number | null,
+  known: OfferContext,
+): Promise<SplitOffer> {
   const file = commandHistory(known.home, spec.cwd, lineOf(spec.command));
   const history = await file.read();
   const splitMs = history.alone_ms ?? history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);

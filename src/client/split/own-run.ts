@@ -11,7 +11,15 @@ import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { partTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
 import { nullIfRefused } from '../run-reports.ts';
-import type { ApiClient, Command, ExplainReport, Home, JobSpec, RunReport, SplitOffer } from '../types.ts';
+import type {
+  ApiClient,
+  Command,
+  ExplainReport,
+  Home,
+  JobSpec,
+  RunReport,
+  SplitOffer,
+} from '../types.ts';
 import type { PartReport } from './call-result.ts';
 
 export interface Failure {
@@ -28,10 +36,19 @@ export interface Tests extends Readonly<Record<'passed' | 'failed' | 'skipped', 
   readonly failures: readonly Failure[];
 }
 
-type FactsOfParts = 'executed_on' | 'executed_on_id' | 'os' | 'arch' | 'changes' | 'route' | 'auto_routed' | 'error';
+type FactsOfParts =
+  | 'executed_on'
+  | 'executed_on_id'
+  | 'os'
+  | 'arch'
+  | 'changes'
+  | 'route'
+  | 'auto_routed'
+  | 'error';
 
 /** What a split run adds to the run object of its job, or says in place of it. Its `route` holds the verdict. */
-export interface SplitFacts extends Pick<RunReport, 'notices'>, Partial<Pick<RunReport, FactsOfParts>> {
+export interface SplitFacts
+  extends Pick<RunReport, 'notices'>, Partial<Pick<RunReport, FactsOfParts>> {
   readonly tests?: Tests;
   readonly parts?: readonly PartReport[];
   /** The summary for people, if the job has left it for its submitter to print. It is no part of the run object. */
@@ -54,7 +71,11 @@ export const lineOf = (command: Command): string =>
 export const reportFileOf = (home: Home, id: string): string => join(home.suites, `${id}.run.json`);
 
 /** The command line that runs this job with `--split`. It only names variables, since their values may be secret. */
-function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: readonly string[]): string[] {
+function splitWords(
+  spec: JobSpec,
+  { home, cliPath }: OwnProgram,
+  more: readonly string[],
+): string[] {
   const { requires, sync, target, command } = spec;
   const valued = {
     on: target.kind === 'node' ? target.node : null,
@@ -65,7 +86,9 @@ function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: readonly
     cpus: requires.cpus,
     mem: requires.memory_bytes === null ? null : `${Math.ceil(requires.memory_bytes / KIB)}K`,
     priority: spec.priority,
-    env: Object.keys(spec.env).filter((name) => spec.named_env?.includes(name) === true || !isInheritedVariable(name)),
+    env: Object.keys(spec.env).filter(
+      (name) => spec.named_env?.includes(name) === true || !isInheritedVariable(name),
+    ),
     sync: sync?.root,
     out: sync?.outputs,
     include: sync?.include,
@@ -81,11 +104,24 @@ function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: readonly
     'no-ports': spec.ports === 'none',
   };
   const options = [
-    ...Object.entries(valued).flatMap(([name, values]) => [values ?? []].flat().map((value) => `--${name}=${value}`)),
+    ...Object.entries(valued).flatMap(([name, values]) =>
+      [values ?? []].flat().map((value) => `--${name}=${value}`),
+    ),
     ...Object.entries(flags).flatMap(([name, isSet]) => (isSet ? `--${name}` : [])),
   ];
   const words = command.kind === 'line' ? [command.line] : command.argv;
-  return [process.execPath, cliPath, '--home', home.path, 'run', '--split', ...options, ...more, '--', ...words];
+  return [
+    process.execPath,
+    cliPath,
+    '--home',
+    home.path,
+    'run',
+    '--split',
+    ...options,
+    ...more,
+    '--',
+    ...words,
+  ];
 }
 
 /**
@@ -105,29 +141,54 @@ export async function splitJobOf(
   const whyWhole = await whyNotFromHere(api, spec, classified?.names_runner === true);
   if (whyWhole !== null) return `the suite runs whole: ${whyWhole}`;
   const batch = makeJobId(Date.now(), randomBytes(16));
-  const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
+  const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(
+    quoteWord,
+  );
   const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
   const here = { target: { kind: 'local' }, sync: null, requires: REQUIRES_NOTHING } as const;
-  return { ...spec, ...here, retries: 0, idempotent: false, command: { kind: 'line', line }, batch };
+  return {
+    ...spec,
+    ...here,
+    retries: 0,
+    idempotent: false,
+    command: { kind: 'line', line },
+    batch,
+  };
 }
 
 /** A split command runs here, which must not override the user's choice of nodes unless its tests will follow that. */
-async function whyNotFromHere(api: ApiCaller, spec: JobSpec, namesRunner: boolean): Promise<string | null> {
+async function whyNotFromHere(
+  api: ApiCaller,
+  spec: JobSpec,
+  namesRunner: boolean,
+): Promise<string | null> {
   if (!hasDemands(spec)) return null;
-  const [explained, status] = await Promise.all([api.call('explain', { spec }), api.call('status', {})]);
+  const [explained, status] = await Promise.all([
+    api.call('explain', { spec }),
+    api.call('status', {}),
+  ]);
   if (!rulesOutThisNode(spec, explained, status.local_node)) return null;
   if (explained.candidates.length === 0) return 'no node can take its parts';
-  return namesRunner ? null : 'the options rule out this machine, and the command names no runner that meshwork knows';
+  return namesRunner
+    ? null
+    : 'the options rule out this machine, and the command names no runner that meshwork knows';
 }
 
 function hasDemands({ target, requires }: JobSpec): boolean {
   const { os, arch, capabilities, cpus, memory_bytes: memory } = requires;
-  return target.kind === 'node' || capabilities.length > 0 || [os, arch, cpus, memory].some((one) => one !== null);
+  return (
+    target.kind === 'node' ||
+    capabilities.length > 0 ||
+    [os, arch, cpus, memory].some((one) => one !== null)
+  );
 }
 
 /** Whether the user's options exclude this node. Without any, routing may pass it over only because it is busy. */
-export const rulesOutThisNode = (spec: JobSpec, { candidates }: ExplainReport, thisNode: string): boolean =>
-  hasDemands(spec) && candidates.every(({ id }) => id !== thisNode);
+export const rulesOutThisNode = (
+  spec: JobSpec,
+  { candidates }: ExplainReport,
+  thisNode: string,
+): boolean => hasDemands(spec) && candidates.every(({ id }) => id !== thisNode);
 
 /** Reads what a split run has left for its submitter; null if it has not come that far. */
 export async function readSplitFacts(home: Home, batch: string): Promise<SplitFacts | null> {
@@ -136,18 +197,30 @@ export async function readSplitFacts(home: Home, batch: string): Promise<SplitFa
 }
 
 /** Joins the run object of a split run's job with its facts. An error of the job itself comes first. */
-export function withSplitFacts<R extends RunReport>(run: R, facts: SplitFacts | null): R & SplitReport {
+export function withSplitFacts<R extends RunReport>(
+  run: R,
+  facts: SplitFacts | null,
+): R & SplitReport {
   if (facts === null) return run;
   const { notices, error, lastLines: _lastLines, ...rest } = facts;
   const isLost = error !== undefined && run.error === undefined && run.reason === 'exited';
-  return { ...run, ...rest, notices: [...run.notices, ...notices], ...(isLost ? { error, success: false } : {}) };
+  return {
+    ...run,
+    ...rest,
+    notices: [...run.notices, ...notices],
+    ...(isLost ? { error, success: false } : {}),
+  };
 }
 
 /**
  * Asks the daemon whether to split a command automatically or, given `tookMs`, for a hint after it ran unsplit. Errors
  * are ignored: neither answer is worth failing the command, and an older daemon does not know this request.
  */
-export async function askSplitOffer(api: ApiCaller, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
+export async function askSplitOffer(
+  api: ApiCaller,
+  spec: JobSpec,
+  tookMs: number | null,
+): Promise<SplitOffer> {
   const none = { auto: false, hint: null };
   if (tookMs === null ? spec.target.kind !== 'bash' : tookMs <= LONG_SUITE_MS) return none;
   return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);

@@ -54,14 +54,16 @@ export class PartOutput implements JobOutput {
 
   readonly onStdout = (bytes: Uint8Array): void | Promise<void> => {
     if (this.#packed !== null) {
-      if ((this.#packedBytes += bytes.byteLength) <= FILES_BYTES_MAX) this.#packed.push(Buffer.from(bytes));
+      if ((this.#packedBytes += bytes.byteLength) <= FILES_BYTES_MAX)
+        this.#packed.push(Buffer.from(bytes));
       return;
     }
     const all = Buffer.concat([this.#held, bytes]);
     const at = all.indexOf(this.mark);
     if (at >= 0) this.#packed = [all.subarray(at + this.mark.length)];
     const open = all.lastIndexOf(RECORD_SEPARATOR);
-    const end = at >= 0 ? at : open >= 0 && all.length - open < this.mark.length ? open : all.length;
+    const end =
+      at >= 0 ? at : open >= 0 && all.length - open < this.mark.length ? open : all.length;
     this.#held = at >= 0 ? Buffer.alloc(0) : all.subarray(end);
     return this.add('stdout', all.subarray(0, end));
   };
@@ -85,7 +87,9 @@ export class PartOutput implements JobOutput {
     const packed = Buffer.concat(this.#packed ?? []).toString('latin1');
     const section = packed.split('#').find((one) => one.startsWith(`${name}\n`));
     if (section === undefined) return null;
-    return gunzipSync(Buffer.from(section.slice(name.length), 'base64'), { maxOutputLength: FILES_BYTES_MAX });
+    return gunzipSync(Buffer.from(section.slice(name.length), 'base64'), {
+      maxOutputLength: FILES_BYTES_MAX,
+    });
   }
 
   get files(): ResultFiles {
@@ -169,7 +173,10 @@ export class PartJobs {
     const output = new PartOutput(live);
     if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
     const body = withFiles(text, output.mark);
-    const command = { kind: 'line', line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}` } as const;
+    const command = {
+      kind: 'line',
+      line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}`,
+    } as const;
     // The ports of a part are not opened here, since the part that runs here may listen on the same ones.
     const spec: JobSpec = { ports: 'back', ...this.#spec, ...own, command };
     const ended = new Promise<RunReport>((resolve) => {
@@ -187,6 +194,9 @@ export class PartJobs {
   }
 
   #unsent(): RunReport {
-    return refusalReport(new MeshError('cancelled', 'the run has ended before this part began'), this.#spec.cwd);
+    return refusalReport(
+      new MeshError('cancelled', 'the run has ended before this part began'),
+      this.#spec.cwd,
+    );
   }
 }

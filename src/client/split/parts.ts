@@ -57,7 +57,8 @@ interface HeadedOutput {
   readonly output: PartOutput;
 }
 
-export const exitCodeOf = ({ return_code: code, signal }: RunReport): number => code ?? signalExitCode(signal ?? '');
+export const exitCodeOf = ({ return_code: code, signal }: RunReport): number =>
+  code ?? signalExitCode(signal ?? '');
 
 export class Parts {
   readonly cases: JudgedCase[] = [];
@@ -95,14 +96,16 @@ export class Parts {
 
   async run(): Promise<PartsEnd> {
     while (this.#busyNodes.length > 0 || (this.#pending.length > 0 && this.#earlyEnd === null)) {
-      for (const node of this.#lanes.active) if (node.part === null && this.#earlyEnd === null) this.#startPart(node);
+      for (const node of this.#lanes.active)
+        if (node.part === null && this.#earlyEnd === null) this.#startPart(node);
       this.#reclaimParts();
       this.#options.streams.showProgress(this.#progress());
       await this.#takeNextEnd();
     }
     const end = this.#earlyEnd ?? { kind: 'judged' };
     // If the call runs whole now, it shows its failures itself.
-    if (end.kind !== 'no verdict') for (const failed of this.#failedOutputs) await this.#print(failed);
+    if (end.kind !== 'no verdict')
+      for (const failed of this.#failedOutputs) await this.#print(failed);
     if (end.kind === 'judged') this.#noteDoubts();
     return end;
   }
@@ -122,7 +125,10 @@ export class Parts {
     if (pieces.length === 0) return;
     const ids = unitsOf(pieces).map(({ id }) => id);
     const units = countOf(ids.length, suite.noun);
-    const text = [...node.lackedBuilds.map(lineAgainstOwnBuild), suite.partLine(ids, node.isHere)].join('\n');
+    const text = [
+      ...node.lackedBuilds.map(lineAgainstOwnBuild),
+      suite.partLine(ids, node.isHere),
+    ].join('\n');
     if (text.length > PART_LINE_CHARS_MAX)
       return this.#endEarly({
         kind: 'no verdict',
@@ -131,7 +137,12 @@ export class Parts {
     const taken = new Set(pieces);
     this.#pending = this.#pending.filter((piece) => !taken.has(piece));
     const live = ids.length === suite.units.length ? streams.write : null;
-    const started = jobs.start({ what: `part ${++this.#startedParts}, ${units}`, text, live, spec: specOn(node) });
+    const started = jobs.start({
+      what: `part ${++this.#startedParts}, ${units}`,
+      text,
+      live,
+      spec: specOn(node),
+    });
     node.part = { ...started, pieces, submittedMs: performance.now() };
   }
 
@@ -143,7 +154,8 @@ export class Parts {
     const { active } = this.#lanes;
     if (!active.some(({ part, done }) => part === null && done.length > 0)) return;
     for (const { part } of active.filter(({ isHere }) => !isHere)) {
-      if (part?.output.job == null || part.output.beganMs !== null || part.isTakenBack === true) continue;
+      if (part?.output.job == null || part.output.beganMs !== null || part.isTakenBack === true)
+        continue;
       if (performance.now() - part.submittedMs < RECLAIM_MS) continue;
       part.isTakenBack = true;
       // If the job can't be cancelled, it has ended, and its result counts.
@@ -153,7 +165,9 @@ export class Parts {
 
   /** Waits for a part to end, but only until it is time to plan again. */
   async #takeNextEnd(): Promise<void> {
-    const ends = this.#busyNodes.flatMap((node) => node.part?.ended.then((run) => ({ node, run })) ?? []);
+    const ends = this.#busyNodes.flatMap(
+      (node) => node.part?.ended.then((run) => ({ node, run })) ?? [],
+    );
     const over = new AbortController();
     const end = await Promise.race([...ends, pause(PLAN_AGAIN_MS, over.signal).then(() => null)]);
     over.abort();
@@ -165,13 +179,21 @@ export class Parts {
     const { job_id, return_code, duration_ms } = run;
     node.part = null;
     this.runs.push(run);
-    this.reports.push({ node: node.name, job_id, units: unitsOf(pieces).length, return_code, duration_ms });
+    this.reports.push({
+      node: node.name,
+      job_id,
+      units: unitsOf(pieces).length,
+      return_code,
+      duration_ms,
+    });
     if (run.reason === 'cancelled' && isTakenBack !== true) this.#endEarly({ kind: 'cancelled' });
     if (this.#earlyEnd !== null) return void this.#failedOutputs.push(this.#headed(node, part));
     const whyLost = whyNodeDropsOut(part, run);
     if (whyLost !== null) return this.#dropNode(node, pieces, whyLost);
-    for (const notice of [run.notices, run.error?.message ?? []].flat()) this.notices.add(`${node.name}: ${notice}`);
-    if (output.isTruncated) this.notices.add(`the output of a part is cut: \`meshwork logs ${job_id}\` shows it`);
+    for (const notice of [run.notices, run.error?.message ?? []].flat())
+      this.notices.add(`${node.name}: ${notice}`);
+    if (output.isTruncated)
+      this.notices.add(`the output of a part is cut: \`meshwork logs ${job_id}\` shows it`);
     const ids = unitsOf(pieces).map(({ id }) => id);
     const report = judgePart(
       ids,
@@ -187,7 +209,9 @@ export class Parts {
     const { pieces, output } = part;
     const results = resultsOf(pieces, report);
     // On this node, missing tests mean that the runner has lost them, or that parts and listing disagree.
-    const incomplete = node.isHere ? [...results.values()].flat().find(lacksListedTests) : undefined;
+    const incomplete = node.isHere
+      ? [...results.values()].flat().find(lacksListedTests)
+      : undefined;
     if (incomplete !== undefined)
       return this.#endEarly({
         kind: 'no verdict',
@@ -196,21 +220,33 @@ export class Parts {
     const inDoubt = pieces.filter((piece) => this.#isInDoubt(node, results.get(piece) ?? []));
     // If the failure that stopped a part is in doubt, the tests that it kept from running are due again, too.
     const again = new Set(report.hasStoppedEarly === true && inDoubt.length > 0 ? pieces : inDoubt);
-    const counted = pieces.filter((piece) => !again.has(piece)).flatMap((piece) => results.get(piece) ?? []);
+    const counted = pieces
+      .filter((piece) => !again.has(piece))
+      .flatMap((piece) => results.get(piece) ?? []);
     const superseded = unitsOf([...again]).map(({ id }) => id);
     const cases = withoutUnits(report.cases, superseded);
     this.#count(node, run, counted, cases);
-    this.ended.push({ files: output.files, counted: counted.map(({ unit }) => unit.id), superseded });
+    this.ended.push({
+      files: output.files,
+      counted: counted.map(({ unit }) => unit.id),
+      superseded,
+    });
     if (report.hasStoppedEarly === true && hasFailure(cases)) this.#pending = [];
     else this.#requeue([...again].map((piece) => ({ ...piece, staysHere: true })));
-    if (report.hasStoppedEarly !== true) this.#lanes.note(node, pieces, run.duration_ms, report.ran);
+    if (report.hasStoppedEarly !== true)
+      this.#lanes.note(node, pieces, run.duration_ms, report.ran);
     for (const ms of report.ran.values()) this.longestUnitMs = Math.max(this.longestUnitMs, ms);
     await output.add('stdout', Buffer.from(report.text ?? ''));
     if (hasFailure(report.cases)) this.#failedOutputs.push(this.#headed(node, part));
     else await this.#print(this.#headed(node, part));
   }
 
-  #count(node: Node, run: RunReport, results: readonly UnitResult[], cases: readonly TestCase[]): void {
+  #count(
+    node: Node,
+    run: RunReport,
+    results: readonly UnitResult[],
+    cases: readonly TestCase[],
+  ): void {
     for (const one of cases) this.cases.push({ ...one, node: node.name });
     if (node.isHere) for (const result of results) this.#options.known.note(result);
     if (results.length > 0) this.countedRuns.set(node, run);
@@ -234,7 +270,8 @@ export class Parts {
     this.#pending = byPriority([...this.#pending, ...pieces]);
     const lanes = this.#lanes;
     const needsHere = pieces.some(({ staysHere }) => staysHere);
-    if (needsHere) lanes.active = lanes.all.filter((node) => node.isHere || lanes.active.includes(node));
+    if (needsHere)
+      lanes.active = lanes.all.filter((node) => node.isHere || lanes.active.includes(node));
   }
 
   #noteDoubts(): void {
@@ -249,7 +286,8 @@ export class Parts {
     const lanes = this.#lanes;
     const others = lanes.active.filter((other) => other !== node);
     const tried = new Set(this.reports.map((part) => part.node));
-    lanes.active = others.length > 0 ? others : lanes.all.filter(({ name }) => !tried.has(name)).slice(0, 1);
+    lanes.active =
+      others.length > 0 ? others : lanes.all.filter(({ name }) => !tried.has(name)).slice(0, 1);
     // Without this node, nothing could check the results that are in doubt.
     if (lanes.active.length === 0 || node.isHere)
       return this.#endEarly({ kind: 'no node left', why: `${node.name} dropped out: ${why}` });
@@ -259,7 +297,10 @@ export class Parts {
   }
 
   #headed(node: Node, { pieces, output }: Part): HeadedOutput {
-    return { heading: `${countOf(unitsOf(pieces).length, this.#options.suite.noun)} on ${node.name}:`, output };
+    return {
+      heading: `${countOf(unitsOf(pieces).length, this.#options.suite.noun)} on ${node.name}:`,
+      output,
+    };
   }
 
   async #print({ heading, output }: HeadedOutput): Promise<void> {
@@ -280,7 +321,9 @@ export class Parts {
     return [
       `${this.#judgedUnits}/${countOf(units.length, noun)}`,
       ...(failed > 0 ? [`${failed} failed`] : []),
-      areCostsKnown || this.#judgedUnits > 0 ? `about ${formatDuration(leftMs)} left` : 'time left not known yet',
+      areCostsKnown || this.#judgedUnits > 0
+        ? `about ${formatDuration(leftMs)} left`
+        : 'time left not known yet',
       ...running,
     ].join(', ');
   }
@@ -293,14 +336,18 @@ function lineAgainstOwnBuild(build: string): string {
 }
 
 const whyFailureMayLackBuild = ({ lackedBuilds }: Node, { cases }: UnitResult): string | null =>
-  lackedBuilds.length > 0 && hasFailure(cases) ? `had failed tests, and lacks ${namesOf(lackedBuilds)}` : null;
+  lackedBuilds.length > 0 && hasFailure(cases)
+    ? `had failed tests, and lacks ${namesOf(lackedBuilds)}`
+    : null;
 
 /** @returns null if the part ran to its end on a node that suits it */
 function whyNodeDropsOut({ isTakenBack, output }: Part, run: RunReport): string | null {
   // A part whose output or changes are incomplete runs again, unless it has failed: a second try must not hide that.
   const isIncomplete = run.error !== undefined && exitCodeOf(run) === 0;
   if (!ranToEnd(run) || isIncomplete)
-    return isTakenBack === true ? 'it was not ready in time' : (run.error?.message ?? `its part is ${run.reason}`);
+    return isTakenBack === true
+      ? 'it was not ready in time'
+      : (run.error?.message ?? `its part is ${run.reason}`);
   const unfit = attempt(() => output.file('unfit'));
   return unfit.ok ? (unfit.value?.toString().trim() ?? null) : null;
 }
@@ -315,7 +362,12 @@ export function resultsOf(pieces: readonly Piece[], report: Report): Map<Piece, 
     makeup: report.makeups?.get(unit.id),
     isCutShort: report.hasStoppedEarly === true,
   });
-  return new Map(pieces.map((piece) => [piece, piece.units.filter(({ id }) => report.ran.has(id)).map(resultOf)]));
+  return new Map(
+    pieces.map((piece) => [
+      piece,
+      piece.units.filter(({ id }) => report.ran.has(id)).map(resultOf),
+    ]),
+  );
 }
 
 const lacksListedTests = ({ unit, cases, isCutShort }: UnitResult): boolean =>

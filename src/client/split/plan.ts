@@ -40,7 +40,8 @@ export function planOf(inputs: PlanInputs): Plan {
   const { costOf, areCostsKnown } = costsOf(inputs);
   const failed = new Set(history.failed);
   const isHereAmongNodes = nodes.some(({ isHere }) => isHere);
-  const belongsHere = (unit: Unit): boolean => known.needsThisMachine(unit) || known.hasOutdatedSkips(unit);
+  const belongsHere = (unit: Unit): boolean =>
+    known.needsThisMachine(unit) || known.hasOutdatedSkips(unit);
   const pieces = byPriority(
     groupsOf(suite.units).map((units) => ({
       units,
@@ -53,18 +54,25 @@ export function planOf(inputs: PlanInputs): Plan {
   return { lanes, pieces, single: singleNodeOf(inputs, lanes, pieces) };
 }
 
-function costsOf({ suite, history, cwd }: PlanInputs): { costOf: (unit: Unit) => number; areCostsKnown: boolean } {
+function costsOf({ suite, history, cwd }: PlanInputs): {
+  costOf: (unit: Unit) => number;
+  areCostsKnown: boolean;
+} {
   const { units } = suite;
   const stored = new Map(history.costs_ms);
   const measured = units.flatMap(({ id }) => stored.get(id) ?? []);
   const areCostsKnown = 2 * measured.length > units.length;
-  const meanMs = areCostsKnown ? sumOf(measured) / measured.length : UNKNOWN_SUITE_MS / units.length;
+  const meanMs = areCostsKnown
+    ? sumOf(measured) / measured.length
+    : UNKNOWN_SUITE_MS / units.length;
   // A guessed cost is half the mean cost, plus a half that is scaled by the unit's file size, if it is a file.
-  const sizeOf = (id: string): number => (ifThere(() => statSync(resolve(cwd, id)), NO_ACCESS)?.size ?? 0) + 1;
+  const sizeOf = (id: string): number =>
+    (ifThere(() => statSync(resolve(cwd, id)), NO_ACCESS)?.size ?? 0) + 1;
   const sizes = new Map(units.map(({ id }) => [id, suite.noun === 'file' ? sizeOf(id) : 1]));
   const meanSize = sumOf([...sizes.values()]) / units.length;
   const guessOf = (id: string): number => (meanMs * (1 + (sizes.get(id) ?? 0) / meanSize)) / 2;
-  const costOf = ({ id }: Unit): number => Math.max(1, (areCostsKnown ? stored.get(id) : undefined) ?? guessOf(id));
+  const costOf = ({ id }: Unit): number =>
+    Math.max(1, (areCostsKnown ? stored.get(id) : undefined) ?? guessOf(id));
   return { costOf, areCostsKnown };
 }
 
@@ -74,18 +82,33 @@ function singleNodeOf(inputs: PlanInputs, lanes: Lanes, pieces: readonly Piece[]
   const { suite, history, holdsLock, route } = inputs;
   const endOn = (nodes: readonly Node[]): number => lanes.endMs(nodes, pieces);
   const here = lanes.all.find(({ isHere }) => isHere);
-  const fastest = lanes.all.reduce((least, node) => (endOn([node]) < endOn([least]) ? node : least));
+  const fastest = lanes.all.reduce((least, node) =>
+    endOn([node]) < endOn([least]) ? node : least,
+  );
   const isTiedToHere = holdsLock || pieces.some(({ staysHere }) => staysHere);
   const node = isTiedToHere ? (here ?? fastest) : fastest;
   if (lanes.all.length === 1) return { node, why: sentenceOf(route) };
   if (holdsLock) return { node, why: 'it holds a lock, which each node has only for itself' };
   if (suite.units.length === 1) return { node, why: `it has one ${suite.noun}` };
   if (pieces.length === 1) return { node, why: `its ${suite.noun}s can't run apart` };
-  const gainMs = endOn([node]) - Math.max(endOn(lanes.all), lanes.areCostsKnown ? history.longest_ms : 0);
+  const gainMs =
+    endOn([node]) - Math.max(endOn(lanes.all), lanes.areCostsKnown ? history.longest_ms : 0);
   if (gainMs >= GAIN_MS_MIN) return null;
   if (pieces.every(({ staysHere }) => staysHere))
-    return { node, why: `its ${suite.noun}s name variables that are not sent, or may skip tests elsewhere` };
-  const cold = lanes.all.filter((other) => other !== node && lanes.laneOf(other).freeInMs > GAIN_MS_MIN);
-  if (cold.length > 0) return { node, why: `${listOfNames(cold)} would first need the project's files or a free slot` };
-  return { node, why: `it takes about ${formatDuration(endOn([node]))}, which is too short to gain from a split` };
+    return {
+      node,
+      why: `its ${suite.noun}s name variables that are not sent, or may skip tests elsewhere`,
+    };
+  const cold = lanes.all.filter(
+    (other) => other !== node && lanes.laneOf(other).freeInMs > GAIN_MS_MIN,
+  );
+  if (cold.length > 0)
+    return {
+      node,
+      why: `${listOfNames(cold)} would first need the project's files or a free slot`,
+    };
+  return {
+    node,
+    why: `it takes about ${formatDuration(endOn([node]))}, which is too short to gain from a split`,
+  };
 }

@@ -16,7 +16,9 @@ export interface ProjectLines {
 }
 
 /** @returns `root` is the command's folder if it lies in no project @throws MeshError `bad_config` */
-export async function splitSettingsAt(spec: JobSpec): Promise<{ root: string; settings: SplitSettings }> {
+export async function splitSettingsAt(
+  spec: JobSpec,
+): Promise<{ root: string; settings: SplitSettings }> {
   const root = spec.sync?.root ?? (await rootOf(spec.cwd));
   return { root, settings: (await readProjectSettings(root)).split };
 }

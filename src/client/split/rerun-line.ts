@@ -12,11 +12,15 @@ const SET_BY_TOOLS =
 const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
 /** @returns a function that puts the call's folder, and the variables that a script has set for it, before some words */
-export function lineMakerOf(call: RunnerCall, orders: SessionOrders): (words: readonly string[]) => string {
+export function lineMakerOf(
+  call: RunnerCall,
+  orders: SessionOrders,
+): (words: readonly string[]) => string {
   const atStart = new Set(orders.variableDigests);
   const assignments = Object.entries(call.env).flatMap(([name, value]) => {
     if (value === undefined || atStart.has(variableDigest(name, value))) return [];
-    const isWanted = VARIABLE_NAME.test(name) && !SET_BY_TOOLS.test(name) && !looksSecret(name, value);
+    const isWanted =
+      VARIABLE_NAME.test(name) && !SET_BY_TOOLS.test(name) && !looksSecret(name, value);
     return isWanted ? [`${name}=${quoteWord(value)} `] : [];
   });
   const folder = relative(orders.spec.cwd, call.cwd);

@@ -1,7 +1,15 @@
 // The private folder through which the processes of one split run find each other. The job's first process makes it and
 // puts it into the command's PATH. Each caught call reads its orders there, and leaves its result.
 import { hash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fillScript } from '../../util/index.ts';
@@ -46,7 +54,8 @@ export interface NotedCall {
 
 export const pythonFolderOf = (session: string): string => join(session, 'python');
 
-export const variableDigest = (name: string, value: string): string => hash('sha256', `${name}=${value}`, 'base64');
+export const variableDigest = (name: string, value: string): string =>
+  hash('sha256', `${name}=${value}`, 'base64');
 
 export const digestsOf = (env: Variables): string[] =>
   Object.entries(env).map(([name, value = '']) => variableDigest(name, value));
@@ -63,7 +72,9 @@ export class Session {
     const session = new Session(realpathSync(mkdtempSync(join(tmpdir(), SESSION_PREFIX))));
     mkdirSync(session.#callsFolder);
     writeJsonFile(session.#ordersFile, orders);
-    writeFileSync(session.callScript, fillScript(CALL_SCRIPT, { meshwork: shellWords(meshwork) }), { mode: 0o700 });
+    writeFileSync(session.callScript, fillScript(CALL_SCRIPT, { meshwork: shellWords(meshwork) }), {
+      mode: 0o700,
+    });
     installPytestPlugin(pythonFolderOf(session.folder));
     return session;
   }
@@ -92,7 +103,9 @@ export class Session {
 
   readCalls(): NotedCall[] {
     const names = readdirSync(this.#callsFolder).filter((name) => name.endsWith('.json'));
-    return names.toSorted().map((name) => JSON.parse(readFileSync(join(this.#callsFolder, name), 'utf8')) as NotedCall);
+    return names
+      .toSorted()
+      .map((name) => JSON.parse(readFileSync(join(this.#callsFolder, name), 'utf8')) as NotedCall);
   }
 
   makeScratchFolder(): string {
@@ -108,6 +121,12 @@ function installPytestPlugin(folder: string): void {
   const metadata = join(folder, `${PYTEST_MODULE}-1.dist-info`);
   mkdirSync(metadata, { recursive: true });
   writeFileSync(join(folder, `${PYTEST_MODULE}.py`), PYTEST_CATCHER);
-  writeFileSync(join(metadata, 'METADATA'), `Metadata-Version: 2.1\nName: ${PYTEST_MODULE}\nVersion: 1\n`);
-  writeFileSync(join(metadata, 'entry_points.txt'), `[pytest11]\n${PYTEST_MODULE} = ${PYTEST_MODULE}\n`);
+  writeFileSync(
+    join(metadata, 'METADATA'),
+    `Metadata-Version: 2.1\nName: ${PYTEST_MODULE}\nVersion: 1\n`,
+  );
+  writeFileSync(
+    join(metadata, 'entry_points.txt'),
+    `[pytest11]\n${PYTEST_MODULE} = ${PYTEST_MODULE}\n`,
+  );
 }

@@ -72,13 +72,17 @@ export class HistoryFile<T> {
     const aged = await Promise.all(
       files.map(async (file) => ({ file, ms: (await whenThere(stat(file)))?.mtimeMs ?? 0 })),
     );
-    for (const { file } of aged.toSorted((a, b) => b.ms - a.ms).slice(RECORDS_MAX)) await rm(file, { force: true });
+    for (const { file } of aged.toSorted((a, b) => b.ms - a.ms).slice(RECORDS_MAX))
+      await rm(file, { force: true });
   }
 }
 
 /** @param line the command as the user typed it */
-export const commandHistory = (home: Pick<Home, 'suites'>, cwd: string, line: string): HistoryFile<CommandHistory> =>
-  new HistoryFile(home, [cwd, line], commandSchema);
+export const commandHistory = (
+  home: Pick<Home, 'suites'>,
+  cwd: string,
+  line: string,
+): HistoryFile<CommandHistory> => new HistoryFile(home, [cwd, line], commandSchema);
 
 /** @param words those of `Runner.typedAs` */
 export const callHistory = (

@@ -29,7 +29,9 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
   const results = calls.flatMap(({ result }) => result ?? []);
   const folderOf = (call: NotedCall): string => (calls.length > 1 ? relative(cwd, call.cwd) : '');
   const cases = calls.flatMap((call) => casesOf(call, folderOf(call)));
-  const places = [...new Map(results.flatMap((result) => result.places).map((one) => [one.name, one])).values()];
+  const places = [
+    ...new Map(results.flatMap((result) => result.places).map((one) => [one.name, one])).values(),
+  ];
   const tests = results.some((result) => result.cases !== null) ? testsOf(cases) : undefined;
   const [only] = places.length === 1 ? places : [];
   const error = results.find((result) => result.error !== undefined)?.error;
@@ -56,8 +58,13 @@ const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
 /** A call that fails without a failed test counts as one failure, so that the counts never read as a pass. */
 function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   if (result === null) return [{ ...failureOf(line, '', 'it was cut short'), rerun: line }];
-  const below = (path: string): string => (path === '' || result.noun !== 'file' ? path : join(folder, path));
-  const cases = (result.cases ?? []).map((one) => ({ ...one, unit: below(one.unit), file: below(one.file) }));
+  const below = (path: string): string =>
+    path === '' || result.noun !== 'file' ? path : join(folder, path);
+  const cases = (result.cases ?? []).map((one) => ({
+    ...one,
+    unit: below(one.unit),
+    file: below(one.file),
+  }));
   if (result.exitCode === 0 || result.isCancelled === true || hasFailure(cases)) return cases;
   const why = result.error?.message ?? `it ended with exit ${result.exitCode}: see its output`;
   return [...cases, { ...failureOf(line, result.places[0]?.name ?? '', why), rerun: line }];
@@ -67,7 +74,9 @@ function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
 function onlyInJunit({ line, result }: NotedCall): ReportedCase[] {
   const node = result?.places[0]?.name ?? '';
   if (result?.isCancelled === true) return [failureOf(line, node, 'it was cancelled')];
-  return result?.cases === null && result.exitCode === 0 ? [{ ...failureOf(line, node, ''), status: 'passed' }] : [];
+  return result?.cases === null && result.exitCode === 0
+    ? [{ ...failureOf(line, node, ''), status: 'passed' }]
+    : [];
 }
 
 function testsOf(cases: readonly ReportedCase[]): Tests {
@@ -137,16 +146,24 @@ export function failureLinesOf({ failed, failures }: Tests): string[] {
     const names = namesOf(alike.map(titleOf), alike.length, ALIKE_NAMED_MAX);
     const details = [gist, `to run it here: ${first.rerun}`];
     if (alike.length > 0) details.push(`${alike.length} more failed with this message: ${names}`);
-    return [[`failed${first.node === '' ? '' : ` on ${first.node}`}: ${titleOf(first)}`, ...details].join('\n    ')];
+    return [
+      [`failed${first.node === '' ? '' : ` on ${first.node}`}: ${titleOf(first)}`, ...details].join(
+        '\n    ',
+      ),
+    ];
   });
   const notShown = failed - shown.reduce((sum, [, group]) => sum + group.length, 0);
   return notShown > 0 ? [...lines, `${notShown} more failed`] : lines;
 }
 
-const titleOf = ({ file, name }: Failure): string => (file === '' || file === name ? name : `${file}: ${name}`);
+const titleOf = ({ file, name }: Failure): string =>
+  file === '' || file === name ? name : `${file}: ${name}`;
 
 /** The first line of a message, or of the error that pytest marks within its traceback. */
 function gistOf(message: string): string {
   const lines = message.split('\n');
-  return (lines.find((line) => line.startsWith('E  ')) ?? lines[0] ?? '').slice(0, MESSAGE_CHARS_SHOWN_MAX);
+  return (lines.find((line) => line.startsWith('E  ')) ?? lines[0] ?? '').slice(
+    0,
+    MESSAGE_CHARS_SHOWN_MAX,
+  );
 }

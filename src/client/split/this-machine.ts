@@ -4,7 +4,13 @@ import { constants } from 'node:os';
 import { messageOf, MIB, systemCodeOf } from '../../util/index.ts';
 import type { StopSignal } from '../types.ts';
 import type { Write } from './part-jobs.ts';
-import { type Answer, CannotSplit, type ProgramOptions, type RunnerCall, type ThisMachine } from './runner.ts';
+import {
+  type Answer,
+  CannotSplit,
+  type ProgramOptions,
+  type RunnerCall,
+  type ThisMachine,
+} from './runner.ts';
 
 const ANSWER_BYTES_MAX = 256 * MIB;
 const SIGNAL_BASE = 128;
@@ -46,15 +52,21 @@ export class ChildPrograms implements ThisMachine {
   async ask(argv: readonly string[], options: ProgramOptions = {}): Promise<Answer> {
     const printed = { stdout: new Array<Buffer>(), stderr: new Array<Buffer>() };
     let bytes = 0;
-    const { exitCode, fault } = await this.#run(argv, options, ['ignore', 'pipe', 'pipe'], (child) => {
-      for (const stream of ['stdout', 'stderr'] as const) {
-        child[stream]?.on('data', (chunk: Buffer) => {
-          bytes += chunk.length;
-          if (bytes <= ANSWER_BYTES_MAX) printed[stream].push(chunk);
-        });
-      }
-    });
-    if (bytes > ANSWER_BYTES_MAX) throw new CannotSplit(`${argv[0]} prints more than ${ANSWER_BYTES_MAX / MIB} MiB`);
+    const { exitCode, fault } = await this.#run(
+      argv,
+      options,
+      ['ignore', 'pipe', 'pipe'],
+      (child) => {
+        for (const stream of ['stdout', 'stderr'] as const) {
+          child[stream]?.on('data', (chunk: Buffer) => {
+            bytes += chunk.length;
+            if (bytes <= ANSWER_BYTES_MAX) printed[stream].push(chunk);
+          });
+        }
+      },
+    );
+    if (bytes > ANSWER_BYTES_MAX)
+      throw new CannotSplit(`${argv[0]} prints more than ${ANSWER_BYTES_MAX / MIB} MiB`);
     const stderr = fault ?? Buffer.concat(printed.stderr).toString();
     return { exitCode, stdout: Buffer.concat(printed.stdout).toString(), stderr };
   }
@@ -80,7 +92,8 @@ export class ChildPrograms implements ThisMachine {
     stdio: StdioOptions,
     onStart?: (child: ChildProcess) => void,
   ): Promise<{ readonly exitCode: number; readonly fault: string | null }> {
-    if (this.#stoppedBy !== null) return Promise.resolve({ exitCode: signalExitCode(this.#stoppedBy), fault: null });
+    if (this.#stoppedBy !== null)
+      return Promise.resolve({ exitCode: signalExitCode(this.#stoppedBy), fault: null });
     return new Promise((resolve) => {
       const child = spawn(program, args, { cwd, env: { ...this.#call.env, ...env }, stdio });
       this.#running.add(child);

@@ -17,7 +17,8 @@ export function countsOf(cases: readonly TestCase[]): Record<TestCase['status'],
   return counts;
 }
 
-export const hasFailure = (cases: readonly TestCase[]): boolean => cases.some(({ status }) => status === 'failed');
+export const hasFailure = (cases: readonly TestCase[]): boolean =>
+  cases.some(({ status }) => status === 'failed');
 
 /**
  * Accepts a report only if it has exactly the units of its part, and agrees with the exit code.
@@ -32,8 +33,10 @@ export function judgePart(
   if (!report.ok) return err(`ended with exit ${exitCode} and without a report (${report.error})`);
   const { ran, cases, hasStoppedEarly } = report.value;
   const hasFailed = hasFailure(cases);
-  if (exitCode !== 0 && !hasFailed) return err(`ended with exit ${exitCode}, although none of its tests failed`);
-  if (exitCode === 0 && hasFailed) return err('ended with exit 0, although one of its tests failed');
+  if (exitCode !== 0 && !hasFailed)
+    return err(`ended with exit ${exitCode}, although none of its tests failed`);
+  if (exitCode === 0 && hasFailed)
+    return err('ended with exit 0, although one of its tests failed');
   const given = new Set(ids);
   const strays = [...ran.keys()].filter((id) => !given.has(id));
   if (strays.length > 0) return err(`ran ${named(strays)}, which it was not given`);

@@ -13,7 +13,11 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, DAY_MS, type JobId, RecentMap, type Variables } from '../../util/index.ts';
-import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../protocol/sync/git-config.ts';
+import {
+  type GitSetting,
+  parseGitConfig,
+  parseGitConfigList,
+} from '../../protocol/sync/git-config.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';
@@ -33,10 +37,20 @@ const OTHERS_EXECUTE_BIT = 0o001;
 const textOf = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
 const systemFiles = (env: Variables): string[] =>
-  env['GIT_CONFIG_NOSYSTEM'] ? [] : env['GIT_CONFIG_SYSTEM'] === undefined ? SYSTEM_FILES : [env['GIT_CONFIG_SYSTEM']];
+  env['GIT_CONFIG_NOSYSTEM']
+    ? []
+    : env['GIT_CONFIG_SYSTEM'] === undefined
+      ? SYSTEM_FILES
+      : [env['GIT_CONFIG_SYSTEM']];
 
-function globalFiles({ HOME: home = '', XDG_CONFIG_HOME: xdg, GIT_CONFIG_GLOBAL: named }: Variables): string[] {
-  return named === undefined ? [`${xdg || `${home}/.config`}/git/config`, `${home}/.gitconfig`] : [named];
+function globalFiles({
+  HOME: home = '',
+  XDG_CONFIG_HOME: xdg,
+  GIT_CONFIG_GLOBAL: named,
+}: Variables): string[] {
+  return named === undefined
+    ? [`${xdg || `${home}/.config`}/git/config`, `${home}/.gitconfig`]
+    : [named];
 }
 
 /** Reads git's config files in git's order, with every file that they include, whatever the include's condition. */
@@ -61,7 +75,9 @@ async function settingsIn(
 
 function identityIn(settings: readonly GitSetting[]): Identity | undefined {
   const nameAndEmail = settings.filter(({ key }) => key === 'user.name' || key === 'user.email');
-  const identity = Object.fromEntries(nameAndEmail.map(({ key, value }) => [key.slice('user.'.length), textOf(value)]));
+  const identity = Object.fromEntries(
+    nameAndEmail.map(({ key, value }) => [key.slice('user.'.length), textOf(value)]),
+  );
   return nameAndEmail.length === 0 ? undefined : identitySchema.safeParse(identity).data;
 }
 
@@ -74,21 +90,33 @@ const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX
  * The caller's git name and email from the system and global settings, not the repository's. Only git can evaluate an
  * `includeIf`, so if the files have one, git is asked once for each directory and state of the files.
  */
-export async function identityOf(env: Variables, cwd: string, reader: SmallFileReader): Promise<Identity | undefined> {
+export async function identityOf(
+  env: Variables,
+  cwd: string,
+  reader: SmallFileReader,
+): Promise<Identity | undefined> {
   const files = [...systemFiles(env), ...globalFiles(env)].map((file) => resolve(cwd, file));
   const settings = await settingsIn(files, env['HOME'] ?? '', reader);
   const ofAnyFile = identityIn(settings);
   if (ofAnyFile === undefined || !isConditional(settings)) return ofAnyFile;
   const above = withParents(cwd);
   const ofRepository = above.flatMap((folder) => [`${folder}/.git/HEAD`, `${folder}/.git/config`]);
-  const state = [cwd, settings, await Promise.all(ofRepository.map(async (file) => reader.text(file)))];
+  const state = [
+    cwd,
+    settings,
+    await Promise.all(ofRepository.map(async (file) => reader.text(file))),
+  ];
   const key = createHash('sha256').update(JSON.stringify(state)).digest('hex');
   const answer = answers.get(key) ?? askGit(env, cwd, () => answers.delete(key));
   answers.set(key, answer);
   return answer;
 }
 
-async function askGit(env: Variables, cwd: string, forget: () => void): Promise<Identity | undefined> {
+async function askGit(
+  env: Variables,
+  cwd: string,
+  forget: () => void,
+): Promise<Identity | undefined> {
   const settings: GitSetting[] = [];
   for (const scope of ['--system', '--global']) {
     const args = ['-C', cwd, 'config', '--list', '-z', '--includes', scope];
@@ -126,15 +154,23 @@ export class IdentityFiles {
    */
   async variables(
     identity: Identity,
-    { job, env, reader, keepsGlobal }: { job: JobId; env: Variables; reader: SmallFileReader; keepsGlobal: boolean },
+    {
+      job,
+      env,
+      reader,
+      keepsGlobal,
+    }: { job: JobId; env: Variables; reader: SmallFileReader; keepsGlobal: boolean },
   ): Promise<Variables> {
     if (env['GIT_CONFIG_GLOBAL'] !== undefined) return {};
     const home = env['HOME'] ?? '';
     const settings = await settingsIn(globalFiles(env), home, reader);
     const own = identityIn(settings);
-    const isOwn = own?.name === identity.name && own?.email === identity.email && !isConditional(settings);
+    const isOwn =
+      own?.name === identity.name && own?.email === identity.email && !isConditional(settings);
     if (isOwn || !this.#makeFolder()) return {};
-    const lines = Object.entries(identity).map(([key, value]) => `\t${key} = ${quoted(value ?? '')}\n`);
+    const lines = Object.entries(identity).map(
+      ([key, value]) => `\t${key} = ${quoted(value ?? '')}\n`,
+    );
     const user = `[user]\n${lines.join('')}`;
     // The system config ranks lowest. That suffices if the account has no identity, and its global config stays in use.
     if (keepsGlobal || (own === undefined && !env['GIT_CONFIG_NOSYSTEM']))
@@ -178,6 +214,8 @@ export class IdentityFiles {
     }
     if (!this.#isForOtherAccount) return true;
     for (const folder of [this.#folder, dirname(this.#folder)]) chmodSync(folder, 0o711);
-    return withParents(this.#folder).every((folder) => (statSync(folder).mode & OTHERS_EXECUTE_BIT) !== 0);
+    return withParents(this.#folder).every(
+      (folder) => (statSync(folder).mode & OTHERS_EXECUTE_BIT) !== 0,
+    );
   }
 }

@@ -2,8 +2,19 @@
 // knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
 // and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
 import { getPriority } from 'node:os';
-import { fitLimits, type JobId, MeshError, namesOf, quoted, type Variables } from '../../util/index.ts';
-import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
+import {
+  fitLimits,
+  type JobId,
+  MeshError,
+  namesOf,
+  quoted,
+  type Variables,
+} from '../../util/index.ts';
+import {
+  exportedFunctions,
+  type Functions,
+  variableOfFunction,
+} from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
 import type { Command, JobContext, JobSpec } from '../../protocol/job-spec.ts';
@@ -70,7 +81,12 @@ interface Item<T> {
 
 /** The first protocol version whose nodes understand `JobContext`. */
 const CONTEXT_PROTOCOL = 3;
-const TERMINFO_FOLDERS = ['/usr/share/terminfo', '/lib/terminfo', '/etc/terminfo', '/usr/lib/terminfo'];
+const TERMINFO_FOLDERS = [
+  '/usr/share/terminfo',
+  '/lib/terminfo',
+  '/etc/terminfo',
+  '/usr/lib/terminfo',
+];
 const USUAL_TERMINALS = ['xterm-256color', 'xterm', 'vt100'];
 
 const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K]>> } = {
@@ -91,50 +107,83 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
     lacking: (limits) => Object.keys(limits).map((option) => `ulimit -${option}`),
   },
   functions: {
-    capture: ({ spec, env, login }) => functionsToSend(spec.command, exportedFunctions(env), exportedFunctions(login)),
+    capture: ({ spec, env, login }) =>
+      functionsToSend(spec.command, exportedFunctions(env), exportedFunctions(login)),
     check(functions, { command, exec }) {
       const named = Object.keys(namedFunctions(command, functions));
-      const setting = named.map((name) => settingAgainstFunction(name, exec)).find((found) => found !== null);
+      const setting = named
+        .map((name) => settingAgainstFunction(name, exec))
+        .find((found) => found !== null);
       if (setting === undefined) return {};
-      return { refusals: [`takes no shell functions of others, such as ${namesOf(named)} (exec.${setting})`] };
+      return {
+        refusals: [
+          `takes no shell functions of others, such as ${namesOf(named)} (exec.${setting})`,
+        ],
+      };
     },
     apply(functions, { exec }) {
-      const allowed = Object.entries(functions).filter(([name]) => settingAgainstFunction(name, exec) === null);
-      return { variables: Object.fromEntries(allowed.map(([name, body]) => [variableOfFunction(name), body])) };
+      const allowed = Object.entries(functions).filter(
+        ([name]) => settingAgainstFunction(name, exec) === null,
+      );
+      return {
+        variables: Object.fromEntries(
+          allowed.map(([name, body]) => [variableOfFunction(name), body]),
+        ),
+      };
     },
-    lacking: (functions, command) => Object.keys(namedFunctions(command, functions)).map((name) => `function ${name}`),
+    lacking: (functions, command) =>
+      Object.keys(namedFunctions(command, functions)).map((name) => `function ${name}`),
   },
   zone: {
     capture: ({ env, reader }) => zoneOf(env['TZ'], reader),
     async check({ name, rule }, { env, exec, reader }) {
       if (!maySet('TZ', exec)) {
         const isSame = (await zoneOf(env['TZ'], reader))?.rule === rule;
-        return isSame ? {} : { notices: ['keeps its own time zone, since it lets nobody set TZ (exec.env_allow)'] };
+        return isSame
+          ? {}
+          : { notices: ['keeps its own time zone, since it lets nobody set TZ (exec.env_allow)'] };
       }
       // A zone without summer time has no rules that a program could miss.
-      if (name === null || !rule.includes(',') || (await ruleOfZone(name, reader)) === rule) return {};
-      return { notices: [`lacks your data of the time zone ${name}, so the command got today's rule: TZ=${rule}`] };
+      if (name === null || !rule.includes(',') || (await ruleOfZone(name, reader)) === rule)
+        return {};
+      return {
+        notices: [
+          `lacks your data of the time zone ${name}, so the command got today's rule: TZ=${rule}`,
+        ],
+      };
     },
     async apply({ name, rule }, { env, exec, reader }) {
       const own = await zoneOf(env['TZ'], reader);
       if (!maySet('TZ', exec) || (own?.name === name && own.rule === rule)) return {};
-      return { variables: { TZ: name !== null && (await ruleOfZone(name, reader)) === rule ? name : rule } };
+      return {
+        variables: { TZ: name !== null && (await ruleOfZone(name, reader)) === rule ? name : rule },
+      };
     },
   },
   terminal_type: {
     capture({ spec: { env, named_env: named = [] } }) {
       const type = env['TERM'] ?? '';
-      return TERMINAL_TYPE.test(type) && type !== 'dumb' && !named.includes('TERM') ? type : undefined;
+      return TERMINAL_TYPE.test(type) && type !== 'dumb' && !named.includes('TERM')
+        ? type
+        : undefined;
     },
     async apply(type, { env, reader }) {
       if (env['TERM'] !== type) return {};
-      const ofAccount = [env['TERMINFO'], `${env['HOME']}/.terminfo`, ...(env['TERMINFO_DIRS']?.split(':') ?? [])];
-      const folders = [...TERMINFO_FOLDERS, ...ofAccount.filter((folder) => folder?.startsWith('/'))];
+      const ofAccount = [
+        env['TERMINFO'],
+        `${env['HOME']}/.terminfo`,
+        ...(env['TERMINFO_DIRS']?.split(':') ?? []),
+      ];
+      const folders = [
+        ...TERMINFO_FOLDERS,
+        ...ofAccount.filter((folder) => folder?.startsWith('/')),
+      ];
       for (const known of [type, ...USUAL_TERMINALS]) {
         // A terminfo entry is filed under its first letter, which macOS writes as a hexadecimal number (term(5)).
         for (const letter of [known.charAt(0), known.charCodeAt(0).toString(16)]) {
           for (const folder of folders)
-            if (await reader.exists(`${folder}/${letter}/${known}`)) return { variables: { TERM: known } };
+            if (await reader.exists(`${folder}/${letter}/${known}`))
+              return { variables: { TERM: known } };
         }
       }
       return {};
@@ -186,12 +235,19 @@ function reniceLine(niceness: number): string {
  * shell are sent only if the command names them, since each node has its own.
  * @throws MeshError `refused` if the named functions don't fit
  */
-function functionsToSend(command: Command, all: Functions, ofLogin: Functions): Functions | undefined {
+function functionsToSend(
+  command: Command,
+  all: Functions,
+  ofLogin: Functions,
+): Functions | undefined {
   const sent = new Map(Object.entries(namedFunctions(command, all)));
   let left = FUNCTIONS_CHARS_MAX - [...sent].flat().join('').length;
   if (left < 0) {
     const fault = `the exported functions that the command calls (${namesOf([...sent.keys()])}) have more than ${FUNCTIONS_CHARS_MAX} characters`;
-    throw new MeshError('refused', `${fault}; nothing was run. Put them into a script of the project, or use --local`);
+    throw new MeshError(
+      'refused',
+      `${fault}; nothing was run. Put them into a script of the project, or use --local`,
+    );
   }
   for (const [name, body] of Object.entries(all)) {
     if (sent.has(name) || ofLogin[name] === body || name.length + body.length > left) continue;
@@ -208,7 +264,8 @@ export const isPortNotice = (notice: string): boolean => notice.endsWith(LED_BAC
 export const earlyTunnelNotice = (ports: readonly number[]): string =>
   `another node that takes the job leads its ${onLocalhost(ports)} ${LED_BACK}`;
 
-const onLocalhost = (ports: readonly number[]): string => namesOf(ports.map((port) => `localhost:${port}`));
+const onLocalhost = (ports: readonly number[]): string =>
+  namesOf(ports.map((port) => `localhost:${port}`));
 const notLedBack = (ports: readonly number[]): string =>
   `can't lead its ${onLocalhost(ports)} back to this machine, since that is taken or not allowed there`;
 
@@ -221,25 +278,45 @@ function settingAgainstFunction(name: string, exec: ContextTarget['exec']): stri
 
 /** @param isHere the command gets its caller's whole environment, on its caller's machine */
 const itemsFor = (isHere: boolean): [keyof JobContext, Item<unknown>][] =>
-  (Object.entries(ITEMS) as [keyof JobContext, Item<unknown>][]).filter(([, item]) => !isHere || item.isNeededHere);
+  (Object.entries(ITEMS) as [keyof JobContext, Item<unknown>][]).filter(
+    ([, item]) => !isHere || item.isNeededHere,
+  );
 
 const itemsIn = (context: JobContext, isHere: boolean): [Item<unknown>, unknown][] =>
-  itemsFor(isHere).flatMap(([key, item]) => (context[key] === undefined ? [] : [[item, context[key]]]));
+  itemsFor(isHere).flatMap(([key, item]) =>
+    context[key] === undefined ? [] : [[item, context[key]]],
+  );
 
 /** @returns undefined if there is nothing to carry */
-export async function captureContext(from: ContextSource, isHere: boolean): Promise<JobContext | undefined> {
-  const taken = await Promise.all(itemsFor(isHere).map(async ([key, item]) => [key, await item.capture(from)]));
+export async function captureContext(
+  from: ContextSource,
+  isHere: boolean,
+): Promise<JobContext | undefined> {
+  const taken = await Promise.all(
+    itemsFor(isHere).map(async ([key, item]) => [key, await item.capture(from)]),
+  );
   const carried = taken.filter(([, value]) => value !== undefined);
   return carried.length === 0 ? undefined : (Object.fromEntries(carried) as JobContext);
 }
 
 export async function checkContext(context: JobContext, at: ContextTarget, isHere: boolean) {
-  const all = await Promise.all(itemsIn(context, isHere).map(async ([item, value]) => item.check?.(value, at)));
-  return { notices: all.flatMap((one) => one?.notices ?? []), refusals: all.flatMap((one) => one?.refusals ?? []) };
+  const all = await Promise.all(
+    itemsIn(context, isHere).map(async ([item, value]) => item.check?.(value, at)),
+  );
+  return {
+    notices: all.flatMap((one) => one?.notices ?? []),
+    refusals: all.flatMap((one) => one?.refusals ?? []),
+  };
 }
 
-export async function applyContext(context: JobContext, at: StartTarget, isHere: boolean): Promise<Required<Applied>> {
-  const all = await Promise.all(itemsIn(context, isHere).map(async ([item, value]) => item.apply(value, at)));
+export async function applyContext(
+  context: JobContext,
+  at: StartTarget,
+  isHere: boolean,
+): Promise<Required<Applied>> {
+  const all = await Promise.all(
+    itemsIn(context, isHere).map(async ([item, value]) => item.apply(value, at)),
+  );
   return {
     variables: Object.fromEntries(all.flatMap(({ variables = {} }) => Object.entries(variables))),
     lines: all.flatMap(({ lines = [] }) => lines),
@@ -250,12 +327,18 @@ export const knowsContext = (link: { readonly protocol?: number } | null): boole
   (link?.protocol ?? CONTEXT_PROTOCOL) >= CONTEXT_PROTOCOL;
 
 /** The notice that lists what the command does not get, because the node at the end of `link` is too old for it. */
-export function lackingNotices(context: JobContext, command: Command, link: { readonly protocol?: number }): string[] {
+export function lackingNotices(
+  context: JobContext,
+  command: Command,
+  link: { readonly protocol?: number },
+): string[] {
   const missing = itemsIn(context, false)
     .filter(([{ since = CONTEXT_PROTOCOL }]) => (link.protocol ?? since) < since)
     .flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
   if (missing.length === 0) return [];
-  return [`runs an older meshwork, so the command did not get your ${namesOf(missing)}: install the newest there`];
+  return [
+    `runs an older meshwork, so the command did not get your ${namesOf(missing)}: install the newest there`,
+  ];
 }
 
 /** For a node that is too old for `JobContext`, the time zone goes as a variable. */

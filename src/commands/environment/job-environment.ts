@@ -1,6 +1,10 @@
 // Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
 import type { JobId } from '../../util/index.ts';
-import { functionIn, isInheritedVariable, withoutWrappers } from '../../protocol/inherited-variables.ts';
+import {
+  functionIn,
+  isInheritedVariable,
+  withoutWrappers,
+} from '../../protocol/inherited-variables.ts';
 import { withUsableLocales } from '../rules/environment/locales.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { AttemptSpec, ClientEnvironment } from '../../protocol/job-spec.ts';
@@ -37,7 +41,10 @@ export function jobEnvironment(
     // Functions are accepted only in a job's context, where they are checked against `exec.deny`.
     if (!isOfMeshwork(name) && functionIn(name) === '' && maySet(name, rules)) env[name] = value;
   }
-  return { ...withUsableLocales(env, login.locales ?? [], spec.named_locales), ...meshworkVariables(place) };
+  return {
+    ...withUsableLocales(env, login.locales ?? [], spec.named_locales),
+    ...meshworkVariables(place),
+  };
 }
 
 /**
@@ -51,7 +58,9 @@ export function environmentHere(
 ): Record<string, string> {
   // A shell sets `_` to the program that it starts, which was meshwork here.
   const { _: _program, ...own } = withoutWrappers(submitter);
-  const env = Object.fromEntries(Object.entries({ ...own, ...spec.env }).filter(([name]) => !isOfMeshwork(name)));
+  const env = Object.fromEntries(
+    Object.entries({ ...own, ...spec.env }).filter(([name]) => !isOfMeshwork(name)),
+  );
   return { ...env, PWD: submitter['PWD'] ?? place.cwd, ...meshworkVariables(place) };
 }
 

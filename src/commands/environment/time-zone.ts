@@ -26,17 +26,24 @@ export async function ruleOfZone(name: string, reader: SmallFileReader): Promise
 }
 
 /** The zone of a process with this value of TZ. Undefined if that value is a rule, which needs no data. */
-export async function zoneOf(tz: string | undefined, reader: SmallFileReader): Promise<Zone | undefined> {
+export async function zoneOf(
+  tz: string | undefined,
+  reader: SmallFileReader,
+): Promise<Zone | undefined> {
   const named = tz?.replace(/^:/, '') ?? SYSTEM_ZONE;
   if (!named.startsWith('/')) {
     const rule = await ruleOfZone(named, reader);
     return rule === null ? undefined : { name: named, rule };
   }
-  const [rule, target] = await Promise.all([ruleIn(named, reader), whenThere(userFiles.readlink(named), UNREADABLE)]);
+  const [rule, target] = await Promise.all([
+    ruleIn(named, reader),
+    whenThere(userFiles.readlink(named), UNREADABLE),
+  ]);
   if (rule === null) return UTC;
   const linked = /zoneinfo[^/]*\/(?:posix\/)?(.+)/.exec(target ?? named)?.[1];
   // A copied zone file does not tell its name. The name in /etc/timezone counts if that zone has the same rule.
   const name = linked ?? (await reader.text('/etc/timezone'))?.trim() ?? '';
-  const isRight = ZONE_NAME.test(name) && (linked !== undefined || (await ruleOfZone(name, reader)) === rule);
+  const isRight =
+    ZONE_NAME.test(name) && (linked !== undefined || (await ruleOfZone(name, reader)) === rule);
   return { name: isRight ? name : null, rule };
 }

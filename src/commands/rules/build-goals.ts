@@ -1,5 +1,9 @@
 // Extracts the goals from command lines of build tools (make, Gradle, Maven, sbt), for matching by class patterns.
-import { type CommandArg, type Operands, operandsOf } from '../../settings/rules/command-pattern.ts';
+import {
+  type CommandArg,
+  type Operands,
+  operandsOf,
+} from '../../settings/rules/command-pattern.ts';
 import { byNames } from './word-lists.ts';
 
 /** Returns the other names by which a class pattern may refer to a goal. */
@@ -15,9 +19,12 @@ const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
 });
 
 /** Tasks that act on this machine and that Gradle also takes in a short form, such as `iD` for installDebug. */
-const ABBREVIATED_TASKS = `bootRun bootTestRun bootBuildImage quarkusDev installDebug installRelease uninstallAll
+const ABBREVIATED_TASKS =
+  `bootRun bootTestRun bootBuildImage quarkusDev installDebug installRelease uninstallAll
   connectedCheck connectedAndroidTest connectedDebugAndroidTest publishToMavenLocal publishToMavenCentral publishPlugins
-  publishAllPublicationsToMavenRepository publishAndReleaseToMavenCentral jibDockerBuild`.split(/\s+/);
+  publishAllPublicationsToMavenRepository publishAndReleaseToMavenCentral jibDockerBuild`.split(
+    /\s+/,
+  );
 
 const camelWords = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
 
@@ -36,7 +43,10 @@ function gradleTask(path: string): readonly string[] {
 /** `org.apache.maven.plugins:maven-deploy-plugin:3.1.1:deploy-file@here` counts as deploy:deploy-file. */
 function mavenGoal(goal: string): readonly string[] {
   const [first = '', ...more] = goal.replace(/@.*/, '').split(':');
-  const plugin = more.length > 1 ? (more[0] ?? '').replace(/^maven-(?=.*-plugin$)|(?:-maven)?-plugin$/g, '') : first;
+  const plugin =
+    more.length > 1
+      ? (more[0] ?? '').replace(/^maven-(?=.*-plugin$)|(?:-maven)?-plugin$/g, '')
+      : first;
   return more.length === 0 ? [first] : [`${plugin}:${more.at(-1) ?? ''}`];
 }
 
@@ -49,7 +59,10 @@ function sbtTasks(line: string): readonly string[] {
 }
 
 /** Lists a command's goals, each with all names that patterns may use. For tools without goals: the whole command. */
-export function goalsOf(tool: string, args: readonly CommandArg[]): readonly (readonly Operands[])[] {
+export function goalsOf(
+  tool: string,
+  args: readonly CommandArg[],
+): readonly (readonly Operands[])[] {
   const command = operandsOf(tool, args);
   const namesOf = GOAL_TOOLS.get(tool);
   if (namesOf === undefined || command.operands.length === 0) return [[command]];

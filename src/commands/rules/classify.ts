@@ -16,7 +16,14 @@ import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './build-goals.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { asksForHelpOrVersion, GOAL_TOOLS, type Verdict } from './inner-commands.ts';
-import { type Invocation, type TypedParts, typedOf, type Walk, walkCommand, type WalkContext } from './command-walk.ts';
+import {
+  type Invocation,
+  type TypedParts,
+  typedOf,
+  type Walk,
+  walkCommand,
+  type WalkContext,
+} from './command-walk.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
 import { scriptCallOf, servesByName } from './package-runner.ts';
 import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
@@ -86,7 +93,9 @@ function patternsIn(text: string, tool = ''): string[] {
 }
 
 function readBuiltIn(tool?: string): PatternTable {
-  const byClass = CLASS_ORDER.map((name) => [name, patternsIn(defaultClassTexts[name], tool)] as const);
+  const byClass = CLASS_ORDER.map(
+    (name) => [name, patternsIn(defaultClassTexts[name], tool)] as const,
+  );
   const table = compilePatterns(Object.fromEntries(byClass));
   assert(table.ok, 'a built-in pattern is none');
   return table.value;
@@ -107,9 +116,16 @@ interface ClassMatch {
 }
 
 /** The class that a table gives a command, by the strictest of its goals (`make all install`). Null if none fits. */
-function matchClass(table: PatternTable, name: string, args: readonly CommandArg[]): ClassMatch | null {
+function matchClass(
+  table: PatternTable,
+  name: string,
+  args: readonly CommandArg[],
+): ClassMatch | null {
   const canonical = canonicalName(name);
-  const patterns = [...(table.get(name) ?? []), ...(canonical === name ? [] : (table.get(canonical) ?? []))];
+  const patterns = [
+    ...(table.get(name) ?? []),
+    ...(canonical === name ? [] : (table.get(canonical) ?? [])),
+  ];
   if (patterns.length === 0) return null;
   let best: ClassMatch | null = null;
   for (const forms of goalsOf(canonical, args)) {
@@ -120,17 +136,24 @@ function matchClass(table: PatternTable, name: string, args: readonly CommandArg
 }
 
 /** The pattern with the highest weight wins. If weights are equal, the stricter class wins. */
-function mostSpecificMatch(patterns: readonly ClassedPattern[], forms: readonly Operands[]): ClassMatch | null {
+function mostSpecificMatch(
+  patterns: readonly ClassedPattern[],
+  forms: readonly Operands[],
+): ClassMatch | null {
   let best: ClassedPattern | null = null;
   for (const candidate of patterns) {
     if (!forms.some((form) => patternMatches(candidate.pattern, form))) continue;
     const lead = best === null ? 1 : candidate.pattern.weight - best.pattern.weight;
-    if (lead > 0 || (lead === 0 && best !== null && isStricter(candidate.class, best.class))) best = candidate;
+    if (lead > 0 || (lead === 0 && best !== null && isStricter(candidate.class, best.class)))
+      best = candidate;
   }
-  return best === null ? null : { class: best.class, pattern: best.pattern.source.replace(/ \$$/, '') };
+  return best === null
+    ? null
+    : { class: best.class, pattern: best.pattern.source.replace(/ \$$/, '') };
 }
 
-const isStricter = (a: CommandClass, b: CommandClass): boolean => CLASS_ORDER.indexOf(a) < CLASS_ORDER.indexOf(b);
+const isStricter = (a: CommandClass, b: CommandClass): boolean =>
+  CLASS_ORDER.indexOf(a) < CLASS_ORDER.indexOf(b);
 
 export const CLASS_REASON_CHARS_MAX = 200;
 
@@ -175,13 +198,18 @@ export function classify(command: Command, context: ClassContext): Classificatio
     invocations: walk.invocations,
     typed: typedOf(walk),
     servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
-    purpose: verdict.class === 'bound' || verdict.class === 'light' ? 'other' : purposeOfWalk(walk, context),
+    purpose:
+      verdict.class === 'bound' || verdict.class === 'light'
+        ? 'other'
+        : purposeOfWalk(walk, context),
     containers: containersOf(walk, context),
   };
 }
 
 function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose {
-  const working = invocations.filter((one) => (classifyInvocation(one, lists, false)?.class ?? 'light') !== 'light');
+  const working = invocations.filter(
+    (one) => (classifyInvocation(one, lists, false)?.class ?? 'light') !== 'light',
+  );
   const patternOf = ({ name, args }: Invocation): string | null =>
     matchClass(lists.builtIn, name, args)?.pattern ?? null;
   return purposeOfAll(working.map((one) => purposeOf(one, patternOf(one))));
@@ -205,17 +233,25 @@ function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): C
 export const classOf = (command: Command, context: ClassContext): CommandClass =>
   classifyWalk(command, context).verdict.class;
 
-function classifyWalk(command: Command, context: ClassContext): { readonly walk: Walk; readonly verdict: Verdict } {
+function classifyWalk(
+  command: Command,
+  context: ClassContext,
+): { readonly walk: Walk; readonly verdict: Verdict } {
   const { lists, isAttended = false } = context;
-  const settled: WalkContext['settled'] = (name, args) => matchClass(lists.settings, name, args) !== null;
+  const settled: WalkContext['settled'] = (name, args) =>
+    matchClass(lists.settings, name, args) !== null;
   const walk = walkCommand(command, { ...context, settled });
   let verdict: Verdict | null = null;
   for (const invocation of walk.invocations) {
     const next = classifyInvocation(invocation, lists, isAttended);
-    if (next !== null && (verdict === null || isStricter(next.class, verdict.class))) verdict = next;
+    if (next !== null && (verdict === null || isStricter(next.class, verdict.class)))
+      verdict = next;
     if (verdict?.class === 'bound') break;
   }
-  return { walk, verdict: stricterIfUnread(verdict ?? { class: 'light', reason: 'it runs no command' }, walk) };
+  return {
+    walk,
+    verdict: stricterIfUnread(verdict ?? { class: 'light', reason: 'it runs no command' }, walk),
+  };
 }
 
 function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
@@ -232,20 +268,31 @@ function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
  * The class of one command; null if it is `transparent`, so that the commands which it runs decide, as with `env`.
  * Settings win over all else. Next comes its `verdict`, a class that the walk has derived from its arguments.
  */
-function classifyInvocation(invocation: Invocation, lists: ClassLists, isAttended: boolean): Verdict | null {
+function classifyInvocation(
+  invocation: Invocation,
+  lists: ClassLists,
+  isAttended: boolean,
+): Verdict | null {
   const { name, args, via } = invocation;
   const setting = matchClass(lists.settings, name, args);
   if (setting !== null)
-    return { class: setting.class, reason: `\`${setting.pattern}\` is ${setting.class} by settings` };
+    return {
+      class: setting.class,
+      reason: `\`${setting.pattern}\` is ${setting.class} by settings`,
+    };
   if (invocation.verdict !== null) return invocation.verdict;
-  if (asksForHelpOrVersion(args)) return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
+  if (asksForHelpOrVersion(args))
+    return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
   const match = matchClass(lists.builtIn, name, args);
   if (invocation.transparent && (match === null || !isStricter(match.class, 'other'))) return null;
   if (match?.class === 'heavy' && watches(name, args)) {
     return { class: 'bound', reason: `\`${match.pattern} --watch\` is bound` };
   }
   if (isAttended && match !== null && watchesAtTerminal(name, args)) {
-    return { class: 'bound', reason: `\`${match.pattern}\` watches at a terminal, unless it is told \`run\`` };
+    return {
+      class: 'bound',
+      reason: `\`${match.pattern}\` watches at a terminal, unless it is told \`run\``,
+    };
   }
   const found = match?.class ?? 'other';
   const program = `\`${match?.pattern ?? name}\``;
@@ -256,18 +303,25 @@ function classifyInvocation(invocation: Invocation, lists: ClassLists, isAttende
   };
 }
 
-function servesOrWatches(invocation: Invocation, { lists, isAttended = false, env }: ClassContext): boolean {
+function servesOrWatches(
+  invocation: Invocation,
+  { lists, isAttended = false, env }: ClassContext,
+): boolean {
   const { name, args } = invocation;
   if (asksForHelpOrVersion(args) || testsOnceInCi(invocation, env)) return false;
   const canonical = canonicalName(name);
   const script = scriptCallOf(canonical, args);
   if (script !== null) return servesByName(script.name);
-  if (GOAL_TOOLS.has(canonical) && operandsOf(canonical, args).operands.some(servesByName)) return true;
+  if (GOAL_TOOLS.has(canonical) && operandsOf(canonical, args).operands.some(servesByName))
+    return true;
   const match = matchClass(lists.builtIn, name, args);
   if (match === null) return false;
   if (match.class === 'bound')
     return ['', ' $'].some((end) => defaultClassTexts.live.includes(`\n${match.pattern}${end}\n`));
-  return (match.class === 'heavy' && watches(name, args)) || (isAttended && watchesAtTerminal(name, args));
+  return (
+    (match.class === 'heavy' && watches(name, args)) ||
+    (isAttended && watchesAtTerminal(name, args))
+  );
 }
 
 /** `react-scripts test` watches, unless the variable CI is set. */
@@ -285,7 +339,8 @@ function watchesAtTerminal(name: string, args: readonly CommandArg[]): boolean {
   return !runsOnce && operands[0] !== 'run' && operands[0] !== 'list';
 }
 
-const watches = (name: string, args: readonly CommandArg[]): boolean => operandsOf(name, args).options.has('--watch');
+const watches = (name: string, args: readonly CommandArg[]): boolean =>
+  operandsOf(name, args).options.has('--watch');
 
 /** Makes one short line without control characters, because the text holds words of the command. */
 function shorten(text: string): string {
@@ -306,10 +361,15 @@ export function locksFor(
   return Object.entries(locks).flatMap(([lock, patterns]) => {
     const spellings = patterns
       .map((pattern) => pattern.trim().replace(/^\S+/, baseName))
-      .flatMap((pattern) => [pattern.replace(RUN_OF_SCRIPT, '$1 '), pattern.replace(RUN_OF_SCRIPT, '$1 run ')]);
+      .flatMap((pattern) => [
+        pattern.replace(RUN_OF_SCRIPT, '$1 '),
+        pattern.replace(RUN_OF_SCRIPT, '$1 run '),
+      ]);
     const lists = classListsWith({ heavy: spellings });
     // Patterns that can't be read must not let a command run without its lock.
-    const fits = invocations.some(({ name, args }) => !lists.ok || matchClass(lists.value.settings, name, args));
+    const fits = invocations.some(
+      ({ name, args }) => !lists.ok || matchClass(lists.value.settings, name, args),
+    );
     return fits ? [lock] : [];
   });
 }

@@ -2,11 +2,25 @@
 // follows wrappers, functions, `bash -c` and package scripts.
 import { quoteWord } from '../../util/index.ts';
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import type { Assignment, Command as SimpleCommand, ParsedScript, RedirectOperator, SyntaxNode, Word } from 'unbash';
+import type {
+  Assignment,
+  Command as SimpleCommand,
+  ParsedScript,
+  RedirectOperator,
+  SyntaxNode,
+  Word,
+} from 'unbash';
 import { forEachChild } from 'unbash';
 import type { Command } from '../../protocol/job-spec.ts';
 import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-runner.ts';
-import { type InnerCommands, type Input, NOTHING, seeThroughWrappers, SHELLS, type Verdict } from './inner-commands.ts';
+import {
+  type InnerCommands,
+  type Input,
+  NOTHING,
+  seeThroughWrappers,
+  SHELLS,
+  type Verdict,
+} from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
   assignedPaths,
@@ -233,7 +247,10 @@ class Walker implements Walk {
         return this.followNode(node.command, withInput(scope, node.redirects));
       case 'Script':
         this.incomplete ||= node.errors !== undefined;
-        return this.followChildren(node, node.source === undefined ? scope : { ...scope, source: node.source });
+        return this.followChildren(
+          node,
+          node.source === undefined ? scope : { ...scope, source: node.source },
+        );
       case 'CommandExpansion':
       case 'ProcessSubstitution':
       case 'ArithmeticCommandExpansion':
@@ -250,9 +267,17 @@ class Walker implements Walk {
     } else if (node.type === 'For' || node.type === 'Select') {
       const items = this.addOtherWords(node.wordlist ?? [], scope, 'value').flatMap(pathsOf);
       scope.values.delete(node.name.value);
-      addValue(scope, node.name.value, node.wordlist === undefined ? (scope.values.get('@') ?? UNKNOWN) : items);
+      addValue(
+        scope,
+        node.name.value,
+        node.wordlist === undefined ? (scope.values.get('@') ?? UNKNOWN) : items,
+      );
     } else if (node.type === 'TestUnary') this.addOtherWords([node.operand], scope, 'value');
-    else if (node.type === 'ArithmeticBinary' && node.operator === '=' && node.left.type === 'ArithmeticWord')
+    else if (
+      node.type === 'ArithmeticBinary' &&
+      node.operator === '=' &&
+      node.left.type === 'ArithmeticWord'
+    )
       addValue(scope, node.left.value, LOCAL_NAMES);
   }
 
@@ -260,7 +285,8 @@ class Walker implements Walk {
     let own = scope;
     for (const [at, command] of commands.entries()) {
       this.followNode(command, own);
-      if (at < commands.length - 1) own = { ...scope, piped: true, stream: printedBy(command, own) };
+      if (at < commands.length - 1)
+        own = { ...scope, piped: true, stream: printedBy(command, own) };
     }
   }
 
@@ -268,7 +294,11 @@ class Walker implements Walk {
     forEachChild(node, (child) => this.followNode(child, scope));
   }
 
-  private addOtherWords(words: readonly (Word | Assignment)[], scope: Scope, place: OtherWord['place']): CommandArg[] {
+  private addOtherWords(
+    words: readonly (Word | Assignment)[],
+    scope: Scope,
+    place: OtherWord['place'],
+  ): CommandArg[] {
     const { directory, folders, active: scripts } = scope;
     const read = words.flatMap((word) => withFed([expandWord(word, scope)], scope.fed).slice(0, 1));
     for (const word of read) this.otherWords.push({ word, place, directory, folders, scripts });
@@ -282,7 +312,8 @@ class Walker implements Walk {
     this.addOtherWords(assignments, scope, node.name === undefined ? 'assignment' : 'environment');
     const assignsPath = assignments.some(({ name }) => name === 'PATH');
     const before = scope.assigned;
-    for (const word of assignments) scope.assigned = withAssigned(scope.assigned, [expandWord(word, scope)]);
+    for (const word of assignments)
+      scope.assigned = withAssigned(scope.assigned, [expandWord(word, scope)]);
     if (node.name === undefined) {
       if (assignsPath) scope.pathUnknown = true;
       for (const assignment of assignments) rememberVariable(scope, assignment);
@@ -291,7 +322,9 @@ class Walker implements Walk {
     this.incomplete ||= hasParenthesisAfter(scope.source, node.name);
     const input = node.redirects.findLast((redirect) => redirect.type !== 'Redirect');
     const hereDoc = input?.type === 'HereDoc' ? input.body.text : (input?.target?.value ?? null);
-    const words = [node.name, ...node.args, ...scriptOnInput(node)].map((word) => expandWord(word, scope));
+    const words = [node.name, ...node.args, ...scriptOnInput(node)].map((word) =>
+      expandWord(word, scope),
+    );
     // An assignment before a command holds only for that command, but `values` keeps all that a variable ever held.
     for (const word of [...assignments, ...node.args])
       if (word.type === 'Assignment') addValue(scope, word.name, assignedPaths(word, scope));
@@ -305,7 +338,8 @@ class Walker implements Walk {
     const first = argv[0];
     if (first === undefined || first.text === '' || this.isTooDeep(scope)) return;
     const name = baseName(first.text);
-    const args = name === 'kill' ? argv.slice(1).map((arg) => ownProcess(arg, scope)) : argv.slice(1);
+    const args =
+      name === 'kill' ? argv.slice(1).map((arg) => ownProcess(arg, scope)) : argv.slice(1);
     if (mayBeFunction && scope.functions.has(first.text)) return this.followCall(argv, scope);
     if (first.dynamic) return this.addUnknown(argv, scope);
     const canonical = canonicalName(name);
@@ -317,9 +351,11 @@ class Walker implements Walk {
     if (inner !== scope || name === 'export') inner.assigned = withAssigned(inner.assigned, args);
     this.followInnerCommands(name, insight, inner, fedBy(canonical, args, scope) ?? scope.fed);
     // Some builtins run their command in the same shell, so `builtin cd` changes the directory.
-    const [own = first, ...ownArgs] = (IN_SAME_SHELL.has(name) ? insight.argvs[0] : undefined) ?? argv;
+    const [own = first, ...ownArgs] =
+      (IN_SAME_SHELL.has(name) ? insight.argvs[0] : undefined) ?? argv;
     applyBuiltin(baseName(own.text), ownArgs, scope);
-    if (name === 'run-s' || name === 'run-p' || name === 'npm-run-all') this.followScriptNames(args, scope);
+    if (name === 'run-s' || name === 'run-p' || name === 'npm-run-all')
+      this.followScriptNames(args, scope);
   }
 
   /** Follows a function's body with the arguments of a call. After CALLS_MAX calls, only the arguments are noted. */
@@ -328,7 +364,8 @@ class Walker implements Walk {
     const words = withFed(argv, scope.fed);
     const called = scope.functions.get(argv[0]?.text ?? '');
     if (called === undefined || this.callsLeft <= 0) {
-      for (const word of words) this.otherWords.push({ word, place: 'argument', directory, folders, scripts });
+      for (const word of words)
+        this.otherWords.push({ word, place: 'argument', directory, folders, scripts });
       return;
     }
     this.callsLeft -= 1;
@@ -336,8 +373,10 @@ class Walker implements Walk {
     this.followNode(called.body, inner);
     scope.folders = inner.folders;
     scope.directory = inner.directory;
-    for (const [name, paths] of inner.values) if (VARIABLE_NAME.test(name)) addValue(scope, name, paths);
-    for (const [name, text] of scope.variables) if (inner.variables.get(name) !== text) scope.variables.delete(name);
+    for (const [name, paths] of inner.values)
+      if (VARIABLE_NAME.test(name)) addValue(scope, name, paths);
+    for (const [name, text] of scope.variables)
+      if (inner.variables.get(name) !== text) scope.variables.delete(name);
     for (const [name, defined] of inner.functions) scope.functions.set(name, defined);
   }
 
@@ -348,7 +387,12 @@ class Walker implements Walk {
     return true;
   }
 
-  private addInvocation(argv: Argv, scope: Scope, insight: InnerCommands, hereDoc: string | null = null): void {
+  private addInvocation(
+    argv: Argv,
+    scope: Scope,
+    insight: InnerCommands,
+    hereDoc: string | null = null,
+  ): void {
     const path = argv[0]?.text ?? '';
     const name = baseName(path);
     this.invocations.push({
@@ -373,13 +417,23 @@ class Walker implements Walk {
   private addUnknown(argv: Argv, scope: Scope): void {
     const reason = `\`${argv[0]?.text ?? ''}\` is known only when it runs`;
     const first = { ...argv[0], written: argv[0]?.text ?? '', text: './unknown', dynamic: true };
-    this.addInvocation([first, ...argv.slice(1)], scope, { ...NOTHING, verdict: { class: 'other', reason } });
+    this.addInvocation([first, ...argv.slice(1)], scope, {
+      ...NOTHING,
+      verdict: { class: 'other', reason },
+    });
   }
 
-  private followInnerCommands(name: string, insight: InnerCommands, scope: Scope, fed: FedPaths | null): void {
+  private followInnerCommands(
+    name: string,
+    insight: InnerCommands,
+    scope: Scope,
+    fed: FedPaths | null,
+  ): void {
     if (insight.argvs.length === 0 && insight.lines.length === 0) return;
     const inner: Scope = {
-      ...(insight.parameters === undefined ? fork(scope) : withParameters(scope, withFed(insight.parameters, fed))),
+      ...(insight.parameters === undefined
+        ? fork(scope)
+        : withParameters(scope, withFed(insight.parameters, fed))),
       depth: scope.depth + 1,
       via: insight.privatePath ? (scope.via ?? insight.label) : scope.via,
       privatePath: scope.privatePath || insight.privatePath,
@@ -388,8 +442,10 @@ class Walker implements Walk {
       // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are not fed with it.
       fed: insight.parameters !== undefined && fed?.token === null ? null : fed,
     };
-    if (SHELLS.has(name)) for (const [own, { exported }] of scope.functions) if (!exported) inner.functions.delete(own);
-    for (const argv of insight.argvs) this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
+    if (SHELLS.has(name))
+      for (const [own, { exported }] of scope.functions) if (!exported) inner.functions.delete(own);
+    for (const argv of insight.argvs)
+      this.followArgv(argv, inner, NO_INPUT, CALLS_FUNCTIONS.has(name));
     for (const line of insight.lines) {
       if (this.isTooDeep(inner)) return;
       this.followLine(line, inner);
@@ -405,7 +461,12 @@ class Walker implements Walk {
     if (text === null && byName === 'other') {
       // No such script is known. A word like `jest` may then be an executable of node_modules.
       this.addInvocation(argv, scope, { ...NOTHING, transparent: call.orExecutable });
-      const inner = { ...fork(scope), depth: scope.depth + 1, privatePath: true, via: scope.via ?? call.label };
+      const inner = {
+        ...fork(scope),
+        depth: scope.depth + 1,
+        privatePath: true,
+        via: scope.via ?? call.label,
+      };
       return this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
     }
     if (text === null) {
@@ -455,7 +516,9 @@ const LAST_BACKGROUND = '$!';
 
 /** Replaces a variable that holds `$!`, as in `x & pid=$!; kill $pid`: the line ends a process that it started. */
 function ownProcess(arg: CommandArg, scope: Scope): CommandArg {
-  return variableValue(arg, scope) === LAST_BACKGROUND ? { text: LAST_BACKGROUND, dynamic: true } : arg;
+  return variableValue(arg, scope) === LAST_BACKGROUND
+    ? { text: LAST_BACKGROUND, dynamic: true }
+    : arg;
 }
 
 /** The plain value of a variable, if the word is only that variable, such as `$CC`. */
@@ -486,7 +549,10 @@ function addValue({ values }: Scope, name: string, paths: Paths): void {
 }
 
 const PARAMETERS_MAX = 9;
-const ANY_NAMES = Array.from({ length: PARAMETERS_MAX + 1 }, () => ({ ...literal(''), paths: LOCAL_NAMES }));
+const ANY_NAMES = Array.from({ length: PARAMETERS_MAX + 1 }, () => ({
+  ...literal(''),
+  paths: LOCAL_NAMES,
+}));
 
 function withParameters(scope: Scope, words: Argv): Scope {
   const inner = fork(scope);
@@ -506,7 +572,9 @@ function withInput(scope: Scope, redirects: readonly SyntaxNode[]): Scope {
 /** `bash < steps.sh` runs that file, as `bash steps.sh` does. */
 function scriptOnInput({ name, args, redirects }: SimpleCommand): Word[] {
   if (args.length > 0 || !SHELLS.has(baseName(name?.value ?? ''))) return [];
-  return redirects.flatMap((one) => (one.type === 'Redirect' && one.operator === '<' ? (one.target ?? []) : []));
+  return redirects.flatMap((one) =>
+    one.type === 'Redirect' && one.operator === '<' ? (one.target ?? []) : [],
+  );
 }
 
 const IN_SAME_SHELL = new Set(['builtin', 'command', 'eval', 'time']);
@@ -541,7 +609,8 @@ function applyBuiltin(name: string, args: Argv, scope: Scope): void {
     for (const { text } of args) if (/^\w+$/.test(text)) addValue(scope, text, scope.stream);
   } else if (name === 'shift' || (name === 'set' && args[0]?.text === '--')) {
     if (name === 'set') addValue(scope, '@', args.flatMap(pathsOf));
-    for (let at = 1; at <= PARAMETERS_MAX; at++) addValue(scope, String(at), scope.values.get('@') ?? UNKNOWN);
+    for (let at = 1; at <= PARAMETERS_MAX; at++)
+      addValue(scope, String(at), scope.values.get('@') ?? UNKNOWN);
   } else if (name === 'source' || name === '.') scope.pathUnknown = true;
   else if (name === 'export' || name === 'declare' || name === 'typeset') {
     if (args.some((arg) => arg.text.startsWith('PATH='))) scope.pathUnknown = true;

@@ -45,13 +45,18 @@ const live = [
     deno serve, deno task dev, mill -w, python manage.py runserver, manage.py runserver, rails server, rails s`),
   ...of('make', 'dev, serve, server, start, watch'),
   ...of('mvn', 'spring-boot:run, quarkus:dev'),
-  ...of('gradle', 'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t'),
+  ...of(
+    'gradle',
+    'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t',
+  ),
   'sbt ~*',
 ];
 
 const bound = [
   // version control: every command that is not known to be read-only
-  ...list('git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall'),
+  ...list(
+    'git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall',
+  ),
   ...list('lefthook install, husky, husky install'),
   // containers, clusters, clouds
   ...list(`docker, docker-compose, podman, podman-compose, nerdctl, buildah, skopeo, lima, limactl, colima, lxc, incus
@@ -78,9 +83,15 @@ const bound = [
     minipro, mpremote, ampy, rshell, minicom, picocom, tio, cu, heimdall, scrcpy, ios-deploy, ideviceinstaller, uuu
     rkdeveloptool, sunxi-fel, bmaptool, tinygo flash, tinygo monitor, tinygo gdb, qmk flash, particle flash, mbed flash
     pio device, pio debug, pio remote, pio test, pio pkg, pio upgrade, flutter install, ninja flash, ninja upload`),
-  ...of('arduino-cli', 'upload, monitor, debug, board, burn-bootloader, core, lib, compile -u, compile --upload'),
+  ...of(
+    'arduino-cli',
+    'upload, monitor, debug, board, burn-bootloader, core, lib, compile -u, compile --upload',
+  ),
   ...of('west', 'flash, debug, debugserver, attach, rtt, espressif, twister --device-testing'),
-  ...of('idf.py', 'flash, *-flash, erase*, monitor, openocd, gdb*, dfu-list, efuse*, read*, coredump*'),
+  ...of(
+    'idf.py',
+    'flash, *-flash, erase*, monitor, openocd, gdb*, dfu-list, efuse*, read*, coredump*',
+  ),
   ...of('cargo', 'flash, embed, espflash, espmonitor, dfu'),
   ...of('esphome', 'run, upload, logs'),
   ...of('make', 'flash*, *-flash, *_flash, program, burn*, fuses, monitor, dfu, avrdude, openocd'),
@@ -91,57 +102,133 @@ const bound = [
     nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, corepack, virtualenv
     pip, pip install, pip uninstall, pip-sync, ensurepip, venv, python -m venv, pod, carthage, bower`),
   ...of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
-  ...of('poetry', 'install, sync, add, remove, update, publish, self, lock, config, env, shell, cache'),
+  ...of(
+    'poetry',
+    'install, sync, add, remove, update, publish, self, lock, config, env, shell, cache',
+  ),
   ...of('pdm', 'install, sync, add, remove, update, publish, venv, use, self, config'),
   ...of('pipenv', 'install, sync, uninstall, update, upgrade, clean, shell'),
-  ...of('rye', 'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain'),
+  ...of(
+    'rye',
+    'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',
+  ),
   ...of('hatch', 'publish, env, shell, python, self'),
   ...of('pixi', 'install, add, remove, update, upgrade, global, self-update, shell, upload'),
   ...of('devbox', 'install, add, rm, update, global, services, shell'),
-  ...list('devenv up, devenv shell $, guix install, guix pull, guix system, guix home, flox install'),
-  ...of('bundle', 'install, i, update, add, remove, config, clean, pristine, binstubs, cache, package'),
+  ...list(
+    'devenv up, devenv shell $, guix install, guix pull, guix system, guix home, flox install',
+  ),
+  ...of(
+    'bundle',
+    'install, i, update, add, remove, config, clean, pristine, binstubs, cache, package',
+  ),
   'bundle $',
-  ...of('composer', 'install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global'),
+  ...of(
+    'composer',
+    'install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global',
+  ),
   ...of('composer', 'create-project, self-update, dump-autoload, dumpautoload'),
-  ...of('npm', 'i, in, ins*, isn*, add, ci, clean-install*, ic, it, cit, sit, un*, remove, approve-scripts'),
-  ...of('npm', 'rm, r, up*, udpate, link, ln, dedupe, ddp, prune, rebuild, rb, init, create, innit'),
-  ...of('npm', 'publ*, deprecate, dist-tag, login, logout, adduser, owner, token, version, config set'),
-  ...of('npm', 'access, org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set'),
+  ...of(
+    'npm',
+    'i, in, ins*, isn*, add, ci, clean-install*, ic, it, cit, sit, un*, remove, approve-scripts',
+  ),
+  ...of(
+    'npm',
+    'rm, r, up*, udpate, link, ln, dedupe, ddp, prune, rebuild, rb, init, create, innit',
+  ),
+  ...of(
+    'npm',
+    'publ*, deprecate, dist-tag, login, logout, adduser, owner, token, version, config set',
+  ),
+  ...of(
+    'npm',
+    'access, org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set',
+  ),
   'yarn $',
-  ...of('yarn', 'install, add, remove, up, upgrade, upgrade-interactive, link, unlink, global, publish, login, logout'),
+  ...of(
+    'yarn',
+    'install, add, remove, up, upgrade, upgrade-interactive, link, unlink, global, publish, login, logout',
+  ),
   ...of('yarn', 'npm publish, npm login, set, plugin, dedupe, rebuild'),
   ...of('yarn', 'version, import, init, create, cache, config set'),
   ...of('yarn', 'workspaces focus, unplug, patch, patch-commit, self-update, policies'),
-  ...of('pnpm', 'install*, i, it, ci, clean-install, ic, approve-builds, self-update, runtime, patch-commit, cache'),
-  ...of('pnpm', 'add, remove, rm, uninstall, un, update, up, upgrade, link, ln, unlink, publish, import'),
-  ...of('pnpm', 'rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create, patch, config set'),
+  ...of(
+    'pnpm',
+    'install*, i, it, ci, clean-install, ic, approve-builds, self-update, runtime, patch-commit, cache',
+  ),
+  ...of(
+    'pnpm',
+    'add, remove, rm, uninstall, un, update, up, upgrade, link, ln, unlink, publish, import',
+  ),
+  ...of(
+    'pnpm',
+    'rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create, patch, config set',
+  ),
   ...list('ni, nci, nup, nun'),
-  ...of('bun', 'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch'),
+  ...of(
+    'bun',
+    'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch',
+  ),
   ...of('deno', 'install, i, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
-  ...of('cargo', 'install, fetch, uninstall, binstall, publish, yank, owner, login, logout, release, install-update'),
+  ...of(
+    'cargo',
+    'install, fetch, uninstall, binstall, publish, yank, owner, login, logout, release, install-update',
+  ),
   ...list('go install, go mod download, go mod vendor, go work vendor, go env -w, go telemetry'),
-  ...list('flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update'),
-  ...list('conan install, vcpkg install, nimble install, shards install, elm install, spago install, rush install'),
-  ...of('mix', 'deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install'),
+  ...list(
+    'flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update',
+  ),
+  ...list(
+    'conan install, vcpkg install, nimble install, shards install, elm install, spago install, rush install',
+  ),
+  ...of(
+    'mix',
+    'deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install',
+  ),
   ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
-  ...of('make', 'install*, uninstall*, deploy*, undeploy*, publish*, release*, upload*, push*, docker*'),
+  ...of(
+    'make',
+    'install*, uninstall*, deploy*, undeploy*, publish*, release*, upload*, push*, docker*',
+  ),
   ...of('make', 'stop, up, down'),
-  ...list('ninja install*, ninja uninstall, cmake --install, meson install, setup.py, stow, update-initramfs'),
+  ...list(
+    'ninja install*, ninja uninstall, cmake --install, meson install, setup.py, stow, update-initramfs',
+  ),
   ...of('python setup.py', 'install, develop, upload'),
-  ...of('mvn', 'install, install:*, deploy, deploy:*, site-deploy, release:*, scm:*, nexus-staging:*'),
-  ...of('mvn', 'central-publishing:*, dependency:go-offline, dependency:get, dependency:purge-local-repository'),
+  ...of(
+    'mvn',
+    'install, install:*, deploy, deploy:*, site-deploy, release:*, scm:*, nexus-staging:*',
+  ),
+  ...of(
+    'mvn',
+    'central-publishing:*, dependency:go-offline, dependency:get, dependency:purge-local-repository',
+  ),
   ...of('mvn', 'spring-boot:start, spring-boot:stop, spring-boot:build-image*, jetty:*, tomcat*'),
   ...of('mvn', 'quarkus:run, quarkus:test, liberty:*, wildfly:*, payara-micro:*, cargo:*, mn:run'),
-  ...of('mvn', 'jib:*, docker:*, k8s:*, oc:*, appengine:*, azure-*, heroku:*, flyway:*, liquibase:*'),
+  ...of(
+    'mvn',
+    'jib:*, docker:*, k8s:*, oc:*, appengine:*, azure-*, heroku:*, flyway:*, liquibase:*',
+  ),
   ...of('gradle', 'publish*, install*, uninstall*, release'),
   ...of('gradle', 'releaseSonatype*, closeAndRelease*, closeSonatype*, upload*'),
-  ...of('gradle', 'deploy*, connected*, jib*, docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*'),
-  ...of('gradle', 'run, runIde, runServer, runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun'),
+  ...of(
+    'gradle',
+    'deploy*, connected*, jib*, docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*',
+  ),
+  ...of(
+    'gradle',
+    'run, runIde, runServer, runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun',
+  ),
   ...of('gradle', 'quarkusRun, jsBrowserRun, wasmJsBrowserRun'),
   ...of('gradle', '--stop'),
-  ...of('sbt', 'publish*, release*, sonatype*, ci-release, deploy*, docker*, run, runMain, bgRun*, reStart'),
-  ...list('mill publish*, mill run*, lein install, lein deploy, lein repl, ant install, ant deploy, ant publish'),
+  ...of(
+    'sbt',
+    'publish*, release*, sonatype*, ci-release, deploy*, docker*, run, runMain, bgRun*, reStart',
+  ),
+  ...list(
+    'mill publish*, mill run*, lein install, lein deploy, lein repl, ant install, ant deploy, ant publish',
+  ),
   // publish and deploy
   ...list(`twine upload, poetry publish, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
@@ -160,7 +247,10 @@ const bound = [
     sqlx database, sqlx migrate, diesel, rake db:migrate, rake db:create, rake db:drop, rake db:seed, rake db:setup
     rake db:reset, wasm-pack publish, swift package-registry publish, just deploy, just publish, just release
     just install, task deploy, rake install, rake release, rake deploy, ollama`),
-  ...of('python manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
+  ...of(
+    'python manage.py',
+    'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic',
+  ),
   ...of('manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
   ...of('rails', 'console, c, db:migrate, dbconsole'),
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
@@ -189,7 +279,8 @@ const checks = [
 ];
 
 /** Heavy programs that scripts such as `./configure` call hundreds of times, or within one pipe. They get no shim. */
-export const smallSteps: readonly string[] = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
+export const smallSteps: readonly string[] =
+  list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
   yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran, tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
   bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
 
@@ -205,7 +296,10 @@ const heavy = [
   ...of('cargo', 'doc, d, rustc, rustdoc, fix, fmt, nextest, miri, package'),
   ...of('cargo', 'llvm-cov, tarpaulin, audit, deny, udeps, hack'),
   ...of('cargo', 'machete, mutants, expand, bloat, cross, zigbuild, insta'),
-  ...of('cargo', 'flamegraph, criterion, make, xtask, fuzz, semver-checks, lipo, ndk, component, geiger, outdated'),
+  ...of(
+    'cargo',
+    'flamegraph, criterion, make, xtask, fuzz, semver-checks, lipo, ndk, component, geiger, outdated',
+  ),
   ...of('go', 'build, test, vet, generate, fmt, fix'),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),
@@ -221,14 +315,28 @@ const heavy = [
   ...of('bun', 'test, build'),
   ...of('uv', 'build, lock'),
   ...of('poetry', 'build, check'),
-  ...list('hatch build, hatch test, hatch fmt, pdm build, flit build, rye build, rye test, rye lint, python -m build'),
+  ...list(
+    'hatch build, hatch test, hatch fmt, pdm build, flit build, rye build, rye test, rye lint, python -m build',
+  ),
   ...of('python setup.py', 'build, build_ext, bdist_wheel, sdist, test, bdist'),
-  ...list('python manage.py test, manage.py test, php artisan test, rails test, rails spec, rails assets:precompile'),
+  ...list(
+    'python manage.py test, manage.py test, php artisan test, rails test, rails spec, rails assets:precompile',
+  ),
   ...of('rake', 'test, spec, build, compile, assets:precompile, lint, rubocop, check'),
-  ...of('just', 'build, test, check, lint, fmt, format, ci, bench, all, compile, typecheck, coverage, clippy'),
-  ...of('task', 'build, test, check, lint, fmt, format, ci, bench, all, compile, typecheck, coverage'),
-  ...list('mage, wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build'),
-  ...list('pio run, pio ci, pio check, idf.py build, idf.py all, idf.py app, west build, arduino-cli compile'),
+  ...of(
+    'just',
+    'build, test, check, lint, fmt, format, ci, bench, all, compile, typecheck, coverage, clippy',
+  ),
+  ...of(
+    'task',
+    'build, test, check, lint, fmt, format, ci, bench, all, compile, typecheck, coverage',
+  ),
+  ...list(
+    'mage, wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',
+  ),
+  ...list(
+    'pio run, pio ci, pio check, idf.py build, idf.py all, idf.py app, west build, arduino-cli compile',
+  ),
   // compilers
   ...list(`javac, kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
     dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc, vue-tsc, tsgo, elm make
@@ -251,7 +359,9 @@ const heavy = [
   // several packages at once
   ...list('turbo, turbo run, turbo build, turbo test, turbo lint'),
   ...list('nx, nx run, nx run-many, nx affected, nx build, nx test'),
-  ...list('nx lint, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run, moon check, moon ci'),
+  ...list(
+    'nx lint, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run, moon check, moon ci',
+  ),
   // bulk file work
   ...list(`7z, 7za, 7zz, 7zr, rar, unrar, mksquashfs, unsquashfs, genisoimage, mkisofs, xorriso, ffmpeg
     HandBrakeCLI, x264, x265, SvtAv1EncApp, sox, lame, flac, opusenc, magick, convert, mogrify, montage, gm, vips, cwebp
@@ -280,30 +390,67 @@ const light = [
     node -v, node --version, npm -v, java -version, go version, rustc -V, cargo -V, python -V, ruby -v, perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
-  ...of('git', 'shortlog, reflog, name-rev, merge-base, for-each-ref, show-ref, show-branch, check-ignore, check-attr'),
-  ...of('git', 'count-objects, var, version, help, whatchanged, diff-tree, diff-index, diff-files, range-diff, cherry'),
-  ...of('git', 'branch $, branch --list, branch -l, branch --show-current, branch --contains, branch --merged'),
-  ...of('git', 'branch --no-merged, tag $, tag -l, tag --list, tag --contains, tag --points-at, remote $, remote -v'),
-  ...of('git', 'remote get-url, stash list, stash show, config --get, config --get-all, config --list, config -l'),
+  ...of(
+    'git',
+    'shortlog, reflog, name-rev, merge-base, for-each-ref, show-ref, show-branch, check-ignore, check-attr',
+  ),
+  ...of(
+    'git',
+    'count-objects, var, version, help, whatchanged, diff-tree, diff-index, diff-files, range-diff, cherry',
+  ),
+  ...of(
+    'git',
+    'branch $, branch --list, branch -l, branch --show-current, branch --contains, branch --merged',
+  ),
+  ...of(
+    'git',
+    'branch --no-merged, tag $, tag -l, tag --list, tag --contains, tag --points-at, remote $, remote -v',
+  ),
+  ...of(
+    'git',
+    'remote get-url, stash list, stash show, config --get, config --get-all, config --list, config -l',
+  ),
   ...of('git', 'config get, config list, worktree list'),
   ...of('git', 'submodule status, notes show, notes list, symbolic-ref --short'),
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...of('npm', 'ls, list, ll, la, view, info, show, v, outdated, search, whoami, ping, root, prefix, bin, help, why'),
+  ...of(
+    'npm',
+    'ls, list, ll, la, view, info, show, v, outdated, search, whoami, ping, root, prefix, bin, help, why',
+  ),
   ...of('npm', 'explain, config get, config list, config ls, get, pkg get'),
   ...of('npm', 'query, fund, docs, run $, help-search, diff'),
-  ...of('yarn', 'list, info, why, outdated, versions, licenses, config get, config list, bin, help, --version'),
-  ...of('pnpm', 'ls, list, ll, why, outdated, root, bin, licenses, config get, config list, help, run $'),
+  ...of(
+    'yarn',
+    'list, info, why, outdated, versions, licenses, config get, config list, bin, help, --version',
+  ),
+  ...of(
+    'pnpm',
+    'ls, list, ll, why, outdated, root, bin, licenses, config get, config list, help, run $',
+  ),
   ...list('bun pm ls, bun pm bin, bun pm cache, bun --version, bun outdated, bun why'),
-  ...list('pip list, pip show, pip freeze, pip check, pip config list, pip index, pip debug, pip help, uv pip list'),
-  ...list('uv pip show, uv pip freeze, uv tree, uv version, poetry show, poetry env info, poetry version, gem list'),
-  ...list('gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list'),
-  ...of('cargo', 'metadata, tree, search, version, locate-project, pkgid, help, info, read-manifest, --list'),
+  ...list(
+    'pip list, pip show, pip freeze, pip check, pip config list, pip index, pip debug, pip help, uv pip list',
+  ),
+  ...list(
+    'uv pip show, uv pip freeze, uv tree, uv version, poetry show, poetry env info, poetry version, gem list',
+  ),
+  ...list(
+    'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
+  ),
+  ...of(
+    'cargo',
+    'metadata, tree, search, version, locate-project, pkgid, help, info, read-manifest, --list',
+  ),
   ...of('go', 'version, env, list, doc, help'),
   ...of('rustup', 'show, which, doc'),
-  ...list('dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version, make -n'),
-  ...list('make --dry-run, nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
+  ...list(
+    'dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version, make -n',
+  ),
+  ...list(
+    'make --dry-run, nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls',
+  ),
   ...of('tsc', '--version, -v, --showConfig, --init'),
   ...list('node --check, eslint --print-config, jest --showConfig'),
 ];
@@ -324,7 +471,9 @@ export const defaultClassPatterns = { bound, heavy, other, light } as const;
 const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')}\n`;
 
 /** The patterns as one text per class, one pattern per line, so that those of a tool are found by a text search. */
-export const defaultClassTexts: Readonly<Record<keyof typeof defaultClassPatterns | 'live' | 'checks', string>> = {
+export const defaultClassTexts: Readonly<
+  Record<keyof typeof defaultClassPatterns | 'live' | 'checks', string>
+> = {
   checks: asText(checks),
   live: asText(live),
   bound: asText(bound),

@@ -2,7 +2,12 @@ import { err, ok, type Result } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Reason } from '../../protocol/jobs.ts';
 import type { CommandPattern } from '../../settings/rules/command-pattern.ts';
-import { canonicalName, operandsOf, parsePattern, patternMatches } from '../../settings/rules/command-pattern.ts';
+import {
+  canonicalName,
+  operandsOf,
+  parsePattern,
+  patternMatches,
+} from '../../settings/rules/command-pattern.ts';
 import { asksForHelpOrVersion, seeThroughWrappers, SHELLS } from './inner-commands.ts';
 import { type Invocation, type Walk, walkCommand } from './command-walk.ts';
 import { goalsOf } from './build-goals.ts';
@@ -26,10 +31,12 @@ export interface ExecPolicy {
 
 const REASON_TEXT_CHARS_MAX = 300;
 const STDIN = /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/0)$/;
-const PIPED_SHELL = 'commands that a shell reads from a pipe cannot be held against exec.deny: put them into the line';
+const PIPED_SHELL =
+  'commands that a shell reads from a pipe cannot be held against exec.deny: put them into the line';
 
 export function checkExecPolicy(command: Command, policy: ExecPolicy): Result<null, Reason> {
-  if (policy.mode === 'off') return refuse('exec_off', 'this node runs no commands of others (exec.mode is off)');
+  if (policy.mode === 'off')
+    return refuse('exec_off', 'this node runs no commands of others (exec.mode is off)');
   const walk = walkCommand(command, { scripts: () => null });
   const denied = deniedBy(walk, policy.deny);
   if (denied !== null) return denied;
@@ -39,13 +46,16 @@ export function checkExecPolicy(command: Command, policy: ExecPolicy): Result<nu
 /** Why a command must not get piped input on a node with this `exec.deny`; null if it may. */
 export function whyNoInput(command: Command, deny: readonly string[]): string | null {
   if (deny.length === 0) return null;
-  return walkCommand(command, { scripts: () => null }).invocations.some(mayRunItsInput) ? PIPED_SHELL : null;
+  return walkCommand(command, { scripts: () => null }).invocations.some(mayRunItsInput)
+    ? PIPED_SHELL
+    : null;
 }
 
 /** Whether this is a shell that takes commands from stdin. A program that a variable names may be a shell. */
 function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
   if (STDIN.test((name === '.' || name === 'source' ? args : argv)[0]?.text ?? '')) return true;
-  if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args)) return false;
+  if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args))
+    return false;
   // A shell has a `verdict` only if it runs a program that another command writes, as into a pipe.
   return seeThroughWrappers('sh', args, { piped: true, hereDoc }).verdict !== null;
 }
@@ -60,18 +70,26 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
   const all: CommandPattern[] = [];
   for (const source of deny) {
     const pattern = parsePattern(source);
-    if (!pattern.ok) return refuse('denied', `exec.deny of this node holds no pattern: ${pattern.error}`);
+    if (!pattern.ok)
+      return refuse('denied', `exec.deny of this node holds no pattern: ${pattern.error}`);
     all.push(pattern.value);
   }
   for (const { name, args } of walk.invocations) {
     const canonical = canonicalName(name);
-    const patterns = [...new Set([name, canonical])].flatMap((one) => all.filter((pattern) => pattern.name === one));
+    const patterns = [...new Set([name, canonical])].flatMap((one) =>
+      all.filter((pattern) => pattern.name === one),
+    );
     if (patterns.length === 0) continue;
     const forms = [operandsOf(canonical, args), ...goalsOf(canonical, args).flat()];
     const found = patterns.find((pattern) => forms.some((form) => patternMatches(pattern, form)));
-    if (found !== undefined) return refuse('denied', `\`${found.source}\` is on exec.deny of this node`);
+    if (found !== undefined)
+      return refuse('denied', `\`${found.source}\` is on exec.deny of this node`);
   }
-  if (walk.invocations.some((one) => one.verdict !== null && mayRunItsInput(one) && SHELLS.has(one.name)))
+  if (
+    walk.invocations.some(
+      (one) => one.verdict !== null && mayRunItsInput(one) && SHELLS.has(one.name),
+    )
+  )
     return refuse('denied', PIPED_SHELL);
   // The parser may have stopped before the end of such a line, so a denied command could follow.
   return walk.incomplete
@@ -80,15 +98,24 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
 }
 
 /** Allows a plain command if `allow` lists it and every command that it wraps, as `env` does. */
-function checkPlainCommand(command: Command, walk: Walk, allow: readonly string[]): Result<null, Reason> {
+function checkPlainCommand(
+  command: Command,
+  walk: Walk,
+  allow: readonly string[],
+): Result<null, Reason> {
   if (walk.unseen || walk.invocations.length === 0) {
     return refuse('denied', 'this node runs plain commands only, and this is none');
   }
   if (command.kind === 'line' && (walk.tree === null || !isPlainCommand(command.line, walk.tree))) {
-    return refuse('denied', 'this node runs plain commands only (exec.mode is commands): words, with no shell feature');
+    return refuse(
+      'denied',
+      'this node runs plain commands only (exec.mode is commands): words, with no shell feature',
+    );
   }
   const allowed = allow.map((source) => source.split(/\s+/).filter((word) => word !== ''));
-  const missing = walk.invocations.find((invocation) => !allowed.some((words) => startsWith(invocation, words)));
+  const missing = walk.invocations.find(
+    (invocation) => !allowed.some((words) => startsWith(invocation, words)),
+  );
   if (missing === undefined) return ok(null);
   return refuse('denied', `\`${missing.argv[0]?.text ?? ''}\` is not on exec.allow of this node`);
 }

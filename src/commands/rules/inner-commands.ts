@@ -1,5 +1,10 @@
 // Finds the commands that another command runs: through a wrapper, a shell, an interpreter, `find -exec` and so on.
-import { canonicalName, type CommandArg, type CommandClass, operandsOf } from '../../settings/rules/command-pattern.ts';
+import {
+  canonicalName,
+  type CommandArg,
+  type CommandClass,
+  operandsOf,
+} from '../../settings/rules/command-pattern.ts';
 import { classOfScriptName } from './package-runner.ts';
 import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
 import { byNames, wordSet } from './word-lists.ts';
@@ -53,8 +58,13 @@ const FINDERS = byNames({
 const bound = (reason: string): Verdict => ({ class: 'bound', reason });
 
 /** Finds the commands that a command wraps, interprets or starts, or else the class that its words tell. */
-export function seeThroughWrappers(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
-  if (name === 'parallel' || name === 'env_parallel' || name === 'sem') return unwrapParallel(name, args);
+export function seeThroughWrappers(
+  name: string,
+  args: readonly CommandArg[],
+  input: Input,
+): InnerCommands {
+  if (name === 'parallel' || name === 'env_parallel' || name === 'sem')
+    return unwrapParallel(name, args);
   const wrapped = wrapperOf(name, args);
   // `command -v x` only says where x is.
   const isQuery = name === 'command' && /^-[pvV]*[vV]/.test(args[0]?.text ?? '');
@@ -87,7 +97,9 @@ export function seeThroughWrappers(name: string, args: readonly CommandArg[], in
 function taskVerdict(runner: string, word: string): Verdict | null {
   const task = word.replace(/^.*#/, '');
   const found = /\.\w+$/.test(task) ? 'other' : classOfScriptName(task);
-  return found === 'other' ? null : { class: found, reason: `\`${runner} ${task}\` is ${found}, by its name` };
+  return found === 'other'
+    ? null
+    : { class: found, reason: `\`${runner} ${task}\` is ${found}, by its name` };
 }
 
 const REMOTE_OPTION = /^(?:-S|--sshlogin|--slf|--sshloginfile|--onall|--nonall)/;
@@ -102,7 +114,8 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
     return { ...NOTHING, verdict: bound(`\`${name}\` runs it on other machines by ssh`) };
   }
   const found = { ...NOTHING, label: name, transparent: true };
-  if (options.some(({ text }) => text === '-q' || text === '--quote')) return { ...found, argvs: [argv] };
+  if (options.some(({ text }) => text === '-q' || text === '--quote'))
+    return { ...found, argvs: [argv] };
   if (argv.length > 0) return { ...found, lines: [argv.map(({ text }) => text).join(' ')] };
   const inputs = args[end]?.text === ':::' ? args.slice(end + 1) : [];
   if (inputs.length > 0) return { ...found, lines: inputs.map(({ text }) => text) };
@@ -121,9 +134,16 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
     if (/^-[A-Za-z]*c[A-Za-z]*$/.test(text)) {
       const line = args.slice(i + 1).find((arg) => !/^[-+]/.test(arg.text));
       if (line === undefined) return NOTHING;
-      if (line.dynamic && UNSEEN_PROGRAM.test(line.text)) return { ...NOTHING, verdict: unseenProgram(name) };
+      if (line.dynamic && UNSEEN_PROGRAM.test(line.text))
+        return { ...NOTHING, verdict: unseenProgram(name) };
       const parameters = args.slice(args.indexOf(line) + 1);
-      return { ...NOTHING, lines: [line.text], parameters, label: `${name} -c`, transparent: !line.dynamic };
+      return {
+        ...NOTHING,
+        lines: [line.text],
+        parameters,
+        label: `${name} -c`,
+        transparent: !line.dynamic,
+      };
     }
     if (/^-[A-Za-z]*s[A-Za-z]*$/.test(text) || text === '-') break;
     if (/^[-+]/.test(text)) continue;
@@ -131,7 +151,8 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
     if (text.startsWith('<(')) return { ...NOTHING, verdict: unseenProgram(name) };
     return { ...NOTHING, argvs: [asPath(args.slice(i))], label: name, transparent: true };
   }
-  if (input.hereDoc !== null) return { ...NOTHING, lines: [input.hereDoc], label: name, transparent: true };
+  if (input.hereDoc !== null)
+    return { ...NOTHING, lines: [input.hereDoc], label: name, transparent: true };
   return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
 }
 
@@ -167,7 +188,8 @@ function executedBy(options: ReadonlySet<string>, args: readonly CommandArg[]): 
   return argvs.filter((argv) => argv.length > 0);
 }
 
-const INSTALLED = /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/;
+const INSTALLED =
+  /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/;
 
 const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
 
@@ -178,15 +200,23 @@ function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Inp
   for (; i < args.length; i++) {
     const text = args[i]?.text ?? '';
     if (name === 'python' && text === '-m' && i + 1 < args.length)
-      return { ...startsTool, argvs: [args.slice(i + 1)], label: `python -m ${args[i + 1]?.text ?? ''}` };
-    if (/^-[ecprR]$|^--(?:eval|print|test|run|watch|check|version|help)\b/.test(text)) return NOTHING;
+      return {
+        ...startsTool,
+        argvs: [args.slice(i + 1)],
+        label: `python -m ${args[i + 1]?.text ?? ''}`,
+      };
+    if (/^-[ecprR]$|^--(?:eval|print|test|run|watch|check|version|help)\b/.test(text))
+      return NOTHING;
     if (!text.startsWith('-') || text === '-') break;
     if (/^-[WXI]$|^--(?:require|import|loader)$/.test(text)) i += 1;
   }
   const program = args[i];
-  if (program === undefined || program.text === '-') return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
+  if (program === undefined || program.text === '-')
+    return { ...NOTHING, verdict: pipedProgramVerdict(name, input) };
   const installed = (INSTALLED.exec(program.text) ?? DEVICE_SCRIPT.exec(program.text))?.[1];
-  return installed === undefined ? NOTHING : { ...startsTool, argvs: [[literal(installed), ...args.slice(i + 1)]] };
+  return installed === undefined
+    ? NOTHING
+    : { ...startsTool, argvs: [[literal(installed), ...args.slice(i + 1)]] };
 }
 
 /** Targets of `kill` that belong to the line itself: a shell job (`%1`), the last background process, the shell. */
@@ -226,7 +256,9 @@ function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict |
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {
     const local = args.find((arg) => LOCAL_URL.test(arg.text) || /^:\d/.test(arg.text));
-    return local === undefined ? null : bound(`\`${name} ${local.text}\` speaks to a server of this machine`);
+    return local === undefined
+      ? null
+      : bound(`\`${name} ${local.text}\` speaks to a server of this machine`);
   }
   if (TAKE_TARGETS.has(name)) {
     const target = BOUND_TARGET.exec(args.map(({ text }) => ` ${text}`).join(''))?.[1];
@@ -238,7 +270,9 @@ function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict |
   }
   if (GOAL_TOOLS.has(name)) return runnerVerdict(name, args);
   if (name === 'kill') {
-    const targets = args.filter((arg, i) => !arg.text.startsWith('-') && !/^-[sn]$/.test(args[i - 1]?.text ?? ''));
+    const targets = args.filter(
+      (arg, i) => !arg.text.startsWith('-') && !/^-[sn]$/.test(args[i - 1]?.text ?? ''),
+    );
     const own = targets.length > 0 && targets.every((arg) => OWN_PROCESS.test(arg.text));
     return own ? { class: 'light', reason: '`kill` of its own process is light' } : null;
   }
@@ -267,7 +301,8 @@ function runnerVerdict(name: string, args: readonly CommandArg[]): Verdict | nul
   const goals = subcommands.length > 0 ? operands.slice(1) : operands;
   for (const wanted of ['bound', 'heavy'] as const) {
     const goal = goals.find((operand) => classOfScriptName(operand) === wanted);
-    if (goal !== undefined) return { class: wanted, reason: `\`${name} ${goal}\` is ${wanted}, by its name` };
+    if (goal !== undefined)
+      return { class: wanted, reason: `\`${name} ${goal}\` is ${wanted}, by its name` };
   }
   return null;
 }

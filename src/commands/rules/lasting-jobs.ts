@@ -28,11 +28,16 @@ export function isSlotless(
   if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
   // A line that starts a server in the background also does foreground work, such as tests, which needs a slot.
   if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(tailsDevNull);
-  return classified.class === 'light' && !invocations.some(({ name }) => LASTING.has(name)) && !LOOP.test(text);
+  return (
+    classified.class === 'light' &&
+    !invocations.some(({ name }) => LASTING.has(name)) &&
+    !LOOP.test(text)
+  );
 }
 
 /** `tail -f /dev/null` is a way to sleep for ever. */
-const tailsDevNull = ({ name, args }: Invocation): boolean => name === 'tail' && args.at(-1)?.text === '/dev/null';
+const tailsDevNull = ({ name, args }: Invocation): boolean =>
+  name === 'tail' && args.at(-1)?.text === '/dev/null';
 
 /**
  * Whether files move both ways while a job runs: with `--live`, for a known server or watcher, and for an interactive
@@ -45,11 +50,16 @@ export function isLive(
 ): boolean {
   if (sync === null || !sync.returns) return false;
   if (sync.live === true || classified.servesOrWatches) return true;
-  return classified.typed.invocations.some((invocation) => isInteractiveShell(invocation, terminal !== null));
+  return classified.typed.invocations.some((invocation) =>
+    isInteractiveShell(invocation, terminal !== null),
+  );
 }
 
 /** A shell that gets a line, a script or a here-document is `transparent`; one that reads a pipe has a `verdict`. */
-function isInteractiveShell({ name, args, transparent, verdict }: Invocation, hasTerminal: boolean): boolean {
+function isInteractiveShell(
+  { name, args, transparent, verdict }: Invocation,
+  hasTerminal: boolean,
+): boolean {
   if (!SHELLS.has(canonicalName(name)) || transparent || verdict !== null) return false;
   if (args.some(({ text }) => /^-[A-Za-z]*c|^--(?:version|help)$/.test(text))) return false;
   return hasTerminal || args.some(({ text }) => /^-[A-Za-z]*i/.test(text));

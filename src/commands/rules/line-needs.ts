@@ -18,7 +18,15 @@ import {
   TOOLS,
   UTILITIES,
 } from './program-files.ts';
-import { PLACEHOLDER, literal, type Paths, pathsOf, resolvePaths, startsOfFind, withFed } from './word-paths.ts';
+import {
+  PLACEHOLDER,
+  literal,
+  type Paths,
+  pathsOf,
+  resolvePaths,
+  startsOfFind,
+  withFed,
+} from './word-paths.ts';
 
 export interface NamedFile {
   /**
@@ -42,7 +50,8 @@ export interface LineNeeds {
   readonly doubt: string | null;
 }
 
-export const isChange = ({ access }: NamedFile): boolean => !['search', 'read', 'name'].includes(access);
+export const isChange = ({ access }: NamedFile): boolean =>
+  !['search', 'read', 'name'].includes(access);
 
 /** An argument, what the program does with it, and the directories that it may be relative to. */
 interface Use {
@@ -52,17 +61,21 @@ interface Use {
 }
 
 /** Matches devices and descriptors. Writing to them changes no file. */
-const STREAM = /^\/dev\/(?:null|zero|full|u?random|tty|std(?:in|out|err))$|^\/(?:dev\/(?:fd|tcp|udp)|proc\/self\/fd)\//;
+const STREAM =
+  /^\/dev\/(?:null|zero|full|u?random|tty|std(?:in|out|err))$|^\/(?:dev\/(?:fd|tcp|udp)|proc\/self\/fd)\//;
 
 export function needsOf(walk: Walk): LineNeeds {
   const { invocations, otherWords } = walk;
   // In `timeout 5 grep /tmp src` both commands hold the same words. A word belongs to the innermost command, which
   // comes last: only grep's entry says that `/tmp` is no file.
-  const owners = new Map(invocations.flatMap((one) => one.argv.map((word) => [word, one] as const)));
+  const owners = new Map(
+    invocations.flatMap((one) => one.argv.map((word) => [word, one] as const)),
+  );
   const uses = invocations.flatMap((one) => usesOf(one, (word) => owners.get(word) === one));
   const all = [...uses, ...otherWords.flatMap(useOfOther)].flatMap(filesIn);
   const files = [...new Map(all.map((file) => [`${file.access} ${file.path}`, file])).values()];
-  const lineOf = ({ name, args }: Invocation): string => [name, ...args.map(({ text }) => text)].join(' ');
+  const lineOf = ({ name, args }: Invocation): string =>
+    [name, ...args.map(({ text }) => text)].join(' ');
   const installer = invocations.find((one) => INSTALLS.test(lineOf(one)));
   return {
     files: files.filter(({ path }) => !STREAM.test(path)),
@@ -77,13 +90,18 @@ const UNKNOWN_PROGRAM = /^\0\?(?:.*\0\?)?$/;
 
 function doubtOf({ invocations, incomplete, unseen }: Walk): string | null {
   if (incomplete || unseen) return 'the line is not understood, and may change any file';
-  const unknown = invocations.find(({ argv: [first] }) => first?.paths?.some((path) => UNKNOWN_PROGRAM.test(path)));
-  return unknown === undefined ? null : 'it runs a command that is known only when it runs, and may change any file';
+  const unknown = invocations.find(({ argv: [first] }) =>
+    first?.paths?.some((path) => UNKNOWN_PROGRAM.test(path)),
+  );
+  return unknown === undefined
+    ? null
+    : 'it runs a command that is known only when it runs, and may change any file';
 }
 
 /** Whether a redirection names no file: `2>&1` copies a descriptor and `>&-` closes one, but `>&log` writes a file. */
 const isFdRedirect = ({ word, place }: OtherWord): boolean =>
-  place === '<&' || (place === '>&' && (/^\d*-?$/.test(word.text) || /^\$\{?\w*fd\w*\}?$/i.test(word.text)));
+  place === '<&' ||
+  (place === '>&' && (/^\d*-?$/.test(word.text) || /^\$\{?\w*fd\w*\}?$/i.test(word.text)));
 
 function useOfOther(other: OtherWord): Use[] {
   const { word, place, folders } = other;
@@ -95,7 +113,9 @@ function useOfOther(other: OtherWord): Use[] {
     const isOutput = OUTPUT_VARIABLES.has(word.text.split('=', 1)[0] ?? '');
     return [{ word: value, folders, role: role === 'text' || isOutput ? role : 'read' }];
   }
-  return [{ word, folders, role: place === 'argument' ? 'name' : place.includes('>') ? 'write' : 'read' }];
+  return [
+    { word, folders, role: place === 'argument' ? 'name' : place.includes('>') ? 'write' : 'read' },
+  ];
 }
 
 const sliceWord = (word: CommandArg, chars: number): CommandArg => ({
@@ -115,14 +135,16 @@ function assignmentOf(word: CommandArg): Omit<Use, 'folders'> {
   const value = sliceWord(word, before.length);
   if (PER_NODE_SETTING.test(name) || (/^TE?MP|tmpdir$/.test(name) && value.text === '/tmp'))
     return { word: value, role: 'text' };
-  if (OUTPUT_VARIABLES.has(name.toUpperCase()) || LIKE_OUTPUT.test(name)) return { word: value, role: 'write' };
+  if (OUTPUT_VARIABLES.has(name.toUpperCase()) || LIKE_OUTPUT.test(name))
+    return { word: value, role: 'write' };
   return { word: value, role: LIKE_INPUT.test(name) || before.startsWith('-D') ? 'read' : 'name' };
 }
 
 const ANY_PROGRAM: Program = { operands: 'name*' };
 const HERE = literal('.');
 /** Every node has these folders, and only the line itself learns the name of what `mktemp` makes in them. */
-const IN_TEMPORARY_FOLDER = /^(?:--tmpdir=)?(?:(?:\/var)?\/tmp|\$TMPDIR|\$\{TMPDIR[^}]*\})(?:\/[^/]*)?$/;
+const IN_TEMPORARY_FOLDER =
+  /^(?:--tmpdir=)?(?:(?:\/var)?\/tmp|\$TMPDIR|\$\{TMPDIR[^}]*\})(?:\/[^/]*)?$/;
 
 /** Lists how a command uses its arguments. @param isOwn is false for words of a command that this one starts */
 function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): Use[] {
@@ -135,7 +157,8 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
   if (name === 'find') return [...uses, ...usesOfFind(args, folders)];
-  if (name === 'cd' && args.length === 0) return [{ word: literal(PLACEHOLDER.home), role: 'search', folders }];
+  if (name === 'cd' && args.length === 0)
+    return [{ word: literal(PLACEHOLDER.home), role: 'search', folders }];
   if (name === 'mktemp' && args.some(({ text }) => IN_TEMPORARY_FOLDER.test(text))) return uses;
   const isUtility = UTILITIES.has(name);
   const entry = UTILITIES.get(name) ?? TOOLS.get(name) ?? ANY_PROGRAM;
@@ -144,14 +167,22 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const moved = moves.reduce((from, word) => resolvePaths(from, pathsOf(word)), folders);
   const here = moves.at(-1) ?? HERE;
   const isSure = isUtility || moved.some((folder) => folder.startsWith(PLACEHOLDER.unknown));
-  const worksHere: Use = { word: { ...here, paths: moved }, role: isSure ? 'write' : 'name', folders };
+  const worksHere: Use = {
+    word: { ...here, paths: moved },
+    role: isSure ? 'write' : 'name',
+    folders,
+  };
   // `ln -s a b` writes into its working directory only if `b` is missing.
-  const isHereWritten = program.operands.endsWith('here') && !(name === 'ln' && operands.length > 1);
+  const isHereWritten =
+    program.operands.endsWith('here') && !(name === 'ln' && operands.length > 1);
   if (isUtility ? isHereWritten : !transparent) uses.push(worksHere);
-  if (hereDoc !== null && program.code !== undefined) uses.push({ word: literal(hereDoc), role: 'code', folders });
+  if (hereDoc !== null && program.code !== undefined)
+    uses.push({ word: literal(hereDoc), role: 'code', folders });
   return [
     ...uses,
-    ...values.filter(({ role }) => role !== 'folder').map((use) => ({ ...use, folders: isUtility ? folders : moved })),
+    ...values
+      .filter(({ role }) => role !== 'folder')
+      .map((use) => ({ ...use, folders: isUtility ? folders : moved })),
     ...operands.map((use) => ({ ...use, folders: moved })),
   ];
 }
@@ -162,7 +193,10 @@ function withDashes(args: readonly CommandArg[]): readonly CommandArg[] {
   if (first === undefined || !/^[A-Za-z]+$/.test(first.text)) return args;
   const options = first.text
     .split('')
-    .flatMap((letter) => [literal(`-${letter}`), ...rest.splice(0, /[fCTXbgI]/.test(letter) ? 1 : 0)]);
+    .flatMap((letter) => [
+      literal(`-${letter}`),
+      ...rest.splice(0, /[fCTXbgI]/.test(letter) ? 1 : 0),
+    ]);
   return [...options, ...rest];
 }
 
@@ -175,7 +209,8 @@ function usesOfFind(args: readonly CommandArg[], folders: Paths): Use[] {
   ];
 }
 
-const listsOption = (options: string | undefined, option: string): boolean => ` ${options} `.includes(` ${option} `);
+const listsOption = (options: string | undefined, option: string): boolean =>
+  ` ${options} `.includes(` ${option} `);
 const OPTION_ROLES: readonly Role[] = ['write', 'owner', 'folder', 'code', 'read', 'text'];
 
 /** The role of an option's value; undefined if the option is not known to take a value. */
@@ -194,7 +229,8 @@ interface ParsedArgs {
 }
 
 function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boolean): ParsedArgs {
-  const takesValue = (option: string): boolean => roleOfOption(option, entry, isUtility) !== undefined;
+  const takesValue = (option: string): boolean =>
+    roleOfOption(option, entry, isUtility) !== undefined;
   const options: { readonly option: string; readonly value: CommandArg | undefined }[] = [];
   const [operands, assignments]: [CommandArg[], CommandArg[]] = [[], []];
   const waiting = args.toReversed();
@@ -203,8 +239,10 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
     const [name = ''] = text.split('=', 1);
     // After `--`, a tool's words are mostly for a program that the tool runs, so they may be options again.
     if (text === '--') operands.push(...(isUtility ? waiting.splice(0).toReversed() : []));
-    else if (name !== text && takesValue(name)) options.push({ option: name, value: sliceWord(word, name.length + 1) });
-    else if (ASSIGNMENT.test(text) && (!isUtility || entry === UTILITIES.get('export'))) assignments.push(word);
+    else if (name !== text && takesValue(name))
+      options.push({ option: name, value: sliceWord(word, name.length + 1) });
+    else if (ASSIGNMENT.test(text) && (!isUtility || entry === UTILITIES.get('export')))
+      assignments.push(word);
     else if (!/^-./.test(text)) operands.push(word);
     else if (takesValue(text)) options.push({ option: text, value: waiting.pop() });
     else if (name !== text && text.startsWith('--'))
@@ -218,11 +256,16 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
       const given = value.text === '' ? (valued < 0 ? undefined : waiting.pop()) : value;
       letters
         .slice(0, last + 1)
-        .forEach((letter, at) => options.push({ option: `-${letter}`, value: at === last ? given : undefined }));
+        .forEach((letter, at) =>
+          options.push({ option: `-${letter}`, value: at === last ? given : undefined }),
+        );
     }
   }
-  const isGiven = (some: string | undefined): boolean => options.some(({ option }) => listsOption(some, option));
-  const changes = Object.entries(entry.with ?? {}).flatMap(([some, change]) => (isGiven(some) ? change : []));
+  const isGiven = (some: string | undefined): boolean =>
+    options.some(({ option }) => listsOption(some, option));
+  const changes = Object.entries(entry.with ?? {}).flatMap(([some, change]) =>
+    isGiven(some) ? change : [],
+  );
   const program: Program = Object.assign({}, entry, ...changes);
   // `here` says that the program writes into its directory. An option of `instead` replaces the first operand.
   const roles = program.operands
@@ -233,17 +276,27 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
     if (value === undefined || PER_NODE_SETTING.test(option)) return [];
     const known = roleOfOption(option, program, isUtility);
     // The value of an unknown option, as in `-O2` or `--color=auto`, counts only if it looks like a path.
-    if (known === undefined && (isUtility || !pathsOf(value).some((path) => /[/\0]|\.\./.test(path)))) return [];
+    if (
+      known === undefined &&
+      (isUtility || !pathsOf(value).some((path) => /[/\0]|\.\./.test(path)))
+    )
+      return [];
     return [{ word: value, role: known ?? (program.operands.includes('name') ? 'name' : 'read') }];
   });
-  return { program, operands: withRoles(operands, roles), values: [...values, ...assignments.map(assignmentOf)] };
+  return {
+    program,
+    operands: withRoles(operands, roles),
+    values: [...values, ...assignments.map(assignmentOf)],
+  };
 }
 
 /** Spreads roles such as `read* write` over the operands. The role with `*` gets the operands that are left over. */
 function withRoles(given: readonly CommandArg[], roles: readonly string[]): Omit<Use, 'folders'>[] {
   // One word may become all operands, as in `cp a{,.old}`.
   const operands =
-    given.length === 1 && given.flatMap(pathsOf).length > 1 && roles.length > 1 ? [...given, ...given] : given;
+    given.length === 1 && given.flatMap(pathsOf).length > 1 && roles.length > 1
+      ? [...given, ...given]
+      : given;
   const many = roles.findIndex((role) => role.endsWith('*'));
   const taken = Math.max(operands.length - roles.length + 1, many === roles.length - 1 ? 0 : 1);
   return operands.map((word, at) => {
@@ -269,7 +322,9 @@ function filesIn({ word, role, folders }: Use): NamedFile[] {
       .map((place) => ({ path: displayPath(place), access, word: word.text }));
   if (role === 'code') {
     const access = CHANGES_FILES.test(word.text) ? 'name' : 'search';
-    return (word.text.match(QUOTED_PATH) ?? []).flatMap((path) => fileAt(path.replace(/^~/, PLACEHOLDER.home), access));
+    return (word.text.match(QUOTED_PATH) ?? []).flatMap((path) =>
+      fileAt(path.replace(/^~/, PLACEHOLDER.home), access),
+    );
   }
   return pathsOf(word).flatMap((marked) => {
     const path = marked.replaceAll(PLACEHOLDER.ofCaller, '');
@@ -278,13 +333,20 @@ function filesIn({ word, role, folders }: Use): NamedFile[] {
     const output = OUTPUT_IN_VALUE.exec(path)?.[1];
     if (output !== undefined) return fileAt(output, 'write');
     // Each node has its own value of variables such as JAVA_HOME. If a variable is not sent, a notice says so.
-    if (URL.test(path) || path.startsWith(PLACEHOLDER.unknown) || (path !== marked && role !== 'name')) return [];
+    if (
+      URL.test(path) ||
+      path.startsWith(PLACEHOLDER.unknown) ||
+      (path !== marked && role !== 'name')
+    )
+      return [];
     // The value may be a search path, `file:../x`, `-Wl,-rpath,/x` or a sentence. Its parts count only if they exist.
     const parts = path.replace(BEFORE_PATH, '').split(/[:,]/);
     // `//x` is a target of Bazel, and `/` alone mostly a separator.
     const meant = parts.filter((part) => !/^(?:\/?$|\/\/)/.test(part));
     if (parts.length === 1 && !/\s/.test(path)) return meant.flatMap((part) => fileAt(part, role));
-    return meant.filter((part) => /^[/\0]|\.\./.test(part)).flatMap((part) => fileAt(part, 'search'));
+    return meant
+      .filter((part) => /^[/\0]|\.\./.test(part))
+      .flatMap((part) => fileAt(part, 'search'));
   });
 }
 

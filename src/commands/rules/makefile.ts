@@ -53,7 +53,8 @@ class MakeVariables {
     // In `CC := ccache $(CC)`, `$(CC)` means the earlier value. OF_ENVIRONMENT keeps it from expanding to itself.
     const before = this.values.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
     const text = value.replace(/\s+#.*|\s+$/, '').replace(`$(${name})`, () => before);
-    if (kind === '' || kind.startsWith(':') || !isSet) this.values.set(name, SEARCH.exec(value)?.[1] ?? text);
+    if (kind === '' || kind.startsWith(':') || !isSet)
+      this.values.set(name, SEARCH.exec(value)?.[1] ?? text);
     if (Object.hasOwn(this.#env, name)) this.exported.add(name);
   }
 
@@ -83,7 +84,9 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const variables = new MakeVariables(env);
   for (const [, name = '', body = ''] of text.matchAll(DEFINE))
     variables.values.set(name, body.replaceAll(/\\\r?\n|\r|^[ \t@+-]+/gm, ' '));
-  const assignments = operands.filter((operand) => operand.includes('=')).map((operand) => `export ${operand}`);
+  const assignments = operands
+    .filter((operand) => operand.includes('='))
+    .map((operand) => `export ${operand}`);
   const ofRules = { chars: ADDED_CHARS_MAX.rules };
   const words = (list = ''): string[] => variables.expand(list, ofRules).match(/\S+/g) ?? [];
   const byTarget = new Map<string, Rule[]>();
@@ -98,13 +101,17 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
       const [, targets, needs, first] = RULE.exec(line) ?? [];
       if (targets === undefined) continue;
       rule = { needs: words(needs), lines: first ? [first] : [] };
-      for (const target of words(targets)) (byTarget.get(target) ?? byTarget.set(target, []).get(target))?.push(rule);
+      for (const target of words(targets))
+        (byTarget.get(target) ?? byTarget.set(target, []).get(target))?.push(rule);
     } else {
       variables.assign(name, kind, value);
       for (const [, command = ''] of value.matchAll(/\$\(shell ([^()]*)/g)) lines.add(command);
     }
   }
-  const first = variables.values.get('.DEFAULT_GOAL') ?? [...byTarget.keys()].find((one) => !/^\.|%/.test(one)) ?? '';
+  const first =
+    variables.values.get('.DEFAULT_GOAL') ??
+    [...byTarget.keys()].find((one) => !/^\.|%/.test(one)) ??
+    '';
   const goals = operands.filter((operand) => !operand.includes('='));
   const found = linesFor(goals.length > 0 ? goals : [variables.expand(first).trim()], byTarget);
   const taken = new Set<string>();
@@ -112,12 +119,16 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   // A view intercepts docker by a wrapper script on the PATH. A makefile that puts an absolute folder first in PATH may
   // bypass it. So its container commands get the prefix `PATH=;`, by which `viewNeedsOf` sees the changed PATH.
   const isPathSet = variables.values.get('PATH')?.startsWith('/') === true;
-  const exported = [...variables.exported].filter((name) => variables.values.has(name)).slice(0, LINES_MAX);
+  const exported = [...variables.exported]
+    .filter((name) => variables.values.has(name))
+    .slice(0, LINES_MAX);
   return {
     lines: [...new Set([...lines, ...found.lines])]
       .slice(0, LINES_MAX)
       .map((line) => forShell(variables.expand(line, undefined, taken)))
-      .map((line) => (isPathSet && CONTAINER_CLIENTS.some((one) => line.includes(one)) ? `PATH=; ${line}` : line)),
+      .map((line) =>
+        isPathSet && CONTAINER_CLIENTS.some((one) => line.includes(one)) ? `PATH=; ${line}` : line,
+      ),
     taken,
     exported: Object.fromEntries(exported.map((name) => [name, variables.expand(`$(${name})`)])),
   };
@@ -131,16 +142,24 @@ const startOf = (target: string): string => target.replace(/[%$].*/, '');
  * of the project, but one outside only if it names that folder: `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
  */
 function mayMake(rule: string, target: string): boolean {
-  if (OUTSIDE_PATH.test(rule)) return target.split(/[,=]/).some((part) => part.startsWith(startOf(rule)));
+  if (OUTSIDE_PATH.test(rule))
+    return target.split(/[,=]/).some((part) => part.startsWith(startOf(rule)));
   return target.startsWith(startOf(rule)) || target.startsWith('$');
 }
 
 /** The recipes of these goals and their prerequisites, and whether make may compile by a built-in rule. */
-function linesFor(goals: readonly string[], byTarget: Map<string, Rule[]>): { lines: string[]; mayCompile: boolean } {
-  const patterns = new Set([...byTarget.keys()].filter((one) => /[%$]/.test(one)).slice(0, LINES_MAX));
+function linesFor(
+  goals: readonly string[],
+  byTarget: Map<string, Rule[]>,
+): { lines: string[]; mayCompile: boolean } {
+  const patterns = new Set(
+    [...byTarget.keys()].filter((one) => /[%$]/.test(one)).slice(0, LINES_MAX),
+  );
   const phony = new Set(byTarget.get('.PHONY')?.flatMap(({ needs }) => needs));
   const made = new Set(
-    [...byTarget].flatMap(([target, rules]) => (rules.some(({ lines }) => lines.length > 0) ? target : [])),
+    [...byTarget].flatMap(([target, rules]) =>
+      rules.some(({ lines }) => lines.length > 0) ? target : [],
+    ),
   );
   const wanted = new Set(goals);
   const lines: string[] = [];
@@ -149,10 +168,17 @@ function linesFor(goals: readonly string[], byTarget: Map<string, Rule[]>): { li
     for (const one of patterns) if (mayMake(one, target)) wanted.add(one);
     const rules = byTarget.get(target) ?? [];
     const isCompiled =
-      rules.length === 0 ? BY_OWN_RULE.test(target) : rules.some(({ needs }) => needs.some((one) => SOURCE.test(one)));
+      rules.length === 0
+        ? BY_OWN_RULE.test(target)
+        : rules.some(({ needs }) => needs.some((one) => SOURCE.test(one)));
     mayCompile ||= isCompiled && !made.has(target) && !phony.has(target);
-    const file = !patterns.has(target) ? target : OUTSIDE_PATH.test(target) ? `${startOf(target)}*` : null;
-    const named = (line: string): string => (file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file));
+    const file = !patterns.has(target)
+      ? target
+      : OUTSIDE_PATH.test(target)
+        ? `${startOf(target)}*`
+        : null;
+    const named = (line: string): string =>
+      file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file);
     for (const found of rules) {
       // `splice` empties the rule, so that a rule with many targets is processed only once.
       for (const need of found.needs.splice(0)) wanted.add(need);
@@ -169,4 +195,5 @@ const forShell = (line: string): string =>
     .replaceAll(/\$\$|\$(\([\w.-]+\)|\([@<^*?][DF]\)|[@<^*?+|])/g, asInShell);
 
 /** Turns `$$` into `$`, and an unexpanded `$(X)` into `${UNKNOWN}`, so that it is not parsed as a substitution. */
-const asInShell = (_: string, name: string | undefined): string => (name === undefined ? '$' : '${UNKNOWN}');
+const asInShell = (_: string, name: string | undefined): string =>
+  name === undefined ? '$' : '${UNKNOWN}';

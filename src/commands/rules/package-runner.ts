@@ -1,5 +1,10 @@
 // Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from its name.
-import { type CommandArg, type CommandClass, lookupTable, operandsOf } from '../../settings/rules/command-pattern.ts';
+import {
+  type CommandArg,
+  type CommandClass,
+  lookupTable,
+  operandsOf,
+} from '../../settings/rules/command-pattern.ts';
 import { wordSet } from './word-lists.ts';
 
 export interface ScriptCall {
@@ -45,8 +50,14 @@ export function scriptCallOf(name: string, args: readonly CommandArg[]): ScriptC
   if (name !== 'npm' && builtIn === undefined) return null;
   const { operands, options } = operandsOf(name, args);
   const isOfWorkspace = name === 'yarn' && args[0]?.text === 'workspace';
-  const elsewhere = isOfWorkspace || (ELSEWHERE_OPTIONS.get(name) ?? []).some((option) => options.has(option));
-  const call = (script: string, typed: string, orExecutable = false, moved = elsewhere): ScriptCall => ({
+  const elsewhere =
+    isOfWorkspace || (ELSEWHERE_OPTIONS.get(name) ?? []).some((option) => options.has(option));
+  const call = (
+    script: string,
+    typed: string,
+    orExecutable = false,
+    moved = elsewhere,
+  ): ScriptCall => ({
     label: typed,
     name: script,
     args: argsAfter(script, args),
@@ -67,9 +78,12 @@ export function scriptCallOf(name: string, args: readonly CommandArg[]): ScriptC
   }
   if (name === 'yarn' && word === 'workspaces') {
     const script = operands[operands.indexOf('run') + 1] ?? '';
-    return operands.includes('run') ? call(script, `yarn workspaces run ${script}`, true, true) : null;
+    return operands.includes('run')
+      ? call(script, `yarn workspaces run ${script}`, true, true)
+      : null;
   }
-  if (word === '' || builtIn?.has(word) === true || (name === 'bun' && /[./]/.test(word))) return null;
+  if (word === '' || builtIn?.has(word) === true || (name === 'bun' && /[./]/.test(word)))
+    return null;
   return call(word, `${name} ${word}`, true);
 }
 
@@ -94,12 +108,20 @@ function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
 
 const LIVE_NAMES = wordSet('dev develop start serve server watch preview storybook');
 /** Script names that make a command `bound`, as those in LIVE_NAMES (servers and watchers) do. */
-const BOUND_NAMES = wordSet(`deploy publish release up down stop restart install migrate seed prepare postinstall
+const BOUND_NAMES =
+  wordSet(`deploy publish release up down stop restart install migrate seed prepare postinstall
   preinstall test-storybook open studio ios android electron docker`);
-const HEAVY_NAMES = wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage
+const HEAVY_NAMES =
+  wordSet(`build test tests lint typecheck type-check types check compile bench benchmark coverage
   cover cov format fmt ci unit integration e2e bundle spec verify validate all build-all test-all dist`);
 
-export const scriptRunners = (): readonly string[] => ['npm', 'run-s', 'run-p', 'npm-run-all', ...SUBCOMMANDS.keys()];
+export const scriptRunners = (): readonly string[] => [
+  'npm',
+  'run-s',
+  'run-p',
+  'npm-run-all',
+  ...SUBCOMMANDS.keys(),
+];
 
 /** The part of a name that decides: `deploy-prod` deploys, `docs-serve` serves, `build-server` builds. */
 const DECISIVE_PART = /^[a-z]+(?=[-_])|(?<=[-_])(?:serve|watch)$/g;
@@ -112,7 +134,8 @@ export function servesByName(name: string): boolean {
   const parts = partsOf(name);
   if (parts.includes('watch') || parts.includes('serve')) return true;
   return (
-    parts.some((part) => LIVE_NAMES.has(part)) && !parts.some((part) => BOUND_NAMES.has(part) || HEAVY_NAMES.has(part))
+    parts.some((part) => LIVE_NAMES.has(part)) &&
+    !parts.some((part) => BOUND_NAMES.has(part) || HEAVY_NAMES.has(part))
   );
 }
 

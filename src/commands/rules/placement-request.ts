@@ -54,14 +54,24 @@ export interface PlacementRequest {
 }
 
 /** Whether the user has chosen where the job runs. If so, a file or tool that may be missing is only a warning. */
-export const isUserPlaced = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
+export const isUserPlaced = ({
+  target,
+  mustLeave,
+}: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 
-export const hasRequirements = ({ os, arch, capabilities, cpus, memory_bytes: memory }: Requirements): boolean =>
+export const hasRequirements = ({
+  os,
+  arch,
+  capabilities,
+  cpus,
+  memory_bytes: memory,
+}: Requirements): boolean =>
   os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
 
-export const whatKeepsHere = (request: Pick<PlacementRequest, 'workspace' | 'staysHere'>): StaysHere | null =>
-  request.workspace?.staysHere ?? request.staysHere ?? null;
+export const whatKeepsHere = (
+  request: Pick<PlacementRequest, 'workspace' | 'staysHere'>,
+): StaysHere | null => request.workspace?.staysHere ?? request.staysHere ?? null;
 
 /** The tools of a request that a node with these facts need not have. */
 export const optionalTools = (
@@ -86,7 +96,10 @@ export interface WorkspaceTerms {
   /** Why the project works only at its own path. Automatic routing avoids nodes without it. Null: it works anywhere. */
   readonly needsOwnPath: string | null;
   /** Why the files can't be sent to any other node; null if they can. */
-  readonly refused: { readonly code: 'too_large' | 'needs_prepare' | 'sync'; readonly text: string } | null;
+  readonly refused: {
+    readonly code: 'too_large' | 'needs_prepare' | 'sync';
+    readonly text: string;
+  } | null;
   /** Like `refused`, for one node: it can't use the dependencies as they are, and no recipe installs them. */
   readonly refusedBy?: (node: NodeId) => WorkspaceTerms['refused'];
   /** Bytes of the project's files that a node lacks. */

@@ -29,7 +29,11 @@ export interface Program extends Partial<Readonly<Record<Role, string>>> {
 const READS = { operands: 'read*' } as const;
 const WRITES = { operands: 'write*' } as const;
 const TARGET = '-t --target --target-directory';
-const SEARCH = { operands: 'text search*', instead: '-e -f --regexp --file --files', read: '-f --file' } as const;
+const SEARCH = {
+  operands: 'text search*',
+  instead: '-e -f --regexp --file --files',
+  read: '-f --file',
+} as const;
 
 /** Programs that touch only what their words name. Their short options may be combined, as in `-rf`. */
 export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
@@ -51,7 +55,10 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     ...SEARCH,
     text: '-e --regexp -A -B -C -m -d -D --include --exclude --exclude-dir',
   },
-  'rg ag ack': { ...SEARCH, text: '-e --regexp -A -B -C -m -g -G -t -T -j -M -r --glob --type --replace' },
+  'rg ag ack': {
+    ...SEARCH,
+    text: '-e --regexp -A -B -C -m -g -G -t -T -j -M -r --glob --type --replace',
+  },
   'fd fdfind': { operands: 'text search*', text: '-e -t -E -d' },
   sed: {
     operands: 'text search*',
@@ -68,7 +75,11 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     with: { '-i': { operands: 'text code write*' } },
   },
   jq: { ...SEARCH, instead: '-f --from-file', read: '-f --from-file', text: '--indent' },
-  yq: { operands: 'text search*', text: '--indent', with: { '-i --inplace': { operands: 'text write*' } } },
+  yq: {
+    operands: 'text search*',
+    text: '--indent',
+    with: { '-i --inplace': { operands: 'text write*' } },
+  },
   'tee sponge mkfifo mknod dos2unix unix2dos': WRITES,
   mkdir: { ...WRITES, text: '-m --mode' },
   mktemp: { ...WRITES, write: '-p --tmpdir' },
@@ -77,14 +88,28 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   'rm rmdir unlink shred rimraf trash': { operands: 'remove*' },
   ditto: { operands: 'read* write' },
   cp: { operands: 'read* write', write: TARGET, text: '-S --suffix', with: { [TARGET]: READS } },
-  mv: { operands: 'remove* write', write: TARGET, text: '-S --suffix', with: { [TARGET]: { operands: 'remove*' } } },
+  mv: {
+    operands: 'remove* write',
+    write: TARGET,
+    text: '-S --suffix',
+    with: { [TARGET]: { operands: 'remove*' } },
+  },
   // A later part of the line may write to the link's target through the link.
-  ln: { operands: 'name* write here', write: TARGET, text: '-S --suffix', with: { [TARGET]: { operands: 'name*' } } },
+  ln: {
+    operands: 'name* write here',
+    write: TARGET,
+    text: '-S --suffix',
+    with: { [TARGET]: { operands: 'name*' } },
+  },
   install: {
     operands: 'read* write',
     write: TARGET,
     text: '-m --mode -o --owner -g --group -S --suffix',
-    with: { '-o --owner -g --group': { operands: 'read* owner' }, [TARGET]: READS, '-d --directory': WRITES },
+    with: {
+      '-o --owner -g --group': { operands: 'read* owner' },
+      [TARGET]: READS,
+      '-d --directory': WRITES,
+    },
   },
   rsync: {
     operands: 'read* write',
@@ -113,7 +138,9 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     text: '--exclude --transform -I -b',
     folder: '-C --directory',
     with: {
-      '-c -r -u -A --create --append --update --delete': { write: '-f --file -g --listed-incremental' },
+      '-c -r -u -A --create --append --update --delete': {
+        write: '-f --file -g --listed-incremental',
+      },
       '-x --extract --get': { operands: 'text* here' },
       '-t --list -O --to-stdout': { operands: 'text*' },
       '--remove-files': { operands: 'remove*' },
@@ -132,7 +159,13 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     text: '-S -T -p',
     with: { '-c -t -l -o --stdout --test --list': READS },
   },
-  patch: { operands: 'write read* here', read: '-i --input', write: '-o -r', text: '-p', folder: '-d --directory' },
+  patch: {
+    operands: 'write read* here',
+    read: '-i --input',
+    write: '-o -r',
+    text: '-p',
+    folder: '-d --directory',
+  },
   strip: { ...WRITES, write: '-o', text: '-R -K -N', with: { '-o': READS } },
   curl: {
     operands: 'text*',
@@ -172,7 +205,12 @@ export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'make ninja': { operands: 'name*', folder: CHANGES_TO, read: '-f --file --makefile', text: '-o' },
   'go pnpm cargo': { operands: 'name*', folder: '-C', text: '-run -bench -skip -ldflags' },
   git: { operands: 'name*', folder: '-C', text: '-m -S -G -c' },
-  'cmake idf.py': { operands: 'name*', write: '-B --build --install-prefix', read: '-S -C --toolchain', text: '-G' },
+  'cmake idf.py': {
+    operands: 'name*',
+    write: '-B --build --install-prefix',
+    read: '-S -C --toolchain',
+    text: '-G',
+  },
   configure: READS,
   xargs: { operands: 'text*', text: '-I -J -d -E', read: '-a --arg-file' },
   'tsc mypy flake8 pylint': { ...READS, write: '--tsBuildInfoFile' },
@@ -203,7 +241,10 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
     'write',
   ],
   [/^--?(?:log-?file|junit-?xml|(?:cover|cpu|mem)profile)$/i, 'write'],
-  [/^-[IL]$|^--?(?:isystem|sysroot|cp|class-?path|config(?:-file)?|input|python|with-[\w-]+)$/, 'read'],
+  [
+    /^-[IL]$|^--?(?:isystem|sysroot|cp|class-?path|config(?:-file)?|input|python|with-[\w-]+)$/,
+    'read',
+  ],
   [/^--(?:grep|filter|match|pattern|regexp?|message|exclude)$/, 'text'],
 ];
 

@@ -22,7 +22,9 @@ const GOAL_BUILDERS = wordSet('make ninja samu scons waf b2 just task');
 const BUILDERS = wordSet('meson bazel bazelisk buck buck2 xmake xcodebuild');
 /** These tools count as a build if their subcommand is one of BUILDING. */
 const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
-const BUILDING = wordSet('build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish');
+const BUILDING = wordSet(
+  'build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish',
+);
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 
 const CHECK_NAME =
@@ -33,7 +35,10 @@ const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_N
 const NO_GOAL = /=|^\d+$/;
 
 /** `scripts` names the package scripts that the call is part of. @param pattern the built-in one that fits, if any */
-export function purposeOf({ name, args, argv, scripts }: Invocation, pattern: string | null): Purpose {
+export function purposeOf(
+  { name, args, argv, scripts }: Invocation,
+  pattern: string | null,
+): Purpose {
   const tool = canonicalName(name);
   const script = scriptCallOf(tool, args);
   if ([...scripts, script?.name ?? ''].some(isCheckName)) return 'check';
@@ -44,22 +49,26 @@ export function purposeOf({ name, args, argv, scripts }: Invocation, pattern: st
     return goals.length > 0 && goals.every(isCheckName) ? 'check' : 'build';
   }
   const [first = ''] = operands;
-  if (TOOLCHAINS.has(tool) && BUILDING.has(first)) return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
+  if (TOOLCHAINS.has(tool) && BUILDING.has(first))
+    return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
   const isFile = argv[0]?.text.includes('/') === true;
   const isCheck =
     (pattern !== null && defaultClassTexts.checks.includes(`\n${pattern}\n`)) ||
     options.has('--noEmit') ||
     (tool === 'cargo' && (first === 't' || first === 'c')) ||
     (isFile && isCheckName(name)) ||
-    (takesTasks(tool) && operands.some((word, at) => isCheckName(word) && (at === 0 || operands[at - 1] === 'clean')));
+    (takesTasks(tool) &&
+      operands.some((word, at) => isCheckName(word) && (at === 0 || operands[at - 1] === 'clean')));
   if (isCheck) return 'check';
   return BUILDERS.has(tool) || (isFile && BUILD_SCRIPT.test(name)) ? 'build' : 'other';
 }
 
 /** Tools whose first operand is a subcommand, a task or a script, unlike `tar` or `gzip`, where it is only data. */
-const TASK_TAKERS = wordSet(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
+const TASK_TAKERS =
+  wordSet(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
   hatch rye rails turbo nx rush composer manage.py`);
-const takesTasks = (tool: string): boolean => TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
+const takesTasks = (tool: string): boolean =>
+  TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
 /** The arguments that may be paths. In `cargo build` or `npm run build`, `build` is a task and not a path. */
 export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
@@ -83,7 +92,8 @@ export function purposeOfAll(parts: readonly Purpose[]): Purpose {
 const CONTAINER_TOOLS = new Set([...CONTAINER_CLIENTS, 'buildah']);
 const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
 
-export const isContainerTool = ({ name }: Invocation): boolean => CONTAINER_TOOLS.has(canonicalName(name));
+export const isContainerTool = ({ name }: Invocation): boolean =>
+  CONTAINER_TOOLS.has(canonicalName(name));
 
 /** Whether a container command leaves images on its machine, which later commands will look for. */
 export function makesImages({ name, args }: Invocation): boolean {

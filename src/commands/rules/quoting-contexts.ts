@@ -5,7 +5,15 @@ import { parseShellLine } from './shell-line.ts';
 /** The quoting context of one placeholder in a shell line. */
 export interface Quoting {
   /** The quotes that are open there, or what else surrounds the place. */
-  readonly within: '' | "'" | '"' | "$'" | 'document' | 'quoted document' | 'arithmetic' | 'comment';
+  readonly within:
+    | ''
+    | "'"
+    | '"'
+    | "$'"
+    | 'document'
+    | 'quoted document'
+    | 'arithmetic'
+    | 'comment';
   /** It lies in backquotes, a here-document or `${…}`, which read quotes and newlines by rules of their own. */
   readonly isNested: boolean;
   /** Whether letters without quotes may mean something there, as a keyword, an operator or a part of a pattern. */
@@ -32,7 +40,9 @@ const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
 /** The context of each of `count` marks, by index; an unknown one has no entry. Null if the line can't be parsed. */
 export function quotingsOf(line: string, count: number): (Quoting | undefined)[] | null {
   const places = Array.from({ length: count }, (_, index): Quoting | undefined =>
-    IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index)))) ? { ...IN_LINE, within: 'comment' } : undefined,
+    IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index))))
+      ? { ...IN_LINE, within: 'comment' }
+      : undefined,
   );
   const script = parseShellLine(line);
   let isValid = script !== null;
@@ -48,31 +58,50 @@ export function quotingsOf(line: string, count: number): (Quoting | undefined)[]
 
 /** The text of a node that holds no further syntax; else ''. */
 function plainTextOf(node: SyntaxNode): string {
-  if (node.type === 'Literal' || node.type === 'SingleQuoted' || node.type === 'AnsiCQuoted') return node.text;
+  if (node.type === 'Literal' || node.type === 'SingleQuoted' || node.type === 'AnsiCQuoted')
+    return node.text;
   if (node.type === 'ArithmeticWord') return node.parts === undefined ? node.value : '';
-  const mayHaveParts = ['Word', 'HereDocBody', 'BraceExpansion', 'ExtendedGlob'].includes(node.type);
-  return mayHaveParts && 'text' in node && !('parts' in node && node.parts !== undefined) ? node.text : '';
+  const mayHaveParts = ['Word', 'HereDocBody', 'BraceExpansion', 'ExtendedGlob'].includes(
+    node.type,
+  );
+  return mayHaveParts && 'text' in node && !('parts' in node && node.parts !== undefined)
+    ? node.text
+    : '';
 }
 
 function contextOf(node: SyntaxNode, parent: SyntaxNode, outer: Quoting): Quoting {
   if (node.type === 'Script')
-    return { ...IN_LINE, isNested: outer.isNested || ('text' in parent && parent.text.startsWith('`')) };
-  if (outer.within === 'arithmetic' || isEvaluated(node, parent)) return { ...outer, within: 'arithmetic' };
+    return {
+      ...IN_LINE,
+      isNested: outer.isNested || ('text' in parent && parent.text.startsWith('`')),
+    };
+  if (outer.within === 'arithmetic' || isEvaluated(node, parent))
+    return { ...outer, within: 'arithmetic' };
   if (node.type === 'ParameterExpansion') return { ...IN_LINE, isNested: true };
   if (node.type === 'HereDocBody' && parent.type === 'HereDoc') {
-    if (parent.delimiter?.quoted !== true) return { ...IN_LINE, within: 'document', isNested: true };
-    return { ...outer, within: 'quoted document', document: { text: node.text, delimiter: parent.delimiter.value } };
+    if (parent.delimiter?.quoted !== true)
+      return { ...IN_LINE, within: 'document', isNested: true };
+    return {
+      ...outer,
+      within: 'quoted document',
+      document: { text: node.text, delimiter: parent.delimiter.value },
+    };
   }
   if (node.type !== 'Word') return { ...outer, within: QUOTES[node.type] ?? outer.within };
-  const isOperand = parent.type === 'Command' ? node !== parent.name : /^(Redirect|Assignment|For)$/.test(parent.type);
+  const isOperand =
+    parent.type === 'Command'
+      ? node !== parent.name
+      : /^(Redirect|Assignment|For)$/.test(parent.type);
   return { ...outer, isSyntax: !isOperand || /[[{(]/.test(node.text) };
 }
 
 /** Whether bash evaluates the node once more after it has removed the quotes, and so runs a `$(…)` in them. */
 function isEvaluated(node: SyntaxNode, parent: SyntaxNode): boolean {
   if (node.type.startsWith('Arithmetic')) return node.type !== 'ArithmeticFor';
-  if (parent.type === 'TestBinary' || parent.type === 'TestUnary') return /^-(eq|ne|[lg][te]|v)$/.test(parent.operator);
+  if (parent.type === 'TestBinary' || parent.type === 'TestUnary')
+    return /^-(eq|ne|[lg][te]|v)$/.test(parent.operator);
   if (parent.type === 'Redirect') return parent.operator === '>&';
-  if (parent.type === 'ArrayValue') return 'text' in node && /^\[[^\]]*[\uE000-\uF8FF]/.test(node.text);
+  if (parent.type === 'ArrayValue')
+    return 'text' in node && /^\[[^\]]*[\uE000-\uF8FF]/.test(node.text);
   return parent.type === 'Slice' || ('index' in parent && parent.index === node);
 }

@@ -11,9 +11,11 @@ const ENV_FILE = /^\.env(?:rc)?(?:[._-].+)?$|^[^/]+\.env$/;
 const TEMPLATE = /[._-](?:examples?|sample|template|tmpl|dist|defaults?|schema)$/;
 const ACCOUNT_FILE =
   /^(?:(?:client[_-]?secrets?|service[_-]?account|credentials?|secrets?|serviceaccountkey)(?:[._-][^/]*)?|[^/]*[_-](?:credentials?|service[_-]?account)(?:[._-][^/]*)?)\.(?:json|ya?ml|toml|ini)$/;
-const NAMES = wordSet(`.netrc _netrc .pypirc .pgpass .my.cnf .git-credentials .htpasswd .dockercfg .vault-token
+const NAMES =
+  wordSet(`.netrc _netrc .pypirc .pgpass .my.cnf .git-credentials .htpasswd .dockercfg .vault-token
   .terraformrc terraform.tfvars terraform.tfstate kubeconfig master.key`);
-const LONG_NAME = /(?:^|\/)\.(?:docker\/config\.json|aws\/credentials|kube\/config|cargo\/credentials(?:\.toml)?)$/i;
+const LONG_NAME =
+  /(?:^|\/)\.(?:docker\/config\.json|aws\/credentials|kube\/config|cargo\/credentials(?:\.toml)?)$/i;
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
 const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;
@@ -47,12 +49,14 @@ export function classifySecret(path: string, isIgnored: boolean): SecretVerdict 
 
 /** Whether a file may hold somebody's login to a registry or a git host. No package needs such a file. */
 export const mayHoldLogin = (path: string): boolean =>
-  MAYBE_SECRET.has(nameOf(path).toLowerCase()) || /\/(?:[._]netrc|\.pypirc|\.git-credentials)$/.test(path);
+  MAYBE_SECRET.has(nameOf(path).toLowerCase()) ||
+  /\/(?:[._]netrc|\.pypirc|\.git-credentials)$/.test(path);
 
 /** A `.pem` file counts as a key unless all that it holds is something else, such as `BEGIN CERTIFICATE` (RFC 7468). */
 export function holdsSecret(path: string, text: string): boolean {
   if (PRIVATE_KEY.test(text)) return true;
-  if (MAYBE_KEY.test(path.toLowerCase())) return text.trim() !== '' && !text.includes('-----BEGIN ');
+  if (MAYBE_KEY.test(path.toLowerCase()))
+    return text.trim() !== '' && !text.includes('-----BEGIN ');
   return TOKEN.test(text.replaceAll(FROM_ENVIRONMENT, ''));
 }
 
@@ -72,7 +76,10 @@ export class DecidedSecrets {
     const all = Object.entries(decisions);
     this.sent = all.filter(([, decision]) => decision === 'send').map(([path]) => asBytes(path));
     // A key of `decisions` may be text or bytes, and there is no telling which, so it is stored in both forms.
-    this.#byPath = new Map([...all.map(([path, decision]) => [bytesOfText(path), decision] as const), ...all]);
+    this.#byPath = new Map([
+      ...all.map(([path, decision]) => [bytesOfText(path), decision] as const),
+      ...all,
+    ]);
   }
 
   /** The decision about the file itself. `path` is bytes. */

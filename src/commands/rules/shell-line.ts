@@ -18,7 +18,9 @@ const STRANGE_DELIMITER = /(?<!<)<<-?(?:[ \t]|\\\n)*[^\s;&|<>]*(?:\$(?:\\\n)*\(|
  */
 export function parseShellLine(text: string): ParsedScript | null {
   const substitutions = text.match(SUBSTITUTION)?.length ?? 0;
-  return substitutions * text.length > PARSE_WORK_MAX || STRANGE_DELIMITER.test(text) ? null : parse(text);
+  return substitutions * text.length > PARSE_WORK_MAX || STRANGE_DELIMITER.test(text)
+    ? null
+    : parse(text);
 }
 
 /** Reads a word without its quotes. A substitution becomes `$(…)`. `dynamic`: a shell would still change the word. */
@@ -67,7 +69,8 @@ export function hasParenthesisAfter(source: string, name: Word): boolean {
 /** Whether a line is one command without shell features. Also finds faults between words, which the parser skips. */
 export function isPlainCommand(text: string, { commands, errors }: ParsedScript): boolean {
   const command = commands[0]?.command;
-  if (errors !== undefined || command?.type !== 'Command' || command.name === undefined) return false;
+  if (errors !== undefined || command?.type !== 'Command' || command.name === undefined)
+    return false;
   const words = [command.name, ...command.args];
   const between = words.map((word, i) => text.slice(words[i - 1]?.end ?? 0, word.pos));
   return (

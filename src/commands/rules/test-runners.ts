@@ -9,5 +9,8 @@ const WITH_SUBCOMMAND: ReadonlySet<string> = new Set(['cargo', 'go', 'playwright
 export function isTestRunner({ name, args }: Invocation): boolean {
   const tool = canonicalName(name);
   if (WITH_SUBCOMMAND.has(tool)) return operandsOf(tool, args).operands[0] === 'test';
-  return RUNNERS.has(tool) || ((tool === 'node' || tool === 'tsx') && args.some(({ text }) => text === '--test'));
+  return (
+    RUNNERS.has(tool) ||
+    ((tool === 'node' || tool === 'tsx') && args.some(({ text }) => text === '--test'))
+  );
 }

@@ -3,8 +3,16 @@
 export const wordsIn = (text: string): string[] => text.trim().split(/\s+/);
 export const wordSet = (text: string): ReadonlySet<string> => new Set(wordsIn(text));
 /** Splits at commas and line breaks, so that an item may have several words, as `uv run` has. */
-export const phrasesIn = (text: string): string[] => text.split(/[,\n]/).flatMap((part) => part.trim() || []);
+export const phrasesIn = (text: string): string[] =>
+  text.split(/[,\n]/).flatMap((part) => part.trim() || []);
 
 /** Makes a table in which each key lists all the names that share a value. */
-export const byNames = <T>(entries: Readonly<Record<string, T>>, split = wordsIn): ReadonlyMap<string, T> =>
-  new Map(Object.entries(entries).flatMap(([names, value]) => split(names).map((name) => [name, value] as const)));
+export const byNames = <T>(
+  entries: Readonly<Record<string, T>>,
+  split = wordsIn,
+): ReadonlyMap<string, T> =>
+  new Map(
+    Object.entries(entries).flatMap(([names, value]) =>
+      split(names).map((name) => [name, value] as const),
+    ),
+  );

@@ -39,7 +39,11 @@ const UV_RUN = {
 const TASKS = { privatePath: true, runsTasks: true } as const;
 const OWN_TOOLS = { privatePath: true, bringsTools: true } as const;
 const CONDA_RUN = { ...OWN_TOOLS, valued: '-n -p --name --prefix --cwd' } as const;
-const NPM_EXEC = { valued: '-p --package -w --workspace', lineOptions: '-c --call', privatePath: true } as const;
+const NPM_EXEC = {
+  valued: '-p --package -w --workspace',
+  lineOptions: '-c --call',
+  privatePath: true,
+} as const;
 
 export const PARALLEL: Wrapper = {
   valued: `-j --jobs -P --max-procs --joblog --results --res --delay --retries --timeout -a --arg-file -n -N --max-args
@@ -51,14 +55,19 @@ export const PARALLEL: Wrapper = {
 };
 
 const BY_NAMES: Readonly<Record<string, Wrapper>> = {
-  env: { valued: '-u --unset -C --chdir -a --argv0', lineOptions: '-S --split-string', assignments: true },
+  env: {
+    valued: '-u --unset -C --chdir -a --argv0',
+    lineOptions: '-S --split-string',
+    assignments: true,
+  },
   time: { valued: '-f --format -o --output' },
   nice: { valued: '-n --adjustment' },
   ionice: { valued: '-c --class -n --classdata -p' },
   'chrt, taskset, aws-vault exec': { operands: 1 },
   numactl: { valued: '-N -m -C -i -l' },
   [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
-    bwrap, unshare, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]: {},
+    bwrap, unshare, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]:
+    {},
   stdbuf: { valued: '-i -o -e --input --output --error' },
   timeout: { valued: '-k --kill-after -s --signal', operands: 1 },
   exec: { valued: '-a' },
@@ -70,7 +79,11 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     lines: 'joined',
   },
   watch: { valued: '-n --interval -q --equexit', lines: 'joined' },
-  flock: { valued: '-w --timeout -E --conflict-exit-code', lineOptions: '-c --command', operands: 1 },
+  flock: {
+    valued: '-w --timeout -E --conflict-exit-code',
+    lineOptions: '-c --command',
+    operands: 1,
+  },
   caffeinate: { valued: '-t -w' },
   script: { valued: '-I -O -B -T -t', lineOptions: '-c --command' },
   xcrun: { valued: '-sdk --sdk -toolchain --toolchain' },
@@ -86,7 +99,10 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   ltrace: { valued: '-o -e -p -s -u' },
   'perf stat': { valued: '-e -o -r -C -p' },
   'perf record': { valued: '-e -o -F -C -p -c' },
-  hyperfine: { valued: '-w -r -m -M -s -p -c -n --warmup --runs --prepare --setup --export-json', lines: 'each' },
+  hyperfine: {
+    valued: '-w -r -m -M -s -p -c -n --warmup --runs --prepare --setup --export-json',
+    lines: 'each',
+  },
   bear: { valued: '--output -o' },
   'scan-build': { valued: '-o' },
   'xvfb-run': { valued: '-s -n -e -f --server-args' },
@@ -101,9 +117,10 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'direnv exec, rustup run': { operands: 1, privatePath: true },
   'mise exec, mise x': { ...OWN_TOOLS, operands: ANY, lineOptions: '-c --command' },
   'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
-  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x': {
-    privatePath: true,
-  },
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x':
+    {
+      privatePath: true,
+    },
   'volta run': { valued: '--node --npm --yarn --pnpm', privatePath: true },
   'fnm exec': { valued: '--using', privatePath: true },
   'nvm exec': { mayNameVersion: true, privatePath: true },
@@ -125,13 +142,19 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'npx, npm exec, npm x': NPM_EXEC,
   'pnpx, bunx, pnpm dlx': { valued: '--package', privatePath: true },
   'yarn dlx': { valued: '-p --package', privatePath: true },
-  concurrently: { valued: '-n --names -c --prefix-colors -p --prefix -s --success', lines: 'each', privatePath: true },
+  concurrently: {
+    valued: '-n --names -c --prefix-colors -p --prefix -s --success',
+    lines: 'each',
+    privatePath: true,
+  },
   'cargo watch': { lineOptions: '-s --shell' },
 };
 const WRAPPERS = byNames(BY_NAMES, phrasesIn);
 
 const programsThat = (trait: keyof Wrapper): readonly string[] =>
-  [...WRAPPERS].flatMap(([key, wrapper]) => (wrapper[trait] === true ? (key.split(' ')[0] ?? []) : []));
+  [...WRAPPERS].flatMap(([key, wrapper]) =>
+    wrapper[trait] === true ? (key.split(' ')[0] ?? []) : [],
+  );
 
 export const taskRunners = (): readonly string[] => programsThat('runsTasks');
 
@@ -139,7 +162,8 @@ export const taskRunners = (): readonly string[] => programsThat('runsTasks');
 export const projectLaunchers = (): readonly string[] => programsThat('privatePath');
 
 const WRAPPER_WORDS_MAX = 3;
-const TOOL_IN_PACKAGE = /^(?:(?:nixpkgs|\.)#|[\w.-]+:)?(?:@[^/@]+\/)?([^/@#:=<>~![]+)(?:[@=<>~![][^/]*)?$/;
+const TOOL_IN_PACKAGE =
+  /^(?:(?:nixpkgs|\.)#|[\w.-]+:)?(?:@[^/@]+\/)?([^/@#:=<>~![]+)(?:[@=<>~![][^/]*)?$/;
 
 /** Looks up a wrapper such as `uv run`, and where in `args` the words after it begin. Null for other commands. */
 export function wrapperOf(
@@ -163,7 +187,9 @@ export function wrapperOf(
 export function plainName(argv: readonly CommandArg[]): readonly CommandArg[] {
   const [first, ...rest] = argv;
   const name = TOOL_IN_PACKAGE.exec(first?.text ?? '')?.[1];
-  return first === undefined || name === undefined ? argv : [{ text: name, dynamic: first.dynamic }, ...rest];
+  return first === undefined || name === undefined
+    ? argv
+    : [{ text: name, dynamic: first.dynamic }, ...rest];
 }
 
 /** The inner command as an argv or as shell lines. Both are empty if the wrapper was given no command. */
@@ -182,8 +208,12 @@ export function unwrap(wrapper: Wrapper, args: readonly CommandArg[]): Unwrapped
   const commandOptions = wordSet(wrapper.commandOptions ?? '');
   const lines: string[] = [];
   const assigned: string[] = [];
-  const isKnown = (name: string): boolean => valued.has(name) || lineOptions.has(name) || commandOptions.has(name);
-  const commandAt = (at: number): Unwrapped => ({ ...innerCommandOf(wrapper, args.slice(at), lines), assigned });
+  const isKnown = (name: string): boolean =>
+    valued.has(name) || lineOptions.has(name) || commandOptions.has(name);
+  const commandAt = (at: number): Unwrapped => ({
+    ...innerCommandOf(wrapper, args.slice(at), lines),
+    assigned,
+  });
   let left = wrapper.operands ?? 0;
   for (let i = 0; i < args.length; i++) {
     const text = args[i]?.text ?? '';
@@ -193,14 +223,19 @@ export function unwrap(wrapper: Wrapper, args: readonly CommandArg[]): Unwrapped
       if (commandOptions.has(option)) return commandAt(i + 1);
       if (lineOptions.has(option)) lines.push(value ?? args[(i += 1)]?.text ?? '');
       else if (valued.has(option) && value === undefined) i += 1;
-    } else if (wrapper.assignments === true && ASSIGNMENT.test(text)) assigned.push(splitAtEquals(text)[0]);
+    } else if (wrapper.assignments === true && ASSIGNMENT.test(text))
+      assigned.push(splitAtEquals(text)[0]);
     else if (left > 0) left -= 1;
     else if (wrapper.mayNameVersion !== true || !VERSION.test(text)) return commandAt(i);
   }
   return commandAt(args.length);
 }
 
-function innerCommandOf(wrapper: Wrapper, rest: readonly CommandArg[], lines: string[]): Omit<Unwrapped, 'assigned'> {
+function innerCommandOf(
+  wrapper: Wrapper,
+  rest: readonly CommandArg[],
+  lines: string[],
+): Omit<Unwrapped, 'assigned'> {
   if (wrapper.lines === undefined) return { argv: lines.length > 0 ? [] : rest, lines };
   // One word is a shell line. Several words stay an argv, which gives the same class.
   if (wrapper.lines === 'joined' && rest.length !== 1) return { argv: rest, lines };
@@ -211,11 +246,15 @@ function innerCommandOf(wrapper: Wrapper, rest: readonly CommandArg[], lines: st
 const VERSION = /^v?\d+(?:\.\d+)*$|^\+\w+=/;
 
 /** Splits an option from its value: `--max-args=1`, `-n1`. The value is undefined if it is the next word: `-0n 1`. */
-function optionOf(text: string, takesValue: (option: string) => boolean): readonly [string, string | undefined] {
+function optionOf(
+  text: string,
+  takesValue: (option: string) => boolean,
+): readonly [string, string | undefined] {
   const [option, value] = splitAtEquals(text);
   if (text.startsWith('--') || takesValue(option)) return [option, value];
   for (let i = 1; i < text.length; i++) {
-    if (takesValue(`-${text.charAt(i)}`)) return [`-${text.charAt(i)}`, text.slice(i + 1) || undefined];
+    if (takesValue(`-${text.charAt(i)}`))
+      return [`-${text.charAt(i)}`, text.slice(i + 1) || undefined];
   }
   return [option, value];
 }

@@ -4,7 +4,11 @@ import { dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { parseJson, RecentMap, type Variables } from '../../util/index.ts';
 import { SHELLS } from '../rules/inner-commands.ts';
-import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules/command-pattern.ts';
+import {
+  canonicalName,
+  type CommandArg,
+  operandsOf,
+} from '../../settings/rules/command-pattern.ts';
 import { type Invocation, walkCommand } from '../rules/command-walk.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import { type Recipes, recipesOf } from '../rules/makefile.ts';
@@ -51,10 +55,14 @@ const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
 const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
 /** These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`. */
 const ACCEPTS_VARIABLES = new Set(['make', 'cmake', 'configure']);
-const ACCEPTS_FOLDER = new Set('make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '));
+const ACCEPTS_FOLDER = new Set(
+  'make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '),
+);
 
 /** Caches what each makefile or script runs, by its path and goals. */
-const walks = new RecentMap<string, { readonly of: string; readonly found: Followed }>(WALKS_KEPT_MAX);
+const walks = new RecentMap<string, { readonly of: string; readonly found: Followed }>(
+  WALKS_KEPT_MAX,
+);
 
 export async function callsOf(
   invocations: readonly Invocation[],
@@ -64,14 +72,20 @@ export async function callsOf(
 ): Promise<ToolCall[]> {
   const calls: ToolCall[] = [];
   const followed = new Set<string>();
-  const pending = invocations.slice(0, CALLS_MAX).map((invocation) => ({ invocation, from: cwd, inherited: {} }));
+  const pending = invocations
+    .slice(0, CALLS_MAX)
+    .map((invocation) => ({ invocation, from: cwd, inherited: {} }));
   for (const { invocation, from, inherited } of pending) {
     const call = callOf(invocation, from, inherited, env['HOME'] ?? homedir());
     const { folder, variables, taken } = call;
     const source = followed.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
     const isNew = source !== null && !followed.has(source.key);
     const inner = isNew ? await follow(source, folder, reader, { ...env, ...variables }) : null;
-    calls.push(inner === null ? call : { ...call, changes: inner.changes, taken: new Set([...taken, ...inner.taken]) });
+    calls.push(
+      inner === null
+        ? call
+        : { ...call, changes: inner.changes, taken: new Set([...taken, ...inner.taken]) },
+    );
     if (source === null || inner === null) continue;
     followed.add(source.key);
     const within = { from: folder, inherited: { ...variables, ...inner.exported } };
@@ -81,26 +95,47 @@ export async function callsOf(
   return calls;
 }
 
-function callOf(invocation: Invocation, from: string, inherited: Variables, home: string): ToolCall {
+function callOf(
+  invocation: Invocation,
+  from: string,
+  inherited: Variables,
+  home: string,
+): ToolCall {
   const { name, directory, assigned, argv } = invocation;
   const program = canonicalName(name);
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
   // `directory` is where a `cd` led. A NUL in it means unknown. In a variable's value, a NUL begins a PLACEHOLDER.
-  const start = directory === null || directory.includes('\0') ? from : directoryFrom(from, directory);
+  const start =
+    directory === null || directory.includes('\0') ? from : directoryFrom(from, directory);
   const folder = ACCEPTS_FOLDER.has(program) ? folderOf(program, words, start) : start;
   const given = (ACCEPTS_VARIABLES.has(program) ? args : []).flatMap((word) => {
-    const [, variable, value = ''] = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/.exec(pathsOf(word).at(-1) ?? '') ?? [];
+    const [, variable, value = ''] =
+      /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/.exec(pathsOf(word).at(-1) ?? '') ?? [];
     return variable === undefined ? [] : [[variable, value] as const];
   });
-  const marks: Variables = { [PLACEHOLDER.home]: home, [PLACEHOLDER.start]: from, [PLACEHOLDER.ofCaller]: '' };
+  const marks: Variables = {
+    [PLACEHOLDER.home]: home,
+    [PLACEHOLDER.start]: from,
+    [PLACEHOLDER.ofCaller]: '',
+  };
   const own = [...Object.entries(assigned), ...given].map(
-    ([variable, value]) => [variable, value.replaceAll(/\0./g, (mark) => marks[mark] ?? '${UNKNOWN}')] as const,
+    ([variable, value]) =>
+      [variable, value.replaceAll(/\0./g, (mark) => marks[mark] ?? '${UNKNOWN}')] as const,
   );
   const variables = { ...inherited, ...Object.fromEntries(own) };
   const ofProgram = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? [];
   const taken = new Set([...given.map(([variable]) => variable), ...ofProgram]);
-  return { name, program, words, operands: operandsOf(program, args).operands, folder, invocation, variables, taken };
+  return {
+    name,
+    program,
+    words,
+    operands: operandsOf(program, args).operands,
+    folder,
+    invocation,
+    variables,
+    taken,
+  };
 }
 
 export function directoryFrom(cwd: string, named: string): string {
@@ -120,8 +155,11 @@ function valueOf(words: readonly string[], option: RegExp): string | undefined {
 }
 
 function folderOf(program: string, words: readonly string[], start: string): string {
-  const manifest = program === 'cargo' || program === 'mvn' ? valueOf(words, MANIFEST_OPTION) : undefined;
-  const named = manifest?.match(/\.(?:toml|xml)$/) ? dirname(manifest) : (manifest ?? valueOf(words, FOLDER_OPTION));
+  const manifest =
+    program === 'cargo' || program === 'mvn' ? valueOf(words, MANIFEST_OPTION) : undefined;
+  const named = manifest?.match(/\.(?:toml|xml)$/)
+    ? dirname(manifest)
+    : (manifest ?? valueOf(words, FOLDER_OPTION));
   return resolve(start, named ?? '.');
 }
 
@@ -137,9 +175,13 @@ async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source
   const { program, words, operands, folder, invocation } = call;
   if (program === 'make') {
     const named = valueOf(words, MANIFEST_OPTION);
-    const read = (names: readonly string[]) => Promise.all(names.map((name) => reader.text(resolve(folder, name))));
-    const own = (await read(named === undefined ? MAKEFILES : [named])).find((text) => text !== null) ?? '';
-    const included = [...own.matchAll(/^[-s]?include[ \t]+([^\s$]+)/gm)].map(([, name = '']) => name);
+    const read = (names: readonly string[]) =>
+      Promise.all(names.map((name) => reader.text(resolve(folder, name))));
+    const own =
+      (await read(named === undefined ? MAKEFILES : [named])).find((text) => text !== null) ?? '';
+    const included = [...own.matchAll(/^[-s]?include[ \t]+([^\s$]+)/gm)].map(
+      ([, name = '']) => name,
+    );
     const text = [own, ...(await read(included.slice(0, FILES_FOLLOWED_MAX)))].join('\n');
     const goals = operands.filter((operand) => !/^\d+$/.test(operand));
     return { key: `${folder} ${named} ${goals.join(' ')}`, text, goals };
@@ -148,14 +190,20 @@ async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source
   const isTool = ACCEPTS_FOLDER.has(program) || SHELLS.has(program);
   const isSourced = program === 'source' || program === '.';
   const path = invocation.argv[isSourced ? 1 : 0]?.text ?? '';
-  if (!isSourced && (isTool || !path.includes('/') || !/^[^.]*(?:\.(?:ba)?sh)?$/.test(program))) return null;
+  if (!isSourced && (isTool || !path.includes('/') || !/^[^.]*(?:\.(?:ba)?sh)?$/.test(program)))
+    return null;
   const text = await reader.text(resolve(folder, path), SCRIPT_CHARS_MAX);
   if (text === null || !(path.endsWith('sh') || SHELL_SCRIPT.test(text))) return null;
   const own = /^[\w./-]+$/.test(path) ? dirname(path) : '$UNKNOWN';
   return { key: `${folder} ${path}`, text: text.replaceAll(SCRIPT_FOLDER, () => own), goals: null };
 }
 
-async function follow(source: Source, folder: string, reader: SmallFileReader, all: Variables): Promise<Followed> {
+async function follow(
+  source: Source,
+  folder: string,
+  reader: SmallFileReader,
+  all: Variables,
+): Promise<Followed> {
   const { key, text, goals } = source;
   const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, reader) : {};
   const env = Object.fromEntries(Object.entries(all).filter(([name]) => text.includes(name)));
@@ -168,7 +216,9 @@ async function follow(source: Source, folder: string, reader: SmallFileReader, a
     scripts: (name: string) => (Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null),
   };
   const { lines, ...rest } =
-    goals === null ? { lines: [text], taken: new Set<string>(), exported: {} } : recipesOf(text, goals, env);
+    goals === null
+      ? { lines: [text], taken: new Set<string>(), exported: {} }
+      : recipesOf(text, goals, env);
   const walked = lines.map((line) => walkCommand({ kind: 'line', line }, context));
   const found = {
     ...rest,
@@ -183,7 +233,10 @@ async function follow(source: Source, folder: string, reader: SmallFileReader, a
 const LEVELS_UP_MAX = 32;
 
 /** The scripts of the nearest package.json at or above `folder`, by name. */
-export async function readScripts(folder: string, reader = new SmallFileReader()): Promise<Record<string, string>> {
+export async function readScripts(
+  folder: string,
+  reader = new SmallFileReader(),
+): Promise<Record<string, string>> {
   for (const here of withParents(folder).slice(0, LEVELS_UP_MAX)) {
     const manifest = await reader.text(join(here, 'package.json'));
     if (manifest !== null) return scriptsOf(manifest);
@@ -195,13 +248,19 @@ export async function readScripts(folder: string, reader = new SmallFileReader()
 export async function readPins(folder: string, reader = new SmallFileReader()): Promise<PinFile[]> {
   const read = withParents(folder)
     .slice(0, LEVELS_UP_MAX)
-    .flatMap((here) => PIN_FILES.map(async (name) => ({ name, text: await reader.text(join(here, name)) })));
-  return (await Promise.all(read)).flatMap(({ name, text }) => (text === null ? [] : { name, text }));
+    .flatMap((here) =>
+      PIN_FILES.map(async (name) => ({ name, text: await reader.text(join(here, name)) })),
+    );
+  return (await Promise.all(read)).flatMap(({ name, text }) =>
+    text === null ? [] : { name, text },
+  );
 }
 
 const manifestSchema = z.object({ scripts: z.record(z.string(), z.unknown()) });
 
 function scriptsOf(manifest: string): Record<string, string> {
   const all = Object.entries(manifestSchema.safeParse(parseJson(manifest)).data?.scripts ?? {});
-  return Object.fromEntries(all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])));
+  return Object.fromEntries(
+    all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])),
+  );
 }

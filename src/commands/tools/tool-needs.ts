@@ -52,21 +52,36 @@ const LOCKING =
 
 /** Finds a call that takes a file lock. On another node, that lock would not exclude processes on this machine. */
 export function whatLocks({ calls }: Caller): ReasonToStay | null {
-  const call = calls.find(({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')));
+  const call = calls.find(
+    ({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')),
+  );
   if (call === undefined) return null;
   const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;
-  return { reason: { code: 'files', text }, there: (node) => `on ${node} it excludes no command that runs here` };
+  return {
+    reason: { code: 'files', text },
+    there: (node) => `on ${node} it excludes no command that runs here`,
+  };
 }
 
 /** Finds folders outside the project in which a makefile's recipe or a script runs a tool. */
 async function foldersOutside(place: JobFolders, { calls }: Caller): Promise<string[]> {
-  const tools = calls.filter(({ program, folder }) => folder !== place.cwd && readsOf(program).length > 0);
-  const folders = tools.map(({ folder }): NamedFile => ({ path: relative(place.cwd, folder), access: 'search' }));
+  const tools = calls.filter(
+    ({ program, folder }) => folder !== place.cwd && readsOf(program).length > 0,
+  );
+  const folders = tools.map(({ folder }): NamedFile => ({
+    path: relative(place.cwd, folder),
+    access: 'search',
+  }));
   const found = await filesOutside(place, folders);
-  return found.length === 0 ? [] : [`it runs a tool in ${namesOf([...new Set(found)])}, outside the project`];
+  return found.length === 0
+    ? []
+    : [`it runs a tool in ${namesOf([...new Set(found)])}, outside the project`];
 }
 
-async function toolNeeds({ roots, cwd }: JobFolders, { calls, reader, env, machine }: Caller): Promise<string[]> {
+async function toolNeeds(
+  { roots, cwd }: JobFolders,
+  { calls, reader, env, machine }: Caller,
+): Promise<string[]> {
   const isInProject = (path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
   const context: CallContext = {
     reader,
@@ -74,28 +89,38 @@ async function toolNeeds({ roots, cwd }: JobFolders, { calls, reader, env, machi
     machine,
     isInProject,
     readsText: ({ name }, path) => `${name} reads ${relative(cwd, path)}, outside the project`,
-    agentText: (what) => (env['SSH_AUTH_SOCK'] ? `${what}, with a key in the ssh agent of this machine` : null),
+    agentText: (what) =>
+      env['SSH_AUTH_SOCK'] ? `${what}, with a key in the ssh agent of this machine` : null,
   };
   const followManifest = manifestWalk({ roots, cwd }, context);
   const seen = new Set<string>();
   const checks: Promise<string | null>[] = [];
   for (const call of calls) {
-    const address = call.program === 'git' ? call.operands.find((word) => SSH_ADDRESS.test(word)) : undefined;
-    if (address !== undefined) checks.push(Promise.resolve(context.agentText(`git reaches ${address} by ssh`)));
+    const address =
+      call.program === 'git' ? call.operands.find((word) => SSH_ADDRESS.test(word)) : undefined;
+    if (address !== undefined)
+      checks.push(Promise.resolve(context.agentText(`git reaches ${address} by ssh`)));
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (seen.has(key) || !isInProject(call.folder)) continue;
     seen.add(key);
-    for (const { above = [], manifests: named = {}, store } of readsOf(call.program, call.operands[0])) {
+    for (const { above = [], manifests: named = {}, store } of readsOf(
+      call.program,
+      call.operands[0],
+    )) {
       checks.push(...above.map((search) => foundAbove(search, call, context)));
       for (const folder of withParents(call.folder).filter(isInProject)) {
-        checks.push(...Object.entries(named).map(([name, one]) => followManifest(folder, name, one, named)));
+        checks.push(
+          ...Object.entries(named).map(([name, one]) => followManifest(folder, name, one, named)),
+        );
       }
       if (store !== undefined) checks.push(STORES[store](call, context));
     }
   }
   const texts = (await Promise.all(checks)).filter((text) => text !== null);
   // Several tools may read the same file.
-  const distinct = new Map(texts.toReversed().map((text) => [text.replace(/^\S+ reads /, ''), text]));
+  const distinct = new Map(
+    texts.toReversed().map((text) => [text.replace(/^\S+ reads /, ''), text]),
+  );
   const first = [...distinct.values()].toReversed().slice(0, TEXTS_MAX);
   return first.map((text) => escapeControls(text));
 }
@@ -106,11 +131,18 @@ async function toolNeeds({ roots, cwd }: JobFolders, { calls, reader, env, machi
  * The search ends in a folder that has a file of `until`, and the variable `unless` turns it off.
  * With `like`, a file has the form of those user settings, and counts only if it can change a result.
  */
-async function foundAbove(search: Search, call: ToolCall, context: CallContext): Promise<string | null> {
+async function foundAbove(
+  search: Search,
+  call: ToolCall,
+  context: CallContext,
+): Promise<string | null> {
   const { finds, until = finds, like, unless } = search;
   const { reader, env, isInProject, readsText } = context;
   if (unless !== undefined && env[unless]) return null;
-  const filesIn = async (folder: string, files: Files): Promise<{ path: string; text: string }[]> => {
+  const filesIn = async (
+    folder: string,
+    files: Files,
+  ): Promise<{ path: string; text: string }[]> => {
     const read = Object.entries(files).map(async ([name, mark]) => {
       const [path, text] = [join(folder, name), await reader.text(join(folder, name))];
       return text !== null && mark.test(text) ? [{ path, text }] : [];
@@ -123,8 +155,11 @@ async function foundAbove(search: Search, call: ToolCall, context: CallContext):
     for (const { path, text } of await filesIn(folder, finds)) {
       if (isInProject(path)) own.add(text);
       if (isInProject(path) || compared.includes(path)) continue;
-      const counts = like === undefined || settingsIn(like, text, { ...context, words: wordsOf([call]) }).size > 0;
-      if ((counts && !own.has(text)) || (await reader.isTruncated(path))) return readsText(call, path);
+      const counts =
+        like === undefined ||
+        settingsIn(like, text, { ...context, words: wordsOf([call]) }).size > 0;
+      if ((counts && !own.has(text)) || (await reader.isTruncated(path)))
+        return readsText(call, path);
     }
     if ((await filesIn(folder, until)).length > 0) break;
   }
@@ -148,7 +183,9 @@ function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: C
     const shown = relative(project.cwd, file);
     const paths = pathsIn(manifest, text).slice(0, MANIFESTS_MAX);
     // `../packages/*` stands for its folder.
-    const leading = paths.map((path) => path.replace(/\/[^/]*\*.*$/, '')).filter((path) => LEADS_OUT.test(path));
+    const leading = paths
+      .map((path) => path.replace(/\/[^/]*\*.*$/, ''))
+      .filter((path) => LEADS_OUT.test(path));
     const named = leading.flatMap((path) => withEndings(path, name));
     const files = named.map((path): NamedFile => ({ path, access: 'search' }));
     const outside = await filesOutside({ ...project, cwd: folder }, files);
@@ -163,9 +200,14 @@ function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: C
       const places = path.endsWith('/*')
         ? (await reader.names(dirname(place))).map((one) => join(dirname(place), one))
         : [place];
-      const next = places.slice(0, MANIFESTS_MAX).map((one) => follow(one, leadsTo, all[leadsTo] ?? manifest, all));
+      const next = places
+        .slice(0, MANIFESTS_MAX)
+        .map((one) => follow(one, leadsTo, all[leadsTo] ?? manifest, all));
       const itself = manifest.namesFiles ? withEndings(place, name) : [];
-      return Promise.all([...next, ...itself.map((one) => follow(dirname(one), basename(one), manifest, all))]);
+      return Promise.all([
+        ...next,
+        ...itself.map((one) => follow(dirname(one), basename(one), manifest, all)),
+      ]);
     });
     return (await Promise.all(inner)).flat().find((found) => found !== null) ?? null;
   };
@@ -181,14 +223,21 @@ function wordsOf(calls: readonly ToolCall[]): string[] {
     ...operands.slice(0, 1),
     ...(/--target[ =](\S+)/.exec(all.join(' '))?.slice(1) ?? []),
   ]);
-  return [...new Set(words)].filter((word) => word.length <= SETTING_CHARS_MAX).slice(0, SETTINGS_MAX);
+  return [...new Set(words)]
+    .filter((word) => word.length <= SETTING_CHARS_MAX)
+    .slice(0, SETTINGS_MAX);
 }
 
 /** The user's settings of the tools, for the executor to compare. @param root files below it are synced anyway */
-export function toolSettings({ calls, reader, env, machine }: Caller, root: string | null): Promise<ToolSettings[]> {
-  const settingsOf = (call: ToolCall) => readsOf(call.program).flatMap(({ settings = [] }) => settings);
+export function toolSettings(
+  { calls, reader, env, machine }: Caller,
+  root: string | null,
+): Promise<ToolSettings[]> {
+  const settingsOf = (call: ToolCall) =>
+    readsOf(call.program).flatMap(({ settings = [] }) => settings);
   const all = [...new Set(calls.flatMap(settingsOf))].filter(
-    (settings) => root === null || !settingsPaths(settings, env).some((place) => isAtOrBelow(root, place)),
+    (settings) =>
+      root === null || !settingsPaths(settings, env).some((place) => isAtOrBelow(root, place)),
   );
   return Promise.all(
     all.map((settings) => {
@@ -212,11 +261,14 @@ export function viewNeedsOf(
   own: readonly Invocation[],
   all: readonly Invocation[],
 ): ViewNeeds {
-  const certain = required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
+  const certain =
+    required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
   const program = certain ?? all.find(failsInView)?.name;
   return {
     containers: all.some(({ name }) => CONTAINER_CLIENTS.includes(name)),
-    ...(program === undefined ? {} : { without_view: { program, is_certain: certain !== undefined } }),
+    ...(program === undefined
+      ? {}
+      : { without_view: { program, is_certain: certain !== undefined } }),
   };
 }
 
@@ -239,13 +291,18 @@ export async function toolsAsCalled(
 ): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'pins'>> {
   const { env, cwd } = caller;
   // An empty entry of PATH means the current directory. For its hooks, git adds a folder with a copy of itself.
-  const path = env['PATH']?.split(':').flatMap((entry) => (entry === env['GIT_EXEC_PATH'] ? [] : resolve(cwd, entry)));
-  const withPath = path === undefined ? caller : { ...caller, env: { ...env, PATH: path.join(':') } };
+  const path = env['PATH']
+    ?.split(':')
+    .flatMap((entry) => (entry === env['GIT_EXEC_PATH'] ? [] : resolve(cwd, entry)));
+  const withPath =
+    path === undefined ? caller : { ...caller, env: { ...env, PATH: path.join(':') } };
   const found = await probe.toolsOf(wanted, withPath);
   const versionsHere = Object.fromEntries([...found].map(([name, { version }]) => [name, version]));
   // A shell that the command starts, as xargs and parallel do, finds the caller's exported functions, too.
   const functions = exportedFunctions(env);
-  const needed = new Set(tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)));
+  const needed = new Set(
+    tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)),
+  );
   const isSent = async (file: string): Promise<boolean> =>
     (await whenThere(userFiles.realpath(file), NO_ACCESS))?.startsWith(`${root}/`) === true;
   for (const [name, { path: file, version }] of found) {
@@ -259,10 +316,16 @@ export async function toolsAsCalled(
     }
   }
   // If this machine runs the command with another version than the project pins, so may any node.
-  const pinOf = (name: string): string => (Object.hasOwn(caller.pins, name) && caller.pins[name]) || '';
+  const pinOf = (name: string): string =>
+    (Object.hasOwn(caller.pins, name) && caller.pins[name]) || '';
   const overruled = [...found]
     .filter(([name, { version }]) => !pinSatisfied(pinOf(name), version, name))
     .map(([name]) => familyOf(name));
   const pins = Object.entries(caller.pins).filter(([name]) => !overruled.includes(familyOf(name)));
-  return { tools: [...needed], toolsHere: [...found.keys()], versionsHere, pins: Object.fromEntries(pins) };
+  return {
+    tools: [...needed],
+    toolsHere: [...found.keys()],
+    versionsHere,
+    pins: Object.fromEntries(pins),
+  };
 }

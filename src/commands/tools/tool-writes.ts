@@ -6,12 +6,23 @@ import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
-import { type ToolOption, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../rules/tools/tool-reads.ts';
+import {
+  type ToolOption,
+  COMPILERS,
+  OWN_FOLDER,
+  readsOf,
+  valuesIn,
+} from '../rules/tools/tool-reads.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { realPathOf, type SmallFileReader } from '../../platform/small-file-reader.ts';
 import { settingsPaths } from './user-settings.ts';
-import { stayForChange, type JobFolders, type ReasonToStay, whatItChanges } from '../outside-files.ts';
+import {
+  stayForChange,
+  type JobFolders,
+  type ReasonToStay,
+  whatItChanges,
+} from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 const FILES_MAX = 64;
@@ -20,7 +31,8 @@ const TEXTS_MAX = 3;
 const LEADS_OUT = /^[~/]|^(?:[^*]*\/)?\.\.(?:\/|$)/;
 const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
 /** Matches strings as well as comments, so that a URL or a glob within a string is not taken for a comment. */
-const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,{])(\/\/.*|#.*|\/\*[^]*?(?:\*\/|$))/g;
+const STRING_OR_COMMENT =
+  /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,{])(\/\/.*|#.*|\/\*[^]*?(?:\*\/|$))/g;
 
 interface ReadContext {
   readonly reader: SmallFileReader;
@@ -40,10 +52,14 @@ interface Chosen {
   readonly from: string;
 }
 
-const isIn = (roots: readonly string[], path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
+const isIn = (roots: readonly string[], path: string): boolean =>
+  roots.some((root) => isAtOrBelow(root, path));
 
 /** Finds what a command changes outside the project through its tools' settings, its makefiles and its scripts. */
-export async function whatToolsChange(place: JobFolders, { calls, reader, env }: Calls): Promise<ReasonToStay | null> {
+export async function whatToolsChange(
+  place: JobFolders,
+  { calls, reader, env }: Calls,
+): Promise<ReasonToStay | null> {
   const texts = await outputsOutside(calls, place.cwd, { reader, env, roots: place.roots });
   if (texts.length > 0) return stayForChange(texts.slice(0, TEXTS_MAX).join('; '));
   const files = calls.flatMap(({ folder, changes = [] }) => {
@@ -55,15 +71,23 @@ export async function whatToolsChange(place: JobFolders, { calls, reader, env }:
       ({ path, access }) => access === 'owner' || (LEADS_OUT.test(path) && !isScratch(path)),
     );
     const from = relative(place.cwd, folder);
-    return known.map((file) => (/^[~/…]/.test(file.path) ? file : { ...file, path: join(from, file.path) }));
+    return known.map((file) =>
+      /^[~/…]/.test(file.path) ? file : { ...file, path: join(from, file.path) },
+    );
   });
   return whatItChanges(place, { files, doubt: null });
 }
 
-async function outputsOutside(calls: readonly ToolCall[], cwd: string, context: ReadContext): Promise<string[]> {
+async function outputsOutside(
+  calls: readonly ToolCall[],
+  cwd: string,
+  context: ReadContext,
+): Promise<string[]> {
   const texts = new Map<string, string>();
   for (const call of calls) {
-    for (const choice of readsOf(call.program, call.operands[0]).flatMap(({ outputs = [] }) => outputs)) {
+    for (const choice of readsOf(call.program, call.operands[0]).flatMap(
+      ({ outputs = [] }) => outputs,
+    )) {
       const env = { ...context.env, ...call.variables };
       const isSet = (name: string): boolean => (env[name] ?? '') !== '';
       for (const { value, by, from } of await chosenFor(choice, call, { ...context, env }, isSet)) {
@@ -90,7 +114,8 @@ function expandPath(value: string, folder: string, env: Variables): string | nul
     .replace(/^\$\{(?:user\.home|System\.\w+[([]["']user\.home["'][)\]])\}/, '~')
     .replace(
       /^\$(?:p?env)?(?:[{(](?:env\.)?(\w+)(?::-([^}]*))?[})]|(\w+))/,
-      (all, name?: string, other?: string, bare?: string) => env[name ?? bare ?? ''] || (other ?? all),
+      (all, name?: string, other?: string, bare?: string) =>
+        env[name ?? bare ?? ''] || (other ?? all),
     )
     .replace(/^~(?=\/|$)/, () => env['HOME'] ?? '$');
   return /^[$`]|\0/.test(path) ? null : path;
@@ -122,11 +147,13 @@ export async function programsChosen(
     const known = Object.entries(call.variables).filter(([, value]) => !value.includes('$'));
     const given = { ...named, ...Object.fromEntries(known) };
     const env = { ...asked.env, ...given };
-    const isSent = (name: string): boolean => Object.hasOwn(given, name) || (name in env && env[name] !== login[name]);
+    const isSent = (name: string): boolean =>
+      Object.hasOwn(given, name) || (name in env && env[name] !== login[name]);
     for (const choice of choices) {
       for (const { value, by } of await chosenFor(choice, call, { ...asked, env, roots }, isSent)) {
         if (by.startsWith('/') && !isIn(roots, by)) continue;
-        const isPlatformOnly = !by.startsWith('/') && !Object.hasOwn(given, by) && fitsOnePlatform(by, value);
+        const isPlatformOnly =
+          !by.startsWith('/') && !Object.hasOwn(given, by) && fitsOnePlatform(by, value);
         for (const tool of programsIn(value)) (isPlatformOnly ? ofPlatform : everywhere).add(tool);
       }
     }
@@ -139,18 +166,28 @@ export async function programsChosen(
 function programsIn(value: string): string[] {
   const argv = value.match(/[^\s;]+/g) ?? [];
   const { invocations } = walkCommand({ kind: 'argv', argv }, { scripts: () => null });
-  const paths = invocations.map((one) => one.argv[0]?.text ?? '').filter((path) => /^\/[^\0]*$/.test(path));
+  const paths = invocations
+    .map((one) => one.argv[0]?.text ?? '')
+    .filter((path) => /^\/[^\0]*$/.test(path));
   return [...toolsOf(invocations), ...paths];
 }
 
-async function chosenFor(choice: ToolOption, call: ToolCall, context: ReadContext, isSet: IsSet): Promise<Chosen[]> {
+async function chosenFor(
+  choice: ToolOption,
+  call: ToolCall,
+  context: ReadContext,
+  isSet: IsSet,
+): Promise<Chosen[]> {
   const { when, needs, option, variables, otherwise } = choice;
   const words = call.words.join(' ');
   if (when?.test(words) === false || option?.test(words) === true) return [];
   const by = variables?.split(' ').find(isSet);
   const found =
-    by === undefined ? await inFiles(choice, call, context) : [{ value: context.env[by] ?? '', by, from: call.folder }];
-  if (found.length === 0) return otherwise === undefined ? [] : [{ value: otherwise, by: '', from: call.folder }];
+    by === undefined
+      ? await inFiles(choice, call, context)
+      : [{ value: context.env[by] ?? '', by, from: call.folder }];
+  if (found.length === 0)
+    return otherwise === undefined ? [] : [{ value: otherwise, by: '', from: call.folder }];
   if (needs === undefined) return found;
   for (const folder of withParents(call.folder).filter((one) => isIn(context.roots, one))) {
     for (const [name, mark] of Object.entries(needs)) {
@@ -166,7 +203,11 @@ async function chosenFor(choice: ToolOption, call: ToolCall, context: ReadContex
  * all folders above, and then in the user's files.
  * `inherits` finds the files whose value counts if this one has none, and `members` those whose values count as well.
  */
-async function inFiles(choice: ToolOption, { folder, words: all }: ToolCall, context: ReadContext): Promise<Chosen[]> {
+async function inFiles(
+  choice: ToolOption,
+  { folder, words: all }: ToolCall,
+  context: ReadContext,
+): Promise<Chosen[]> {
   const { reader, env, roots } = context;
   const { files = '', fileOption, user, finds, inherits, members } = choice;
   if (finds === undefined) return [];
@@ -178,12 +219,14 @@ async function inFiles(choice: ToolOption, { folder, words: all }: ToolCall, con
     const by = paths[texts.findLastIndex((text) => text !== null)];
     if (by === undefined || seen.has(by) || seen.size >= FILES_MAX) return null;
     seen.add(by);
-    const text = withoutComments(texts.join('\n')).replace(STRING_OR_COMMENT, (one, comment?: string) =>
-      comment ? '' : one,
+    const text = withoutComments(texts.join('\n')).replace(
+      STRING_OR_COMMENT,
+      (one, comment?: string) => (comment ? '' : one),
     );
     const values = typeof finds === 'function' ? finds(text, words) : valuesIn([finds], text);
     const found = values.slice(0, FILES_MAX).map((value) => ({ value, by, from }));
-    const named = (pattern?: RegExp): string[] => (pattern ? valuesIn([pattern], text).slice(0, FILES_MAX) : []);
+    const named = (pattern?: RegExp): string[] =>
+      pattern ? valuesIn([pattern], text).slice(0, FILES_MAX) : [];
     for (const path of named(inherits).toReversed())
       if (found.length === 0) found.push(...(await at(resolve(from, path))));
     for (const path of named(members)) found.push(...(await at(resolve(from, path))));

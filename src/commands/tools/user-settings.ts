@@ -43,17 +43,28 @@ export function settingsPaths({ places }: UserSettings, env: Variables): string[
 }
 
 /** The settings in a text that can change the result of a command with these words, each with a hash of its value. */
-export function settingsIn({ form, counts }: UserSettings, text: string, whose: Subject): Map<string, string> {
+export function settingsIn(
+  { form, counts }: UserSettings,
+  text: string,
+  whose: Subject,
+): Map<string, string> {
   const hashes = new Map<string, string>();
   for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
     const key = whole.slice(0, SETTING_CHARS_MAX);
     // Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are converted to that style.
     const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
-    if (!counts(key, withTarget(whose), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
+    if (
+      !counts(key, withTarget(whose), value) ||
+      looksSecret(name.slice(-SETTING_CHARS_MAX), value)
+    )
+      continue;
     // A key may come several times, as the properties of Maven's profiles do.
-    const [kept, reported] = hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
+    const [kept, reported] =
+      hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
     // Credentials in a URL (`//user:password@`) are secret, too, so they are left out of the hash.
-    const hash = createHash('sha256').update((hashes.get(kept) ?? '') + reported.replaceAll(/\/\/[^\s/@]*@/g, '//'));
+    const hash = createHash('sha256').update(
+      (hashes.get(kept) ?? '') + reported.replaceAll(/\/\/[^\s/@]*@/g, '//'),
+    );
     hashes.set(kept, hash.digest('hex').slice(0, HASH_CHARS));
   }
   return hashes;
@@ -73,7 +84,11 @@ function tomlEntries(text: string): (readonly [string, string])[] {
   }
 }
 
-export async function readSettings(of: UserSettings, whose: Subject, reader: SmallFileReader): Promise<ToolSettings> {
+export async function readSettings(
+  of: UserSettings,
+  whose: Subject,
+  reader: SmallFileReader,
+): Promise<ToolSettings> {
   const places = settingsPaths(of, whose.env);
   const texts = await Promise.all(places.map((place) => reader.text(place)));
   const at = texts.findIndex((text) => text !== null);
@@ -88,12 +103,19 @@ const settingsNamed = (file: string): UserSettings | undefined =>
 
 /** Leaves out the settings that a node of protocol 3 does not read. Each of them would look like a difference. */
 export function settingsForOlder(all: ToolSettings): ToolSettings {
-  const isRead = (key: string): boolean => key === UNREAD || settingsNamed(all.file)?.olderKeys?.test(key) !== false;
-  return { ...all, hashes: Object.fromEntries(Object.entries(all.hashes).filter(([key]) => isRead(key))) };
+  const isRead = (key: string): boolean =>
+    key === UNREAD || settingsNamed(all.file)?.olderKeys?.test(key) !== false;
+  return {
+    ...all,
+    hashes: Object.fromEntries(Object.entries(all.hashes).filter(([key]) => isRead(key))),
+  };
 }
 
 /** Says, per file, which of this node's settings differ from a submitter's. Only files in TOOL_READS are read. */
-export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Subject, 'words'>): Promise<string[]> {
+export async function otherSettings(
+  theirs: readonly ToolSettings[],
+  of: Omit<Subject, 'words'>,
+): Promise<string[]> {
   const reader = new SmallFileReader();
   const texts: string[] = [];
   for (const { file, words, hashes } of theirs) {
@@ -101,10 +123,14 @@ export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Su
     if (known === undefined) continue;
     const own = (await readSettings(known, { ...of, words }, reader)).hashes;
     const keys = Object.keys({ ...hashes, ...own }).filter(
-      (key) => key === UNREAD || (own[key] !== hashes[key] && known.counts(key, withTarget({ ...of, words }))),
+      (key) =>
+        key === UNREAD ||
+        (own[key] !== hashes[key] && known.counts(key, withTarget({ ...of, words }))),
     );
     if (keys.length > 0)
-      texts.push(`has other settings than yours in ${file} (${namesOf(keys, keys.length, KEYS_SHOWN_MAX)})`);
+      texts.push(
+        `has other settings than yours in ${file} (${namesOf(keys, keys.length, KEYS_SHOWN_MAX)})`,
+      );
   }
   return texts;
 }

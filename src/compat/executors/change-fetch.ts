@@ -32,7 +32,10 @@ type ReadEnd = 'ended' | 'cut_off' | Failed;
 /** Fetches a job's changes as one file (a pack) from an old executor. A cut-off fetch resumes over the next link. */
 export class ChangeFetch {
   readonly #link: (node: NodeId) => TreeLink | null;
-  readonly #readings = new Map<string, { readonly node: NodeId; readonly fail: (failed: Failed) => void }>();
+  readonly #readings = new Map<
+    string,
+    { readonly node: NodeId; readonly fail: (failed: Failed) => void }
+  >();
 
   constructor(link: (node: NodeId) => TreeLink | null) {
     this.#link = link;
@@ -64,8 +67,10 @@ export class ChangeFetch {
       }
       // Only empty reads that the executor itself ended count as its fault. A lost link says nothing about the pack.
       if (end === 'ended') emptyReads += 1;
-      if (performance.now() - receivedAtMs > patienceMs) return { code: 'away', message: 'it cannot be reached' };
-      if (emptyReads > EMPTY_READS_MAX) return { code: 'bad', message: 'it sends less than it said' };
+      if (performance.now() - receivedAtMs > patienceMs)
+        return { code: 'away', message: 'it cannot be reached' };
+      if (emptyReads > EMPTY_READS_MAX)
+        return { code: 'bad', message: 'it sends less than it said' };
       await pause(RETRY_MS, signal);
     }
     renameSync(part, path);
@@ -95,9 +100,14 @@ export class ChangeFetch {
           reject(error);
         }
       };
-      const onAbort = (): unknown => setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : giveUp()));
+      const onAbort = (): unknown =>
+        setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : giveUp()));
       const stream = link.mux.nextId();
-      const incoming = link.mux.openIncoming(stream, STREAM_WINDOW_BYTES, { onData, onEnd, onAbort });
+      const incoming = link.mux.openIncoming(stream, STREAM_WINDOW_BYTES, {
+        onData,
+        onEnd,
+        onAbort,
+      });
       this.#readings.set(attemptName(request), { node, fail: resolve });
       signal.addEventListener('abort', giveUp, { signal: over.signal });
       over.signal.addEventListener('abort', () => {
@@ -105,7 +115,17 @@ export class ChangeFetch {
         clearTimeout(silence);
         incoming.abort();
       });
-      if (!link.send({ t: 'ws.fetch', job, attempt, offset, stream, window_bytes: STREAM_WINDOW_BYTES })) giveUp();
+      if (
+        !link.send({
+          t: 'ws.fetch',
+          job,
+          attempt,
+          offset,
+          stream,
+          window_bytes: STREAM_WINDOW_BYTES,
+        })
+      )
+        giveUp();
     }).finally(() => over.abort());
   }
 }

@@ -1,4 +1,10 @@
-import { bytesOfText, type JobId, type KeyedQueue, type Logger, type NodeId } from '../../util/index.ts';
+import {
+  bytesOfText,
+  type JobId,
+  type KeyedQueue,
+  type Logger,
+  type NodeId,
+} from '../../util/index.ts';
 import type { RoundRequest, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';
@@ -29,12 +35,17 @@ export interface Mirrors {
 }
 
 /** Serialises work on a mirror, so that it can't change while it is sent, and packs apply in their jobs' order. */
-export const withMirrorLock = <T>({ turns }: Mirrors, { scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> =>
-  turns.run(`${scan.project.key}.${node}`, work);
+export const withMirrorLock = <T>(
+  { turns }: Mirrors,
+  { scan, node }: TreeTerms,
+  work: () => Promise<T>,
+): Promise<T> => turns.run(`${scan.project.key}.${node}`, work);
 
 /** Finds a job whose changes are still in a tree of that node, from before the node was downgraded. */
 export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId | null {
-  const own = jobs.all.filter(({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node);
+  const own = jobs.all.filter(
+    ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,
+  );
   return own.find(({ returns, stage }) => returns && stage !== 'home')?.job ?? null;
 }
 
@@ -55,7 +66,10 @@ export function requestOf(
     conflicts,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
     // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed state stays.
-    tree: link !== null && isOldExecutor(link) && strandedJob(mirrors, terms) === null ? SHARED_TREE : SPARE_MIRROR,
+    tree:
+      link !== null && isOldExecutor(link) && strandedJob(mirrors, terms) === null
+        ? SHARED_TREE
+        : SPARE_MIRROR,
     isFar: false,
     newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
     bytesMax: config.workspaces.quota_bytes,

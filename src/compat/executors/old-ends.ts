@@ -1,12 +1,25 @@
 import { existsSync } from 'node:fs';
 import { OutputGlobs } from '../../sync/patterns/output-globs.ts';
-import { type AttemptKey, bytesOfText, type JobId, MeshError, messageOf, type NodeId } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  bytesOfText,
+  type JobId,
+  MeshError,
+  messageOf,
+  type NodeId,
+} from '../../util/index.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { pinsProject } from '../../sync/rules/newest-products.ts';
 import { pause } from '../../platform/pause.ts';
 import { downgradedText, isOldExecutor, settingsOf } from '../../sync/origin/project-parts.ts';
 import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
-import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_OMITTED } from '../../protocol/sync/changes.ts';
+import {
+  cappedChanges,
+  type ChangePack,
+  type Changes,
+  NO_CHANGES,
+  NONE_OMITTED,
+} from '../../protocol/sync/changes.ts';
 import { endedByItself } from '../../protocol/jobs.ts';
 import { SHARED_TREE, type TreeMessage } from '../../protocol/sync/tree-session.ts';
 import {
@@ -46,7 +59,10 @@ type PackOutcome = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; read
 
 type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
 
-const notBrought = (why: string): PackOutcome => ({ code: 'bad', why: `it could not be brought here (${why})` });
+const notBrought = (why: string): PackOutcome => ({
+  code: 'bad',
+  why: `it could not be brought here (${why})`,
+});
 
 /**
  * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
@@ -60,7 +76,10 @@ export class AllJobEnds extends JobEnds {
   readonly #shipped: ShippedJobs;
   readonly #fetch: ChangeFetch;
   /** The packs that are being fetched and applied, so that all callers who wait for one share the work. */
-  readonly #bringing = new Map<JobId, { readonly brought: Promise<PackOutcome>; readonly control: AbortController }>();
+  readonly #bringing = new Map<
+    JobId,
+    { readonly brought: Promise<PackOutcome>; readonly control: AbortController }
+  >();
   #sweptMs = nowMs();
 
   constructor(options: OldEndsOptions) {
@@ -77,9 +96,11 @@ export class AllJobEnds extends JobEnds {
   /** Fetches and shelves the packs that still wait on a node that is reachable now, also those of earlier releases. */
   shelveHeld(): void {
     for (const shipped of this.#shipped.all) {
-      const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#options.link(shipped.node) !== null;
+      const isInReach =
+        existsSync(this.#shipped.packOf(shipped)) || this.#options.link(shipped.node) !== null;
       const isDue = shipped.held !== null && shipped.why_cut !== null && shipped.home === undefined;
-      if (isDue && isInReach && !this.#options.isOpen(shipped.job)) void this.#bringLate(shipped, CHANGES_WAIT_MS);
+      if (isDue && isInReach && !this.#options.isOpen(shipped.job))
+        void this.#bringLate(shipped, CHANGES_WAIT_MS);
     }
   }
 
@@ -108,7 +129,10 @@ export class AllJobEnds extends JobEnds {
     }
   }
 
-  async #bringBack(shipped: ShippedJob, { changes: pack = null, outcome, isNodeDown }: JobEnd): Promise<ReturnResult> {
+  async #bringBack(
+    shipped: ShippedJob,
+    { changes: pack = null, outcome, isNodeDown }: JobEnd,
+  ): Promise<ReturnResult> {
     const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
     const terms = await this.#termsOf(shipped);
     const changes = withLeftThere(NO_CHANGES, pack);
@@ -125,14 +149,19 @@ export class AllJobEnds extends JobEnds {
     const brought = held === null ? null : await this.#bring(held, CHANGES_WAIT_MS, true);
     if (brought !== null && 'why' in brought) {
       const lost = `what it changed on ${name} is lost: ${brought.why}`;
-      return { changes, notices: told, missing: brought.code === 'gone' ? lost : heldNotice(job, name, brought.why) };
+      return {
+        changes,
+        notices: told,
+        missing: brought.code === 'gone' ? lost : heldNotice(job, name, brought.why),
+      };
     }
     const home = {
       changes: withLeftThere(brought?.changes ?? NO_CHANGES, pack),
       notices: [...told, ...(brought?.notices ?? [])],
       missing: brought?.missing == null ? problem : heldNotice(job, name, brought.missing),
     };
-    if (brought === null || isAllHome(brought)) this.#shipped.save({ ...(held ?? shipped), home }, false);
+    if (brought === null || isAllHome(brought))
+      this.#shipped.save({ ...(held ?? shipped), home }, false);
     return home;
   }
 
@@ -144,10 +173,14 @@ export class AllJobEnds extends JobEnds {
 
   override lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const shipped = this.#shipped.get(job);
-    if (shipped?.node === node && shipped.returns) return [lostNotice(job, shipped.node_name, mayGoOn)];
+    if (shipped?.node === node && shipped.returns)
+      return [lostNotice(job, shipped.node_name, mayGoOn)];
     const link = this.#options.link(node);
-    const inTree = this.#options.jobs.attemptsOf(job).findLast(({ terms, returns }) => terms.node === node && returns);
-    if (inTree === undefined || link === null || !isOldExecutor(link)) return super.lost(job, node, mayGoOn);
+    const inTree = this.#options.jobs
+      .attemptsOf(job)
+      .findLast(({ terms, returns }) => terms.node === node && returns);
+    if (inTree === undefined || link === null || !isOldExecutor(link))
+      return super.lost(job, node, mayGoOn);
     return [heldNotice(job, inTree.terms.nodeName, downgradedText(inTree.terms.nodeName))];
   }
 
@@ -162,12 +195,15 @@ export class AllJobEnds extends JobEnds {
 
   override async catchUp(job: JobId): Promise<ReturnResult | null> {
     // A node that has reconnected reports the job's end unasked, so wait for that.
-    for (const untilMs = nowMs() + APPLY_TIMEOUT_MS; this.#isAwaited(job) && nowMs() < untilMs;) await pause(RETRY_MS);
+    for (const untilMs = nowMs() + APPLY_TIMEOUT_MS; this.#isAwaited(job) && nowMs() < untilMs;)
+      await pause(RETRY_MS);
     const shipped = this.#shipped.get(job);
-    if (shipped === null || shipped.home !== undefined || !shipped.returns) return super.catchUp(job);
+    if (shipped === null || shipped.home !== undefined || !shipped.returns)
+      return super.catchUp(job);
     const name = shipped.node_name;
     const unknown = `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended`;
-    if (shipped.held === null) throw new MeshError('job_unreachable', `${unknown}; nothing was changed`);
+    if (shipped.held === null)
+      throw new MeshError('job_unreachable', `${unknown}; nothing was changed`);
     const brought = await this.#bringLate(shipped, APPLY_TIMEOUT_MS);
     if (!('why' in brought) && brought.missing === null) return brought;
     const away = `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`;
@@ -194,14 +230,20 @@ export class AllJobEnds extends JobEnds {
     // The pack of a job that was cut off may have nothing but products of earlier jobs, which can be asked for again.
     if (why !== null && pack.changed + pack.deleted === 0) return null;
     const held = { pack_bytes: pack.pack_bytes, pack_sha256: pack.pack_sha256 };
-    return this.#shipped.save({ ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() }, true);
+    return this.#shipped.save(
+      { ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() },
+      true,
+    );
   }
 
   /** Fetches and applies the changes of a job whose result was reported without them. */
   async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<PackOutcome> {
     const brought = await this.#bring(shipped, patienceMs, false);
     if ('why' in brought)
-      this.#options.log.warn('changes of a job are not here', { job: shipped.job, why: brought.why });
+      this.#options.log.warn('changes of a job are not here', {
+        job: shipped.job,
+        why: brought.why,
+      });
     if ('why' in brought ? brought.code === 'gone' : isAllHome(brought)) this.#forget(shipped);
     return brought;
   }
@@ -225,23 +267,62 @@ export class AllJobEnds extends JobEnds {
     return brought;
   }
 
-  async #fetchAndUnpack(shipped: ShippedJob, terms: TreeTerms, how: Bringing): Promise<PackOutcome> {
+  async #fetchAndUnpack(
+    shipped: ShippedJob,
+    terms: TreeTerms,
+    how: Bringing,
+  ): Promise<PackOutcome> {
     const { patienceMs, isInOrder, signal } = how;
     const { files, config } = this.#options;
-    const { job, attempt, node, node_name: name, named, removed, cleared, outputs, base, manifest } = shipped;
+    const {
+      job,
+      attempt,
+      node,
+      node_name: name,
+      named,
+      removed,
+      cleared,
+      outputs,
+      base,
+      manifest,
+    } = shipped;
     const { pack_bytes: bytes = 0, pack_sha256: sha256 = '' } = shipped.held ?? {};
     if (bytes > config.workspaces.quota_bytes)
-      return { code: 'bad', why: `they have ${bytes} bytes, more than workspaces.quota_bytes here` };
+      return {
+        code: 'bad',
+        why: `they have ${bytes} bytes, more than workspaces.quota_bytes here`,
+      };
     const path = this.#shipped.packOf(shipped);
     // An earlier release fetched a pack early only to apply its ignored files, which needed no consent. Skip those.
     const skipsIgnored = shipped.why_cut === undefined && existsSync(path);
-    const fetched = await this.#fetch.fetch({ node, job, attempt, bytes, path, patienceMs, signal });
+    const fetched = await this.#fetch.fetch({
+      node,
+      job,
+      attempt,
+      bytes,
+      path,
+      patienceMs,
+      signal,
+    });
     if (fetched !== null) {
       const { code, message } = fetched;
-      return { code, why: code === 'away' ? 'that node is unreachable' : `${name} did not send them (${message})` };
+      return {
+        code,
+        why:
+          code === 'away' ? 'that node is unreachable' : `${name} did not send them (${message})`,
+      };
     }
     const why = shipped.why_cut === undefined ? 'an earlier release held it' : shipped.why_cut;
-    const ran = { job, isLive: false, whyCut: why, sinceMs: shipped.scanned_ms, named, removed, cleared, outputs };
+    const ran = {
+      job,
+      isLive: false,
+      whyCut: why,
+      sinceMs: shipped.scanned_ms,
+      named,
+      removed,
+      cleared,
+      outputs,
+    };
     const stage = why === null ? 'done' : 'cut';
     const request = requestOf(this.#options, terms, { jobs: [{ ...ran, stage }], starting: [] });
     const bases = base === undefined ? [manifest] : [base, manifest];
@@ -254,11 +335,26 @@ export class AllJobEnds extends JobEnds {
   }
 
   /** Earlier releases stored no sync settings. Their packs hold only wanted files, so no limit on size applies. */
-  async #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): Promise<TreeTerms> {
+  async #termsOf({
+    terms,
+    project,
+    node,
+    node_name: nodeName,
+    shared,
+  }: ShippedJob): Promise<TreeTerms> {
     if (terms !== undefined) return terms;
     const scan = this.#options.projects.scanRequest(project, await settingsOf(project));
     const budget = shared ? ANY_SIZE : null;
-    return { node, tree: SHARED_TREE, scan, nodeName, isSamePlace: true, budget, prepared: [], isSecondCopy: false };
+    return {
+      node,
+      tree: SHARED_TREE,
+      scan,
+      nodeName,
+      isSamePlace: true,
+      budget,
+      prepared: [],
+      isSecondCopy: false,
+    };
   }
 
   #forget(shipped: ShippedJob): void {
@@ -274,7 +370,9 @@ export class AllJobEnds extends JobEnds {
    */
   #letExecutorDelete({ node, job, attempt }: ShippedJob): void {
     const { link } = this.#options;
-    void this.#options.starts.allPlaced(node).then(() => link(node)?.send({ t: 'ws.drop', job, attempt }));
+    void this.#options.starts
+      .allPlaced(node)
+      .then(() => link(node)?.send({ t: 'ws.drop', job, attempt }));
   }
 
   /**
@@ -283,16 +381,24 @@ export class AllJobEnds extends JobEnds {
    */
   #sweepFiles(mirrorsMs: number): void {
     const { files, log } = this.#options;
-    const needs = this.#shipped.all.map(({ terms, scanned_ms }) => (terms === undefined ? 0 : scanned_ms));
+    const needs = this.#shipped.all.map(({ terms, scanned_ms }) =>
+      terms === undefined ? 0 : scanned_ms,
+    );
     const sentMs = this.#shipped.hasDamaged ? 0 : Math.min(Date.now(), ...needs) - SENT_KEPT_MS;
     this.#sweptMs = nowMs();
     files
       .sweepMirrors({ mirrorsMs, sentMs })
-      .catch((error: unknown) => log.warn('mirrors could not be looked through', { error: messageOf(error) }));
+      .catch((error: unknown) =>
+        log.warn('mirrors could not be looked through', { error: messageOf(error) }),
+      );
   }
 
   /** Notes the products left on the node that later jobs should follow. Forgets older ones that `outputs` cover. */
-  #noteProducts(terms: TreeTerms, outputs: readonly string[], { left_there: left }: ChangePack): void {
+  #noteProducts(
+    terms: TreeTerms,
+    outputs: readonly string[],
+    { left_there: left }: ChangePack,
+  ): void {
     const { registry } = this.#options;
     const earlier = registry.productsOn(terms.scan.project, terms.node);
     const globs = new OutputGlobs(outputs);
@@ -303,7 +409,8 @@ export class AllJobEnds extends JobEnds {
   }
 }
 
-const isAllHome = ({ hasPending, missing }: RoundOutcome): boolean => !hasPending && missing === null;
+const isAllHome = ({ hasPending, missing }: RoundOutcome): boolean =>
+  !hasPending && missing === null;
 
 function withLeftThere(changes: Changes, pack: ChangePack | null): Changes {
   if (pack === null) return changes;

@@ -2,7 +2,11 @@
 // manifest (file list) unless it has that (`ws.base`), and then packs of the contents that it lacks (`ws.want`).
 import { attemptKey, attemptName, MeshError, type NodeId } from '../../util/index.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
-import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
+import type {
+  RoundOutcome,
+  RoundProgress,
+  RoundRequest,
+} from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { encodeFrameHeader, type FrameKind } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
@@ -30,13 +34,16 @@ export class OldStarts implements OldStarter {
     const session = new Session(start);
     const name = attemptName(wish);
     this.#sessions.set(name, session);
-    void session.placed.then(() => this.#sessions.get(name) === session && this.#sessions.delete(name));
+    void session.placed.then(
+      () => this.#sessions.get(name) === session && this.#sessions.delete(name),
+    );
     // The scheduler abandons a start that reports no progress, and the executor sends none before `ws.open`.
     const keepAlive = setInterval(() => start.onProgress(null), SYNC_PROGRESS_MS).unref();
     const sending = async (): Promise<void> => {
       if (signal.aborted) return;
       const request = requestOf(this.#mirrors, terms, { jobs: [], starting: [wish.job] });
-      const onProgress = async (progress: RoundProgress): Promise<void> => start.onProgress(progress);
+      const onProgress = async (progress: RoundProgress): Promise<void> =>
+        start.onProgress(progress);
       const { outcome, offer } = await files.fillMirror(request, link.protocol, onProgress);
       clearInterval(keepAlive);
       if (signal.aborted) return;
@@ -44,11 +51,15 @@ export class OldStarts implements OldStarter {
       signal.addEventListener('abort', () => shipped.forget(wish));
       const stranded = strandedJob(this.#mirrors, terms);
       const warnings =
-        stranded === null ? [] : [`what job ${stranded} changed is missing, since ${downgradedText(terms.nodeName)}`];
+        stranded === null
+          ? []
+          : [`what job ${stranded} changed is missing, since ${downgradedText(terms.nodeName)}`];
       start.onFilled({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
       // The node would overwrite the tree that holds the stranded job's changes. A reversed key gives it a new tree.
-      const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
-      if (offer !== null) await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
+      const project =
+        stranded === null ? wish.project : wish.project.split('').toReversed().join('');
+      if (offer !== null)
+        await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
     };
     await withMirrorLock(this.#mirrors, terms, sending).finally(() => clearInterval(keepAlive));
   }
@@ -60,11 +71,17 @@ export class OldStarts implements OldStarter {
 
   /** Resolves once all files that are on their way to the node now have been placed there, or were given up. */
   async allPlaced(node: NodeId): Promise<void> {
-    const sessions = [...this.#sessions.values()].filter((session) => session.node === node && session.isOpen);
+    const sessions = [...this.#sessions.values()].filter(
+      (session) => session.node === node && session.isOpen,
+    );
     await Promise.all(sessions.map(({ placed }) => placed));
   }
 
-  #remember({ wish, terms, spec, scanned, withheld }: OldStart, outcome: RoundOutcome, { manifest }: Offer): void {
+  #remember(
+    { wish, terms, spec, scanned, withheld }: OldStart,
+    outcome: RoundOutcome,
+    { manifest }: Offer,
+  ): void {
     const { project, folder, outputs, settings } = scanned;
     const record = {
       ...attemptKey(wish),
@@ -87,12 +104,21 @@ export class OldStarts implements OldStarter {
     this.#mirrors.shipped.save(record, spec.durable);
   }
 
-  async #transfer(session: Session, start: OldStart, request: RoundRequest, offer: Offer): Promise<void> {
+  async #transfer(
+    session: Session,
+    start: OldStart,
+    request: RoundRequest,
+    offer: Offer,
+  ): Promise<void> {
     const { link, wish, scanned } = start;
     const { budget } = request;
     const { encoded, apart, ...described } = offer;
     const { manifest } = described;
-    const ignored = budget && { bytes_max: budget.bytesMax, files_max: budget.filesMax, apart: [...apart] };
+    const ignored = budget && {
+      bytes_max: budget.bytesMax,
+      files_max: budget.filesMax,
+      apart: [...apart],
+    };
     const open: WsOpen = {
       t: 'ws.open',
       ...wish,
@@ -110,7 +136,9 @@ export class OldStarts implements OldStarter {
     start.onWanted({ files: wanted.objects, bytes: wanted.bytes });
     if (wanted.objects > 0) {
       const want = new Uint8Array(Buffer.from(wanted.want, 'base64'));
-      await this.#mirrors.files.sendMirror(request, manifest, want, (pack) => session.write('pack', pack));
+      await this.#mirrors.files.sendMirror(request, manifest, want, (pack) =>
+        session.write('pack', pack),
+      );
       await session.write('end', new Uint8Array(0));
     }
     session.end();
@@ -144,14 +172,18 @@ class Session {
   open(): number {
     const { mux } = this.#start.link;
     const id = mux.nextId();
-    this.#stream = mux.openOutgoing(id, 0, { onSent: () => this.#wake(), onAbort: () => this.#wake() });
+    this.#stream = mux.openOutgoing(id, 0, {
+      onSent: () => this.#wake(),
+      onAbort: () => this.#wake(),
+    });
     return id;
   }
 
   receive(message: TreeMessage): void {
     if (message.t === 'ws.base') this.base ??= message;
     if (message.t === 'ws.want') this.want ??= message;
-    if (message.t === 'ws.ready' || (message.t === 'ws.progress' && message.phase === 'preparing')) this.#close();
+    if (message.t === 'ws.ready' || (message.t === 'ws.progress' && message.phase === 'preparing'))
+      this.#close();
     if (message.t !== 'ws.progress') this.#wake();
   }
 
@@ -161,7 +193,9 @@ class Session {
     if (stream.closed) return;
     stream.write(encodeFrameHeader(kind, payload.length));
     if (payload.length > 0) stream.write(payload);
-    await this.until(() => (stream.closed || stream.queuedBytes < STREAM_WINDOW_BYTES ? true : null));
+    await this.until(() =>
+      stream.closed || stream.queuedBytes < STREAM_WINDOW_BYTES ? true : null,
+    );
   }
 
   end(): void {
@@ -171,7 +205,8 @@ class Session {
   /** Waits until `value` returns non-null. @throws MeshError if the start is aborted, or the transfer stalls */
   async until<T>(value: () => T | null): Promise<T> {
     for (let isStalled = false; ;) {
-      if (this.#start.signal.aborted || isStalled) throw new MeshError('io', 'the transfer of its files stands still');
+      if (this.#start.signal.aborted || isStalled)
+        throw new MeshError('io', 'the transfer of its files stands still');
       const found = value();
       if (found !== null) return found;
       isStalled = await new Promise<boolean>((resolve) => {

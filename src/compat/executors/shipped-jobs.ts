@@ -1,7 +1,13 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { type AttemptKey, attemptName, type JobId, type Logger, messageOf } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  type JobId,
+  type Logger,
+  messageOf,
+} from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project } from '../../sync/thread/executor-interface.ts';
@@ -19,7 +25,9 @@ const shippedJobSchema = z.object({
   ...attemptShape,
   node: nodeIdSchema,
   node_name: z.string(),
-  project: z.custom<Project>((value) => z.object({ root: z.string(), key: projectKeySchema }).safeParse(value).success),
+  project: z.custom<Project>(
+    (value) => z.object({ root: z.string(), key: projectKeySchema }).safeParse(value).success,
+  ),
   /** True if ignored files and modification times are synced, and jobs share the executor's tree. */
   shared: z.boolean().default(false),
   manifest: manifestHashSchema,
@@ -59,14 +67,19 @@ export class ShippedJobs {
 
   constructor(folder: string, log: Logger) {
     this.#folder = folder;
-    for (const name of (ifThere(() => readdirSync(folder)) ?? []).filter((one) => one.endsWith('.json')).sort()) {
+    for (const name of (ifThere(() => readdirSync(folder)) ?? [])
+      .filter((one) => one.endsWith('.json'))
+      .sort()) {
       const path = join(folder, name);
       try {
         const shipped = shippedJobSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
         this.#jobs.set(shipped.job, shipped);
       } catch (error) {
         this.hasDamaged = true;
-        log.error('what is known of a job that was sent cannot be read', { path, error: messageOf(error) });
+        log.error('what is known of a job that was sent cannot be read', {
+          path,
+          error: messageOf(error),
+        });
       }
     }
   }
@@ -90,7 +103,9 @@ export class ShippedJobs {
   /** @throws the system's error */
   save(shipped: ShippedJob, durably: boolean): ShippedJob {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    replaceFile(join(this.#folder, `${shipped.job}.json`), JSON.stringify(shipped), { flush: durably });
+    replaceFile(join(this.#folder, `${shipped.job}.json`), JSON.stringify(shipped), {
+      flush: durably,
+    });
     this.#jobs.set(shipped.job, shipped);
     return shipped;
   }
@@ -99,6 +114,7 @@ export class ShippedJobs {
     if (this.of(key) === null) return;
     this.#jobs.delete(key.job);
     const pack = this.packOf(key);
-    for (const path of [join(this.#folder, `${key.job}.json`), pack, `${pack}.part`]) rmSync(path, { force: true });
+    for (const path of [join(this.#folder, `${key.job}.json`), pack, `${pack}.part`])
+      rmSync(path, { force: true });
   }
 }

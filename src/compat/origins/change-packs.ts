@@ -3,7 +3,11 @@ import { join } from 'node:path';
 import type { AttemptKey, Logger, NodeId } from '../../util/index.ts';
 import { attemptName, DAY_MS, messageOf, systemCodeOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
+import {
+  STREAM_CREDIT_BYTES_MAX,
+  STREAM_WINDOW_BYTES,
+  type StreamMux,
+} from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { readAt } from '../../platform/descriptors.ts';
@@ -44,7 +48,10 @@ export class ChangePacks {
       descriptor = openSync(this.#pathFor(origin, fetch), 'r');
     } catch (error) {
       const isGone = systemCodeOf(error) === 'ENOENT';
-      return refuse(isGone ? 'expired' : 'io', isGone ? 'its changes are not kept here any more' : messageOf(error));
+      return refuse(
+        isGone ? 'expired' : 'io',
+        isGone ? 'its changes are not kept here any more' : messageOf(error),
+      );
     }
     this.#reads.set(descriptor, origin);
     this.#send(descriptor, fetch, link.mux);
@@ -59,7 +66,10 @@ export class ChangePacks {
   }
 
   /** Removes packs that are older than `keepDays`, and then the oldest ones of each origin that is above its quota. */
-  sweep(limits: { readonly keepDays: number; readonly quotaBytes: number }, nowWallMs: number): void {
+  sweep(
+    limits: { readonly keepDays: number; readonly quotaBytes: number },
+    nowWallMs: number,
+  ): void {
     for (const origin of namesIn(this.#folder)) {
       const packs = namesIn(join(this.#folder, origin)).flatMap((name) => {
         const path = join(this.#folder, origin, name);
@@ -69,7 +79,8 @@ export class ChangePacks {
       let bytes = 0;
       for (const pack of packs.toSorted((a, b) => b.atMs - a.atMs)) {
         bytes += pack.bytes;
-        if (nowWallMs - pack.atMs <= limits.keepDays * DAY_MS && bytes <= limits.quotaBytes) continue;
+        if (nowWallMs - pack.atMs <= limits.keepDays * DAY_MS && bytes <= limits.quotaBytes)
+          continue;
         rmSync(pack.path, { force: true });
         this.#log.info('changes of a job were dropped', { origin, path: pack.path });
       }
@@ -100,7 +111,10 @@ export class ChangePacks {
       close();
     };
     // `onSent` may be called from within `write`. The delay keeps `sendMore` from calling itself.
-    const outgoing = mux.openOutgoing(stream, creditBytes, { onSent: () => setImmediate(sendMore), onAbort: close });
+    const outgoing = mux.openOutgoing(stream, creditBytes, {
+      onSent: () => setImmediate(sendMore),
+      onAbort: close,
+    });
     sendMore();
   }
 }

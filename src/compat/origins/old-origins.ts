@@ -1,13 +1,21 @@
 import { join } from 'node:path';
 import { err, type Logger, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
-import { MANIFEST_BYTES_MAX, type TreeMessageOf, type WsOpen } from '../../protocol/sync/tree-session.ts';
+import {
+  MANIFEST_BYTES_MAX,
+  type TreeMessageOf,
+  type WsOpen,
+} from '../../protocol/sync/tree-session.ts';
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
 import { CHANGE_PACKS_FOLDER, type ReportStep } from '../thread-interface.ts';
 import type { OldOriginFiles } from './thread/old-trees.ts';
 import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
-import { type IncomingStream, STREAM_CREDIT_BYTES_MAX, type StreamMux } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  STREAM_CREDIT_BYTES_MAX,
+  type StreamMux,
+} from '../../protocol/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 
 /** An origin abandons a session without progress. So a waiting session reports a rising count at this interval. */
@@ -35,7 +43,8 @@ export class OldOrigins {
   receive(from: NodeId, message: TreeMessageOf<'ws.fetch' | 'ws.drop'>): void {
     const { files, log } = this.#options;
     const link = this.#options.link(from);
-    if (message.t === 'ws.fetch') return link === null ? undefined : this.packs.serve(from, message, link);
+    if (message.t === 'ws.fetch')
+      return link === null ? undefined : this.packs.serve(from, message, link);
     this.packs.drop(from, message);
     const warn = (error: unknown): void =>
       log.warn('that changes arrived could not be noted', { error: messageOf(error) });
@@ -47,7 +56,8 @@ export class OldOrigins {
     const inbox = new FrameInbox(link.mux, open.up, from, this.#manifests);
     const fill: Filler['fill'] = async (id, onProgress) => {
       let signs = 0;
-      const wait = (): void => onProgress({ phase: 'receiving', files: 0, bytes: 0, line: String(++signs) });
+      const wait = (): void =>
+        onProgress({ phase: 'receiving', files: 0, bytes: 0, line: String(++signs) });
       const waiting = setInterval(wait, KEEPALIVE_MS);
       const talk = reporterOf(open, link, inbox, onProgress);
       try {
@@ -91,7 +101,14 @@ function reporterOf(
       return inbox.next();
     }
     inbox.free();
-    link.send({ t: 'ws.want', job, attempt, want: Buffer.from(step.want).toString('base64'), objects, bytes });
+    link.send({
+      t: 'ws.want',
+      job,
+      attempt,
+      want: Buffer.from(step.want).toString('base64'),
+      objects,
+      bytes,
+    });
     return objects === 0 ? ok(null) : inbox.next();
   };
 }
@@ -139,7 +156,8 @@ class FrameInbox {
       onData: (bytes) => this.#receive(bytes),
       // A sender that is done says END in a frame first. If the stream ends without it, nothing more will come.
       onEnd: () => this.#setFailure({ code: 'refused', message: 'the stream of files ended' }),
-      onAbort: () => this.#setFailure({ code: 'refused', message: 'the stream of files was cut off' }),
+      onAbort: () =>
+        this.#setFailure({ code: 'refused', message: 'the stream of files was cut off' }),
     });
   }
 
@@ -190,7 +208,10 @@ class FrameInbox {
   #endIfSlow(): void {
     if (this.#waitedBytes >= SLOW_BYTES_MIN) return this.#wake();
     const what = this.#waitedBytes === 0 ? 'nothing' : `no more than ${this.#waitedBytes} bytes`;
-    this.#abort({ code: 'expired', message: `${what} came within ${SLOW_MS_MAX / 1000} s; nothing has run` });
+    this.#abort({
+      code: 'expired',
+      message: `${what} came within ${SLOW_MS_MAX / 1000} s; nothing has run`,
+    });
   }
 
   #receive(bytes: Uint8Array): void {
@@ -205,14 +226,16 @@ class FrameInbox {
       this.#wake();
     });
     if (problem !== null) this.close(problem);
-    else if (this.#frames.length > FRAMES_WAITING_MAX) this.close(`more than ${FRAMES_WAITING_MAX} packs at once`);
+    else if (this.#frames.length > FRAMES_WAITING_MAX)
+      this.close(`more than ${FRAMES_WAITING_MAX} packs at once`);
   }
 
   /** Reserves memory for an arriving manifest. @returns why there is no room, or null on success */
   #reserve(bytes: number): string | null {
     const all = [...this.#arriving.values()];
     const own = all.filter(({ origin }) => origin === this.#origin);
-    const withThis = (others: typeof all): number => others.reduce((sum, other) => sum + other.bytes, bytes);
+    const withThis = (others: typeof all): number =>
+      others.reduce((sum, other) => sum + other.bytes, bytes);
     if (withThis(own) <= MANIFESTS_OF_ORIGIN_BYTES_MAX && withThis(all) <= MANIFESTS_BYTES_MAX) {
       this.#arriving.set(this, { origin: this.#origin, bytes });
       return null;

@@ -55,7 +55,8 @@ export class ByteReader {
     for (let scale = 1, group = 0x80; group > 0x7f; scale *= 128) {
       group = this.byte();
       value += (group & 0x7f) * scale;
-      if (!Number.isSafeInteger(value) || (group === 0 && scale > 1)) throw new Malformed('a number is malformed');
+      if (!Number.isSafeInteger(value) || (group === 0 && scale > 1))
+        throw new Malformed('a number is malformed');
     }
     if (value > max) throw new Malformed(`a number is ${value}, more than ${max}`);
     return value;
@@ -64,7 +65,8 @@ export class ByteReader {
   magic(name: string): void {
     if (this.byteString(name.length) !== name) throw new Malformed(`it doesn't begin with ${name}`);
     const version = this.byte();
-    if (version !== FORMAT_VERSION) throw new Malformed(`it has version ${version}, this node knows ${FORMAT_VERSION}`);
+    if (version !== FORMAT_VERSION)
+      throw new Malformed(`it has version ${version}, this node knows ${FORMAT_VERSION}`);
   }
 
   end(): void {

@@ -1,6 +1,12 @@
 import type { Result } from '../../util/index.ts';
 import { ByteReader, magic, Malformed, tryDecode } from './byte-codec.ts';
-import { encodeEntries, encodePaths, type ManifestEntry, readEntries, readPaths } from './manifest-codec.ts';
+import {
+  encodeEntries,
+  encodePaths,
+  type ManifestEntry,
+  readEntries,
+  readPaths,
+} from './manifest-codec.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
@@ -33,7 +39,10 @@ export function encodeChangeList(list: ChangeList): Uint8Array {
   // The first release refuses the last two lists, so they are left out while they are empty.
   while (lists.length > 2 && lists.at(-1)?.length === 0) lists.pop();
   const head = magic(MAGIC).padEnd(CHANGE_HEAD_BYTES);
-  const bytes = Buffer.from(head + encodeEntries(changed) + lists.map(encodePaths).join(''), 'latin1');
+  const bytes = Buffer.from(
+    head + encodeEntries(changed) + lists.map(encodePaths).join(''),
+    'latin1',
+  );
   bytes.writeUInt32BE(bytes.length - CHANGE_HEAD_BYTES, magic(MAGIC).length);
   return bytes;
 }

@@ -44,7 +44,9 @@ export function sortEntries(entries: ManifestEntry[]): ManifestEntry[] {
 /** The distinct objects of all files, in the order of `ws.want`. If a hash has several sizes, the first counts. */
 export function objectsOf(entries: readonly ManifestEntry[]): Chunk[] {
   const objects = new Map<string, Chunk>();
-  for (const { hash, size } of entries.flatMap((entry) => (entry.kind === 'file' ? (entry.chunks ?? [entry]) : [])))
+  for (const { hash, size } of entries.flatMap((entry) =>
+    entry.kind === 'file' ? (entry.chunks ?? [entry]) : [],
+  ))
     if (!objects.has(hash)) objects.set(hash, { hash, size });
   return [...objects.values()];
 }
@@ -94,8 +96,15 @@ export interface Manifest {
 /** Whether two entries have the same kind, content and mode. Times don't count. */
 export function isSameContent(one: ManifestEntry, other: ManifestEntry): boolean {
   if (one.kind === 'file')
-    return other.kind === 'file' && one.hash === other.hash && one.mode === other.mode && one.size === other.size;
-  return one.kind === 'link' ? other.kind === 'link' && one.target === other.target : other.kind === 'folder';
+    return (
+      other.kind === 'file' &&
+      one.hash === other.hash &&
+      one.mode === other.mode &&
+      one.size === other.size
+    );
+  return one.kind === 'link'
+    ? other.kind === 'link' && one.target === other.target
+    : other.kind === 'folder';
 }
 
 /**
@@ -120,7 +129,11 @@ type EntryRules = 'manifest' | 'changes';
 /** The entries must be sorted by path, or readers refuse them. */
 export function encodeEntries(entries: readonly ManifestEntry[]): string {
   const items = entries.map((entry, at) =>
-    [varint(KINDS.indexOf(entry.kind)), encodePath(entry.path, entries[at - 1]?.path), encodeContent(entry)].join(''),
+    [
+      varint(KINDS.indexOf(entry.kind)),
+      encodePath(entry.path, entries[at - 1]?.path),
+      encodeContent(entry),
+    ].join(''),
   );
   return varint(entries.length) + items.join('');
 }
@@ -135,9 +148,16 @@ function encodePath(path: string, previous = ''): string {
 }
 
 function encodeContent(entry: ManifestEntry): string {
-  if (entry.kind !== 'file') return entry.kind === 'link' ? varint(entry.target.length) + entry.target : '';
+  if (entry.kind !== 'file')
+    return entry.kind === 'link' ? varint(entry.target.length) + entry.target : '';
   const chunks = (entry.chunks ?? []).map(({ hash, size }) => encodeHash(hash) + varint(size));
-  return varint(entry.size) + varint(entry.mode) + varint(entry.mtimeMs) + encodeHash(entry.hash) + chunks.join('');
+  return (
+    varint(entry.size) +
+    varint(entry.mode) +
+    varint(entry.mtimeMs) +
+    encodeHash(entry.hash) +
+    chunks.join('')
+  );
 }
 
 const encodeHash = (hash: string): string => Buffer.from(hash, 'hex').toString('latin1');
@@ -173,15 +193,19 @@ export function readPaths(reader: ByteReader): TreePath[] {
 function readList<T>(reader: ByteReader, readItem: () => T): T[] {
   const length = reader.varint(MANIFEST_ENTRIES_MAX);
   // This is checked before memory is allocated for the items.
-  if (length * ITEM_BYTES_MIN > reader.left) throw new Malformed(`${length} items in ${reader.left} bytes`);
+  if (length * ITEM_BYTES_MIN > reader.left)
+    throw new Malformed(`${length} items in ${reader.left} bytes`);
   return Array.from({ length }, readItem);
 }
 
 function readTarget(reader: ByteReader, path: TreePath, rules: EntryRules): string {
   const target = reader.byteString(reader.varint(TREE_PATH_BYTES_MAX));
-  if (target === '' || target.includes('\0')) throw new Malformed(`the link ${shownPath(path)} leads nowhere`);
+  if (target === '' || target.includes('\0'))
+    throw new Malformed(`the link ${shownPath(path)} leads nowhere`);
   if (rules === 'manifest' && !isPortableLink(path, target) && !isAbsoluteLink(target))
-    throw new Malformed(`the link ${shownPath(path)} leads out of the project, to ${shownPath(target)}`);
+    throw new Malformed(
+      `the link ${shownPath(path)} leads out of the project, to ${shownPath(target)}`,
+    );
   return target;
 }
 
@@ -200,7 +224,8 @@ function readChunks(reader: ByteReader, path: TreePath, size: number): Chunk[] {
     if (chunks.length === CHUNKS_PER_FILE_MAX)
       throw new Malformed(`${shownPath(path)} has more than ${CHUNKS_PER_FILE_MAX} chunks`);
     const chunk = { hash: reader.hash(), size: reader.varint(WHOLE_FILE_BYTES_MAX) };
-    if (chunk.size === 0 || chunk.size > left) throw new Malformed(`the chunks of ${shownPath(path)} are not its size`);
+    if (chunk.size === 0 || chunk.size > left)
+      throw new Malformed(`the chunks of ${shownPath(path)} are not its size`);
     chunks.push(chunk);
     left -= chunk.size;
   }
@@ -208,7 +233,10 @@ function readChunks(reader: ByteReader, path: TreePath, size: number): Chunk[] {
 }
 
 /** Returns a function that reads the next path of a list, and checks it, its order and the limits of the list. */
-function pathReader(reader: ByteReader, rules: EntryRules): () => { path: TreePath; shared: number } {
+function pathReader(
+  reader: ByteReader,
+  rules: EntryRules,
+): () => { path: TreePath; shared: number } {
   let [previous, bytes, folders] = ['', 0, 0];
   return () => {
     const shared = reader.varint(previous.length);

@@ -22,8 +22,17 @@ export interface PackedObject {
 
 export function encodeBlock(objects: readonly PackedObject[]): Buffer {
   const body = Buffer.concat(objects.map(({ bytes }) => bytes));
-  const heads = objects.flatMap(({ hash, bytes }) => [Buffer.from(hash, 'hex'), uint32(bytes.length)]);
-  return Buffer.concat([Buffer.of(STORED), uint32(objects.length), uint32(body.length), ...heads, body]);
+  const heads = objects.flatMap(({ hash, bytes }) => [
+    Buffer.from(hash, 'hex'),
+    uint32(bytes.length),
+  ]);
+  return Buffer.concat([
+    Buffer.of(STORED),
+    uint32(objects.length),
+    uint32(body.length),
+    ...heads,
+    body,
+  ]);
 }
 
 function uint32(value: number): Buffer {
@@ -44,10 +53,18 @@ export function decodePack(pack: Uint8Array): Result<PackedObject[], string> {
     const reader = new ByteReader(pack);
     const objects: PackedObject[] = [];
     for (let packBytes = 0; reader.left > 0;) {
-      const [method, count, bodyBytes] = [reader.byte(), reader.raw(4).readUInt32LE(), reader.raw(4).readUInt32LE()];
-      if (method !== STORED && method !== BROTLI) throw new Malformed(`a block has the unknown method ${method}`);
+      const [method, count, bodyBytes] = [
+        reader.byte(),
+        reader.raw(4).readUInt32LE(),
+        reader.raw(4).readUInt32LE(),
+      ];
+      if (method !== STORED && method !== BROTLI)
+        throw new Malformed(`a block has the unknown method ${method}`);
       if (count * OBJECT_HEAD_BYTES > reader.left) throw new Malformed('it ends too early');
-      const heads = Array.from({ length: count }, () => ({ hash: reader.hash(), size: reader.raw(4).readUInt32LE() }));
+      const heads = Array.from({ length: count }, () => ({
+        hash: reader.hash(),
+        size: reader.raw(4).readUInt32LE(),
+      }));
       const bytesInAll = heads.reduce((sum, { size }) => sum + size, 0);
       packBytes += bytesInAll;
       if (packBytes > PACK_BYTES_MAX || heads.some(({ size }) => size > WHOLE_FILE_BYTES_MAX))
@@ -70,6 +87,8 @@ export function decompressed(bytes: Uint8Array, bytesMax: number): Buffer {
   try {
     return brotliDecompressSync(bytes, { maxOutputLength: Math.max(bytesMax, 1) });
   } catch (error) {
-    throw new Malformed(`it does not decompress to at most ${bytesMax} bytes (${messageOf(error)})`);
+    throw new Malformed(
+      `it does not decompress to at most ${bytesMax} bytes (${messageOf(error)})`,
+    );
   }
 }

@@ -19,14 +19,17 @@ export function encodeFrameHeader(kind: FrameKind, payloadBytes: number): Uint8A
 }
 
 /** @param reserve is asked before memory for the manifest is allocated, and returns why it may not be, or null */
-export function fileFrameReader(reserve: (bytes: number) => string | null): FrameReader<{ readonly kind: FrameKind }> {
+export function fileFrameReader(
+  reserve: (bytes: number) => string | null,
+): FrameReader<{ readonly kind: FrameKind }> {
   let last: FrameKind | null = null;
   return new FrameReader({
     headBytes: FRAME_HEAD_BYTES,
     readHead(head) {
       const [kind, bodyBytes] = [KINDS[head.getUint8(0) - 1], head.getUint32(1)];
       if (kind === undefined) return `an unknown frame kind ${head.getUint8(0)}`;
-      if (last === 'end' || (kind === 'manifest') !== (last === null)) return `a frame '${kind}' out of turn`;
+      if (last === 'end' || (kind === 'manifest') !== (last === null))
+        return `a frame '${kind}' out of turn`;
       if (bodyBytes > BYTES_MAX[kind]) return `a frame '${kind}' of ${bodyBytes} bytes`;
       last = kind;
       return (kind === 'manifest' ? reserve(bodyBytes) : null) ?? { kind, bodyBytes };

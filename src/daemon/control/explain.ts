@@ -3,7 +3,11 @@ import type { NodeView } from '../../jobs/rules/scheduling/candidate.ts';
 import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
 import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
 import type { JobHistory, ToolRules } from '../../commands/rules/placement-request.ts';
-import { place, type Placement, type RankedCandidate } from '../../jobs/rules/scheduling/placement.ts';
+import {
+  place,
+  type Placement,
+  type RankedCandidate,
+} from '../../jobs/rules/scheduling/placement.ts';
 import { isKnownReason } from '../../protocol/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
 import { reserveMessage } from '../../jobs/rules/scheduling/slot-search.ts';
@@ -39,7 +43,11 @@ export class ExplainService {
   readonly #send: (to: NodeId, message: JobMessage) => boolean;
   readonly #pending = new Pending<string, readonly Reason[]>();
 
-  constructor(origin: Origin, basis: ExplainBasis, send: (to: NodeId, message: JobMessage) => boolean) {
+  constructor(
+    origin: Origin,
+    basis: ExplainBasis,
+    send: (to: NodeId, message: JobMessage) => boolean,
+  ) {
     this.#origin = origin;
     this.#basis = basis;
     this.#send = send;
@@ -69,7 +77,12 @@ export class ExplainService {
     const { rules, random, historyOf } = this.#basis;
     const basis = { rules, random, history: historyOf(submission) };
     const decide = (refusals: ReadonlyMap<NodeId, readonly Reason[]>): Placement =>
-      place(request, { ...basis, nodes: this.#origin.candidates(), unseen: this.#origin.unseen(), refusals });
+      place(request, {
+        ...basis,
+        nodes: this.#origin.candidates(),
+        unseen: this.#origin.unseen(),
+        refusals,
+      });
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
     const first = decide(new Map());
@@ -81,7 +94,9 @@ export class ExplainService {
     // A `bound` command takes its project along only to a named node, so a missing directory there is irrelevant,
     // unless this machine lacks what the job requires (`mustLeave`): then automatic routing sends it away, too.
     const isIrrelevant = ({ code }: Reason): boolean =>
-      request.jobClass === 'bound' && request.mustLeave === undefined && (code === 'files' || code === 'cwd_missing');
+      request.jobClass === 'bound' &&
+      request.mustLeave === undefined &&
+      (code === 'files' || code === 'cwd_missing');
     const ordered = first.kind === 'candidates' ? first.ordered : [];
     const outAlready = this.#reachableRejected(submission, new Set(ordered.map(({ id }) => id)));
     await Promise.all([
@@ -106,33 +121,53 @@ export class ExplainService {
     if (kind === 'node' || kind === 'local') return [];
     return this.#origin
       .candidates()
-      .filter((node) => !node.isSelf && node.reachable && node.state === 'alive' && !candidates.has(node.id))
+      .filter(
+        (node) =>
+          !node.isSelf && node.reachable && node.state === 'alive' && !candidates.has(node.id),
+      )
       .map((node) => node.id);
   }
 
   /** Sends a node a dry run. @returns why it refuses the job, or `unreachable`; empty if it would run the job */
-  async #ask(node: NodeId, submission: Submission, ranked: Partial<RankedCandidate> = {}): Promise<readonly Reason[]> {
+  async #ask(
+    node: NodeId,
+    submission: Submission,
+    ranked: Partial<RankedCandidate> = {},
+  ): Promise<readonly Reason[]> {
     // The tool versions that the node's version managers are to provide, and the tools that it need not have.
     const { installed, spared } = ranked;
-    if (this.#pending.size >= PENDING_MAX) return [{ code: 'other', text: 'too many questions at once' }];
+    if (this.#pending.size >= PENDING_MAX)
+      return [{ code: 'other', text: 'too many questions at once' }];
     const key = `${submission.job} ${node}`;
     const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
     const answer = this.#pending.wait(key, null, { waitMs: ANSWER_MS_MAX, giveUp });
     const isSelf = this.#origin.candidates().some(({ id, isSelf: own }) => own && id === node);
-    if (!this.#send(node, reserveMessage(submission, { attempt: 1, dryRun: true, isSelf, installed, spared })))
+    if (
+      !this.#send(
+        node,
+        reserveMessage(submission, { attempt: 1, dryRun: true, isSelf, installed, spared }),
+      )
+    )
       this.#pending.settle(key, [{ code: 'unreachable', text: 'has no link to this node' }]);
     return answer;
   }
 }
 
-function reportOf(submission: PreparedJob, placement: Placement, nodes: readonly NodeView[]): ExplainReport {
+function reportOf(
+  submission: PreparedJob,
+  placement: Placement,
+  nodes: readonly NodeView[],
+): ExplainReport {
   const { jobClass, classReason, tools, slotless } = submission.placement;
   const found = placement.kind === 'candidates' ? placement : null;
   const ordered = found?.ordered ?? [];
   const [chosen] = ordered;
   const able = ordered.map(({ id }) => id);
   return {
-    notices: [...(submission.notices ?? []), ...clusterNotices(nodes.filter(({ id }) => able.includes(id)))],
+    notices: [
+      ...(submission.notices ?? []),
+      ...clusterNotices(nodes.filter(({ id }) => able.includes(id))),
+    ],
     class: jobClass,
     class_reason: classReason,
     ...(slotless ? { slotless } : {}),
@@ -143,7 +178,9 @@ function reportOf(submission: PreparedJob, placement: Placement, nodes: readonly
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: found && expectedOf(found.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({ id, name, reasons })),
-    ...(placement.kind === 'impossible' ? { error: { code: placement.code, message: placement.message } } : {}),
+    ...(placement.kind === 'impossible'
+      ? { error: { code: placement.code, message: placement.message } }
+      : {}),
   };
 }
 
@@ -152,8 +189,22 @@ function expectedOf({ hereS, source, memoryPeakBytes }: Expectation): ExplainRep
   return { seconds_here: hereS, source, ...memory };
 }
 
-function candidateOf({ id, name, score }: RankedCandidate, chosen: boolean, nodes: readonly NodeView[]): Candidate {
-  const { finishS, queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource, usableMemoryBytes } = score;
+function candidateOf(
+  { id, name, score }: RankedCandidate,
+  chosen: boolean,
+  nodes: readonly NodeView[],
+): Candidate {
+  const {
+    finishS,
+    queueWaitS,
+    runS,
+    syncS,
+    syncBytes,
+    rttS,
+    slowness,
+    slownessSource,
+    usableMemoryBytes,
+  } = score;
   return {
     id,
     name,

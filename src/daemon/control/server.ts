@@ -113,13 +113,20 @@ export async function serveControl(
     });
     chmodSync(socketPath, 0o600);
   } catch (error) {
-    throw new MeshError('io', `the control socket ${socketPath} can't be made: ${messageOf(error)}`, error);
+    throw new MeshError(
+      'io',
+      `the control socket ${socketPath} can't be made: ${messageOf(error)}`,
+      error,
+    );
   } finally {
     process.umask(umask);
   }
-  server.on('error', (error) => log.error('control socket', { error: messageOf(error), code: systemCodeOf(error) }));
+  server.on('error', (error) =>
+    log.error('control socket', { error: messageOf(error), code: systemCodeOf(error) }),
+  );
   let allGone: Promise<void> | null = null;
-  const stopListening = (): Promise<void> => (allGone ??= new Promise((resolve) => void server.close(() => resolve())));
+  const stopListening = (): Promise<void> =>
+    (allGone ??= new Promise((resolve) => void server.close(() => resolve())));
   return {
     stopListening,
     close: (comesBack) => {
@@ -167,7 +174,14 @@ class ControlSession {
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
     const { version } = node;
     // `rounds` and `locks` tell clients that this release obeys the job options that came with those features.
-    this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version, rounds: true, locks: true });
+    this.#send({
+      t: 'hello',
+      protocol: PROTOCOL_VERSION,
+      pid: process.pid,
+      version,
+      rounds: true,
+      locks: true,
+    });
   }
 
   /** Says goodbye, and closes the connection half a second later at the latest. */
@@ -219,14 +233,21 @@ class ControlSession {
       const where = issue.path.filter((part) => part !== 'params' && part !== 'spec').join('.');
       return where === '' ? issue.message : `${where}: ${issue.message}`;
     });
-    if (typeof id !== 'number') return this.#channel.close(`malformed message: ${shown.join('; ')}`);
-    this.#answerError(id, { code: 'bad_argument', message: `${shown.join('; ')}; nothing was run` });
+    if (typeof id !== 'number')
+      return this.#channel.close(`malformed message: ${shown.join('; ')}`);
+    this.#answerError(id, {
+      code: 'bad_argument',
+      message: `${shown.join('; ')}; nothing was run`,
+    });
   }
 
   #refusal(request: ApiRequest): ApiErrorBody | null {
     // A client at its limit must still be able to cancel jobs. A cancel is answered at once, so none pile up.
     if (this.#requestsOpen >= REQUESTS_OPEN_MAX && request.method !== 'cancel') {
-      return { code: 'limit', message: `more than ${REQUESTS_OPEN_MAX} requests at once; nothing was run` };
+      return {
+        code: 'limit',
+        message: `more than ${REQUESTS_OPEN_MAX} requests at once; nothing was run`,
+      };
     }
     return refusalInsideJob(request, this.#parent, this.#node.handlers.nesting);
   }
@@ -263,7 +284,9 @@ class ControlSession {
       case 'submit': {
         const client = this.#clientStreams(request.params.streams, request.params.window_bytes);
         const parent = parentOf(this.#parent, handlers.nesting);
-        return this.#follow(handlers.submit(request.params, client, onEvent, parent, this.#environment));
+        return this.#follow(
+          handlers.submit(request.params, client, onEvent, parent, this.#environment),
+        );
       }
       case 'attach': {
         const { stdin_stream: stdin = null, streams, window_bytes: windowBytes } = request.params;
@@ -273,7 +296,11 @@ class ControlSession {
       case 'logs': {
         const { stream_id: id, window_bytes: creditBytes } = request.params;
         this.#requireFreeStreams([id]);
-        return handlers.logs(request.params, { mux: this.#channel.mux, id, creditBytes }, this.#disconnected.signal);
+        return handlers.logs(
+          request.params,
+          { mux: this.#channel.mux, id, creditBytes },
+          this.#disconnected.signal,
+        );
       }
       default: {
         // The cast is needed because TypeScript can't match each handler to the parameters of its own method here.
@@ -291,13 +318,20 @@ class ControlSession {
   }
 
   #clientStreams(streams: ApiParams<'submit'>['streams'], windowBytes: number): ClientStreams {
-    this.#requireFreeStreams([streams.stdout, streams.stderr, ...(streams.stdin === null ? [] : [streams.stdin])]);
+    this.#requireFreeStreams([
+      streams.stdout,
+      streams.stderr,
+      ...(streams.stdin === null ? [] : [streams.stdin]),
+    ]);
     return { mux: this.#channel.mux, ...streams, windowBytes };
   }
 
   #requireFreeStreams(ids: readonly number[]): void {
     if (this.#channel.mux.canOpen(ids)) return;
-    throw new MeshError('limit', 'the streams of this request are in use or too many; nothing was run');
+    throw new MeshError(
+      'limit',
+      'the streams of this request are in use or too many; nothing was run',
+    );
   }
 
   #answerError(id: number, error: ApiErrorBody): void {
@@ -309,7 +343,10 @@ class ControlSession {
     if (this.#channel.closed || this.#channel.sendControl(message)) return;
     this.#node.log.error('an answer is larger than a frame', { kind: message.t });
     if (!('id' in message)) return this.#channel.close('a message larger than a frame');
-    this.#answerError(message.id, { code: 'limit', message: `the answer is larger than ${FRAME_BYTES_MAX} bytes` });
+    this.#answerError(message.id, {
+      code: 'limit',
+      message: `the answer is larger than ${FRAME_BYTES_MAX} bytes`,
+    });
   }
 }
 
@@ -320,17 +357,41 @@ export interface NestedJobs {
   isWithin(name: string, parent: string): boolean;
 }
 
-const QUERY_METHODS = ['status', 'doctor', 'environment', 'explain', 'classify', 'split_offer', 'estimate'];
-const JOB_METHODS = ['job', 'wait', 'logs', 'cancel', 'attach', 'detach', 'signal', 'resize', 'steer'] as const;
+const QUERY_METHODS = [
+  'status',
+  'doctor',
+  'environment',
+  'explain',
+  'classify',
+  'split_offer',
+  'estimate',
+];
+const JOB_METHODS = [
+  'job',
+  'wait',
+  'logs',
+  'cancel',
+  'attach',
+  'detach',
+  'signal',
+  'resize',
+  'steer',
+] as const;
 
-const isAboutJob = (request: ApiRequest): request is Extract<ApiRequest, { method: (typeof JOB_METHODS)[number] }> =>
+const isAboutJob = (
+  request: ApiRequest,
+): request is Extract<ApiRequest, { method: (typeof JOB_METHODS)[number] }> =>
   JOB_METHODS.some((method) => method === request.method);
 
 /**
  * Limits what a process inside a job may ask of the daemon; null if the request is allowed. This prevents mistakes and
  * is no security boundary, since the client itself names its `parent`.
  */
-function refusalInsideJob(request: ApiRequest, parent: string | null, nested: NestedJobs): ApiErrorBody | null {
+function refusalInsideJob(
+  request: ApiRequest,
+  parent: string | null,
+  nested: NestedJobs,
+): ApiErrorBody | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
   if (QUERY_METHODS.includes(request.method)) return null;
@@ -344,9 +405,13 @@ function refusalInsideJob(request: ApiRequest, parent: string | null, nested: Ne
     const why = `it is ${depth} jobs deep, and jobs in jobs go ${NESTING_MAX} deep at most; nothing was run`;
     return depth < NESTING_MAX ? null : refusal('nested_too_deep', why);
   }
-  if (!isAboutJob(request)) return refusal('not_permitted', 'a job cannot steer the mesh; nothing was done');
+  if (!isAboutJob(request))
+    return refusal('not_permitted', 'a job cannot steer the mesh; nothing was done');
   if (nested.isWithin(request.params.job, parent)) return null;
-  return refusal('not_permitted', 'a job may follow and end only the jobs that it submitted; nothing was done');
+  return refusal(
+    'not_permitted',
+    'a job may follow and end only the jobs that it submitted; nothing was done',
+  );
 }
 
 /** The parent of what a client submits, with the depth of the new job; null if the client runs in no known job. */

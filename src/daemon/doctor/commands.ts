@@ -2,7 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
-import { captureLoginEnvironment, resolveExecUser } from '../../platform/machine/login-environment.ts';
+import {
+  captureLoginEnvironment,
+  resolveExecUser,
+} from '../../platform/machine/login-environment.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
@@ -24,7 +27,12 @@ const PRINTED_CHARS_MAX = 60;
 const GIT_MS_MAX = 10_000;
 
 /** Kernel settings that forbid user namespaces to all but root, each with its forbidding and its allowing value. */
-const USERNS_SETTINGS: readonly (readonly [key: string, value: string, allowed: string, by: string])[] = [
+const USERNS_SETTINGS: readonly (readonly [
+  key: string,
+  value: string,
+  allowed: string,
+  by: string,
+])[] = [
   ['kernel.apparmor_restrict_unprivileged_userns', '1', '0', 'AppArmor'],
   ['kernel.unprivileged_userns_clone', '0', '1', 'The kernel'],
   ['user.max_user_namespaces', '0', '10000', 'The kernel'],
@@ -32,7 +40,8 @@ const USERNS_SETTINGS: readonly (readonly [key: string, value: string, allowed: 
 /** This file is read at each boot, after Ubuntu's own 10-apparmor.conf. */
 const SETTINGS_FILE = '/etc/sysctl.d/60-meshwork.conf';
 /** Matches errors that show that the util-linux programs are missing, or are BusyBox's, which need root for a view. */
-const MISSING_PROGRAMS = /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
+const MISSING_PROGRAMS =
+  /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
 
 const kernelSetting = (key: string): string | undefined =>
   ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), NO_ACCESS)?.trim();
@@ -49,12 +58,19 @@ export async function ownPathFinding(home: Home, report: DoctorReport | null): P
   return noViewsFinding(problem, kernelSetting);
 }
 
-export async function noViewsFinding(problem: string, settingOf: typeof kernelSetting): Promise<Finding> {
+export async function noViewsFinding(
+  problem: string,
+  settingOf: typeof kernelSetting,
+): Promise<Finding> {
   const name = 'own paths';
   const found = `projects of other nodes cannot be shown at their own paths (${problem}): commands that need that go elsewhere`;
   const forbidding = USERNS_SETTINGS.find(([key, value]) => settingOf(key) === value);
   if (forbidding === undefined)
-    return fault(name, found, MISSING_PROGRAMS.test(problem) ? await installCommand('util-linux', '') : null);
+    return fault(
+      name,
+      found,
+      MISSING_PROGRAMS.test(problem) ? await installCommand('util-linux', '') : null,
+    );
   const [key, , allowed, by] = forbidding;
   const why = `${by} forbids user namespaces to ordinary accounts. The remedy allows them to all accounts, also after a reboot`;
   const lasting = `echo ${key}=${allowed} | sudo tee -a ${SETTINGS_FILE} && sudo sysctl -p ${SETTINGS_FILE}`;
@@ -62,7 +78,11 @@ export async function noViewsFinding(problem: string, settingOf: typeof kernelSe
 }
 
 async function whyNoOwnPaths(home: Home): Promise<string | null> {
-  const views = new PathViews({ user: null, madeList: join(home.workspaces, 'folders-made'), log: silentLogger });
+  const views = new PathViews({
+    user: null,
+    madeList: join(home.workspaces, 'folders-made'),
+    log: silentLogger,
+  });
   await views.probe();
   return views.problem;
 }
@@ -77,7 +97,10 @@ export function controlGroupFinding(report: DoctorReport | null): Finding {
 type TimedLogin = LoginEnvironment & { readonly tookMs: number };
 
 /** Checks the login environment that a daemon would get if it started now, and the git in it. */
-export async function loginFindings(execUser: string, report: DoctorReport | null): Promise<Finding[]> {
+export async function loginFindings(
+  execUser: string,
+  report: DoctorReport | null,
+): Promise<Finding[]> {
   const user = await resolveExecUser(execUser, process.env);
   const capture = async (): Promise<TimedLogin> => {
     const startMs = performance.now();
@@ -95,7 +118,11 @@ function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
   const name = 'login environment';
   if (warning !== null) return fault(name, warning, cliCommand('restart'));
   if (report !== null && report.login !== null) {
-    return fault(name, `is well now, and was not when the daemon started: ${report.login}`, cliCommand('restart'));
+    return fault(
+      name,
+      `is well now, and was not when the daemon started: ${report.login}`,
+      cliCommand('restart'),
+    );
   }
   if (tookMs > LOGIN_MS_MAX) {
     const found = `the login shell of ${user} takes ${formatDuration(tookMs)}, and each start of the daemon waits for it: see what its start files run`;
@@ -112,9 +139,13 @@ const INSTALLERS = ['apt-get install', 'dnf install', 'pacman -S', 'zypper insta
 
 /** The command that installs a package on this machine; null if none is known. On a Mac, only git is ever asked for. */
 async function installCommand(name: string, path: string): Promise<string | null> {
-  for (const command of ['xcode-select --install', ...INSTALLERS.map((words) => `sudo ${words} ${name}`)]) {
+  for (const command of [
+    'xcode-select --install',
+    ...INSTALLERS.map((words) => `sudo ${words} ${name}`),
+  ]) {
     const [program = ''] = command.replace('sudo ', '').split(' ');
-    if ((await findExecutable(program, `${path}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null) return command;
+    if ((await findExecutable(program, `${path}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null)
+      return command;
   }
   return null;
 }
@@ -123,7 +154,10 @@ async function gitFinding(env: LoginEnvironment['env']): Promise<Finding> {
   const path = env['PATH'] ?? '';
   const file = await findExecutable('git', path);
   // macOS has a stub named git, which only offers to install the real one.
-  const version = file === null ? null : await outputOf({ file, args: ['--version'], env, timeoutMs: GIT_MS_MAX });
+  const version =
+    file === null
+      ? null
+      : await outputOf({ file, args: ['--version'], env, timeoutMs: GIT_MS_MAX });
   if (version !== null) return pass('git', version.trim());
   const found = `is not on the PATH of a login shell (${path}): files that git ignores are sent like all others`;
   return fault('git', found, await installCommand('git', path));
@@ -142,7 +176,9 @@ export async function clusterFinding(home: Home, exec: Config['exec']): Promise<
   const { env } = await captureLoginEnvironment({ user, daemonEnv: process.env });
   if (launcher !== 'slurm') {
     const found = await lookUpCommand(launcher[0] ?? '', env['PATH'], '/');
-    return found.kind === 'found' ? pass(NAME, `${found.file} starts commands`) : fault(NAME, found.message);
+    return found.kind === 'found'
+      ? pass(NAME, `${found.file} starts commands`)
+      : fault(NAME, found.message);
   }
   return slurmFinding(new SlurmClient(env, options), home.path);
 }
@@ -159,6 +195,7 @@ export async function slurmFinding(slurm: SlurmClient, home: string): Promise<Fi
   if (!seen.value.isSeen) return fault(NAME, notSharedText(home), commandIn(notSharedText(home)));
   const cpus = machines.value.reduce((sum, machine) => sum + machine.cpus, 0);
   const { whyNoViews } = seen.value;
-  const paths = whyNoViews === null ? 'projects at their own paths' : `projects at other paths (${whyNoViews})`;
+  const paths =
+    whyNoViews === null ? 'projects at their own paths' : `projects at other paths (${whyNoViews})`;
   return pass(NAME, `Slurm offers ${cpus} CPUs, and a job there sees ${home}, and ${paths}`);
 }

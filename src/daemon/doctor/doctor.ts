@@ -1,6 +1,14 @@
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasCode, isTable, messageOf, NODE_VERSION_MIN, cliCommand, parseJson, VERSION } from '../../util/index.ts';
+import {
+  hasCode,
+  isTable,
+  messageOf,
+  NODE_VERSION_MIN,
+  cliCommand,
+  parseJson,
+  VERSION,
+} from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import { sameNameNotices } from '../../mesh/same-names.ts';
@@ -12,7 +20,13 @@ import { meansNoRoute } from '../../platform/local-network-advice.ts';
 import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { multicastFinding, peerChecks, portFinding } from './peers.ts';
-import { auditFinding, diskFindings, homeFindings, limitsFinding, settingsFindings } from './stored-files.ts';
+import {
+  auditFinding,
+  diskFindings,
+  homeFindings,
+  limitsFinding,
+  settingsFindings,
+} from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
@@ -32,13 +46,18 @@ export async function examine(
   agents: () => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
-  const failedReport = (error: unknown) => ({ finding: failedCheck('daemon', error), api: null, report: null });
+  const failedReport = (error: unknown) => ({
+    finding: failedCheck('daemon', error),
+    api: null,
+    report: null,
+  });
   const { finding, api, report } = await checkDaemon(home).catch(failedReport);
   try {
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
     // An unreadable home is ignored here, because the check of the home reports it.
-    const byHostName = (): string => nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
+    const byHostName = (): string =>
+      nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
     const node = report?.name ?? (config.name || givenName(home)) ?? byHostName();
     const steps: readonly [name: string, run: () => Findings][] = [
       ['disk', () => diskFindings(home)],
@@ -65,10 +84,17 @@ export async function examine(
     if (trial === null) return checks;
     const tried =
       api === null || report === null
-        ? [checkOf(node, fault(TRIAL, 'nothing was tried, since that needs the daemon', finding.remedy))]
+        ? [
+            checkOf(
+              node,
+              fault(TRIAL, 'nothing was tried, since that needs the daemon', finding.remedy),
+            ),
+          ]
         : await trialChecks(api, report, config.exec.user, trial);
     const nodes = checks.map((check) => check.node);
-    return [...checks, ...tried].sort((one, other) => nodes.indexOf(one.node) - nodes.indexOf(other.node));
+    return [...checks, ...tried].sort(
+      (one, other) => nodes.indexOf(one.node) - nodes.indexOf(other.node),
+    );
   } finally {
     api?.close();
   }
@@ -90,10 +116,16 @@ function failedCheck(name: string, error: unknown): Finding {
 }
 
 /** Reports a fault for each address of `--peer` at which no member of the mesh answers. */
-const unansweredFindings = ({ unanswered, local_network: permission = null }: DoctorReport): readonly Finding[] =>
+const unansweredFindings = ({
+  unanswered,
+  local_network: permission = null,
+}: DoctorReport): readonly Finding[] =>
   unanswered.map(({ address, message }) => {
     const found = `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`;
-    return fault('peer address', permission !== null && meansNoRoute(message) ? `${found}. ${permission}` : found);
+    return fault(
+      'peer address',
+      permission !== null && meansNoRoute(message) ? `${found}. ${permission}` : found,
+    );
   });
 
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
@@ -106,14 +138,26 @@ const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>
   );
 
 /** A mesh without an admin is a fault. A single admin is not, since every mesh begins with one. */
-export function adminFinding({ admins, peers, name }: Pick<DoctorReport, 'admins' | 'peers' | 'name'>): Finding {
+export function adminFinding({
+  admins,
+  peers,
+  name,
+}: Pick<DoctorReport, 'admins' | 'peers' | 'name'>): Finding {
   if (peers.length === 0) return pass('admins', 'this node is a mesh of its own');
   const [only, ...others] = admins;
   if (only === undefined)
-    return fault('admins', 'nobody can invite or revoke: the mesh has no admin', cliCommand('leave'));
+    return fault(
+      'admins',
+      'nobody can invite or revoke: the mesh has no admin',
+      cliCommand('leave'),
+    );
   if (others.length > 0) return pass('admins', admins.join(', '));
   const found = `only ${only} can invite and revoke: if it is lost, nobody can. Make another machine an admin, too`;
-  return advice('admins', found, only === name ? cliCommand('promote NODE') : `on ${only}: meshwork promote NODE`);
+  return advice(
+    'admins',
+    found,
+    only === name ? cliCommand('promote NODE') : `on ${only}: meshwork promote NODE`,
+  );
 }
 
 const DAEMON = 'daemon';
@@ -159,7 +203,11 @@ function connectFailure(home: Home, error: unknown): Finding {
     return fault(DAEMON, `does not answer: ${messageOf(error)}`, remedy);
   }
   const why = lastStartFailure(home);
-  return fault(DAEMON, why === null ? 'does not run' : `does not run; its last start failed: ${why}`, cliCommand('up'));
+  return fault(
+    DAEMON,
+    why === null ? 'does not run' : `does not run; its last start failed: ${why}`,
+    cliCommand('up'),
+  );
 }
 
 function lastStartFailure(home: Home): string | null {
@@ -189,24 +237,39 @@ async function claudeFinding(userHome: string, searchPath: string): Promise<Find
   try {
     settings = JSON.parse(text);
   } catch (error) {
-    return fault(NAME, `${file} cannot be read, and so no MCP server is found: ${messageOf(error)}`);
+    return fault(
+      NAME,
+      `${file} cannot be read, and so no MCP server is found: ${messageOf(error)}`,
+    );
   }
   const places = [settings, ...Object.values(tableOf(tableOf(settings)['projects']))];
-  const servers = places.flatMap((place) => tableOf(tableOf(place)['mcpServers'])['meshwork'] ?? []);
+  const servers = places.flatMap(
+    (place) => tableOf(tableOf(place)['mcpServers'])['meshwork'] ?? [],
+  );
   // The plugin brings its own MCP server, and is checked separately.
-  const hasPlugin = lstatSync(join(userHome, '.claude/skills/meshwork'), { throwIfNoEntry: false }) !== undefined;
+  const hasPlugin =
+    lstatSync(join(userHome, '.claude/skills/meshwork'), { throwIfNoEntry: false }) !== undefined;
   if (servers.length === 0) {
-    return hasPlugin ? null : pass(NAME, `does not use meshwork; \`${cliCommand('setup claude')}\` sets that up`);
+    return hasPlugin
+      ? null
+      : pass(NAME, `does not use meshwork; \`${cliCommand('setup claude')}\` sets that up`);
   }
   for (const server of servers) {
     const problem = await missingToStart(tableOf(server), searchPath);
     if (problem !== null)
-      return fault(NAME, `cannot start its MCP server meshwork: ${problem}`, `claude mcp remove meshwork; ${ADD}`);
+      return fault(
+        NAME,
+        `cannot start its MCP server meshwork: ${problem}`,
+        `claude mcp remove meshwork; ${ADD}`,
+      );
   }
   return pass(NAME, 'has the MCP server meshwork');
 }
 
-async function missingToStart(server: Record<string, unknown>, searchPath: string): Promise<string | null> {
+async function missingToStart(
+  server: Record<string, unknown>,
+  searchPath: string,
+): Promise<string | null> {
   const { command, args } = server;
   if (typeof command !== 'string') return 'no command is given';
   if ((await findExecutable(command, searchPath)) === null) return `there is no program ${command}`;

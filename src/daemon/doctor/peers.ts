@@ -1,6 +1,13 @@
 // `doctor`'s checks of this node's port and mDNS, and of each peer's link, version, clock, load and acceptance of jobs.
 import { connect } from 'node:net';
-import { formatDuration, isOlderVersion, messageOf, olderNodeReport, cliCommand, VERSION } from '../../util/index.ts';
+import {
+  formatDuration,
+  isOlderVersion,
+  messageOf,
+  olderNodeReport,
+  cliCommand,
+  VERSION,
+} from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
@@ -13,7 +20,15 @@ import { DEFAULT_PORT } from '../../settings/config-schema.ts';
 const CLOCK_MS_MAX = 5000;
 const ANSWERS_SHOWN_MAX = 4;
 /** Refusals that are not faults: the node's owner chose them, or they are temporary. */
-const HARMLESS_REFUSALS = new Set(['not_accepted', 'exec_off', 'denied', 'draining', 'full', 'overloaded', 'memory']);
+const HARMLESS_REFUSALS = new Set([
+  'not_accepted',
+  'exec_off',
+  'denied',
+  'draining',
+  'full',
+  'overloaded',
+  'memory',
+]);
 
 /** Checks each peer that has not left the mesh. If a peer has no link, only the link is checked. */
 export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<Check[]> {
@@ -22,7 +37,12 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
   const each = present.map(async (peer) => {
     const findings = [linkFinding(peer, advice)];
     if (peer.reachable)
-      findings.push(versionFinding(peer), clockFinding(peer), loadFinding(peer), await jobsFinding(api, peer));
+      findings.push(
+        versionFinding(peer),
+        clockFinding(peer),
+        loadFinding(peer),
+        await jobsFinding(api, peer),
+      );
     return findings.map((finding) => checkOf(peer.name, finding));
   });
   return (await Promise.all(each)).flat();
@@ -33,20 +53,27 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   const { name, reachable, refused, dials } = peer;
   const state = peer.stopped === true ? 'stopped' : peer.state && 'unreachable';
   if (reachable) return pass('link', 'is linked');
-  const silent = state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
+  const silent =
+    state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
   if (peer.restarting === true)
-    return fault('link', 'no link, it is restarting its daemon; its jobs go on, and it links again by itself');
+    return fault(
+      'link',
+      'no link, it is restarting its daemon; its jobs go on, and it links again by itself',
+    );
   const reported = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
   const untried = `no address of it ${peer.dialling === true ? 'has answered yet' : 'is known'}`;
   const found = `no link, ${silent}: ${reported.join('; ') || untried}`;
   const kinds = new Set(dials.map(({ kind }) => kind));
   if (kinds.has('untrusted') || kinds.has('revoked'))
     return fault('link', `${found}. A new invitation lets this node in again`, cliCommand('leave'));
-  if (advice !== null && mayBeBlocked(dials)) return fault('link', `${found}. If it is switched on, ${advice}`);
+  if (advice !== null && mayBeBlocked(dials))
+    return fault('link', `${found}. If it is switched on, ${advice}`);
   // Only a machine that is awake refuses a connection.
-  if (peer.stopped === true || kinds.has('refused')) return fault('link', found, `on ${name}: meshwork up`);
-  const guess = 'It may be asleep, switched off or on another network, and links by itself once it is back';
+  if (peer.stopped === true || kinds.has('refused'))
+    return fault('link', found, `on ${name}: meshwork up`);
+  const guess =
+    'It may be asleep, switched off or on another network, and links by itself once it is back';
   return fault('link', `${found}. ${guess}`);
 }
 
@@ -58,7 +85,9 @@ function versionFinding(peer: PeerFindings): Finding {
     return fault('version', found, cliCommand('restart'));
   }
   const older = olderNodeReport(peer);
-  return older === null ? pass('version', theirs) : fault('version', `${older.found}. ${older.advice}`, older.remedy);
+  return older === null
+    ? pass('version', theirs)
+    : fault('version', `${older.found}. ${older.advice}`, older.remedy);
 }
 
 function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
@@ -71,7 +100,10 @@ function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
 /** Reports the peer's load. An overloaded peer passes the check, too. */
 function loadFinding({ overloaded_ms: overloadedMs }: PeerFindings): Finding {
   if (overloadedMs === null) return pass('load', 'is not overloaded');
-  return pass('load', `has been overloaded for ${formatDuration(overloadedMs)}: it gets commands last`);
+  return pass(
+    'load',
+    `has been overloaded for ${formatDuration(overloadedMs)}: it gets commands last`,
+  );
 }
 
 /** Asks by a dry run whether the peer would run this node's commands. A refusal by its owner's choice is no fault. */
@@ -79,13 +111,19 @@ async function jobsFinding(api: ApiClient, { id }: PeerFindings): Promise<Findin
   const spec: JobSpec = { ...NOOP_JOB, target: { kind: 'node', node: id } };
   const refusal = await whyRefuses(api, id, spec);
   if (refusal === null) return pass('jobs', 'takes commands of this node');
-  return refusal.isFault ? fault('jobs', refusal.text, commandIn(refusal.text)) : pass('jobs', refusal.text);
+  return refusal.isFault
+    ? fault('jobs', refusal.text, commandIn(refusal.text))
+    : pass('jobs', refusal.text);
 }
 
 type Refusal = { readonly text: string; readonly isFault: boolean };
 
 /** Why a node would not take a job; null if it would. */
-export async function whyRefuses(api: ApiClient, id: string, spec: JobSpec): Promise<Refusal | null> {
+export async function whyRefuses(
+  api: ApiClient,
+  id: string,
+  spec: JobSpec,
+): Promise<Refusal | null> {
   const answer = await api.call('explain', { spec }).catch((error: unknown) => messageOf(error));
   if (typeof answer === 'string')
     return { text: `could not be asked whether it runs commands: ${answer}`, isFault: true };
@@ -127,7 +165,10 @@ const ANY_HOST = /^(0\.0\.0\.0|::|\*|)$/;
 const LOOPBACK = /^(127\.|::1$|localhost$)/;
 
 /** Checks that the daemon's port answers, and is not bound to loopback while peers are on other machines. */
-export async function portFinding({ listen: { host, port }, peers }: DoctorReport): Promise<Finding> {
+export async function portFinding({
+  listen: { host, port },
+  peers,
+}: DoctorReport): Promise<Finding> {
   const at = `${host}:${port}`;
   const target = ANY_HOST.test(host) ? '127.0.0.1' : host;
   if (!(await acceptsConnections(target, port))) {
@@ -137,7 +178,11 @@ export async function portFinding({ listen: { host, port }, peers }: DoctorRepor
   const names = peers.flatMap(({ elsewhere, name }) => (elsewhere ? [name] : [])).join(', ');
   if (LOOPBACK.test(host) && names !== '') {
     const found = `the daemon listens at ${at}, which only this machine reaches: ${names} cannot link to it`;
-    return fault('port', found, cliCommand(`restart --listen 0.0.0.0:${port === 0 ? DEFAULT_PORT : port}`));
+    return fault(
+      'port',
+      found,
+      cliCommand(`restart --listen 0.0.0.0:${port === 0 ? DEFAULT_PORT : port}`),
+    );
   }
   return pass('port', `listens at ${at}`);
 }
@@ -150,8 +195,12 @@ function acceptsConnections(host: string, port: number): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
-export function multicastFinding({ mdns: { state, message }, local_network: advice = null }: DoctorReport): Finding {
-  if (state === 'off') return pass('multicast', 'mDNS is off: nodes are found by known addresses and --peer');
+export function multicastFinding({
+  mdns: { state, message },
+  local_network: advice = null,
+}: DoctorReport): Finding {
+  if (state === 'off')
+    return pass('multicast', 'mDNS is off: nodes are found by known addresses and --peer');
   if (state !== 'failed') return pass('multicast', 'mDNS runs');
   const permission = advice === null ? '' : `. ${advice}`;
   const found = `mDNS does not work (${message}): nodes are found by known addresses and --peer alone${permission}`;

@@ -1,5 +1,13 @@
 // `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and limits.
-import { accessSync, constants, existsSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  existsSync,
+  readFileSync,
+  realpathSync,
+  statfsSync,
+  statSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { countOf, formatSize, messageOf, MIB, cliCommand, quoteWord } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
@@ -14,7 +22,9 @@ import { verifyAudit } from '../../client/audit.ts';
 import { commandIn, fault, type Finding, pass } from './check.ts';
 
 /** Checks config.toml, the environment and .meshwork.toml. `config` is null if no daemon can start with them. */
-export async function settingsFindings(home: Home): Promise<{ config: Config | null; findings: Finding[] }> {
+export async function settingsFindings(
+  home: Home,
+): Promise<{ config: Config | null; findings: Finding[] }> {
   const ofProject = await projectSettingsFaults();
   try {
     // Access is checked first: an error about the settings would wrongly make the user correct their content.
@@ -46,7 +56,9 @@ export function homeFindings({ path }: Home): Finding[] {
   const obstacle = homeObstacle(path);
   const risk = homeRisk(path);
   const faults = [
-    ...(obstacle === null ? [] : [fault('home', `${obstacle}. No daemon can start with it`, commandIn(obstacle))]),
+    ...(obstacle === null
+      ? []
+      : [fault('home', `${obstacle}. No daemon can start with it`, commandIn(obstacle))]),
     ...(risk === null ? [] : [fault('home', riskNotice(path, risk), risk.remedy)]),
   ];
   return faults.length > 0 ? faults : [pass('home', `${path} is safe from other accounts`)];
@@ -57,7 +69,9 @@ function homeObstacle(path: string): string | null {
   try {
     const isFolder = ifThere(() => statSync(path).isDirectory());
     if (isFolder === true) accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
-    return isFolder === false ? `${path} is not a folder: name another with --home or MESHWORK_HOME` : null;
+    return isFolder === false
+      ? `${path} is not a folder: name another with --home or MESHWORK_HOME`
+      : null;
   } catch (error) {
     return messageOf(fileFault(error, path) ?? error);
   }

@@ -1,5 +1,13 @@
 // `doctor --try`: runs a few small real jobs on each node, to test files, exit codes, stdin, terminals and `cancel`.
-import { chownSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -54,10 +62,13 @@ function writeProject(root: string): void {
 
 const FILES: Step = {
   name: 'files',
-  script: 'mkdir made && cat sent.bin > made/copy.bin && echo there >> changed.txt && rm deleted.txt',
+  script:
+    'mkdir made && cat sent.bin > made/copy.bin && echo there >> changed.txt && rm deleted.txt',
   hasWorked: ({ result, root }) => {
     const read = (name: string): Buffer | null => ifThere(() => readFileSync(join(root, name)));
-    const areHome = read('made/copy.bin')?.equals(BYTES) === true && String(read('changed.txt')) === 'here\nthere\n';
+    const areHome =
+      read('made/copy.bin')?.equals(BYTES) === true &&
+      String(read('changed.txt')) === 'here\nthere\n';
     return result.success === true && areHome && !existsSync(join(root, 'deleted.txt'));
   },
   worked: 'a command found its project, and what it made, changed and deleted is here',
@@ -88,7 +99,9 @@ const STEPS: readonly Step[] = [
     terminal: SIZE,
     whenReady: { keys: 'keys\r' },
     hasWorked: ({ result, stdout }) =>
-      result.success === true && stdout.includes(`${SIZE.rows} ${SIZE.columns}`) && stdout.includes('got keys'),
+      result.success === true &&
+      stdout.includes(`${SIZE.rows} ${SIZE.columns}`) &&
+      stdout.includes('got keys'),
     worked: 'a command got one, with its size and the keys that were typed',
     failed: 'a command got none that works',
   },
@@ -131,9 +144,11 @@ export async function trialChecks(
     const { id, name, reachable, protocol } = peer;
     if (!reachable) return [checkOf(name, fault(TRIAL, 'nothing was tried, since it has no link'))];
     const trial = { api, node: id as NodeId, root: null, interrupted };
-    const findings = await (protocol === 1 ? tryAll(trial) : tryInProject(trial, peer === self ? execUser : '')).catch(
-      (error: unknown) => [fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error)))],
-    );
+    const findings = await (
+      protocol === 1 ? tryAll(trial) : tryInProject(trial, peer === self ? execUser : '')
+    ).catch((error: unknown) => [
+      fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error))),
+    ]);
     return findings.map((finding) => checkOf(name, finding));
   });
   return (await Promise.all(each)).flat();
@@ -149,7 +164,9 @@ async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> 
   try {
     writeProject(root);
     const { own, uid, gid } = await resolveExecUser(execUser, process.env);
-    if (!own) for (const path of [root, join(root, 'changed.txt'), join(root, 'sent.bin')]) chownSync(path, uid, gid);
+    if (!own)
+      for (const path of [root, join(root, 'changed.txt'), join(root, 'sent.bin')])
+        chownSync(path, uid, gid);
     await api.call('passing_project', { root, node, is_over: false });
     const findings = await tryAll({ ...trial, root });
     await api.call('passing_project', { root, node, is_over: true });
@@ -183,11 +200,15 @@ async function tryStep(trial: Trial, step: Step): Promise<Finding> {
   const stop = (): void => over.abort();
   trial.interrupted.addEventListener('abort', stop);
   const settled = ended.then(stop, stop);
-  const notTried = (why: string): string => `${step === FILES ? 'nothing' : 'not all'} was tried: ${why}`;
+  const notTried = (why: string): string =>
+    `${step === FILES ? 'nothing' : 'not all'} was tried: ${why}`;
   try {
     for (const untilMs = performance.now() + STEP_MS_MAX; !over.signal.aborted;) {
       if (performance.now() > untilMs)
-        return fault(TRIAL, notTried(`the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`));
+        return fault(
+          TRIAL,
+          notTried(`the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`),
+        );
       await pause(QUEUE_MS, over.signal);
       const why = over.signal.aborted || hasStarted() ? null : await whyBusy(trial, spec);
       if (why !== null && !hasStarted()) return pass(TRIAL, notTried(why));
@@ -199,7 +220,9 @@ async function tryStep(trial: Trial, step: Step): Promise<Finding> {
     if (why !== null) return pass(TRIAL, notTried(why));
     const what = whatHappened(end);
     const isLost = end.result.reason === 'lost' || end.result.reason === 'unknown';
-    return isLost ? fault(TRIAL, notTried(what)) : fault(step.name, `${step.failed}: ${what}`, commandIn(what));
+    return isLost
+      ? fault(TRIAL, notTried(what))
+      : fault(step.name, `${step.failed}: ${what}`, commandIn(what));
   } finally {
     trial.interrupted.removeEventListener('abort', stop);
     if (!over.signal.aborted || trial.interrupted.aborted) job.cancel();
@@ -214,7 +237,10 @@ const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSp
   target: { kind: 'node', node },
   stdin: stdin !== undefined || terminal !== undefined,
   terminal: terminal ?? null,
-  sync: root === null ? null : { root, include: [], exclude: [], outputs: [], returns: true, clean: false },
+  sync:
+    root === null
+      ? null
+      : { root, include: [], exclude: [], outputs: [], returns: true, clean: false },
 });
 
 /** Submits a step's job, and acts as its user: types keys or cancels it. */
@@ -236,7 +262,12 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
       if (event.kind === 'state') hasStarted = event.state !== 'queued';
     },
   });
-  const ended = job.result.then((result): StepEnd => ({ result, stdout, stderr, root: root ?? '/' }));
+  const ended = job.result.then((result): StepEnd => ({
+    result,
+    stdout,
+    stderr,
+    root: root ?? '/',
+  }));
   return { job, ended, hasStarted: (): boolean => hasStarted || stdout.length > 0 };
 }
 
@@ -252,6 +283,9 @@ async function whyBusy({ api, node }: Trial, spec: JobSpec): Promise<string | nu
 function whatHappened({ result, stdout, stderr }: StepEnd): string {
   if (result.error !== undefined) return result.error.message;
   const printed = JSON.stringify(`${String(stdout)}${String(stderr)}`.slice(0, OUTPUT_CHARS_SHOWN));
-  const end = result.reason === 'exited' ? `exited with ${result.return_code}` : `ended as "${result.reason}"`;
+  const end =
+    result.reason === 'exited'
+      ? `exited with ${result.return_code}`
+      : `ended as "${result.reason}"`;
   return [`the command ${end}, and printed ${printed}`, ...result.notices].join('; ');
 }

@@ -2,7 +2,12 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type AttemptKey, attemptName, parseAttemptName, type Variables } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  parseAttemptName,
+  type Variables,
+} from '../../util/index.ts';
 import { LAUNCH_FILES, NO_HOME } from '../../protocol/launch-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { LOCAL_LAUNCHER, type Launchable, type Launcher } from '../../processes/index.ts';
@@ -56,12 +61,22 @@ export function launchRequest<T extends Launchable>(
 }
 
 /** A generic launcher such as `qrsh`. Only its command line is known, so the cluster's size is unknown. */
-export function genericLauncher(words: readonly string[], home: Pick<Home, 'path'>, login: Variables): Launcher {
+export function genericLauncher(
+  words: readonly string[],
+  home: Pick<Home, 'path'>,
+  login: Variables,
+): Launcher {
   return {
     ...LOCAL_LAUNCHER,
-    elsewhere: { whyNoViews: () => 'exec.launcher runs commands on other machines', onViews: () => undefined },
+    elsewhere: {
+      whyNoViews: () => 'exec.launcher runs commands on other machines',
+      onViews: () => undefined,
+    },
     // Without `jobs_slotless`, origins know that every job takes a slot. `cluster`, a note for users, marks a cluster.
-    load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, ...own }) => ({ ...own, cluster: '' }),
+    load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, ...own }) => ({
+      ...own,
+      cluster: '',
+    }),
     // The slots limit how many jobs the cluster is given, and the cluster finds memory for them.
     adaptReserve: ({ slotless: _slotless, memory_peak_bytes: _peak, ...reserve }) => reserve,
     adaptRun: (request) => launchRequest(request, words, folderOf(home, request), login),

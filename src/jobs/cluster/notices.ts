@@ -2,7 +2,9 @@ import { escapeControls } from '../../util/index.ts';
 import type { NodeView } from '../rules/scheduling/candidate.ts';
 
 /** Builds the notices for `status` and `explain`: one for each reachable node that reports on its cluster. */
-export const clusterNotices = (nodes: readonly Pick<NodeView, 'facts' | 'load' | 'reachable'>[]): string[] =>
+export const clusterNotices = (
+  nodes: readonly Pick<NodeView, 'facts' | 'load' | 'reachable'>[],
+): string[] =>
   nodes.flatMap(({ facts, load, reachable }) =>
     reachable && load?.cluster !== undefined && load.cluster !== ''
       ? `${facts.name}: ${escapeControls(load.cluster)}`

@@ -10,13 +10,18 @@ import { Slurm, withoutOwnLoad } from './slurm.ts';
 
 const OPTIONS_ALONE =
   'exec.launcher_options is set without exec.launcher, so commands would run on this machine: set both, or neither';
-const WITH_USER = 'exec.launcher and exec.user exclude each other: run the daemon as the account that submits the jobs';
+const WITH_USER =
+  'exec.launcher and exec.user exclude each other: run the daemon as the account that submits the jobs';
 
 /** Opens the configured launcher, with a probe that reports on the cluster's machines. @throws `bad_config` */
 export function openLauncher(
   { launcher: named, launcher_options: options, user }: Config['exec'],
   probe: NodeProbe,
-  { home, login, log }: { readonly home: Home; readonly login: LoginEnvironment; readonly log: Logger },
+  {
+    home,
+    login,
+    log,
+  }: { readonly home: Home; readonly login: LoginEnvironment; readonly log: Logger },
 ): { readonly launcher: Launcher; readonly probe: NodeProbe } {
   const refusal = (fault: string): MeshError =>
     new MeshError('bad_config', `${home.config}: ${fault}; nothing was started`);
@@ -27,7 +32,10 @@ export function openLauncher(
   const real = { path: realpathSync(home.path) };
   removeOldLaunches(real);
   if (named !== 'slurm')
-    return { launcher: genericLauncher([...named, ...options], real, login.env), probe: withoutOwnLoad(probe) };
+    return {
+      launcher: genericLauncher([...named, ...options], real, login.env),
+      probe: withoutOwnLoad(probe),
+    };
   const slurm = new Slurm({ home: real, login: login.env, options, log });
   return { launcher: slurm, probe: slurm.wrapProbe(probe) };
 }

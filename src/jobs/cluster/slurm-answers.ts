@@ -19,18 +19,28 @@ export interface Machine {
 
 /** Parses a time limit such as `30:00`, `1:00:00` or `2-00:00:00`. Other words, such as `infinite`, mean no limit. */
 function minutesOf(limit: string): number {
-  const [, days = 0, hours = 0, minutes = Infinity] = /^(?:(\d+)-)?(?:(\d+):)?(\d+):\d+$/.exec(limit) ?? [];
+  const [, days = 0, hours = 0, minutes = Infinity] =
+    /^(?:(\d+)-)?(?:(\d+):)?(\d+):\d+$/.exec(limit) ?? [];
   return (Number(days) * 24 + Number(hours)) * 60 + Number(minutes);
 }
 
-const listOf = (text: string): string[] => (text === '(null)' ? [] : text.split(',').filter((item) => item !== ''));
+const listOf = (text: string): string[] =>
+  text === '(null)' ? [] : text.split(',').filter((item) => item !== '');
 
 /** The machines on which jobs may run. @param partitions the configured partitions; null for the default one */
 export function machinesOf(sinfo: string, partitions: readonly string[] | null): Machine[] {
   const machines = new Map<string, Machine>();
   for (const line of sinfo.split('\n')) {
     const fields = line.trim().split('|');
-    const [name = '', partition = '', cpus = '', memory = '', gres = '', features = '', limit = ''] = fields;
+    const [
+      name = '',
+      partition = '',
+      cpus = '',
+      memory = '',
+      gres = '',
+      features = '',
+      limit = '',
+    ] = fields;
     const counts = /^(\d+)\/(\d+)\/\d+\/(\d+)$/.exec(cpus);
     const isUsed = partitions?.includes(partition.replace(/\*$/, '')) ?? partition.endsWith('*');
     if (counts === null || !isUsed) continue;
@@ -49,5 +59,7 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
 
 export function reasonsOf(squeue: string): Map<string, string> {
   const rows = squeue.split('\n').map((line) => line.trim().split('|'));
-  return new Map(rows.flatMap(([name = '', reason]) => (reason === undefined ? [] : [[name, reason]])));
+  return new Map(
+    rows.flatMap(([name = '', reason]) => (reason === undefined ? [] : [[name, reason]])),
+  );
 }

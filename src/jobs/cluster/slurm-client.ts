@@ -1,5 +1,13 @@
 import { lookUpCommand, viewTrialWords } from '../../processes/index.ts';
-import { err, escapeControls, MIB, MS_PER_SECOND, ok, cliCommand, type Result } from '../../util/index.ts';
+import {
+  err,
+  escapeControls,
+  MIB,
+  MS_PER_SECOND,
+  ok,
+  cliCommand,
+  type Result,
+} from '../../util/index.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
 import { type Machine, machinesOf, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';
@@ -40,14 +48,17 @@ export class SlurmClient {
   }
 
   async machines(): Promise<Result<readonly Machine[], string>> {
-    if ((await lookUpCommand('srun', this.#env['PATH'], '/')).kind !== 'found') return err(notStarted('srun'));
+    if ((await lookUpCommand('srun', this.#env['PATH'], '/')).kind !== 'found')
+      return err(notStarted('srun'));
     const answer = await this.#ask('sinfo', SINFO_WORDS);
     if (!answer.ok) return answer;
     const named = optionIn(this.options, '--partition', '-p');
     const machines = machinesOf(answer.value, named?.split(',') ?? null);
     if (machines.length > 0) return ok(machines);
     const missing = named === null ? 'no default partition' : `no partition ${named}`;
-    return err(`Slurm has ${missing} with machines: name one that \`sinfo\` lists in exec.launcher_options`);
+    return err(
+      `Slurm has ${missing} with machines: name one that \`sinfo\` lists in exec.launcher_options`,
+    );
   }
 
   async reasons(): Promise<Result<ReadonlyMap<string, string>, string>> {
@@ -66,16 +77,32 @@ export class SlurmClient {
   async probe(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
     const patience = waitS === null ? [] : [`--immediate=${waitS}`];
     const own = [...ONE_TASK, '--job-name=meshwork-look', ...patience, '--time=1', '--quiet'];
-    const probe = ['/bin/sh', '-c', PROBE_SCRIPT, folder, ...viewTrialWords(process.geteuid?.() === 0)];
+    const probe = [
+      '/bin/sh',
+      '-c',
+      PROBE_SCRIPT,
+      folder,
+      ...viewTrialWords(process.geteuid?.() === 0),
+    ];
     const waitMs = waitS === null ? QUEUED_MS_MAX : ANSWER_MS_MAX + waitS * MS_PER_SECOND;
     const answer = await this.#ask('srun', [...this.options, ...own, ...probe], waitMs);
     if (!answer.ok) return answer;
     const lines = answer.value.split('\n');
-    const output = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(0, OUTPUT_CHARS_MAX);
-    return ok({ isSeen: lines.includes('seen'), whyNoViews: lines.includes('passed') ? null : output });
+    const output = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(
+      0,
+      OUTPUT_CHARS_MAX,
+    );
+    return ok({
+      isSeen: lines.includes('seen'),
+      whyNoViews: lines.includes('passed') ? null : output,
+    });
   }
 
-  async #ask(file: string, args: readonly string[], timeoutMs = ANSWER_MS_MAX): Promise<Result<string, string>> {
+  async #ask(
+    file: string,
+    args: readonly string[],
+    timeoutMs = ANSWER_MS_MAX,
+  ): Promise<Result<string, string>> {
     // `scancel` is never aborted: many jobs may be cancelled at once, even while the daemon shuts down.
     const stops = file === 'scancel' ? {} : { signal: this.#stopped.signal };
     const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...stops };
@@ -83,10 +110,13 @@ export class SlurmClient {
     const words = clusters === null ? args : [`--clusters=${clusters}`, ...args];
     const end = await runProgram({ file, args: words, env: this.#env, isUrgent: true, ...bounds });
     if (end.kind === 'not_started') return err(notStarted(file));
-    if (end.kind !== 'exited') return err(`Slurm does not answer: ${file} was given up (${end.kind})`);
+    if (end.kind !== 'exited')
+      return err(`Slurm does not answer: ${file} was given up (${end.kind})`);
     if (end.code === 0) return ok(end.stdout.toString());
     const output = end.stderr.toString().trim().split('\n').slice(-2).join('; ');
-    return err(`Slurm does not serve ${file}: ${escapeControls(output).slice(0, OUTPUT_CHARS_MAX)}`);
+    return err(
+      `Slurm does not serve ${file}: ${escapeControls(output).slice(0, OUTPUT_CHARS_MAX)}`,
+    );
   }
 }
 

@@ -9,12 +9,25 @@ import { whenThere } from '../../platform/if-there.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import type { Launchable, Launcher, OtherMachines } from '../../processes/index.ts';
 import type { DetectedFacts } from '../../platform/machine/machine-interface.ts';
-import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX, type Load, SLOTS_MAX } from '../../protocol/facts.ts';
+import {
+  CORES_MAX,
+  GPUS_MAX,
+  LABEL_KEY,
+  LABELS_MAX,
+  type Load,
+  SLOTS_MAX,
+} from '../../protocol/facts.ts';
 import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs.ts';
 import { LOAD_TEXT_CHARS_MAX } from '../../protocol/load-fields.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { Home } from '../../settings/home-paths.ts';
-import { folderOf, launchRequest, genericLauncher, launchesFolder, openLaunches } from './launcher.ts';
+import {
+  folderOf,
+  launchRequest,
+  genericLauncher,
+  launchesFolder,
+  openLaunches,
+} from './launcher.ts';
 import type { Machine } from './slurm-answers.ts';
 import { notSharedText, SlurmClient } from './slurm-client.ts';
 import { srunWords, type JobNeeds } from './srun-words.ts';
@@ -103,7 +116,10 @@ export class Slurm implements Launcher {
   load(own: Load): Load {
     const [taken, idle] = [this.#sum('taken'), this.#sum('idle')];
     const problem = this.#problem();
-    const note = problem ?? this.#waitsText() ?? (idle === 0 ? 'Slurm has no free CPU: commands wait there' : null);
+    const note =
+      problem ??
+      this.#waitsText() ??
+      (idle === 0 ? 'Slurm has no free CPU: commands wait there' : null);
     return {
       ...this.#plain.load(own),
       cpu_percent: taken + idle === 0 ? 100 : (100 * taken) / (taken + idle),
@@ -130,7 +146,10 @@ export class Slurm implements Launcher {
       (!needsGpu || machine.gpus.length > 0) &&
       features.every((feature) => machine.features.includes(feature));
     if (this.#machines.some(fits)) return [];
-    const size = [cpus === null ? [] : `${cpus} CPUs`, memoryBytes === null ? [] : formatSize(memoryBytes)];
+    const size = [
+      cpus === null ? [] : `${cpus} CPUs`,
+      memoryBytes === null ? [] : formatSize(memoryBytes),
+    ];
     const wanted = [...size, needsGpu ? 'a GPU' : [], features].flat().join(' and ');
     return [reasonOf('capability', `has no single machine with ${wanted}`)];
   }
@@ -140,7 +159,12 @@ export class Slurm implements Launcher {
     const folder = folderOf(home, attemptKey(request));
     const limits = this.#machines.map(({ minutesMax }) => minutesMax);
     const site = { options: this.#client.options, minutesMax: Math.max(0, ...limits) || Infinity };
-    const words = srunWords(request, this.#needs.get(attemptName(request)) ?? NO_NEEDS, site, folder);
+    const words = srunWords(
+      request,
+      this.#needs.get(attemptName(request)) ?? NO_NEEDS,
+      site,
+      folder,
+    );
     this.#pollAfterMs = POLL_MS_MIN;
     return launchRequest(request, words, folder, login);
   }
@@ -159,12 +183,15 @@ export class Slurm implements Launcher {
 
   async #cancel({ job }: AttemptKey): Promise<void> {
     const answer = await this.#client.cancel(job);
-    if (!answer.ok) this.#options.log.warn('a job may be left in Slurm', { job, error: answer.error });
+    if (!answer.ok)
+      this.#options.log.warn('a job may be left in Slurm', { job, error: answer.error });
   }
 
   #problem(): string | null {
     return (
-      this.#pollError ?? this.#rejection ?? (this.#isShared === false ? notSharedText(this.#options.home.path) : null)
+      this.#pollError ??
+      this.#rejection ??
+      (this.#isShared === false ? notSharedText(this.#options.home.path) : null)
     );
   }
 
@@ -173,12 +200,17 @@ export class Slurm implements Launcher {
   }
 
   #features(): string[] {
-    return [...new Set(this.#machines.flatMap(({ features }) => features))].filter((name) => LABEL_KEY.test(name));
+    return [...new Set(this.#machines.flatMap(({ features }) => features))].filter((name) =>
+      LABEL_KEY.test(name),
+    );
   }
 
   /** Reports one core until Slurm has answered, so that origins still ask this node and learn why it refuses. */
   #facts(own: DetectedFacts): DetectedFacts {
-    const labels = [...Object.entries(own.labels), ...this.#features().map((name) => [name, 'yes'] as const)];
+    const labels = [
+      ...Object.entries(own.labels),
+      ...this.#features().map((name) => [name, 'yes'] as const),
+    ];
     const gpus = new Set(this.#machines.flatMap((machine) => machine.gpus));
     return {
       ...own,
@@ -191,7 +223,8 @@ export class Slurm implements Launcher {
 
   #needsOf({ requires: { cpus, memory_bytes: memoryBytes, capabilities } }: Reserve): JobNeeds {
     const labels = capabilities.map((capability) => /^label:([^=]+)/.exec(capability)?.[1]);
-    const features = labels.length === 0 ? [] : this.#features().filter((name) => labels.includes(name));
+    const features =
+      labels.length === 0 ? [] : this.#features().filter((name) => labels.includes(name));
     return { cpus, memoryBytes, needsGpu: capabilities.includes('gpu'), features };
   }
 
@@ -219,18 +252,21 @@ export class Slurm implements Launcher {
   async #pollMachines(): Promise<void> {
     const answer = await this.#client.machines();
     const trouble = answer.ok ? null : answer.error;
-    if (trouble !== null && trouble !== this.#pollError) this.#options.log.warn('no commands are taken', { trouble });
+    if (trouble !== null && trouble !== this.#pollError)
+      this.#options.log.warn('no commands are taken', { trouble });
     this.#pollError = trouble;
     if (!answer.ok) {
       // The probe job may have failed for the same reason, so it is repeated as soon as Slurm answers again.
       this.#probedMs = -Infinity;
       return;
     }
-    const shape = (): string => JSON.stringify(this.#machines.map((machine) => ({ ...machine, taken: 0, idle: 0 })));
+    const shape = (): string =>
+      JSON.stringify(this.#machines.map((machine) => ({ ...machine, taken: 0, idle: 0 })));
     const before = shape();
     this.#machines = answer.value;
     if (shape() !== before) this.#onMachines();
-    if (this.#isShared !== true && nowMs() - this.#probedMs >= RECHECK_MS) this.#probing ??= this.#probe();
+    if (this.#isShared !== true && nowMs() - this.#probedMs >= RECHECK_MS)
+      this.#probing ??= this.#probe();
   }
 
   /**
@@ -242,25 +278,33 @@ export class Slurm implements Launcher {
     const taken = setTimeout(() => (this.#rejection = null), ACCEPTED_AFTER_MS).unref();
     const answer = await this.#client.probe(launchesFolder(this.#options.home), null);
     clearTimeout(taken);
-    const isRejected = !answer.ok && nowMs() - startMs < ACCEPTED_AFTER_MS && !WITHDRAWN.test(answer.error);
+    const isRejected =
+      !answer.ok && nowMs() - startMs < ACCEPTED_AFTER_MS && !WITHDRAWN.test(answer.error);
     this.#rejection = isRejected ? `${answer.error}: see exec.launcher_options` : null;
     [this.#probedMs, this.#probing] = [nowMs(), null];
-    if (!answer.ok) return this.#options.log.info('the look at the cluster has not run yet', { why: answer.error });
+    if (!answer.ok)
+      return this.#options.log.info('the look at the cluster has not run yet', {
+        why: answer.error,
+      });
     const hadViews = this.#whyNoViews === null;
     this.#isShared = answer.value.isSeen;
-    this.#whyNoViews = answer.value.whyNoViews === null ? null : `on the cluster: ${answer.value.whyNoViews}`;
+    this.#whyNoViews =
+      answer.value.whyNoViews === null ? null : `on the cluster: ${answer.value.whyNoViews}`;
     if (hadViews !== (this.#whyNoViews === null)) this.#onViews();
   }
 
   async #pollWaits(): Promise<void> {
     const { home } = this.#options;
     const open = await openLaunches(home);
-    const answer = open.length === 0 || this.#pollError !== null ? null : await this.#client.reasons();
+    const answer =
+      open.length === 0 || this.#pollError !== null ? null : await this.#client.reasons();
     const reasons = answer?.ok === true ? answer.value : null;
     const waits = new Map<string, string>();
     for (const name of reasons === null ? [] : open) {
       const listed = reasons?.get(name.split('.')[0] ?? '');
-      const said = await whenThere(readFile(join(launchesFolder(home), name, LAUNCH_FILES.said), 'utf8'));
+      const said = await whenThere(
+        readFile(join(launchesFolder(home), name, LAUNCH_FILES.said), 'utf8'),
+      );
       const reason = listed ?? (QUEUE_FULL.test(said ?? '') ? 'its queue is full' : undefined);
       if (reason !== undefined) waits.set(name, reason);
     }
@@ -284,4 +328,10 @@ export function withoutOwnLoad(own: NodeProbe): NodeProbe {
   };
 }
 
-const IDLE = { cpu_percent: 0, memory_percent: 0, load_1m: 0, psi_cpu_some_avg10: 0, isMemoryShort: false };
+const IDLE = {
+  cpu_percent: 0,
+  memory_percent: 0,
+  load_1m: 0,
+  psi_cpu_some_avg10: 0,
+  isMemoryShort: false,
+};

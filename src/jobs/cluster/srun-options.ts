@@ -11,13 +11,22 @@ const OPTION_BY_VARIABLE = {
 };
 
 /** Puts the options from login variables before those of the settings, so that the settings override them. */
-export const withLoginOptions = (login: Readonly<Record<string, string>>, options: readonly string[]): string[] => [
-  ...Object.entries(OPTION_BY_VARIABLE).flatMap(([name, option]) => (login[name] ? `${option}=${login[name]}` : [])),
+export const withLoginOptions = (
+  login: Readonly<Record<string, string>>,
+  options: readonly string[],
+): string[] => [
+  ...Object.entries(OPTION_BY_VARIABLE).flatMap(([name, option]) =>
+    login[name] ? `${option}=${login[name]}` : [],
+  ),
   ...options,
 ];
 
 /** The value of the last option of srun that has one of these names, as in `--partition=a`, `-p a` or `-pa`. */
-export function optionIn(options: readonly string[], long: string, short = `${long}=`): string | null {
+export function optionIn(
+  options: readonly string[],
+  long: string,
+  short = `${long}=`,
+): string | null {
   const values = options.flatMap((word, at) => {
     if (word === long || word === short) return options[at + 1] ?? [];
     if (word.startsWith(`${long}=`)) return word.slice(long.length + 1);
@@ -28,4 +37,7 @@ export function optionIn(options: readonly string[], long: string, short = `${lo
 
 /** Leaves out the options with these long names, and their values. */
 export const withoutOptions = (options: readonly string[], names: readonly string[]): string[] =>
-  options.filter((word, at) => !names.includes(word.split('=')[0] ?? '') && !names.includes(options[at - 1] ?? ''));
+  options.filter(
+    (word, at) =>
+      !names.includes(word.split('=')[0] ?? '') && !names.includes(options[at - 1] ?? ''),
+  );

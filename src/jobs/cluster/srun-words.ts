@@ -32,19 +32,26 @@ export interface Site {
 function gpuWords(options: readonly string[]): string[] {
   const resources = (optionIn(options, '--gres')?.split(',') ?? []).filter((one) => one !== 'none');
   const hasGpus =
-    resources.some((one) => /^(gres[:/])?gpu\b/.test(one)) || options.some((word) => GPU_OPTION.test(word));
+    resources.some((one) => /^(gres[:/])?gpu\b/.test(one)) ||
+    options.some((word) => GPU_OPTION.test(word));
   return hasGpus ? [] : [`--gres=${[...resources, 'gpu:1'].join(',')}`];
 }
 
 /** The arguments before a job's script. The job's requirements follow the site's options, so they override them. */
-export function srunWords(request: Launchable, needs: JobNeeds, site: Site, folder: string): string[] {
+export function srunWords(
+  request: Launchable,
+  needs: JobNeeds,
+  site: Site,
+  folder: string,
+): string[] {
   const { options, minutesMax } = site;
   const { cpus, memoryBytes, needsGpu, features } = needs;
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
   const hasTime = optionIn(options, '--time', '-t') !== null;
   // With a longer limit than its partition allows, or than the settings name, the job would wait for ever.
-  const minutesFor = (ms: number): number => Math.min(minutesMax, Math.ceil(ms / MS_PER_MINUTE) + SPARE_MINUTES);
+  const minutesFor = (ms: number): number =>
+    Math.min(minutesMax, Math.ceil(ms / MS_PER_MINUTE) + SPARE_MINUTES);
   const shell = ['/bin/sh', '-c', SPLIT_STDERR, join(folder, LAUNCH_FILES.said)];
   return [
     ...shell,

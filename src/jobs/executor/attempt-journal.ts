@@ -33,7 +33,10 @@ export class AttemptJournal {
         if (entry.e === 'lacking') this.#missingMarker = entry;
         else this.records.apply(entry);
       },
-      entries: () => [...(this.#missingMarker === null ? [] : [this.#missingMarker]), ...this.records.entries()],
+      entries: () => [
+        ...(this.#missingMarker === null ? [] : [this.#missingMarker]),
+        ...this.records.entries(),
+      ],
       rewriteBytesMin: MIB,
     });
     const { skippedCount } = this.#journal;
@@ -51,7 +54,8 @@ export class AttemptJournal {
       this.#missingMarker = { e: 'lacking', instance: runnerId };
       this.#journal.append(this.#missingMarker);
     }
-    if (this.#missingMarker !== null && this.#missingMarker.instance !== runnerId) this.#missingMarker = null;
+    if (this.#missingMarker !== null && this.#missingMarker.instance !== runnerId)
+      this.#missingMarker = null;
     return this.notice === null && this.#missingMarker === null;
   }
 

@@ -14,9 +14,14 @@ const COPY_ENDS: readonly string[] = ['send', 'receive'];
 
 export type AuditedJob = Pick<AttemptSpec, 'command' | 'group' | 'serves' | 'shell'>;
 
-export function auditedCommand(job: AuditedJob): Pick<AuditEntry, 'command' | 'own_script' | 'asked'> {
+export function auditedCommand(
+  job: AuditedJob,
+): Pick<AuditEntry, 'command' | 'own_script' | 'asked'> {
   const asked = job.shell === true ? 'shell' : job.serves;
-  return { ...whatRuns(job), ...(asked !== undefined && { asked: shortened(asked, ASKED_CHARS_MAX) }) };
+  return {
+    ...whatRuns(job),
+    ...(asked !== undefined && { asked: shortened(asked, ASKED_CHARS_MAX) }),
+  };
 }
 
 function whatRuns({ command, group }: AuditedJob): Pick<AuditEntry, 'command' | 'own_script'> {
@@ -32,6 +37,7 @@ function ownScriptOf(command: Command): string | null {
   const { argv } = command;
   if (isDeepStrictEqual(argv, SLEEP_ARGV)) return 'meshwork ports open';
   const words = argv.slice(COPY_ARGV.length);
-  const isCopy = COPY_ARGV.every((word, at) => argv[at] === word) && COPY_ENDS.includes(words[0] ?? '');
+  const isCopy =
+    COPY_ARGV.every((word, at) => argv[at] === word) && COPY_ENDS.includes(words[0] ?? '');
   return isCopy ? `meshwork cp: ${words.map(quoteWord).join(' ')}` : null;
 }

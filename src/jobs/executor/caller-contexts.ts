@@ -5,7 +5,13 @@ import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
-import { type Applied, applyContext, checkContext, type ContextTarget, IdentityFiles } from '../../commands/index.ts';
+import {
+  type Applied,
+  applyContext,
+  checkContext,
+  type ContextTarget,
+  IdentityFiles,
+} from '../../commands/index.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import { reportIfBlocked } from '../../platform/user-files.ts';
@@ -31,15 +37,25 @@ export class CallerContexts {
   async verdictOn(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
     const { check, log } = this.#options;
     try {
-      return await unlessBlocked(async () => this.#verify(await check(from, reserve), reserve, from), reserve);
+      return await unlessBlocked(
+        async () => this.#verify(await check(from, reserve), reserve, from),
+        reserve,
+      );
     } catch (error) {
       log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
-      return { ok: false, reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }] };
+      return {
+        ok: false,
+        reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }],
+      };
     }
   }
 
   /** Extends a verdict with the parts of the submitter's context that this node refuses or can't provide. */
-  async #verify(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
+  async #verify(
+    verdict: Verdict,
+    { context, command }: JobMessageOf<'job.reserve'>,
+    from: NodeId,
+  ): Promise<Verdict> {
     if (context === undefined || !verdict.ok) return verdict;
     const { config, login } = this.#options;
     const { exec } = config;
@@ -51,23 +67,46 @@ export class CallerContexts {
       openBackPorts: this.#openBackPorts(from, null),
     };
     const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
-    if (refusals.length > 0) return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
-    const differs = [...notices.map((text) => text.slice(0, REASON_CHARS_MAX)), ...(verdict.differs ?? [])];
+    if (refusals.length > 0)
+      return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
+    const differs = [
+      ...notices.map((text) => text.slice(0, REASON_CHARS_MAX)),
+      ...(verdict.differs ?? []),
+    ];
     return { ...verdict, differs: differs.slice(0, SETTINGS_MAX) };
   }
 
   /** Applies the context for a command's start. Never rejects: an error result says why the command can't start. */
-  async apply({ from, start }: RunEffect, env: Variables): Promise<Result<Required<Applied>, string>> {
+  async apply(
+    { from, start }: RunEffect,
+    env: Variables,
+  ): Promise<Result<Required<Applied>, string>> {
     const { job, spec } = start;
     const { context = {}, command } = spec;
     const { exec } = this.#options.config;
-    const at = { job, command, env, exec, reader: new SmallFileReader(), identities: this.#identities };
+    const at = {
+      job,
+      command,
+      env,
+      exec,
+      reader: new SmallFileReader(),
+      identities: this.#identities,
+    };
     try {
       return ok(
-        await applyContext(context, { ...at, openBackPorts: this.#openBackPorts(from, job) }, this.#isHere(from)),
+        await applyContext(
+          context,
+          { ...at, openBackPorts: this.#openBackPorts(from, job) },
+          this.#isHere(from),
+        ),
       );
     } catch (error) {
-      return err(`cannot give the command its caller's context: ${messageOf(error)}`.slice(0, REASON_CHARS_MAX));
+      return err(
+        `cannot give the command its caller's context: ${messageOf(error)}`.slice(
+          0,
+          REASON_CHARS_MAX,
+        ),
+      );
     }
   }
 
@@ -85,14 +124,20 @@ export class CallerContexts {
     const { launcher, self } = this.#options;
     // A command that runs on a cluster's machine has a different localhost than this daemon.
     const ports = launcher.elsewhere === null ? this.#options.ports?.executor : undefined;
-    return from === self() ? undefined : async (back) => (await ports?.openBackPorts(from, job, back)) ?? back;
+    return from === self()
+      ? undefined
+      : async (back) => (await ports?.openBackPorts(from, job, back)) ?? back;
   }
 }
 
 /** Refuses the job if the check hangs on a file. A dry run is not repeated, so it is answered before it times out. */
-function unlessBlocked(check: () => Promise<Verdict>, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
+function unlessBlocked(
+  check: () => Promise<Verdict>,
+  reserve: JobMessageOf<'job.reserve'>,
+): Promise<Verdict> {
   return new Promise((resolve, reject) => {
-    const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });
+    const refuse = (text: string): void =>
+      resolve({ ok: false, reasons: [reasonOf('full', text)] });
     const afterMs = reserve.dry_run ? RESERVE_TIMEOUT_MS / 2 : CHECK_BLOCKED_MS;
     reportIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
   });

@@ -18,7 +18,10 @@ export interface ExecutorServiceOptions extends ThisNode {
   readonly jobLinks: Pick<JobLinks, 'origin'>;
   readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<Verdict>;
   readonly accessRefusal: (origin: NodeId) => string | null;
-  readonly originJobs: { environmentOf(job: JobId): ClientEnvironment | null; keepsLeftovers?(job: JobId): boolean };
+  readonly originJobs: {
+    environmentOf(job: JobId): ClientEnvironment | null;
+    keepsLeftovers?(job: JobId): boolean;
+  };
   readonly projects: { placeOfParent(job: JobId): ProjectPlace | null };
   readonly workspaces?: AttemptTrees;
   readonly ports?: { readonly executor: Pick<ExecutorPorts, 'openBackPorts' | 'ended'> };

@@ -3,26 +3,59 @@
 // client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
 // `srun`, starts commands on another machine. `instance` is the id of the runner's process. The journal entry
 // `detached` says that a job became durable, not that a link is lost.
-import { leftoverGroups, type JobTree, killTrees, type RunHandlers, type Runner } from '../../processes/index.ts';
+import {
+  leftoverGroups,
+  type JobTree,
+  killTrees,
+  type RunHandlers,
+  type Runner,
+} from '../../processes/index.ts';
 import type { AttemptKey, JobId, MeshId, NodeId, Result } from '../../util/index.ts';
-import { attemptKey, attemptName, err, MS_PER_SECOND, ok, cliCommand, unreachable } from '../../util/index.ts';
-import { type AttemptFacts, endedEntry, type KeptAttempt, startedEntry } from '../rules/executor/attempt-records.ts';
+import {
+  attemptKey,
+  attemptName,
+  err,
+  MS_PER_SECOND,
+  ok,
+  cliCommand,
+  unreachable,
+} from '../../util/index.ts';
+import {
+  type AttemptFacts,
+  endedEntry,
+  type KeptAttempt,
+  startedEntry,
+} from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
-import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
+import type {
+  AttemptResult,
+  ExecutorEffect,
+  ExecutorInput,
+} from '../rules/executor/executor-state.ts';
 import { whyNoInput } from '../../commands/rules/exec-policy.ts';
 import { pause } from '../../platform/pause.ts';
 import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import { SHELL_COMMAND } from '../rules/run-object.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
 import type { AttemptSpec } from '../../protocol/job-spec.ts';
-import { emptyResult, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
+import {
+  emptyResult,
+  type JobMessage,
+  type JobMessageOf,
+  type RunResult,
+} from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
 import { type EndedBy, GroupItems, OUTCOME_CHARS_MAX } from './group-items.ts';
 import { auditedCommand, type AuditedJob } from './audited-command.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
-import { ExecutorStreams, type JobLink, STREAMS_IN_USE, streamsAreFree } from './executor-streams.ts';
+import {
+  ExecutorStreams,
+  type JobLink,
+  STREAMS_IN_USE,
+  streamsAreFree,
+} from './executor-streams.ts';
 import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
@@ -72,8 +105,10 @@ export class ExecutorService implements ExecutorJobs {
     this.items = new GroupItems(options.attempts.records);
     this.#contexts = new CallerContexts(options);
     this.#refusals = new AuditedRefusals(options.audit, nowMs);
-    const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(options.executor, { kind: 'timer' }, (effect) =>
-      this.#carryOut(effect),
+    const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(
+      options.executor,
+      { kind: 'timer' },
+      (effect) => this.#carryOut(effect),
     );
     this.post = post;
     this.#streams = new ExecutorStreams(options, post);
@@ -107,14 +142,18 @@ export class ExecutorService implements ExecutorJobs {
   get notice(): string | null {
     const [blocked] = blockedPaths();
     if (!this.#heartbeat.isResponsive) return runnerSilentNotice();
-    return this.#options.attempts.notice ?? (blocked === undefined ? null : `this node ${blockedText(blocked)}`);
+    return (
+      this.#options.attempts.notice ??
+      (blocked === undefined ? null : `this node ${blockedText(blocked)}`)
+    );
   }
 
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
     const found = [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)];
     // An ended group is left out unless it is asked for by its full id, since its origin lists its items.
     const isListed = ({ job, end }: AttemptFacts): boolean =>
-      end === null || (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
+      end === null ||
+      (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
     return recordsOfAttempts(found.filter(isListed), this.#options);
   }
 
@@ -137,7 +176,10 @@ export class ExecutorService implements ExecutorJobs {
   cancelNonMembers(isMember: (node: NodeId) => boolean): void {
     for (const { job, from } of this.#options.attempts.records.running) {
       if (isMember(from)) continue;
-      this.#options.log.warn('a job of a node that is no member any more is ended', { job, origin: from });
+      this.#options.log.warn('a job of a node that is no member any more is ended', {
+        job,
+        origin: from,
+      });
       this.post({ kind: 'cancel', job });
     }
   }
@@ -145,17 +187,22 @@ export class ExecutorService implements ExecutorJobs {
   /** Cancels an origin's jobs, waits up to FORGET_MS_MAX for them, and deletes the records and logs of ended ones. */
   async forget(origin: NodeId): Promise<void> {
     const { records } = this.#options.attempts;
-    for (const { job, from } of records.running) if (from === origin) this.post({ kind: 'cancel', job });
+    for (const { job, from } of records.running)
+      if (from === origin) this.post({ kind: 'cancel', job });
     const untilMs = nowMs() + FORGET_MS_MAX;
-    while (records.running.some(({ from }) => from === origin) && nowMs() < untilMs) await pause(FORGET_CHECK_MS);
-    for (const attempt of records.find('')) if (attempt.from === origin && attempt.end !== null) this.#drop(attempt);
+    while (records.running.some(({ from }) => from === origin) && nowMs() < untilMs)
+      await pause(FORGET_CHECK_MS);
+    for (const attempt of records.find(''))
+      if (attempt.from === origin && attempt.end !== null) this.#drop(attempt);
   }
 
   receive(from: NodeId, message: JobMessage): void {
-    const asked = message.t === 'job.reserve' ? this.#options.launcher.adaptReserve(message) : message;
+    const asked =
+      message.t === 'job.reserve' ? this.#options.launcher.adaptReserve(message) : message;
     const post = (): void => this.post({ kind: 'message', from, message: asked });
     // An origin may send these before the job's tree is ready. They then wait for it.
-    const needsTree = message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
+    const needsTree =
+      message.t === 'job.start' || message.t === 'job.detach' || message.t === 'job.resize';
     if (!needsTree || this.#options.workspaces?.tryDefer(from, message, post) !== true) post();
   }
 
@@ -175,7 +222,8 @@ export class ExecutorService implements ExecutorJobs {
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
       end === null || (!end.acked && jobLinks.origin(from) !== null);
     const untilMs = nowMs() + waitMsMax;
-    while (attempts.records.find('').some(isOpen) && nowMs() < untilMs) await pause(FORGET_CHECK_MS);
+    while (attempts.records.find('').some(isOpen) && nowMs() < untilMs)
+      await pause(FORGET_CHECK_MS);
   }
 
   /** Called when the runner has died. Does nothing while changes of its attempts are still being collected. */
@@ -188,7 +236,10 @@ export class ExecutorService implements ExecutorJobs {
     const { attempts, workspaces } = this.#options;
     const runner = this.#options.runner();
     const kept = runner?.kept ?? [];
-    const has = workspaces === undefined ? kept : await takeOverWorkspaces(attempts.records.running, kept, workspaces);
+    const has =
+      workspaces === undefined
+        ? kept
+        : await takeOverWorkspaces(attempts.records.running, kept, workspaces);
     const restored = attempts.records.restore(has, Date.now());
     for (const entry of restored.entries) this.#record(entry);
     for (const each of has) if (each.kind === 'ended') workspaces?.release(attemptKey(each));
@@ -228,10 +279,16 @@ export class ExecutorService implements ExecutorJobs {
     const forget = (): void => {
       runner.acknowledge(key);
       runner.drop(key);
-      this.post({ kind: 'ended', ...key, result: emptyResult({ kind: 'unknown', message: 'its record was lost' }) });
+      this.post({
+        kind: 'ended',
+        ...key,
+        result: emptyResult({ kind: 'unknown', message: 'its record was lost' }),
+      });
     };
     runner.adopt(key, { onStarted: () => undefined, onEnded: forget });
-    this.#options.log.warn('the runner has an attempt that is not in the journal: it is ended', { ...key });
+    this.#options.log.warn('the runner has an attempt that is not in the journal: it is ended', {
+      ...key,
+    });
     runner.cancel(key.job, key.attempt);
   }
 
@@ -298,7 +355,13 @@ export class ExecutorService implements ExecutorJobs {
 
   #auditRefusal(by: NodeId, refused: AttemptKey & AuditedJob, why: string): void {
     const outcome = why.slice(0, OUTCOME_CHARS_MAX);
-    this.#refusals.append(by, { event: 'refused', ...attemptKey(refused), by, ...auditedCommand(refused), outcome });
+    this.#refusals.append(by, {
+      event: 'refused',
+      ...attemptKey(refused),
+      by,
+      ...auditedCommand(refused),
+      outcome,
+    });
   }
 
   /** Starts an attempt only once the runner answers: a silent runner might start the command much later. */
@@ -307,10 +370,17 @@ export class ExecutorService implements ExecutorJobs {
     const link = this.#options.jobLinks.origin(from);
     const later: ExecutorEffect[] = [];
     this.#postponed.set(attemptName(start), later);
-    const run = (applied: Result<Required<Applied>, string>, code: 'other' | 'denied' = 'other'): void =>
+    const run = (
+      applied: Result<Required<Applied>, string>,
+      code: 'other' | 'denied' = 'other',
+    ): void =>
       this.#heartbeat.whenAnswered((answers) => {
         this.#postponed.delete(attemptName(start));
-        const obstacle = !applied.ok ? applied.error : answers ? this.#run(effect, link, applied.value) : RUNNER_SILENT;
+        const obstacle = !applied.ok
+          ? applied.error
+          : answers
+            ? this.#run(effect, link, applied.value)
+            : RUNNER_SILENT;
         if (obstacle !== null) {
           this.#contexts.ended(start.job);
           if (isShipped) this.#options.workspaces?.release(attemptKey(start), true);
@@ -334,16 +404,27 @@ export class ExecutorService implements ExecutorJobs {
     const { from, start, cwd, grant, isShipped } = effect;
     const { job, attempt, spec, streams } = start;
     const { workspaces, login } = this.#options;
-    if (isShipped && workspaces?.begin(from, { job, attempt }) !== true) return 'its workspace is gone';
+    if (isShipped && workspaces?.begin(from, { job, attempt }) !== true)
+      return 'its workspace is gone';
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
     if (runner === null) return 'the runner is starting again';
     if (streams !== null && !streamsAreFree(link.mux, streams)) return STREAMS_IN_USE;
     const { durable, nesting, unrecorded } = spec;
     const listed = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
-    const shown = { command: listed.slice(0, SHOWN_COMMAND_CHARS_MAX), cwd, instance: runner.instance };
+    const shown = {
+      command: listed.slice(0, SHOWN_COMMAND_CHARS_MAX),
+      cwd,
+      instance: runner.instance,
+    };
     const given = { job, attempt, from, durable, nesting, grant, reconnectMs: spec.reconnect_ms };
-    const entry = { ...given, ...shown, mesh: this.#options.mesh().id, unrecorded, startedAtMs: Date.now() };
+    const entry = {
+      ...given,
+      ...shown,
+      mesh: this.#options.mesh().id,
+      unrecorded,
+      startedAtMs: Date.now(),
+    };
     // Without this entry a restart of this daemon would end the command. A job in the background must outlive that.
     if (!this.#record(startedEntry(entry)) && durable) {
       this.#options.attempts.records.withdraw({ job, attempt });
@@ -352,12 +433,18 @@ export class ExecutorService implements ExecutorJobs {
     const by = { job, attempt, by: from };
     this.#running.set(attemptName(by), job);
     const request = runRequestOf(this.#options, effect, applied);
-    if (spec.group !== undefined) this.items.started(by, spec.group.commands, { cwd, user: login.user });
+    if (spec.group !== undefined)
+      this.items.started(by, spec.group.commands, { cwd, user: login.user });
     this.#streams.run(link, runner, this.#options.launcher.adaptRun(request), start, {
       onStarted: (pid) => {
         if (pid !== null && this.#startsChildren) this.memory.started(by, pid);
         if (request.timeout_ms !== null && this.#startsChildren)
-          this.#deadlines.set(attemptName(by), { job, attempt, kind: 'timeout', atMs: nowMs() + request.timeout_ms });
+          this.#deadlines.set(attemptName(by), {
+            job,
+            attempt,
+            kind: 'timeout',
+            atMs: nowMs() + request.timeout_ms,
+          });
         this.post({ kind: 'started', job, attempt });
       },
       ...this.#handlersOf(by),
@@ -383,9 +470,15 @@ export class ExecutorService implements ExecutorJobs {
     const key = attemptKey(due);
     const { log, home, config } = this.#options;
     log.warn('the runner does not answer: a command is ended without it', { ...key, kind });
-    await killTrees([key], leftoverGroups(home.path, log), log, config.exec.stop_grace_s * MS_PER_SECOND);
+    await killTrees(
+      [key],
+      leftoverGroups(home.path, log),
+      log,
+      config.exec.stop_grace_s * MS_PER_SECOND,
+    );
     const by = this.#options.attempts.records.get(key)?.from;
-    if (this.#heartbeat.isResponsive || by === undefined || !this.#running.has(attemptName(key))) return;
+    if (this.#heartbeat.isResponsive || by === undefined || !this.#running.has(attemptName(key)))
+      return;
     this.#killedDirectly.add(attemptName(key));
     this.#streams.close(key);
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
@@ -400,7 +493,8 @@ export class ExecutorService implements ExecutorJobs {
       },
       onEnded: (result) => {
         // If the attempt was ended without the runner, its end is known already.
-        if (this.#killedDirectly.delete(attemptName(by))) this.#options.runner()?.acknowledge(attemptKey(by));
+        if (this.#killedDirectly.delete(attemptName(by)))
+          this.#options.runner()?.acknowledge(attemptKey(by));
         else this.#ended(by, result);
       },
     };
@@ -481,7 +575,8 @@ async function takeOverWorkspaces(
   for (const key of inTrees.map(attemptKey)) {
     const known = all.get(attemptName(key));
     if (known?.kind === 'running') continue;
-    const result = known?.result ?? emptyResult({ kind: 'unknown', message: 'the runner that ran it is gone' });
+    const result =
+      known?.result ?? emptyResult({ kind: 'unknown', message: 'the runner that ran it is gone' });
     const changes = await workspaces.collect(key, result.outcome);
     all.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
   }

@@ -20,7 +20,10 @@ export const STREAMS_IN_USE = 'the streams of the request are in use or too many
 type Start = JobMessageOf<'job.start'>;
 type OriginStreams = NonNullable<Start['streams']>;
 
-export type ResolvedRun = Omit<RunRequest, 'stdin_stream' | 'stdout_stream' | 'stderr_stream' | 'window_bytes'>;
+export type ResolvedRun = Omit<
+  RunRequest,
+  'stdin_stream' | 'stdout_stream' | 'stderr_stream' | 'window_bytes'
+>;
 
 /**
  * Runs an attempt and pipes its streams to the origin, if the origin reads them now. `onEnded` waits until the last
@@ -46,7 +49,8 @@ export function runAttempt(
     ...run,
     stdout_stream: streams === null ? null : pipes.joinOutput(streams.stdout, creditBytes),
     stderr_stream: streams === null ? null : pipes.joinOutput(streams.stderr, creditBytes),
-    stdin_stream: streams === null || streams.stdin === null ? null : pipes.joinStdin(streams.stdin),
+    stdin_stream:
+      streams === null || streams.stdin === null ? null : pipes.joinStdin(streams.stdin),
     window_bytes: STREAM_WINDOW_BYTES,
   };
   runner.run(request, {
@@ -55,7 +59,8 @@ export function runAttempt(
       result = ended;
       settle();
       // A reader that was stopped by Ctrl-Z would keep `cancel` waiting.
-      if (ended.outcome.kind === 'cancelled') setTimeout(() => pipes.close(), CANCELLED_DRAIN_MS).unref();
+      if (ended.outcome.kind === 'cancelled')
+        setTimeout(() => pipes.close(), CANCELLED_DRAIN_MS).unref();
     },
   });
   return pipes;
@@ -108,7 +113,12 @@ class JoinedStreams {
   }
 
   /** Connects a stream of the runner with one of the origin. If the link is lost, the runner keeps the output. */
-  #join(runnerStream: number, from: JoinSource, to: JoinSink, onClosed?: () => void): IncomingStream {
+  #join(
+    runnerStream: number,
+    from: JoinSource,
+    to: JoinSink,
+    onClosed?: () => void,
+  ): IncomingStream {
     const closed = (): void => {
       this.#open.delete(runnerStream);
       onClosed?.();
@@ -169,7 +179,13 @@ export class ExecutorStreams {
   }
 
   /** Runs an attempt. `onEnded` waits until its origin has been handed all of the output, or their link is gone. */
-  run(link: JobLink, runner: Runner, request: ResolvedRun, start: Start, handlers: RunHandlers): void {
+  run(
+    link: JobLink,
+    runner: Runner,
+    request: ResolvedRun,
+    start: Start,
+    handlers: RunHandlers,
+  ): void {
     const joined: Attachment = { link, streams: null, isDraining: false, ended: null };
     this.#attachments.set(attemptName(request), joined);
     joined.streams = runAttempt(link.mux, runner, request, start, handlers);
@@ -191,8 +207,17 @@ export class ExecutorStreams {
     this.close(key);
     if (streams === null) return this.#attached(key);
     if (!streamsAreFree(link.mux, streams)) {
-      this.#node.log.warn('an origin named streams that are in use', { ...key, origin: effect.from });
-      link.send({ t: 'job.gone', ...key, instance: runner?.instance ?? '', kind: 'unknown', message: STREAMS_IN_USE });
+      this.#node.log.warn('an origin named streams that are in use', {
+        ...key,
+        origin: effect.from,
+      });
+      link.send({
+        t: 'job.gone',
+        ...key,
+        instance: runner?.instance ?? '',
+        kind: 'unknown',
+        message: STREAMS_IN_USE,
+      });
       return;
     }
     if (runner !== null) return this.#resume(effect, streams, link, runner);
@@ -201,7 +226,12 @@ export class ExecutorStreams {
   }
 
   /** Resumes the streams over a new link: output from the offsets that the origin names, and stdin where it stopped. */
-  #resume({ from, attach, isRunning, isDurable }: Attach, streams: OriginStreams, link: JobLink, runner: Runner): void {
+  #resume(
+    { from, attach, isRunning, isDurable }: Attach,
+    streams: OriginStreams,
+    link: JobLink,
+    runner: Runner,
+  ): void {
     const key = attemptKey(attach);
     const pipes = new JoinedStreams(link.mux, runner, key, () => {
       if (pipes.outputsOpen === 0) this.#earlierOutputSent(joined);
@@ -209,7 +239,12 @@ export class ExecutorStreams {
     const joined: Attachment = { link, streams: pipes, isDraining: true, ended: null };
     this.#attachments.set(attemptName(key), joined);
     // `holds` makes the command wait whenever this reader falls behind. Only a running foreground job does so.
-    const how = { ...key, holds: isRunning && !isDurable, follow: true, window_bytes: STREAM_WINDOW_BYTES };
+    const how = {
+      ...key,
+      holds: isRunning && !isDurable,
+      follow: true,
+      window_bytes: STREAM_WINDOW_BYTES,
+    };
     // Open both streams before reading either: if the first ended at once, all output would seem to be sent.
     const stdout = pipes.joinOutput(streams.stdout, attach.window_bytes);
     const stderr = pipes.joinOutput(streams.stderr, attach.window_bytes);
@@ -266,7 +301,8 @@ export class ExecutorStreams {
 
   /** Forgets the streams of lost links, so that their attempts can be joined to other links. */
   sweep(): void {
-    for (const [name, { link }] of this.#attachments) if (link.mux.isDead) this.#attachments.delete(name);
+    for (const [name, { link }] of this.#attachments)
+      if (link.mux.isDead) this.#attachments.delete(name);
   }
 
   #earlierOutputSent(joined: Attachment): void {

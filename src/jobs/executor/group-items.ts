@@ -1,5 +1,11 @@
 import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
-import { type AttemptKey, attemptName, isJobId, type JobId, type NodeId } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  isJobId,
+  type JobId,
+  type NodeId,
+} from '../../util/index.ts';
 import type { AttemptRecords, AttemptFacts } from '../rules/executor/attempt-records.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import type { Launcher } from '../../processes/index.ts';
@@ -21,19 +27,27 @@ export interface ItemOutput {
 }
 
 /** The reasons why this node accepts no groups. The batch then sends their items one by one. */
-export function groupRefusals(exec: Pick<Config['exec'], 'output_max_bytes'>, launcher?: Pick<Launcher, 'elsewhere'>) {
+export function groupRefusals(
+  exec: Pick<Config['exec'], 'output_max_bytes'>,
+  launcher?: Pick<Launcher, 'elsewhere'>,
+) {
   const obstacles = [
     (launcher?.elsewhere ?? null) === null ? [] : 'it has a launcher',
     exec.output_max_bytes === 0 ? [] : 'it limits the output of each command',
   ];
-  return obstacles.flat().map((why): Reason => reasonOf('not_accepted', `takes no groups of commands, since ${why}`));
+  return obstacles
+    .flat()
+    .map((why): Reason => reasonOf('not_accepted', `takes no groups of commands, since ${why}`));
 }
 
 /** A request to the runner has at most 1 MiB, and must also carry the environment. */
 const ITEMS_BYTES_MAX = 256 * 1024;
 
 /** Builds a group's part of the runner's request. The client resubmits items that don't fit, as unstarted ones. */
-export function groupRequest(group: Group, wrap: (item: Command) => Command): { command: Command; items: Group } {
+export function groupRequest(
+  group: Group,
+  wrap: (item: Command) => Command,
+): { command: Command; items: Group } {
   const commands: Command[] = [];
   let bytes = 0;
   for (const item of group.commands) {
@@ -108,7 +122,8 @@ export class GroupItems {
     const index = itemIndexOf(job);
     const bytesOf = (item: ItemEnd): number =>
       (stream === 'stderr' ? 0 : item.stdout_bytes) + (stream === 'stdout' ? 0 : item.stderr_bytes);
-    const before = (count: number): number => items.slice(0, count).reduce((sum, item) => sum + bytesOf(item), 0);
+    const before = (count: number): number =>
+      items.slice(0, count).reduce((sum, item) => sum + bytesOf(item), 0);
     const isLast = index === items.length - (group.end === null ? 0 : 1);
     return { job: group.job, from: before(index), ...(isLast ? {} : { until: before(index + 1) }) };
   }

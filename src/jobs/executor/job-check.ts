@@ -36,17 +36,25 @@ export async function checkJob(
   const isLocal = from === context.self();
   if (!isLocal) {
     if (context.daemon.isGoingDown) {
-      return { ok: false, reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }] };
+      return {
+        ok: false,
+        reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }],
+      };
     }
     // Return at once, so that an origin that may not submit here learns nothing else about this machine.
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
-    const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) => checkExecPolicy(one, exec));
+    const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) =>
+      checkExecPolicy(one, exec),
+    );
     reasons.push(...verdicts.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
     const forbidden = (reserve.variables ?? []).filter((name) => !maySet(name, exec));
     if (forbidden.length > 0) {
-      reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(forbidden)} (exec.env_allow)` });
+      reasons.push({
+        code: 'not_accepted',
+        text: `lets nobody else set ${namesOf(forbidden)} (exec.env_allow)`,
+      });
     }
   }
   reasons.push(...context.launcher.refusals(reserve));
@@ -54,16 +62,23 @@ export async function checkJob(
   const required = requiredTools(reserve.requires);
   const wanted = [...reserve.tools, ...required];
   if (!isLocal && !reserve.dry_run) await context.probe.refreshManagers();
-  const toolsFound = isLocal ? await toolsHere(context.probe, wanted) : await toolsHereByNow(context.probe, wanted);
+  const toolsFound = isLocal
+    ? await toolsHere(context.probe, wanted)
+    : await toolsHereByNow(context.probe, wanted);
   if (!reserve.dry_run) context.probe.managers.choose(reserve.job, isLocal ? [] : wanted);
   // For this node's own jobs, the shell reports a missing executable, as without meshwork.
   for (const tool of isLocal ? [] : new Set(wanted)) {
     if (toolsFound.includes(tool)) continue;
     const why = `has no ${tool}`;
-    if (required.includes(tool)) reasons.push({ code: 'capability', text: `${why} (tool:${tool} is required)` });
+    if (required.includes(tool))
+      reasons.push({ code: 'capability', text: `${why} (tool:${tool} is required)` });
     else reasons.push({ code: 'tool_missing', text: `${why}, which the command runs` });
   }
-  const reader = { env: context.login.env, machine: context.probe.facts(), isForOlder: isBeforeProtocol4(link) };
+  const reader = {
+    env: context.login.env,
+    machine: context.probe.facts(),
+    isForOlder: isBeforeProtocol4(link),
+  };
   const differs = await otherSettings(reserve.settings ?? [], reader);
   if (!reserve.explicit) reasons.push(...differs.map((text) => reasonOf('tool_version', text)));
   const found = {
@@ -80,7 +95,12 @@ export async function checkJob(
     reasons.push({ code: 'cwd_not_allowed', text });
   }
   if (reasons.length > 0 || !directory.ok) return { ok: false, reasons };
-  return { ok: true, cwd: directory.cwd, isOtherDirectory: directory.isOtherDirectory === true, ...found };
+  return {
+    ok: true,
+    cwd: directory.cwd,
+    isOtherDirectory: directory.isOtherDirectory === true,
+    ...found,
+  };
 }
 
 /**
@@ -91,7 +111,10 @@ export function steeringRefusal(context: ThisNode, from: NodeId, origin: NodeId)
   if (from === context.self()) return null;
   const { mode } = context.config.exec;
   const isAllowed = mode === 'shell' || (mode === 'commands' && from === origin);
-  return whyNotAccepted(context, from)?.text ?? (isAllowed ? null : `gives others no shell (exec.mode is ${mode})`);
+  return (
+    whyNotAccepted(context, from)?.text ??
+    (isAllowed ? null : `gives others no shell (exec.mode is ${mode})`)
+  );
 }
 
 /** Why this node takes no jobs of that origin, by its own settings and its own verified trust set; null if it does. */
@@ -103,12 +126,18 @@ function whyNotAccepted(context: ThisNode, from: NodeId): Reason | null {
     return { code: 'not_accepted', text: 'does not let this origin submit (no role submit)' };
   // The user's `--submit-only` on this node wins: a role that an admin grants later must not overrule it.
   if (submitOnly || trust.members.get(context.self())?.roles.includes('run') !== true) {
-    return { code: 'not_accepted', text: 'takes no jobs from others (it joined with --submit-only)' };
+    return {
+      code: 'not_accepted',
+      text: 'takes no jobs from others (it joined with --submit-only)',
+    };
   }
   if (accept === 'members') return null;
-  if (accept === 'none') return { code: 'not_accepted', text: 'takes no jobs from others (exec.accept is "none")' };
+  if (accept === 'none')
+    return { code: 'not_accepted', text: 'takes no jobs from others (exec.accept is "none")' };
   const listed = accept.includes(from) || roles.some((role) => accept.includes(role));
-  return listed ? null : { code: 'not_accepted', text: 'takes no jobs from this origin (exec.accept)' };
+  return listed
+    ? null
+    : { code: 'not_accepted', text: 'takes no jobs from this origin (exec.accept)' };
 }
 
 /** True also for `root` itself, and for every path if `root` is empty. */

@@ -28,18 +28,32 @@ export function endOfOutcome(outcome: Outcome, place: Pick<AttemptPlace, 'name'>
     case 'exited':
       return { reason: 'exited', returnCode: outcome.code, signal: null };
     case 'signaled':
-      return { reason: 'signaled', returnCode: exitCodeOfSignal(outcome.signal), signal: outcome.signal };
+      return {
+        reason: 'signaled',
+        returnCode: exitCodeOfSignal(outcome.signal),
+        signal: outcome.signal,
+      };
     case 'timeout':
       return { reason: 'timeout', returnCode: TIMEOUT_CODE, signal: outcome.signal };
     case 'cancelled':
       return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: outcome.signal };
     case 'spawn_failed': {
       const message = `${place.name} could not start the command: ${outcome.message}`;
-      return { reason: 'refused', returnCode: null, signal: null, error: { code: 'spawn_failed', message } };
+      return {
+        reason: 'refused',
+        returnCode: null,
+        signal: null,
+        error: { code: 'spawn_failed', message },
+      };
     }
     case 'unknown': {
       const message = `${outcome.message} on ${place.name}: the command may have run, wholly or in part`;
-      return { reason: 'unknown', returnCode: null, signal: null, error: { code: 'unknown_outcome', message } };
+      return {
+        reason: 'unknown',
+        returnCode: null,
+        signal: null,
+        error: { code: 'unknown_outcome', message },
+      };
     }
   }
 }

@@ -1,5 +1,11 @@
 import { carriesCookie, type JobTree, membersOf } from '../../processes/index.ts';
-import { attemptKey, type AttemptKey, attemptName, type Logger, messageOf } from '../../util/index.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  attemptName,
+  type Logger,
+  messageOf,
+} from '../../util/index.ts';
 import { environmentOf } from '../../platform/system/linux.ts';
 import type { ProcessTable } from '../../platform/system/system-interface.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -32,7 +38,12 @@ export class MemoryWatch {
 
   /** Starts measuring. @param leaderPid the pid of the attempt's first process; null if an earlier daemon started it */
   started(attempt: AttemptKey, leaderPid: number | null): void {
-    const fresh = { startedMs: performance.now(), isWhole: leaderPid !== null, nowBytes: 0, peakBytes: null };
+    const fresh = {
+      startedMs: performance.now(),
+      isWhole: leaderPid !== null,
+      nowBytes: 0,
+      peakBytes: null,
+    };
     this.#watched.set(attemptName(attempt), { ...attemptKey(attempt), leaderPid, ...fresh });
     if (!this.#isScanning) this.#scanIn(SCAN_MS_MIN);
   }
@@ -64,11 +75,15 @@ export class MemoryWatch {
   async #scan(): Promise<void> {
     const startMs = performance.now();
     try {
-      const isWorthIt = [...this.#watched.values()].some(({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN);
+      const isWorthIt = [...this.#watched.values()].some(
+        ({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN,
+      );
       if (isWorthIt) this.#updateMemory(await system.processes());
     } catch (error) {
       // Until a scan succeeds, new commands are admitted on outdated figures of memory use.
-      this.#log.warn('how much memory commands take cannot be found out', { error: messageOf(error) });
+      this.#log.warn('how much memory commands take cannot be found out', {
+        error: messageOf(error),
+      });
     }
     this.#isScanning = false;
     const costMs = performance.now() - startMs;
@@ -83,7 +98,8 @@ export class MemoryWatch {
   #updateMemory({ rows: table, bytesOf }: ProcessTable): void {
     for (const watched of this.#watched.values()) {
       // Each command leads a session. Its processes inherit a variable that names the attempt: the "cookie".
-      watched.leaderPid ??= table.find(({ pid }) => carriesCookie(environmentOf(pid), watched))?.sid ?? null;
+      watched.leaderPid ??=
+        table.find(({ pid }) => carriesCookie(environmentOf(pid), watched))?.sid ?? null;
       if (watched.leaderPid === null) continue;
       const members = membersOf(table, watched.leaderPid, new Map(), () => false);
       watched.nowBytes = members.reduce((sum, { pid }) => sum + bytesOf(pid), 0);

@@ -1,7 +1,13 @@
 // Builds the request by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
 // one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
 // `keeps_leftovers` spares the processes that the command leaves running; an `unrecorded` shell gets no log.
-import { droppedByShell, isDyldVariable, MS_PER_SECOND, wrapInShell, type Variables } from '../../util/index.ts';
+import {
+  droppedByShell,
+  isDyldVariable,
+  MS_PER_SECOND,
+  wrapInShell,
+  type Variables,
+} from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import { type Command, executionOf } from '../../protocol/job-spec.ts';
 import { groupRequest } from './group-items.ts';
@@ -16,50 +22,75 @@ export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
  * Describes an attempt to the runner. All options of `Execution` are copied, so a new option needs no change here.
  * @param applied the parts of the caller's context that the command gets
  */
-export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, applied: Required<Applied>): ResolvedRun {
+export function runRequestOf(
+  node: ExecutorServiceOptions,
+  effect: RunEffect,
+  applied: Required<Applied>,
+): ResolvedRun {
   const { start, cwd, isShipped } = effect;
   const { job, attempt, spec } = start;
   const { exec } = node.config;
-  const place = (isShipped ? node.workspaces?.placeOf({ job, attempt }) : node.projects.placeOfParent(job)) ?? null;
+  const place =
+    (isShipped ? node.workspaces?.placeOf({ job, attempt }) : node.projects.placeOfParent(job)) ??
+    null;
   const shownCwd = isShipped ? (place?.cwd ?? cwd) : (place?.fromTree(cwd) ?? cwd);
   const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
   const wrap = (one: Command): Command => {
     const inner = withContext(one, applied.lines, env, place !== null);
     return place?.enter(inner, shownCwd, Object.keys(spec.env)) ?? inner;
   };
-  const timeoutMs = Math.min(spec.timeout_ms ?? Infinity, exec.timeout_max_s * MS_PER_SECOND || Infinity);
+  const timeoutMs = Math.min(
+    spec.timeout_ms ?? Infinity,
+    exec.timeout_max_s * MS_PER_SECOND || Infinity,
+  );
   return {
     job,
     attempt,
     ...executionOf(spec),
-    ...(spec.group === undefined ? { command: wrap(spec.command) } : groupRequest(spec.group, wrap)),
+    ...(spec.group === undefined
+      ? { command: wrap(spec.command) }
+      : groupRequest(spec.group, wrap)),
     env,
     cwd,
     timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
     output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
     user: node.user,
     ...(place?.links !== undefined && { links: place.links }),
-    ...(effect.from === node.self() && node.originJobs.keepsLeftovers?.(job) === true && { keeps_leftovers: true }),
+    ...(effect.from === node.self() &&
+      node.originJobs.keepsLeftovers?.(job) === true && { keeps_leftovers: true }),
     ...(spec.unrecorded === true ? { log_bytes_max: 0 } : {}),
   };
 }
 
 /** A job's environment: the submitter's for a local job of the same account, else one based on a login shell's. */
-export function environmentOf(node: ExecutorServiceOptions, { from, start }: RunEffect, cwd: string): Variables {
+export function environmentOf(
+  node: ExecutorServiceOptions,
+  { from, start }: RunEffect,
+  cwd: string,
+): Variables {
   const { job, spec } = start;
   const { login, user, config, probe } = node;
   // Commands need MESHWORK_HOME to find this daemon, unless it uses the default home.
   const home = user !== null || isDefaultHome(node.home) ? null : node.home.path;
-  const submitter = from === node.self() && user === null ? node.originJobs.environmentOf(job) : null;
+  const submitter =
+    from === node.self() && user === null ? node.originJobs.environmentOf(job) : null;
   if (submitter !== null) return environmentHere(submitter, spec, { job, cwd, home });
-  return { ...jobEnvironment(probe.managers.loginFor(job, login), spec, { job, home }, config.exec), PWD: cwd };
+  return {
+    ...jobEnvironment(probe.managers.loginFor(job, login), spec, { job, home }, config.exec),
+    PWD: cwd,
+  };
 }
 
 /**
  * Wraps a command in a shell that sets its limits, so that they apply to nothing but the command.
  * @param passesShell the command starts through a view's shell, which may drop exported functions: they are set again
  */
-function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
+function withContext(
+  command: Command,
+  lines: readonly string[],
+  env: Variables,
+  passesShell: boolean,
+): Command {
   const losesLoader = command.kind === 'line' && Object.keys(env).some(isDyldVariable);
   const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
   return lines.length + carried.length === 0

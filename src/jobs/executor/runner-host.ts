@@ -81,7 +81,10 @@ export class RunnerHost {
       const runner = await this.#connect();
       // The new runner inherits the attempts of the dead one, whose ends have been reported already.
       for (const name of runner?.kept ?? []) {
-        runner?.adopt(name, { onStarted: () => undefined, onEnded: () => runner.acknowledge(name) });
+        runner?.adopt(name, {
+          onStarted: () => undefined,
+          onEnded: () => runner.acknowledge(name),
+        });
       }
     } catch (error) {
       this.#options.log.error('the runner cannot be started', { error: messageOf(error) });

@@ -1,6 +1,11 @@
 // The origin's in-memory state of an unfinished job, and the options of the classes that share this state.
 import type { JobId, NodeId } from '../../util/index.ts';
-import type { AttemptPlace, JobTerms, UnresolvedAttempt, OriginInput } from '../rules/scheduling/origin-job.ts';
+import type {
+  AttemptPlace,
+  JobTerms,
+  UnresolvedAttempt,
+  OriginInput,
+} from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
@@ -26,7 +31,10 @@ import type { ThisNode } from '../../mesh/index.ts';
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectSync {
   readonly sync: Pick<JobStarts, 'openChannelTo' | 'begin' | 'abort'>;
-  readonly returns: Pick<JobEnds, 'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'>;
+  readonly returns: Pick<
+    JobEnds,
+    'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'
+  >;
   /** Called when the job has finished and its journal says so. @param ranOn the node that ran it; null if none did */
   finished(job: JobId, ranOn: NodeId | null): void;
 }
@@ -37,9 +45,16 @@ export interface OriginServiceOptions extends ThisNode {
   readonly jobLinks: Pick<JobLinks, 'executor'>;
   readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
   /** Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't be placed. */
-  readonly prepare: (job: JobId, spec: JobSpec, environment: ClientEnvironment | null) => Promise<PreparedJob>;
+  readonly prepare: (
+    job: JobId,
+    spec: JobSpec,
+    environment: ClientEnvironment | null,
+  ) => Promise<PreparedJob>;
   readonly projects?: ProjectSync;
-  readonly marks?: Pick<CommandMarks, 'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'>;
+  readonly marks?: Pick<
+    CommandMarks,
+    'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'
+  >;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'to'>;
   readonly ports?: Pick<PortService, 'heldOn'> & {
@@ -60,7 +75,15 @@ export interface OriginParts extends OriginServiceOptions {
 export function factsOfJob(node: OriginServiceOptions, entry: OpenEntry, spec: JobSpec) {
   const { job, mesh, submitted_ms: submittedMs } = entry;
   const origin = { id: node.self(), name: node.name };
-  return { job, spec, mesh, submittedMs, origin, factsOf: node.factsOf, projectOf: node.history?.projectOf };
+  return {
+    job,
+    spec,
+    mesh,
+    submittedMs,
+    origin,
+    factsOf: node.factsOf,
+    projectOf: node.history?.projectOf,
+  };
 }
 
 /** The job that a client runs inside of, and the depth of the jobs that the client submits. */
@@ -170,10 +193,12 @@ export function markToEnd(active: ActiveJob, lostBecause: string | null): void {
   active.end ??= { lostBecause };
 }
 
-export const attemptOf = ({ stage }: ActiveJob): SentAttempt | null => (stage.at === 'scheduled' ? stage.sent : null);
+export const attemptOf = ({ stage }: ActiveJob): SentAttempt | null =>
+  stage.at === 'scheduled' ? stage.sent : null;
 
 export function noticesOf({ notices, stage }: ActiveJob): readonly string[] {
-  const ofAttempt = stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices(false) ?? [])] : [];
+  const ofAttempt =
+    stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices(false) ?? [])] : [];
   return [...notices, ...ofAttempt.filter((one) => !notices.includes(one))];
 }
 
@@ -196,7 +221,12 @@ export const placeOf = ({ sync_ms: syncMs, ...entry }: PlaceEntry): AttemptPlace
 });
 
 /** An attempt with an unknown end, from its journal entry. If it is `unwanted`, it is ended once its node is back. */
-export const unresolvedOf = ({ job, attempt, place, unwanted }: UnresolvedEntry): UnresolvedAttempt => ({
+export const unresolvedOf = ({
+  job,
+  attempt,
+  place,
+  unwanted,
+}: UnresolvedEntry): UnresolvedAttempt => ({
   job,
   attempt,
   place: placeOf(place),
@@ -212,7 +242,12 @@ export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
   isOfBatch: spec.batch !== undefined,
 });
 
-export function openEntryOf(job: JobId, spec: JobSpec, parent: ParentJob | null, submittedMs: number): OpenEntry {
+export function openEntryOf(
+  job: JobId,
+  spec: JobSpec,
+  parent: ParentJob | null,
+  submittedMs: number,
+): OpenEntry {
   return {
     e: 'open',
     job,

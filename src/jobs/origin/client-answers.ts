@@ -19,7 +19,11 @@ import { earlyTunnelNotice } from '../../commands/index.ts';
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 const NEWS_MAX = 12;
 
-export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, atMs = nowMs()): JobRecord {
+export function recordOfActive(
+  node: OriginServiceOptions,
+  active: ActiveJob,
+  atMs = nowMs(),
+): JobRecord {
   const record = withEarlierRunTime(recordOfStage(node, active, atMs), active.entry);
   const away = node.origin.awayOf(active.job, atMs);
   return away === null ? record : { ...record, detail: awayText(away), away };
@@ -33,12 +37,22 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
   const { ports = [], notices: ofPorts = [] } = node.ports?.origin.of(job) ?? {};
   const notices = [...new Set([...ofPorts, ...noticesOf(active), ...active.news])];
   const facts = { ...factsOfJob(node, entry, spec), notices };
-  const record = liveRecordOf(viewOf(node, active, atMs), { ...facts, received: streams?.received ?? null }, atMs);
+  const record = liveRecordOf(
+    viewOf(node, active, atMs),
+    { ...facts, received: streams?.received ?? null },
+    atMs,
+  );
   if (ports.length > 0) return { ...record, ports };
-  return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
+  return stage.at === 'reading' && stage.waitsFor !== undefined
+    ? { ...record, detail: stage.waitsFor }
+    : record;
 }
 
-function viewOf(node: OriginServiceOptions, { job, entry, stage, steps }: ActiveJob, atMs: number): JobView | null {
+function viewOf(
+  node: OriginServiceOptions,
+  { job, entry, stage, steps }: ActiveJob,
+  atMs: number,
+): JobView | null {
   if (stage.at === 'scheduled') return node.origin.view(job, atMs);
   const isOfEarlierDaemon = steps === null;
   return isOfEarlierDaemon
@@ -53,26 +67,36 @@ function viewOf(node: OriginServiceOptions, { job, entry, stage, steps }: Active
  */
 export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, text: string): void {
   const isRepeated = active.news.some((one) => one.startsWith(text));
-  const notice = isRepeated ? `${text} (again at ${new Date().toTimeString().slice(0, 'hh:mm:ss'.length)})` : text;
+  const notice = isRepeated
+    ? `${text} (again at ${new Date().toTimeString().slice(0, 'hh:mm:ss'.length)})`
+    : text;
   if (active.news.includes(notice)) return;
   active.news = [...active.news, notice].slice(-NEWS_MAX);
   // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it must be true.
   const { state, executed_on: name } = recordOfActive(node, active);
-  if (state !== 'finished') active.client?.onEvent({ kind: 'state', state, node: name, detail: notice, notice });
+  if (state !== 'finished')
+    active.client?.onEvent({ kind: 'state', state, node: name, detail: notice, notice });
 }
 
 /** Answers the client's `submit` with the job's current state. The client gets no further events. */
 export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
   const { stage } = active;
   // The job has not been sent, so the client would miss the notice about its tunnels `back` to servers here.
-  const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
+  const back =
+    stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
   const run = runObjectOf(recordOfActive(node, active));
-  active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, earlyTunnelNotice(back)] });
+  active.client?.resolve(
+    back.length === 0 ? run : { ...run, notices: [...run.notices, earlyTunnelNotice(back)] },
+  );
   active.client = null;
 }
 
 /** For a background job: waits while nodes are asked for a slot, so that the client learns whether it got one. */
-export async function waitForFirstAnswer(origin: Origin, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
+export async function waitForFirstAnswer(
+  origin: Origin,
+  active: ActiveJob,
+  result: Promise<RunObject>,
+): Promise<void> {
   const { client } = active;
   const isAsked = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';
   if (client === null || !isAsked()) return;
@@ -92,7 +116,10 @@ export async function waitForFirstAnswer(origin: Origin, active: ActiveJob, resu
 /** The answer for a client that comes back to a job that has ended or gone to the background. */
 export function lateAnswer(job: JobId, record: JobRecord | null, received: OutputBytes): RunObject {
   if (record === null) {
-    throw new MeshError('job_unknown', `no job ${job} was under way here; what became of it is not known`);
+    throw new MeshError(
+      'job_unknown',
+      `no job ${job} was under way here; what became of it is not known`,
+    );
   }
   const object = runObjectOf(record);
   const missing = record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);

@@ -43,7 +43,11 @@ export class CommandMarks {
     this.#options = options;
     this.#path = join(options.home.jobs, 'marks.json');
     const read = readJsonFile(this.#path, marksSchema);
-    if (!read.ok) options.log.warn('the marks of commands begin anew', { path: this.#path, error: read.error.what });
+    if (!read.ok)
+      options.log.warn('the marks of commands begin anew', {
+        path: this.#path,
+        error: read.error.what,
+      });
     else for (const [id, why] of Object.entries(read.value ?? {})) this.#marks.set(id, why);
     this.#writeFailedList();
   }
@@ -52,7 +56,9 @@ export class CommandMarks {
   whyHere(spec: JobSpec): StaysHere | null {
     const id = this.#options.history.idOf(spec);
     const why = this.#marks.get(id);
-    return why === undefined ? null : { code: 'files', text: `${why} (\`${cliCommand(`unmark ${id}`)}\` lets it go)` };
+    return why === undefined
+      ? null
+      : { code: 'files', text: `${why} (\`${cliCommand(`unmark ${id}`)}\` lets it go)` };
   }
 
   async onFailedThere(spec: JobSpec, node: string): Promise<void> {
@@ -66,7 +72,8 @@ export class CommandMarks {
   /** Notes whether the sources are as at the failure. Call it before a local run, which may change them itself. */
   async onBeginsHere(spec: JobSpec): Promise<void> {
     const failure = this.#failures.get(this.#options.history.idOf(spec));
-    if (failure?.stamp != null) failure.isTried = failure.stamp === (await this.#options.projects.stampOf(spec));
+    if (failure?.stamp != null)
+      failure.isTried = failure.stamp === (await this.#options.projects.stampOf(spec));
   }
 
   /** Forgets the command's failure. @returns a notice if the command got a mark */
@@ -82,7 +89,10 @@ export class CommandMarks {
 
   /** Marks a command that left processes running on another node. @returns the notice for the user */
   onLeftRunning(spec: JobSpec, node: string): string[] {
-    return this.#mark(this.#options.history.idOf(spec), `it leaves processes running, which end on ${node}`);
+    return this.#mark(
+      this.#options.history.idOf(spec),
+      `it leaves processes running, which end on ${node}`,
+    );
   }
 
   /** @throws MeshError `bad_argument`, and the file system's error */
@@ -91,13 +101,18 @@ export class CommandMarks {
       const remedy = `\`${cliCommand('explain -- COMMAND')}\` names the mark of a command`;
       throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
     }
-    writeJsonFile(this.#path, Object.fromEntries([...this.#marks].filter(([other]) => other !== id)));
+    writeJsonFile(
+      this.#path,
+      Object.fromEntries([...this.#marks].filter(([other]) => other !== id)),
+    );
     this.#marks.delete(id);
   }
 
   #mark(id: string, why: string): string[] {
     this.#marks.set(id, why);
-    this.#writeOrWarn(() => writeJsonFile(this.#path, Object.fromEntries(this.#marks), { makesFolder: true }));
+    this.#writeOrWarn(() =>
+      writeJsonFile(this.#path, Object.fromEntries(this.#marks), { makesFolder: true }),
+    );
     return [`${why}, so it stays here from now on`];
   }
 
@@ -107,7 +122,9 @@ export class CommandMarks {
     this.#writeOrWarn(() => {
       if (this.#failures.size === 0) return rmSync(path, { force: true });
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-      writeFileSync(path, [...this.#failures.values()].map(({ line }) => `${line}\n`).join(''), { mode: 0o600 });
+      writeFileSync(path, [...this.#failures.values()].map(({ line }) => `${line}\n`).join(''), {
+        mode: 0o600,
+      });
     });
   }
 

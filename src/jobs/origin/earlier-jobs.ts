@@ -34,6 +34,7 @@ export function viewFromJournal(entry: OpenEntry, detail: string, nowMs: number)
  * @param entry as this daemon found it in the journal
  */
 export function withEarlierRunTime(record: JobRecord, entry: OpenEntry): JobRecord {
-  const isOfEarlierDaemon = entry.place !== null && record.state === 'running' && record.attempt === entry.attempt;
+  const isOfEarlierDaemon =
+    entry.place !== null && record.state === 'running' && record.attempt === entry.attempt;
   return isOfEarlierDaemon ? { ...record, duration_ms: runTimeMs(record, Date.now()) } : record;
 }

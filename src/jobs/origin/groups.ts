@@ -1,12 +1,24 @@
 /** A group is several commands of a batch that run as one job. Each item that has run gets a record of its own. */
 import { type JobId, MeshError } from '../../util/index.ts';
-import { GROUP_ITEMS_MAX, groupIdOf, isListed, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
+import {
+  GROUP_ITEMS_MAX,
+  groupIdOf,
+  isListed,
+  itemIdOf,
+  itemIndexOf,
+} from '../../protocol/groups.ts';
 import { groupLine } from '../../commands/rules/group-line.ts';
 import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { GroupEvent } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { COMMAND_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
-import { emptyResult, type JobEnded, endedByItself, type ItemEnd, type Outcome } from '../../protocol/jobs.ts';
+import {
+  emptyResult,
+  type JobEnded,
+  endedByItself,
+  type ItemEnd,
+  type Outcome,
+} from '../../protocol/jobs.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { incompleteError, withNotice } from './job-records.ts';
@@ -15,12 +27,22 @@ import type { ActiveJob } from './active-job.ts';
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
 
 /** Gives a group its id and one command line for placement. Other jobs are returned unchanged. @throws MeshError */
-export function asSubmitted(job: JobId, spec: JobSpec): { readonly job: JobId; readonly spec: JobSpec } {
+export function asSubmitted(
+  job: JobId,
+  spec: JobSpec,
+): { readonly job: JobId; readonly spec: JobSpec } {
   const { group, stdin, terminal, durable, retries, sync } = spec;
   if (group === undefined) return { job, spec };
   const line = groupLine(group.commands);
   const hasOwnTree = sync !== null && (sync.clean || !sync.returns);
-  if (stdin || terminal !== null || durable || retries > 0 || hasOwnTree || line.length > COMMAND_CHARS_MAX)
+  if (
+    stdin ||
+    terminal !== null ||
+    durable ||
+    retries > 0 ||
+    hasOwnTree ||
+    line.length > COMMAND_CHARS_MAX
+  )
     throw new MeshError('bad_argument', 'these commands cannot run as a group; nothing was run');
   return { job: groupIdOf(job), spec: { ...spec, command: { kind: 'line', line } } };
 }
@@ -40,10 +62,15 @@ export const begunItems = ({ ended }: EndedResult): readonly ItemEnd[] | null =>
  * The result of each item that has started. Facts that are known only for the whole attempt go to the last item. If the
  * executor's disk lost output, any item may be affected.
  */
-export function itemResults(group: EndedResult, items: readonly ItemEnd[], hasLast: boolean): EndedResult[] {
+export function itemResults(
+  group: EndedResult,
+  items: readonly ItemEnd[],
+  hasLast: boolean,
+): EndedResult[] {
   const { job, attempt, lost } = group.ended;
   return items.map((item, at) => {
-    const whole = hasLast && at === items.length - 1 ? group.ended : { ...emptyResult(item.outcome), lost };
+    const whole =
+      hasLast && at === items.length - 1 ? group.ended : { ...emptyResult(item.outcome), lost };
     return { ...group, ended: { t: 'job.ended', job, attempt, changes: null, ...whole, ...item } };
   });
 }
@@ -52,7 +79,13 @@ export function itemResults(group: EndedResult, items: readonly ItemEnd[], hasLa
 export function resultSoFar(job: JobId, view: JobView | null): EndedResult | null {
   if (view?.place == null) return null;
   const { place, attempt, route, automatic, reruns, syncMs, submittedAtMs } = view;
-  const ended: JobEnded = { t: 'job.ended', job, attempt, changes: null, ...emptyResult({ kind: 'exited', code: 0 }) };
+  const ended: JobEnded = {
+    t: 'job.ended',
+    job,
+    attempt,
+    changes: null,
+    ...emptyResult({ kind: 'exited', code: 0 }),
+  };
   const times = { queueMs: Math.max(0, place.reservedAtMs - submittedAtMs), dispatchMs: 0, syncMs };
   return { kind: 'ended', place, ended, attempts: attempt, ...times, route, automatic, reruns };
 }
@@ -63,7 +96,10 @@ export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefine
   return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];
 }
 
-export function withChanges(record: JobRecord, { changes, notices, missing }: ReturnResult): JobRecord {
+export function withChanges(
+  record: JobRecord,
+  { changes, notices, missing }: ReturnResult,
+): JobRecord {
   const error = record.error ?? (missing === null ? null : incompleteError(missing));
   return { ...notices.reduce(withNotice, record), error, changes, finished_ms: Date.now() };
 }
@@ -71,23 +107,32 @@ export function withChanges(record: JobRecord, { changes, notices, missing }: Re
 type Sized = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
 
 /** The event that tells a client that exactly `count` items have started. The last one has the remaining output. */
-export const begunEvent = (count: number, items: readonly Sized[]): Extract<GroupEvent, { kind: 'begun' }> => ({
+export const begunEvent = (
+  count: number,
+  items: readonly Sized[],
+): Extract<GroupEvent, { kind: 'begun' }> => ({
   kind: 'begun',
   count,
-  sizes: items.slice(0, Math.max(0, count - 1)).map((item) => [item.stdout_bytes, item.stderr_bytes]),
+  sizes: items
+    .slice(0, Math.max(0, count - 1))
+    .map((item) => [item.stdout_bytes, item.stderr_bytes]),
 });
 
 /** Repeats the events of an ended group for a client that reconnects. Other jobs have no such events. */
 export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord>): GroupEvent[] {
   const group = finished.get(job);
   if (group?.group !== job) return [];
-  const items = Array.from({ length: GROUP_ITEMS_MAX }, (_, at) => finished.get(itemIdOf(job, at)) ?? []).flat();
+  const items = Array.from(
+    { length: GROUP_ITEMS_MAX },
+    (_, at) => finished.get(itemIdOf(job, at)) ?? [],
+  ).flat();
   const runs = items.map((item): GroupEvent => ({
     kind: 'item',
     index: itemIndexOf(item.job),
     run: runObjectOf(item),
   }));
   // If the record of a started item is missing, no item may be run again.
-  const isWhole = !isListed(group) && items.length > 0 && items.every((item, at) => itemIndexOf(item.job) === at);
+  const isWhole =
+    !isListed(group) && items.length > 0 && items.every((item, at) => itemIndexOf(item.job) === at);
   return isWhole ? [begunEvent(items.length, items), ...runs] : runs;
 }

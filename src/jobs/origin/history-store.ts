@@ -2,7 +2,14 @@ import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { z } from 'zod';
-import { type Logger, messageOf, MS_PER_SECOND, type NodeId, RecentMap, systemCodeOf } from '../../util/index.ts';
+import {
+  type Logger,
+  messageOf,
+  MS_PER_SECOND,
+  type NodeId,
+  RecentMap,
+  systemCodeOf,
+} from '../../util/index.ts';
 import {
   commandKey,
   type CommandKey,
@@ -64,7 +71,11 @@ export class HistoryStore {
     const { reason, return_code: code, executed_on_id: node, duration_ms: durationMs } = record;
     const { memory_peak_bytes: peakBytes } = record;
     if (peakBytes !== undefined) {
-      this.#memory.record(this.#keyOf(spec.cwd, spec.command), peakBytes, reason === 'exited' && code === 0);
+      this.#memory.record(
+        this.#keyOf(spec.cwd, spec.command),
+        peakBytes,
+        reason === 'exited' && code === 0,
+      );
       this.#writeSoon();
     }
     const isAttended = spec.terminal !== null && hadInput;
@@ -156,12 +167,18 @@ export class HistoryStore {
 
   async #writeOrWarnOnce(): Promise<void> {
     try {
-      await writeHistory(this.#path, { durations: this.#history.snapshot(), memory: this.#memory.snapshot() });
+      await writeHistory(this.#path, {
+        durations: this.#history.snapshot(),
+        memory: this.#memory.snapshot(),
+      });
       this.#isFailing = false;
     } catch (error) {
       // The history only makes placement better, so one warning is enough.
       if (!this.#isFailing) {
-        this.#log.warn('the history of durations cannot be written', { path: this.#path, error: messageOf(error) });
+        this.#log.warn('the history of durations cannot be written', {
+          path: this.#path,
+          error: messageOf(error),
+        });
       }
       this.#isFailing = true;
     }
@@ -184,7 +201,9 @@ const historyFileSchema = z.strictObject({
   version: z.literal(1),
   ids: z.array(nodeIdSchema).max(SAMPLE_NODES_MAX),
   nodes: z
-    .array(z.strictObject({ node: nodeIdSchema, comparisons: z.array(z.number()).max(COMPARISONS_MAX) }))
+    .array(
+      z.strictObject({ node: nodeIdSchema, comparisons: z.array(z.number()).max(COMPARISONS_MAX) }),
+    )
     .max(NODES_MAX),
   runs: z.array(z.tuple([historyKey, samplesSchema])).max(KEYS_MAX),
   /** Memory peaks in bytes of earlier runs, by the command's key. Files of the first release lack this field. */
@@ -202,7 +221,10 @@ interface KeptHistory {
 function readHistory(path: string, log: Logger): KeptHistory {
   const read = readJsonFile(path, historyFileSchema, FILE_BYTES_MAX);
   if (!read.ok)
-    log.warn('the history of durations cannot be used and begins anew', { path, error: `it ${read.error.what}` });
+    log.warn('the history of durations cannot be used and begins anew', {
+      path,
+      error: `it ${read.error.what}`,
+    });
   const { ids = [], nodes = [], runs = [], memory = [] } = (read.ok ? read.value : null) ?? {};
   const sampled = runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) }));
   return {
@@ -222,14 +244,19 @@ function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeI
 
 /** Replaces the whole file or, if that fails, nothing. @throws the system's error */
 async function writeHistory(path: string, { durations, memory }: KeptHistory): Promise<void> {
-  const ids = [...new Set(durations.runs.flatMap(({ samples }) => samples.map(({ node }) => node)))];
+  const ids = [
+    ...new Set(durations.runs.flatMap(({ samples }) => samples.map(({ node }) => node))),
+  ];
   const places = new Map(ids.map((id, at) => [id, at]));
   const runs = durations.runs.map(({ key, samples }) => [
     key,
     samples.flatMap(({ node, seconds }) => [places.get(node) ?? 0, seconds]),
   ]);
   const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
-  await replaceFileAsync(path, JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }));
+  await replaceFileAsync(
+    path,
+    JSON.stringify({ version: 1, ids, nodes: durations.nodes, runs, memory: peaks }),
+  );
 }
 
 const LEVELS_UP_MAX = 32;
@@ -239,9 +266,10 @@ const PROJECT_MARKERS = ['.meshwork.toml', '.meshworkignore'];
 
 /** Finds the project of a directory, so that a command has the same history in all work trees of a repository. */
 export class ProjectLocator {
-  readonly #known = new RecentMap<string, { place: ProjectLocation; readonly learnt: Promise<ProjectLocation> }>(
-    PLACES_MAX,
-  );
+  readonly #known = new RecentMap<
+    string,
+    { place: ProjectLocation; readonly learnt: Promise<ProjectLocation> }
+  >(PLACES_MAX);
 
   /** Returns a directory's project without waiting. Until that is found, the directory counts as its own project. */
   at(cwd: string): ProjectLocation {
@@ -255,7 +283,10 @@ export class ProjectLocator {
 
   #entryOf(cwd: string) {
     const known = this.#known.get(cwd);
-    const entry = known ?? { place: { id: cwd, root: cwd, prefix: '' }, learnt: locateProject(cwd) };
+    const entry = known ?? {
+      place: { id: cwd, root: cwd, prefix: '' },
+      learnt: locateProject(cwd),
+    };
     this.#known.set(cwd, entry);
     if (known !== undefined) return known;
     // A failure is not cached, so the next call searches again.

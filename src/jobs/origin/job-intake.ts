@@ -18,7 +18,11 @@ export function refusedResult(code: ErrorCode, message: string): JobResult {
 }
 
 /** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
-export async function submitDurable(parts: IntakeParts, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
+export async function submitDurable(
+  parts: IntakeParts,
+  active: ActiveJob,
+  result: Promise<RunObject>,
+): Promise<void> {
   const { job, entry } = active;
   try {
     await parts.store.noteDurably(entry);
@@ -53,10 +57,18 @@ export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<v
     active.notices = [...active.notices, ...notices];
     active.silentPorts = silentPorts;
     const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
-    active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
+    active.stage = {
+      at: 'scheduled',
+      staysHere,
+      sent: null,
+      syncNotices: [],
+      passed: null,
+      context,
+    };
     parts.post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
   } catch (error) {
-    if (!(error instanceof MeshError)) parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
+    if (!(error instanceof MeshError))
+      parts.log.error('a job could not be prepared', { job, error: messageOf(error) });
     parts.ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
   } finally {
     // The job was cancelled meanwhile, so what was noted about its project must be removed.
@@ -68,7 +80,8 @@ async function examine(parts: IntakeParts, active: ActiveJob): Promise<PreparedJ
   const { job, spec, environment } = active;
   const shown = environment?.['PWD'];
   if (shown?.startsWith('/') === true && shown !== spec.cwd) {
-    if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) active.shownCwd = shown;
+    if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd)
+      active.shownCwd = shown;
   }
   if (spec.target.kind === 'local') await parts.marks?.onBeginsHere(spec);
   return parts.prepare(job, spec, environment);

@@ -12,13 +12,22 @@ import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId } from '../../util/index.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
-import { type Classification, classify, type ClassLists, locksFor } from '../../commands/rules/classify.ts';
+import {
+  type Classification,
+  classify,
+  type ClassLists,
+  locksFor,
+} from '../../commands/rules/classify.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { isChange } from '../../commands/rules/line-needs.ts';
 import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
 import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
 import type { Submission } from '../rules/scheduling/origin-job.ts';
-import type { MustLeave, PlacementRequest, StaysHere } from '../../commands/rules/placement-request.ts';
+import type {
+  MustLeave,
+  PlacementRequest,
+  StaysHere,
+} from '../../commands/rules/placement-request.ts';
 import { hasRequirements, isUserPlaced } from '../../commands/rules/placement-request.ts';
 import { requirementReasons } from '../rules/scheduling/requirements.ts';
 import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
@@ -71,18 +80,30 @@ const COMMAND_BYTES_MAX = 131_071;
 export function checkCommand({ command }: JobSpec): void {
   const bad = (what: string): MeshError => new MeshError('bad_command', `${what}; nothing was run`);
   const isLine = command.kind === 'line';
-  const [name, start] = isLine ? ['command', command.line.trim()] : ['program', command.argv[0] ?? ''];
+  const [name, start] = isLine
+    ? ['command', command.line.trim()]
+    : ['program', command.argv[0] ?? ''];
   if (start.trim() === '') throw bad(`the ${name} is empty`);
   if (start.startsWith('-'))
-    throw bad(`the ${name} begins with "-" (${start.slice(0, 40)}): options of meshwork go before \`--\``);
-  if ((isLine ? [command.line] : command.argv).every((word) => Buffer.byteLength(word) <= COMMAND_BYTES_MAX)) return;
+    throw bad(
+      `the ${name} begins with "-" (${start.slice(0, 40)}): options of meshwork go before \`--\``,
+    );
+  if (
+    (isLine ? [command.line] : command.argv).every(
+      (word) => Buffer.byteLength(word) <= COMMAND_BYTES_MAX,
+    )
+  )
+    return;
   const tooLong = `is longer than ${COMMAND_BYTES_MAX} bytes`;
   throw bad(
-    isLine ? `the command ${tooLong}, which no shell can be given: put it in a script` : `an argument ${tooLong}`,
+    isLine
+      ? `the command ${tooLong}, which no shell can be given: put it in a script`
+      : `an argument ${tooLong}`,
   );
 }
 
-export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>>, Pick<ShortCommandContext, 'ownLoad'> {
+export interface PreparationContext
+  extends Partial<Pick<ThisNode, 'link'>>, Pick<ShortCommandContext, 'ownLoad'> {
   readonly directories: LocalDirectories;
   readonly login?: Pick<LoginEnvironment, 'env'>;
   /** The account that commands run as; null: the daemon's own. */
@@ -125,46 +146,95 @@ export async function prepareJob(
   checkCommand(spec);
   const [{ command, requires, target }, reader] = [spec, readerFor(spec)];
   const variables =
-    environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
+    environment !== null && Object.keys(spec.env).length === 0
+      ? environment
+      : { ...environment, ...spec.env };
   const [classified] = await Promise.all([
     classifyInProject(spec, context.lists, environment, reader),
     context.history?.loadProject(spec.cwd),
   ]);
-  const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
+  const mustLeave = await whyItMustLeave(
+    spec,
+    classified,
+    context.probe,
+    environment === null ? null : variables,
+  );
   const isNamed = isUserPlaced({ target, mustLeave });
   const isShort = mustLeave === undefined && (await isTooShortToSend(spec, classified, context));
-  const mayLeave = !isShort && isAutomatic(spec) && (classified.class !== 'bound' || mustLeave !== undefined);
+  const mayLeave =
+    !isShort && isAutomatic(spec) && (classified.class !== 'bound' || mustLeave !== undefined);
   const invocations = mayLeave || isNamed ? classified.invocations : [];
-  const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
-  const found: { reasonToStay: ReasonToStay | null; roots?: readonly string[] } = { reasonToStay: null };
+  const caller = await callerOf(spec, invocations, {
+    env: variables,
+    reader,
+    machine: context.probe.facts(),
+  });
+  const found: { reasonToStay: ReasonToStay | null; roots?: readonly string[] } = {
+    reasonToStay: null,
+  };
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> => {
-    Object.assign(found, { roots, reasonToStay: await whyStayInProject(roots, classified, caller, environment) });
+    Object.assign(found, {
+      roots,
+      reasonToStay: await whyStayInProject(roots, classified, caller, environment),
+    });
     return found.reasonToStay?.reason ?? null;
   };
   const all = caller.calls.map(({ invocation }) => invocation);
   const view = viewNeedsOf(requiredTools(requires), classified.invocations, all);
   const classification = { ...classified, mustLeave, view };
-  const terms = isShort ? null : ((await context.projects?.terms(job, spec, classification, outside)) ?? null);
+  const terms = isShort
+    ? null
+    : ((await context.projects?.terms(job, spec, classification, outside)) ?? null);
   const sent = context.projects?.placeOf(job) ?? null;
-  const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
+  const leaving = {
+    job,
+    spec,
+    environment,
+    variables,
+    calls: caller.calls,
+    classified,
+    sent,
+    terms,
+    isNamed,
+  };
   const { workspace, served, ports, silentPorts } =
-    mayLeave || isNamed ? await findLocalServers(leaving, context.servers) : { ...NO_SERVERS, workspace: terms };
+    mayLeave || isNamed
+      ? await findLocalServers(leaving, context.servers)
+      : { ...NO_SERVERS, workspace: terms };
   const isLeaving = !isShort && (context.projects?.mayLeave(spec, classification) ?? mayLeave);
   if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
-  await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
+  await checkAlike(
+    spec,
+    { ...found, classified, caller },
+    workspace === null && isLeaving,
+    context,
+    environment,
+  );
   if (workspace !== null) found.reasonToStay ??= stayForMissing(served);
   // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
     (mayLeave && mustLeave === undefined ? context.marks?.whyHere(spec) : null) ??
-    (workspace === null && (mayLeave || isNamed) ? await gitReasonToStay(caller, null, environment) : null) ??
+    (workspace === null && (mayLeave || isNamed)
+      ? await gitReasonToStay(caller, null, environment)
+      : null) ??
     (isGuarded ? found.reasonToStay?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
-  const asked = { ...context, root: sent?.root ?? null, mustLeave, isOfCaller: environment !== null };
+  const asked = {
+    ...context,
+    root: sent?.root ?? null,
+    mustLeave,
+    isOfCaller: environment !== null,
+  };
   const called = await toolNeedsOf(spec, classified, mayLeave || isNamed ? caller : null, asked);
   context.projects?.noteVersions(job, called.versionsHere);
-  const memoryPeakBytes = requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
-  const { locks, settingsFault } = await locksOf(spec, reader, classifierOf(spec, context, environment));
+  const memoryPeakBytes =
+    requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
+  const { locks, settingsFault } = await locksOf(
+    spec,
+    reader,
+    classifierOf(spec, context, environment),
+  );
   const placement = {
     ...placementByWords(spec, classified),
     ...called,
@@ -177,14 +247,26 @@ export async function prepareJob(
   };
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
-  const missed = { ...classification, ...(found.reasonToStay === null ? {} : { class: 'bound' as const }) };
+  const missed = {
+    ...classification,
+    ...(found.reasonToStay === null ? {} : { class: 'bound' as const }),
+  };
   const ofPlace =
     isNamed && isLeaving
       ? noticesThere(found.reasonToStay, classified, nameOf(target))
       : [context.projects?.staleNotice(spec, missed) ?? []].flat();
   const notices = [...ofPlace, ...faultNotices(settingsFault)];
-  const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
-  const advice = { ...(notices.length > 0 && { notices }), ...(silentPorts.length > 0 && { silentPorts }) };
+  const carried = await sentContextOf(
+    spec,
+    caller,
+    asked.root,
+    { ...context, ports },
+    mayLeave || isNamed,
+  );
+  const advice = {
+    ...(notices.length > 0 && { notices }),
+    ...(silentPorts.length > 0 && { silentPorts }),
+  };
   return withGroup({ job, command, cwd, placement, ...carried, ...advice }, spec, view);
 }
 
@@ -207,7 +289,8 @@ const classifierOf =
   (command: JobSpec['command']): Promise<Classification> =>
     classifyInProject({ ...spec, command }, lists, environment);
 
-const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
+const nameOf = (target: JobSpec['target']): string =>
+  target.kind === 'node' ? target.node : 'another node';
 
 /** The feature that the job needs and older releases lack. One is enough: a node that knows locks has the others. */
 function releaseNeeds(
@@ -219,7 +302,9 @@ function releaseNeeds(
   if (unrecorded === true) return { needsNewer: { isOlder, lack: 'records every shell' } };
   const ofTerminal = durable && terminal !== null ? 'keeps no terminal for `attach`' : null;
   const lack = group === undefined ? ofTerminal : 'takes no groups of commands';
-  return lack === null || servers === undefined ? {} : { needsNewer: { isOlder: servers.isOlder, lack } };
+  return lack === null || servers === undefined
+    ? {}
+    : { needsNewer: { isOlder: servers.isOlder, lack } };
 }
 
 const notAlike = (): MeshError =>
@@ -252,14 +337,19 @@ async function checkAlike(
     one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`;
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
     const own = await classifyInProject({ ...spec, command }, lists, environment, around.reader);
-    if (own.class !== whole.class || !own.tools.every((tool) => whole.tools.includes(tool))) return false;
+    if (own.class !== whole.class || !own.tools.every((tool) => whole.tools.includes(tool)))
+      return false;
     // No calls were examined, because the group stays on this machine whatever its programs need.
     if (calls.length === 0) return true;
-    const caller = { ...around, calls: await callsOf(own.invocations, around.cwd, around.reader, around.env) };
+    const caller = {
+      ...around,
+      calls: await callsOf(own.invocations, around.cwd, around.reader, around.env),
+    };
     if (!caller.calls.every(({ name }) => programs.has(name))) return false;
     if (isUnsent) return kindOf(await whyStayUnsent(own, caller)) === kindOf(reasonToStay);
     return (
-      roots === undefined || kindOf(await whyStayInProject(roots, own, caller, environment)) === kindOf(reasonToStay)
+      roots === undefined ||
+      kindOf(await whyStayInProject(roots, own, caller, environment)) === kindOf(reasonToStay)
     );
   };
   if ((await Promise.all(spec.group.commands.map(isAlike))).includes(false)) throw notAlike();
@@ -268,7 +358,12 @@ async function checkAlike(
 /** Refuses a group if one item would change the environment or the notices of the others. @throws MeshError */
 function withGroup(prepared: PreparedJob, { group }: JobSpec, view: ViewNeeds): PreparedJob {
   if (group === undefined) return prepared;
-  if (prepared.notices !== undefined || prepared.placement.usesContainers || view.containers || view.without_view)
+  if (
+    prepared.notices !== undefined ||
+    prepared.placement.usesContainers ||
+    view.containers ||
+    view.without_view
+  )
     throw notAlike();
   return { ...prepared, group };
 }
@@ -281,7 +376,9 @@ async function directoryOf(
   git: boolean,
 ): Promise<Submission['cwd']> {
   const evidence = await directories.evidence(cwd, { git });
-  return (shell === true || inHome === true) && !isSent ? { ...evidence, home_relative: '' } : evidence;
+  return (shell === true || inHome === true) && !isSent
+    ? { ...evidence, home_relative: '' }
+    : evidence;
 }
 
 /** The parts of the submitter's context that are sent with the request for a slot. */
@@ -292,10 +389,15 @@ async function sentContextOf(
   { login, user = null, ports }: PreparationContext & Pick<JobContext, 'ports'>,
   mayLeave: boolean,
 ): Promise<Pick<Submission, 'settings' | 'variables' | 'context'>> {
-  const named = Object.keys(spec.env).filter((name) => !isInheritedVariable(name) && name.length <= VARIABLE_CHARS_MAX);
+  const named = Object.keys(spec.env).filter(
+    (name) => !isInheritedVariable(name) && name.length <= VARIABLE_CHARS_MAX,
+  );
   const source = { spec, env: caller.env, login: login?.env ?? {}, reader: caller.reader, ports };
   const isHere = user === null && !mayLeave;
-  const [settings, context] = await Promise.all([toolSettings(caller, root), captureContext(source, isHere)]);
+  const [settings, context] = await Promise.all([
+    toolSettings(caller, root),
+    captureContext(source, isHere),
+  ]);
   return {
     ...(settings.length === 0 ? {} : { settings }),
     ...(named.length === 0 ? {} : { variables: named.slice(0, VARIABLES_MAX) }),
@@ -327,7 +429,11 @@ async function whyStayUnsent(
   caller: Caller & { readonly cwd: string },
 ): Promise<ReasonToStay | null> {
   const place = { roots: [caller.cwd], cwd: caller.cwd };
-  return (await whatItSurelyChanges(place, files)) ?? (await whatToolsChange(place, caller)) ?? whatLocks(caller);
+  return (
+    (await whatItSurelyChanges(place, files)) ??
+    (await whatToolsChange(place, caller)) ??
+    whatLocks(caller)
+  );
 }
 
 interface ToolsOptions extends Pick<PreparationContext, 'probe' | 'login'> {
@@ -343,18 +449,29 @@ async function toolNeedsOf(
   classified: Classification,
   caller: Caller | null,
   { probe, login, root, mustLeave, isOfCaller }: ToolsOptions,
-): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'>> {
+): Promise<
+  Pick<
+    PlacementRequest,
+    'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'
+  >
+> {
   // Container tools are added: package scripts may find their programs in node_modules, but never these.
   const containers = mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
   const own = [...classified.tools, ...containers];
-  const chosen = caller === null ? null : await programsChosen(caller, root ?? cwd, { named, login: login?.env ?? {} });
+  const chosen =
+    caller === null
+      ? null
+      : await programsChosen(caller, root ?? cwd, { named, login: login?.env ?? {} });
   const tools = [...new Set([...own, ...(chosen?.tools ?? [])])];
   const platformTools = chosen?.ofPlatform.filter((tool) => !own.includes(tool)) ?? [];
   const wanted = [...tools, ...requiredTools(requires)];
   const pins = caller === null ? {} : projectPins(await readPins(cwd, caller.reader));
-  if (caller === null || !isOfCaller) return { tools, pins, toolsHere: await toolsHere(probe, wanted) };
+  if (caller === null || !isOfCaller)
+    return { tools, pins, toolsHere: await toolsHere(probe, wanted) };
   const managed = caller.calls.flatMap(({ invocation }) => toolsOf([invocation]));
-  const inner = [...new Set(managed)].filter((tool) => MANAGED_TOOLS.has(familyOf(tool)) && !tools.includes(tool));
+  const inner = [...new Set(managed)].filter(
+    (tool) => MANAGED_TOOLS.has(familyOf(tool)) && !tools.includes(tool),
+  );
   const search = { probe, caller: { env: caller.env, cwd, pins }, root };
   const called = await toolsAsCalled(tools, [...wanted, ...inner], search);
   return {
@@ -366,7 +483,11 @@ async function toolNeedsOf(
 
 /** For this long, the items of a batch share one cache of the files that were read. */
 const READER_SHARED_MS = 1000;
-let lastReader: { readonly batch: string; readonly atMs: number; readonly reader: SmallFileReader } | null = null;
+let lastReader: {
+  readonly batch: string;
+  readonly atMs: number;
+  readonly reader: SmallFileReader;
+} | null = null;
 
 function readerFor({ batch }: JobSpec): SmallFileReader {
   if (batch === undefined) return new SmallFileReader();
@@ -381,7 +502,9 @@ async function callerOf(
   invocations: Classification['invocations'],
   { env, reader, machine }: Omit<Caller, 'calls'>,
 ): Promise<Caller & { readonly cwd: string }> {
-  const cwd = (invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS)) ?? spec.cwd;
+  const cwd =
+    (invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS)) ??
+    spec.cwd;
   const calls = await callsOf(invocations, cwd, reader, env);
   return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls };
 }
@@ -397,14 +520,22 @@ async function whyItMustLeave(
   variables: ClientEnvironment | null,
 ): Promise<MustLeave | undefined> {
   if (!isAutomatic({ target })) return undefined;
-  const containerTools = jobClass === 'bound' && containers?.areAllThatBinds === true ? containers.tools : [];
+  const containerTools =
+    jobClass === 'bound' && containers?.areAllThatBinds === true ? containers.tools : [];
   const wanted = [...requiredTools(requires), ...containerTools];
   const found =
     variables === null
       ? await toolsHere(probe, wanted)
-      : (await toolsAsCalled([], wanted, { probe, caller: { env: variables, cwd, pins: {} }, root: null })).toolsHere;
+      : (
+          await toolsAsCalled([], wanted, {
+            probe,
+            caller: { env: variables, cwd, pins: {} },
+            root: null,
+          })
+        ).toolsHere;
   const facts = probe.facts();
-  const isHere = (tool: string): boolean => found.includes(tool) || Object.hasOwn(facts.tools, tool);
+  const isHere = (tool: string): boolean =>
+    found.includes(tool) || Object.hasOwn(facts.tools, tool);
   if (requirementReasons(requires, facts, null, isHere).length > 0) return 'requirement';
   return containerTools.every(isHere) ? undefined : 'containers';
 }
@@ -459,16 +590,22 @@ async function locksOf(
   const ofProject = root === null ? null : await readProjectLocks(root);
   if (ofProject?.ok === true && Object.keys(ofProject.value).length > 0) {
     for (const one of group?.commands ?? [command])
-      for (const name of locksFor(ofProject.value, (await classifyOne(one)).invocations)) names.add(name);
+      for (const name of locksFor(ofProject.value, (await classifyOne(one)).invocations))
+        names.add(name);
   }
-  return { locks: [...names].toSorted(), settingsFault: ofProject?.ok === false ? ofProject.error : null };
+  return {
+    locks: [...names].toSorted(),
+    settingsFault: ofProject?.ok === false ? ofProject.error : null,
+  };
 }
 
 /** The root of a folder's project, if that has settings. */
 async function rootWithSettings(folder: string, reader: SmallFileReader): Promise<string | null> {
   if (folder === '/' || folder === homedir()) return null;
   if (await reader.exists(join(folder, PROJECT_SETTINGS_NAME))) return folder;
-  return (await reader.exists(join(folder, '.git'))) ? null : rootWithSettings(dirname(folder), reader);
+  return (await reader.exists(join(folder, '.git')))
+    ? null
+    : rootWithSettings(dirname(folder), reader);
 }
 
 /** Tells a command's class, such as `heavy`, and whether automatic routing runs it in place, without a slot. */
@@ -487,7 +624,8 @@ export async function classOf(
   const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded);
   // Only a job can hold a lock, or tell of a fault.
   const needsJob = locks.length > 0 || settingsFault !== null;
-  const stays = !needsJob && (jobClass === 'bound' ? mustLeave === undefined : isLight && !isDemanding);
+  const stays =
+    !needsJob && (jobClass === 'bound' ? mustLeave === undefined : isLight && !isDemanding);
   return {
     class: jobClass,
     reason,

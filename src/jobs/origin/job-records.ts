@@ -22,7 +22,12 @@ import {
 import { type ClientEnvironment, PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
 import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../protocol/jobs.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { executorDownText, isAdviceOn, originAwayText, waitsLong } from '../rules/node-away-text.ts';
+import {
+  executorDownText,
+  isAdviceOn,
+  originAwayText,
+  waitsLong,
+} from '../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../rules/run-object.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../executor/job-end.ts';
 import type { OutputBytes } from './origin-streams.ts';
@@ -90,14 +95,18 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
 /** Makes the record of an unfinished job. @param view null while the project is being read */
 export function liveRecordOf(view: JobView | null, facts: JobFacts, nowMs: number): JobRecord {
   const plain = { ...recordOfSubmission(facts), notices: boundedNotices(facts.notices) };
-  if (view === null) return { ...plain, state: 'preparing', detail: 'reads what placement needs to know' };
+  if (view === null)
+    return { ...plain, state: 'preparing', detail: 'reads what placement needs to know' };
   const { place, isSent } = view;
   return {
     ...plain,
     state: RECORD_STATES[view.state],
     detail: bounded(view.detail, NOTICE_CHARS_MAX),
     queue_position: view.queuePosition,
-    notices: boundedNotices([...facts.notices, ...view.reruns.map((text) => `${text}; it is run again`)]),
+    notices: boundedNotices([
+      ...facts.notices,
+      ...view.reruns.map((text) => `${text}; it is run again`),
+    ]),
     ...placeFacts(place, facts),
     // The directory on the executor is known only once the files are there.
     ...(isSent ? {} : { cwd: null }),
@@ -196,12 +205,16 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
   const { job, origin, mesh, spec, projectOf } = facts;
   const { command, cwd } = spec;
   const commands = spec.group?.commands.map(shownCommand);
-  const text = commands === undefined ? shownCommand(command) : `${commands.length} items: ${commands.join('; ')}`;
+  const text =
+    commands === undefined
+      ? shownCommand(command)
+      : `${commands.length} items: ${commands.join('; ')}`;
   return {
     job,
     origin_id: origin.id,
     origin: origin.name,
-    command: spec.shell === true ? SHELL_COMMAND : bounded(spec.serves ?? text, SHOWN_COMMAND_CHARS_MAX),
+    command:
+      spec.shell === true ? SHELL_COMMAND : bounded(spec.serves ?? text, SHOWN_COMMAND_CHARS_MAX),
     background: spec.durable,
     submitted_ms: facts.submittedMs,
     ...NO_RECORD,
@@ -209,22 +222,44 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     session: spec.submitter,
     batch: spec.batch,
     ...(spec.group === undefined ? {} : { group: job }),
-    again: text.length <= SHOWN_COMMAND_CHARS_MAX && spec.group === undefined ? rerunInfoOf(facts) : undefined,
+    again:
+      text.length <= SHOWN_COMMAND_CHARS_MAX && spec.group === undefined
+        ? rerunInfoOf(facts)
+        : undefined,
     project: cwd === undefined ? undefined : projectOf?.(cwd),
   };
 }
 
 /** What is needed besides the command to run a job again; undefined if the job had special variables or options. */
 function rerunInfoOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
-  const { cwd, target, env = {}, named_env: named, requires, sync, timeout_ms: timeoutMs = null } = spec;
-  if (cwd === undefined || target === undefined || requires === undefined || sync == null) return undefined;
+  const {
+    cwd,
+    target,
+    env = {},
+    named_env: named,
+    requires,
+    sync,
+    timeout_ms: timeoutMs = null,
+  } = spec;
+  if (cwd === undefined || target === undefined || requires === undefined || sync == null)
+    return undefined;
   const lists = [requires.capabilities, sync.include, sync.exclude, sync.outputs, spec.locks ?? []];
-  const options = [requires.os, requires.arch, requires.cpus, requires.memory_bytes, sync.root, named, ...lists.flat()];
+  const options = [
+    requires.os,
+    requires.arch,
+    requires.cpus,
+    requires.memory_bytes,
+    sync.root,
+    named,
+    ...lists.flat(),
+  ];
   const hasOwn = options.some((one) => one != null) || !Object.keys(env).every(isInheritedVariable);
-  if (hasOwn || spec.shell !== undefined || !sync.returns || sync.clean || spec.ports === 'none') return undefined;
-  const activated = VENV_VARIABLES.map((variable) => ({ variable, folder: environment?.[variable] ?? '' })).find(
-    ({ folder }) => folder !== '' && folder.length <= PATH_CHARS_MAX,
-  );
+  if (hasOwn || spec.shell !== undefined || !sync.returns || sync.clean || spec.ports === 'none')
+    return undefined;
+  const activated = VENV_VARIABLES.map((variable) => ({
+    variable,
+    folder: environment?.[variable] ?? '',
+  })).find(({ folder }) => folder !== '' && folder.length <= PATH_CHARS_MAX);
   return {
     cwd,
     node: target.kind === 'node' ? target.node : target.kind === 'local' ? origin.id : null,
@@ -271,18 +306,24 @@ function boundedNotices(notices: readonly string[]): string[] {
 }
 
 /** Derives reason, exit code and error. A command that was cancelled without this node's request counts as lost. */
-function endOf(result: JobResult, { cancelAsked, lostBecause, origin, spec }: RecordContext): JobEnd {
+function endOf(
+  result: JobResult,
+  { cancelAsked, lostBecause, origin, spec }: RecordContext,
+): JobEnd {
   if (result.kind === 'refused') return failed('refused', result.code, result.message);
   if (result.kind === 'unknown') return failed('unknown', 'unknown_outcome', result.message);
   if (result.kind === 'ended' && result.ended.outcome.kind !== 'cancelled')
     return endOfOutcome(result.ended.outcome, result.place);
   if (lostBecause !== null) return lost(lostBecause);
-  if (result.kind === 'cancelled') return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
+  if (result.kind === 'cancelled')
+    return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
   // Exit code 130 would wrongly say that the user ended it.
   const [{ name }, awayMs] = [result.place, result.ended.origin_away_ms];
   return lost(
-    awayMs === undefined ? executorDownText(name) : originAwayText(name, origin.name, awayMs, waitsLong(spec)),
+    awayMs === undefined
+      ? executorDownText(name)
+      : originAwayText(name, origin.name, awayMs, waitsLong(spec)),
   );
 }
 
@@ -297,7 +338,8 @@ export function otherFolderNotices(
   { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
   { name, cwd: there, isOtherDirectory }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
 ): readonly string[] {
-  if (isOtherDirectory !== true || shell === true || sync === null || isAtOrBelow(cwd, homedir())) return [];
+  if (isOtherDirectory !== true || shell === true || sync === null || isAtOrBelow(cwd, homedir()))
+    return [];
   const text = `this folder is in no project: ${name} used its own ${there}, and what changed there stays there`;
   return [`${text}. \`git init\` or \`--sync .\` sends yours`];
 }
@@ -309,17 +351,27 @@ const INSTALL_REMEDY =
   'To make them alike, install here anew from the lockfile; --local runs the command with those here';
 
 /** Drops the notices that apply to every command of the project and were shown recently. */
-function withoutRepeated(notices: readonly string[], place: AttemptPlace, { staysHere, due }: RecordContext): string[] {
-  const known = (place.differs ?? []).filter((text) => !isPortNotice(text)).map((text) => `${place.name} ${text}`);
+function withoutRepeated(
+  notices: readonly string[],
+  place: AttemptPlace,
+  { staysHere, due }: RecordContext,
+): string[] {
+  const known = (place.differs ?? [])
+    .filter((text) => !isPortNotice(text))
+    .map((text) => `${place.name} ${text}`);
   if (staysHere?.code === 'sync') known.push(staysNotice(staysHere));
-  const recurring = notices.filter((one) => known.includes(one) || one.startsWith(DIFFERENCES_START));
+  const recurring = notices.filter(
+    (one) => known.includes(one) || one.startsWith(DIFFERENCES_START),
+  );
   const reported = due?.(recurring) ?? recurring;
   return notices.filter((one) => !recurring.includes(one) || reported.includes(one));
 }
 
 function noticesOf(result: JobResult, context: RecordContext): string[] {
   let notices = [
-    ...context.notices.map((one) => (one.startsWith(DIFFERENCES_START) ? `${one}. ${INSTALL_REMEDY}` : one)),
+    ...context.notices.map((one) =>
+      one.startsWith(DIFFERENCES_START) ? `${one}. ${INSTALL_REMEDY}` : one,
+    ),
     ...result.reruns.map((text) => `${text}; it was run again`),
   ];
   const { staysHere } = context;
@@ -337,9 +389,12 @@ function noticesOf(result: JobResult, context: RecordContext): string[] {
       `the command changed dependencies on ${name} (${escapeControls(changed)}), which that node installs for itself: only --out brings such files home. To change those here, run it with --local`,
     );
   const processes = countOf(left, 'process', 'processes');
-  if (left > 0) notices.push(`${processes} that the command left running ${left === 1 ? 'was' : 'were'} ended`);
+  if (left > 0)
+    notices.push(`${processes} that the command left running ${left === 1 ? 'was' : 'were'} ended`);
   if (truncated && result.ended.lost !== true)
-    notices.push(`${name} kept a part of the output only (its exec.output_max_bytes or jobs.output_max_bytes)`);
+    notices.push(
+      `${name} kept a part of the output only (its exec.output_max_bytes or jobs.output_max_bytes)`,
+    );
   return notices;
 }
 
@@ -351,7 +406,9 @@ export const incompleteError = (message: string): NonNullable<JobRecord['error']
 
 function outputLossError(result: JobResult, context: RecordContext): JobRecord['error'] {
   if (result.kind === 'ended' && result.ended.lost === true) {
-    return incompleteError(`part of the output was lost: the disk of ${result.place.name} could not keep it`);
+    return incompleteError(
+      `part of the output was lost: the disk of ${result.place.name} could not keep it`,
+    );
   }
   return lostOutput(result, context) ? incompleteError('part of the output was lost') : null;
 }
@@ -360,6 +417,7 @@ function outputLossError(result: JobResult, context: RecordContext): JobRecord['
 function lostOutput(result: JobResult, { received, unread = [] }: RecordContext): boolean {
   if (received === null) return false;
   if (result.kind !== 'ended' || result.ended.truncated) return false;
-  const isShort = (name: keyof OutputBytes): boolean => received[name] < result.ended[`${name}_bytes`];
+  const isShort = (name: keyof OutputBytes): boolean =>
+    received[name] < result.ended[`${name}_bytes`];
   return (['stdout', 'stderr'] as const).some((name) => isShort(name) && !unread.includes(name));
 }

@@ -2,9 +2,20 @@
 // outcome or notice comes afterwards. `place` is the node and lease of an attempt. `requeued` means that the attempt
 // did not start, `rerun` that its outcome is unknown and another follows. Unless the executor said that it is `over`,
 // it may still run: it is then `loose` until it is `settled`, which means that no more news of it is expected.
-import { type AttemptKey, attemptName, type JobId, type MeshId, RecentMap } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  type JobId,
+  type MeshId,
+  RecentMap,
+} from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
+import type {
+  DroppedEntry,
+  OpenEntry,
+  OriginEntry,
+  PlaceEntry,
+} from '../../protocol/journal-entries.ts';
 
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
@@ -64,7 +75,12 @@ export class JobStoreState {
         if (open === undefined) return;
         if (entry.e === 'rerun' && !entry.over && open.place !== null) {
           const { job, attempt, place } = open;
-          this.#unresolved.set(attemptName({ job, attempt }), { job, attempt, place, unwanted: true });
+          this.#unresolved.set(attemptName({ job, attempt }), {
+            job,
+            attempt,
+            place,
+            unwanted: true,
+          });
         }
         this.open.set(entry.job, withChange(open, entry));
       }
@@ -73,22 +89,30 @@ export class JobStoreState {
 
   /** Assigns this mesh to jobs without one. The first release did not record a job's mesh. */
   assignMissingMesh(mesh: MeshId): void {
-    for (const [job, entry] of this.open) this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
-    for (const [job, record] of this.finished) this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });
-    for (const [job, entry] of Array.from(this.dropped)) this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
+    for (const [job, entry] of this.open)
+      this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
+    for (const [job, record] of this.finished)
+      this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });
+    for (const [job, entry] of Array.from(this.dropped))
+      this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
   }
 
   entries(): OriginEntry[] {
     return [
       ...this.dropped.values(),
-      ...[...this.finished].map(([job, record]) => ({ e: 'finished', record, parent: this.parents.get(job) }) as const),
+      ...[...this.finished].map(
+        ([job, record]) => ({ e: 'finished', record, parent: this.parents.get(job) }) as const,
+      ),
       ...this.open.values(),
       ...this.unresolved.map((entry) => ({ e: 'loose', ...entry }) as const),
     ];
   }
 }
 
-type Change = Extract<OriginEntry, { e: 'started' | 'requeued' | 'rerun' | 'cancel' | 'detached' | 'stdin_ended' }>;
+type Change = Extract<
+  OriginEntry,
+  { e: 'started' | 'requeued' | 'rerun' | 'cancel' | 'detached' | 'stdin_ended' }
+>;
 
 function withChange(open: OpenEntry, entry: Change): OpenEntry {
   switch (entry.e) {

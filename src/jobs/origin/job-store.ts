@@ -39,14 +39,20 @@ export class JobStore {
 
   /** Never throws: if the journal cannot be opened, the node still runs foreground jobs, and `status` says so. */
   static open(path: string, options: JobStoreOptions): JobStore {
-    return new JobStore(tryOpenJournal(path), new VariableFiles(join(dirname(path), 'values')), options);
+    return new JobStore(
+      tryOpenJournal(path),
+      new VariableFiles(join(dirname(path), 'values')),
+      options,
+    );
   }
 
   constructor(opened: OpenedJournal | string, values: VariableStore, options: JobStoreOptions) {
     this.#options = options;
     this.#variables = values;
     const lineOf = (entry: OriginEntry): OriginEntry =>
-      entry.e === 'open' && entry.values_apart === true ? this.#splitOffVariables(entry).line : entry;
+      entry.e === 'open' && entry.values_apart === true
+        ? this.#splitOffVariables(entry).line
+        : entry;
     this.#journal = new StateJournal(opened, {
       of: 'jobs',
       log: options.log,
@@ -62,7 +68,9 @@ export class JobStore {
       else this.#state.open.set(job, withVariables(entry, loaded));
     }
     // Jobs with retries left are never `#uncertain`, because their submitters allowed a second run.
-    const onceOnly = [...this.#state.open.values()].filter(({ reruns, spec }) => reruns.length >= spec.retries);
+    const onceOnly = [...this.#state.open.values()].filter(
+      ({ reruns, spec }) => reruns.length >= spec.retries,
+    );
     this.#uncertain = new Set(this.#journal.hasLostEntries ? onceOnly.map(({ job }) => job) : []);
     this.dropOld();
     if (this.#journal.skippedCount > 0) this.#journal.rewrite();
@@ -85,7 +93,9 @@ export class JobStore {
    * listed only if a power cut lost the journal entry about the job's end.
    */
   get unresolved(): readonly UnresolvedEntry[] {
-    return this.#state.unresolved.filter(({ job, attempt }) => this.#state.open.get(job)?.attempt !== attempt);
+    return this.#state.unresolved.filter(
+      ({ job, attempt }) => this.#state.open.get(job)?.attempt !== attempt,
+    );
   }
 
   /** Drops finished jobs that are too many or too old, and rewrites the journal. @param mesh for jobs that name none */
@@ -93,9 +103,11 @@ export class JobStore {
     this.#state.assignMissingMesh(mesh);
     for (const entry of this.#state.open.values()) {
       const { noted, values } = this.#splitOffVariables(entry);
-      if (entry.values_apart !== true && values !== null && this.#saveVariables(values)) this.#state.apply(noted);
+      if (entry.values_apart !== true && values !== null && this.#saveVariables(values))
+        this.#state.apply(noted);
     }
-    for (const job of this.#variables.jobs()) if (!this.#state.open.has(job)) this.#removeVariables(job);
+    for (const job of this.#variables.jobs())
+      if (!this.#state.open.has(job)) this.#removeVariables(job);
     for (const entry of this.#recordsToDrop()) this.#state.apply(entry);
     this.#journal.rewrite();
   }
@@ -149,7 +161,9 @@ export class JobStore {
       this.#variables.save(values);
       return true;
     } catch (error) {
-      this.#options.log.warn('the variables of a job are kept in the journal', { error: messageOf(error) });
+      this.#options.log.warn('the variables of a job are kept in the journal', {
+        error: messageOf(error),
+      });
       return false;
     }
   }

@@ -36,14 +36,19 @@ export class StepTimes {
   }
 
   addSent({ files, bytes }: SentFiles): void {
-    this.#sent = { files: files + (this.#sent?.files ?? 0), bytes: bytes + (this.#sent?.bytes ?? 0) };
+    this.#sent = {
+      files: files + (this.#sent?.files ?? 0),
+      bytes: bytes + (this.#sent?.bytes ?? 0),
+    };
   }
 
   trace(nowMs: number): JobTrace {
     const steps = new Map([...this.#spentMs, [this.#step, this.#spentInStep(nowMs)]]);
     return {
       ...Object.fromEntries([...steps].map(([step, ms]) => [`${step}_ms`, Math.round(ms)])),
-      ...(this.#sent === null ? {} : { sent_files: this.#sent.files, sent_bytes: this.#sent.bytes }),
+      ...(this.#sent === null
+        ? {}
+        : { sent_files: this.#sent.files, sent_bytes: this.#sent.bytes }),
     };
   }
 

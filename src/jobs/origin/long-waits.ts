@@ -9,7 +9,8 @@ import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob, OriginParts } from './active-job.ts';
 
 /** Whether the job goes to the background when its client is gone, instead of being ended. */
-export const outlastsClient = ({ shell, terminal }: JobSpec): boolean => shell === true && terminal !== null;
+export const outlastsClient = ({ shell, terminal }: JobSpec): boolean =>
+  shell === true && terminal !== null;
 
 /** How long this link's executor should wait for a lost origin; undefined if its own `jobs.reconnect_s` applies. */
 export function longWaitMsAt(
@@ -17,14 +18,20 @@ export function longWaitMsAt(
   spec: JobSpec,
   { jobs }: Config,
 ): number | undefined {
-  return waitsLong(spec) && !isBeforeProtocol4(link) ? jobs.terminal_reconnect_s * MS_PER_SECOND : undefined;
+  return waitsLong(spec) && !isBeforeProtocol4(link)
+    ? jobs.terminal_reconnect_s * MS_PER_SECOND
+    : undefined;
 }
 
 export const olderLimitNotice = (node: string, origin: string): string =>
   `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
 
 /** Notices for a new shell: earlier ones in the background (`durable`), and if its node is too old to wait long. */
-export function noticesAtStart(active: ActiveJob, place: AttemptPlace, { jobs, origin, name }: OriginParts): string[] {
+export function noticesAtStart(
+  active: ActiveJob,
+  place: AttemptPlace,
+  { jobs, origin, name }: OriginParts,
+): string[] {
   if (!outlastsClient(active.spec)) return [];
   const notices = [...jobs.values()]
     .filter(({ spec, end }) => outlastsClient(spec) && spec.durable && end === null)
@@ -32,5 +39,7 @@ export function noticesAtStart(active: ActiveJob, place: AttemptPlace, { jobs, o
       const node = origin.nodeNameOf(job) ?? 'its node';
       return `an earlier shell of yours still runs on ${node}: \`${cliCommand(`attach ${job}`)}\` comes back to it`;
     });
-  return active.longWaitMs === undefined ? [...notices, olderLimitNotice(place.name, name)] : notices;
+  return active.longWaitMs === undefined
+    ? [...notices, olderLimitNotice(place.name, name)]
+    : notices;
 }

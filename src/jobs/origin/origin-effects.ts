@@ -3,16 +3,34 @@
 // attempt was given up with an unknown outcome, and may still run. Its end may come `late`, or never (`given_up`);
 // either way it is then `settled`. A `durable` job runs in the background. A "way back" is a tunnel by which the
 // command reaches a server on this machine.
-import { type AttemptKey, type JobId, messageOf, type NodeId, unreachable } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  messageOf,
+  type NodeId,
+  unreachable,
+} from '../../util/index.ts';
 import type { AttemptPlace, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
-import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
+import {
+  type JobMessage,
+  type JobMessageOf,
+  TOOL_CHARS_MAX,
+  TOOLS_WANTED_MAX,
+} from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { noticesAtStart, longWaitMsAt, olderLimitNotice } from './long-waits.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
 import { otherFolderNotices } from './job-records.ts';
-import { markToEnd, JOURNAL_DAMAGED, placeEntryOf, attemptOf, type ActiveJob, type SentAttempt } from './active-job.ts';
+import {
+  markToEnd,
+  JOURNAL_DAMAGED,
+  placeEntryOf,
+  attemptOf,
+  type ActiveJob,
+  type SentAttempt,
+} from './active-job.ts';
 import { beginPortAdvice, endPortAdvice } from './port-advice.ts';
 import { oddNamesLost } from './sent-environment.ts';
 import {
@@ -29,7 +47,8 @@ import type { IntakeParts } from './job-intake.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
 
-const hasFailed = ({ outcome }: JobMessageOf<'job.ended'>): boolean => outcome.kind !== 'exited' || outcome.code !== 0;
+const hasFailed = ({ outcome }: JobMessageOf<'job.ended'>): boolean =>
+  outcome.kind !== 'exited' || outcome.code !== 0;
 
 export class OriginEffects {
   readonly #options: IntakeParts;
@@ -42,7 +61,8 @@ export class OriginEffects {
     const { jobs, store, projects, environments, ends } = this.#options;
     switch (effect.kind) {
       case 'send':
-        if (effect.message.t === 'job.reserve' && effect.message.workspace) projects?.sync.openChannelTo(effect.to);
+        if (effect.message.t === 'job.reserve' && effect.message.workspace)
+          projects?.sync.openChannelTo(effect.to);
         return void this.send(effect.to, effect.message);
       case 'sync': {
         const { job, attempt, place } = effect;
@@ -50,7 +70,13 @@ export class OriginEffects {
         if (active === undefined) return;
         // Variables with a path in the project are left out, since the tree's path on the executor is not known yet.
         const env = environments?.to(place.node, active)?.everywhere ?? active.spec.env;
-        return projects?.sync.begin(job, attempt, place, { ...active.spec, env }, active.environment ?? {});
+        return projects?.sync.begin(
+          job,
+          attempt,
+          place,
+          { ...active.spec, env },
+          active.environment ?? {},
+        );
       }
       case 'sync_abort':
         return projects?.sync.abort(effect);
@@ -72,7 +98,8 @@ export class OriginEffects {
         this.#dropAttempt(job);
         const active = jobs.get(job);
         // This attempt did not start, but the damaged journal may lack a later one that did.
-        if (active !== undefined && store.isUncertain(job)) this.#endAsLost(active, JOURNAL_DAMAGED);
+        if (active !== undefined && store.isUncertain(job))
+          this.#endAsLost(active, JOURNAL_DAMAGED);
         return;
       }
       case 'rerun':
@@ -81,7 +108,11 @@ export class OriginEffects {
         ends.onLateEnd(effect);
         return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'given_up':
-        store.note({ e: 'settled', job: effect.unresolved.job, attempt: effect.unresolved.attempt });
+        store.note({
+          e: 'settled',
+          job: effect.unresolved.job,
+          attempt: effect.unresolved.attempt,
+        });
         return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'lost_again':
         return this.#onUnresolvedSettled(effect.unresolved.job);
@@ -112,12 +143,17 @@ export class OriginEffects {
         const late = active?.portAdvice?.late;
         if (late?.isAwaiting === true && hasFailed(message))
           return void late.lookLastTime().then(() => this.receive(from, message));
-        if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
+        if (active === undefined || active.streams === null)
+          return post({ kind: 'message', from, message });
         const sent = attemptOf(active);
         // A node before protocol 4 does not say why it ended a command, so a notice names its limit on lost links.
-        const mayBeLimit = sent?.by === 'attach' && message.outcome.kind === 'cancelled' && active.end === null;
+        const mayBeLimit =
+          sent?.by === 'attach' && message.outcome.kind === 'cancelled' && active.end === null;
         if (mayBeLimit && isBeforeProtocol4(this.#options.jobLinks.executor(from)))
-          active.notices = [...active.notices, olderLimitNotice(this.#options.nameIfKnown(from), this.#options.name)];
+          active.notices = [
+            ...active.notices,
+            olderLimitNotice(this.#options.nameIfKnown(from), this.#options.name),
+          ];
         active.streams.whenOutputsClosed(() => {
           // If the link was lost, the output is read over the next one, and the executor repeats the end.
           if (this.#isCurrent(active, sent)) post({ kind: 'message', from, message });
@@ -154,13 +190,16 @@ export class OriginEffects {
   #start({ job, attempt, place }: EffectOf<'start'>): void {
     const { jobs, store, post, origin, projects } = this.#options;
     const active = jobs.get(job);
-    const notWritten = (reason: string): void => post({ kind: 'start_not_written', job, attempt, reason });
+    const notWritten = (reason: string): void =>
+      post({ kind: 'start_not_written', job, attempt, reason });
     if (active?.stage.at !== 'scheduled') return notWritten('the job is gone');
     const executor = this.#options.jobLinks.executor(place.node);
     if (executor === null) return notWritten('the link is down');
     const { group, shell, unrecorded, serves } = active.spec;
-    if (group !== undefined && !knowsContext(executor)) return notWritten('its release takes no groups of commands');
-    if (unrecorded === true && isBeforeProtocol4(executor)) return notWritten('its release records every shell');
+    if (group !== undefined && !knowsContext(executor))
+      return notWritten('its release takes no groups of commands');
+    if (unrecorded === true && isBeforeProtocol4(executor))
+      return notWritten('its release records every shell');
     active.longWaitMs = longWaitMsAt(executor, active.spec, this.#options.config);
     // The earlier notices are about files that were sent to another node; this attempt runs without them.
     if (projects?.returns.nodeOf({ job, attempt }) !== place.node) {
@@ -181,7 +220,10 @@ export class OriginEffects {
       ...lackingNotices(context ?? {}, active.spec.command, executor),
       ...oddNamesLost(executor, variables?.odd_env),
     ];
-    active.stage.syncNotices = [...active.stage.syncNotices, ...phrases.map((text) => `${place.name} ${text}`)];
+    active.stage.syncNotices = [
+      ...active.stage.syncNotices,
+      ...phrases.map((text) => `${place.name} ${text}`),
+    ];
     const view = origin.view(job, nowMs());
     const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
     store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
@@ -191,13 +233,25 @@ export class OriginEffects {
     const wayBack = place.differs?.find(isPortNotice);
     const ofShell = noticesAtStart(active, place, this.#options);
     for (const notice of wayBack === undefined ? ofShell : [...ofShell, `${place.name} ${wayBack}`])
-      active.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
+      active.client?.onEvent({
+        kind: 'state',
+        state: 'syncing',
+        node: place.name,
+        detail: notice,
+        notice,
+      });
     this.#watchPorts(active, attempt, place, wayBack !== undefined);
     const send = (): void => {
       const streams = active.streams?.open(executor.mux) ?? null;
       const stdin = (streams?.stdin ?? null) !== null;
       const asked = { shell, unrecorded, serves, reconnect_ms: active.longWaitMs };
-      const spec = { ...executionOf(active.spec), ...variables, ...asked, stdin, nesting: active.entry.nesting };
+      const spec = {
+        ...executionOf(active.spec),
+        ...variables,
+        ...asked,
+        stdin,
+        nesting: active.entry.nesting,
+      };
       const isSent = executor.send({
         t: 'job.start',
         job,
@@ -261,14 +315,26 @@ export class OriginEffects {
       forward: spec.forward,
       back: mayLeadBack ? (this.#contextAt(node, stage.context)?.ports?.back ?? []) : [],
       notify: (notice) =>
-        active.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
+        active.client?.onEvent({
+          kind: 'state',
+          state: 'running',
+          node: name,
+          detail: notice,
+          notice,
+        }),
     });
   }
 
   /** Resends the stdin that the command has not received. If part of that is no longer buffered, ends the job. */
-  #onAttached(active: ActiveJob, { running, stdin_offset: offset }: JobMessageOf<'job.attached'>): void {
+  #onAttached(
+    active: ActiveJob,
+    { running, stdin_offset: offset }: JobMessageOf<'job.attached'>,
+  ): void {
     if (running && active.streams?.startStdin(offset) === false)
-      this.#endAsLost(active, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
+      this.#endAsLost(
+        active,
+        'part of its stdin was lost with the link to its executor: it ran in part and was ended',
+      );
   }
 
   /** Journals why an attempt is retried, and its output's size. `over`: its executor has reported that it ended. */
@@ -301,7 +367,8 @@ export class OriginEffects {
   #reportReach({ job, name, away }: EffectOf<'reach'>): void {
     const active = this.#options.jobs.get(job);
     const view = this.#options.origin.view(job, nowMs());
-    const state = view?.isSent === true ? 'running' : view?.state === 'preparing' ? 'preparing' : 'syncing';
+    const state =
+      view?.isSent === true ? 'running' : view?.state === 'preparing' ? 'preparing' : 'syncing';
     const detail = away === null ? backText(name) : awayText(away);
     active?.client?.onEvent({ kind: 'state', state, node: name, detail, away });
   }
@@ -320,19 +387,26 @@ export class OriginEffects {
 
   /** Whether the attempt still belongs to the job and its link is up. */
   #isCurrent(active: ActiveJob, sent: SentAttempt | null): boolean {
-    return this.#options.jobs.get(active.job) === active && attemptOf(active) === sent && sent?.mux.isDead === false;
+    return (
+      this.#options.jobs.get(active.job) === active &&
+      attemptOf(active) === sent &&
+      sent?.mux.isDead === false
+    );
   }
 
   /** Removes the tunnels back for local ports that are forwarded to `node`: their servers run on that node already. */
   #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
     if (context?.ports === undefined) return context;
-    const back = context.ports.back.filter((port) => this.#options.ports?.origin.isForwardedTo(node, port) !== true);
+    const back = context.ports.back.filter(
+      (port) => this.#options.ports?.origin.isForwardedTo(node, port) !== true,
+    );
     return { ...context, ports: { ...context.ports, back } };
   }
 
   /** Sends a message once. No resend is needed: the scheduler learns of a lost link, and reservations time out. */
   send(to: NodeId, message: JobMessage): boolean {
-    const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
+    const signal =
+      message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
     const link = this.#options.jobLinks.executor(to);
     const whole =
       message.t === 'job.reserve'
@@ -359,10 +433,15 @@ function reserveForPeer(
 ): JobMessage {
   const { command, settings } = reserve;
   // An older node can't receive shell functions. Requiring them as programs makes that node refuse the job.
-  const named = knowsContext(link) ? [] : Object.keys(namedFunctions(command, context?.functions ?? {}));
+  const named = knowsContext(link)
+    ? []
+    : Object.keys(namedFunctions(command, context?.functions ?? {}));
   return {
     ...reserve,
-    tools: [...reserve.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))].slice(0, TOOLS_WANTED_MAX),
+    tools: [...reserve.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))].slice(
+      0,
+      TOOLS_WANTED_MAX,
+    ),
     ...(context && { context }),
     ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
   };

@@ -5,7 +5,14 @@
 // the job's record, which is `untold` until a notice has reported it. `marks` learns which commands must stay here:
 // from failures of those routed automatically (target `bash`), and from processes left running by those typed without
 // meshwork (`keeps_leftovers`). A record's `again` is what is needed to repeat the job.
-import { type AttemptKey, type JobId, messageOf, type NodeId, cliCommand, RecentMap } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  messageOf,
+  type NodeId,
+  cliCommand,
+  RecentMap,
+} from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/groups.ts';
 import type { AttemptPlace, JobResult, OriginEffect } from '../rules/scheduling/origin-job.ts';
@@ -15,9 +22,23 @@ import type { ItemEnd } from '../../protocol/jobs.ts';
 import { endedByShutdown, lateText } from '../rules/node-away-text.ts';
 import { hasSucceeded, runObjectOf } from '../rules/run-object.ts';
 import type { EndedResult } from './groups.ts';
-import { begunEvent, begunItems, itemOf, itemResults, outcomeForChanges, resultSoFar, withChanges } from './groups.ts';
+import {
+  begunEvent,
+  begunItems,
+  itemOf,
+  itemResults,
+  outcomeForChanges,
+  resultSoFar,
+  withChanges,
+} from './groups.ts';
 import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.ts';
-import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
+import {
+  noticesOf,
+  placeEntryOf,
+  type ActiveJob,
+  type OriginParts,
+  factsOfJob,
+} from './active-job.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import { timeHereMs, type MeasuredRun } from '../rules/history/same-work.ts';
@@ -32,9 +53,13 @@ const ACKED_NODES_MAX = 256;
 type JobRecords = readonly [JobRecord, ...JobRecord[]];
 
 /** Rewrites the notices about withheld variables, after searching the project for the names of those variables. */
-async function withVariablesNamed([job, ...items]: JobRecords, passed: SentEnvironment | null): Promise<JobRecords> {
+async function withVariablesNamed(
+  [job, ...items]: JobRecords,
+  passed: SentEnvironment | null,
+): Promise<JobRecords> {
   if (passed?.searchProject === undefined) return [job, ...items];
-  const hasFailed = ({ reason, return_code: code }: JobRecord): boolean => reason !== 'cancelled' && code !== 0;
+  const hasFailed = ({ reason, return_code: code }: JobRecord): boolean =>
+    reason !== 'cancelled' && code !== 0;
   await passed.searchProject([job, ...items].some(hasFailed));
   const anew = (record: JobRecord): JobRecord => {
     const notices = record.notices.filter((notice) => !/^variables (?:not )?sent/.test(notice));
@@ -57,40 +82,67 @@ export class OriginEnds {
   finish(job: JobId, result: JobResult): void {
     const active = this.#options.jobs.get(job);
     // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
-    if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased()) return;
+    if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased())
+      return;
     this.#options.ports?.origin.forget(job);
     active.portAdvice?.late.stop();
     const returns = this.#options.projects?.returns;
-    const ends = result.kind === 'ended' && active.spec.group !== undefined ? begunItems(result) : null;
+    const ends =
+      result.kind === 'ended' && active.spec.group !== undefined ? begunItems(result) : null;
     const items =
-      ends === null || result.kind !== 'ended' ? [] : this.#itemRecords(active, itemResults(result, ends, true));
+      ends === null || result.kind !== 'ended'
+        ? []
+        : this.#itemRecords(active, itemResults(result, ends, true));
     if (ends !== null) active.client?.onEvent(begunEvent(ends.length, ends));
     const record = this.#recordOf(active, result);
-    if (result.kind !== 'ended' || returns === undefined || returns.nodeOf(result.ended) !== result.place.node) {
+    if (
+      result.kind !== 'ended' ||
+      returns === undefined ||
+      returns.nodeOf(result.ended) !== result.place.node
+    ) {
       const lost = result.kind === 'unknown' ? this.#adviceOnLoss(active, result.place) : [];
       this.#closeItems(active, result, items);
       return this.#closeJob(active, lost.reduce(withNotice, record), result);
     }
     const { name } = result.place;
     const detail = `brings changes back from ${name}`;
-    const open = { finished_ms: null, return_code: null, signal: null, reason: null, error: null } as const;
+    const open = {
+      finished_ms: null,
+      return_code: null,
+      signal: null,
+      reason: null,
+      error: null,
+    } as const;
     const isNodeDown = endedByShutdown(record);
     const passed = active.stage.at === 'scheduled' ? active.stage.passed : null;
-    active.stage = { at: 'returning', reported: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
+    active.stage = {
+      at: 'returning',
+      reported: { ...record, ...open, state: 'syncing', detail },
+      isNodeDown,
+    };
     active.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
     active.steps?.enter('returning', nowMs());
     active.streams?.finish();
     const awaited = ends?.filter((_, at) => !this.#options.store.finished.has(itemIdOf(job, at)));
     const outcome = outcomeForChanges(awaited ?? []) ?? result.ended.outcome;
     const records = withVariablesNamed([record, ...items], passed);
-    void this.#finishWithChanges(active, records, result, returns.bringBack({ ...result.ended, outcome, isNodeDown }));
+    void this.#finishWithChanges(
+      active,
+      records,
+      result,
+      returns.bringBack({ ...result.ended, outcome, isNodeDown }),
+    );
   }
 
   /** Finishes the items of a group that have ended, while its last item keeps running. */
   async onLastItemRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
     const { origin, projects, isReleased } = this.#options;
     const result = resultSoFar(active.job, origin.view(active.job, nowMs()));
-    if (result === null || active.lastItem !== undefined || ended.length >= (active.spec.group?.commands.length ?? 0))
+    if (
+      result === null ||
+      active.lastItem !== undefined ||
+      ended.length >= (active.spec.group?.commands.length ?? 0)
+    )
       return;
     active.lastItem = ended.length;
     active.client?.onEvent({ ...begunEvent(ended.length + 1, ended), is_slow: true });
@@ -98,17 +150,30 @@ export class OriginEnds {
     const outcome = outcomeForChanges(ended);
     const hasTree = projects?.returns.nodeOf(result.ended) === result.place.node;
     if (outcome === undefined || !hasTree) return this.#closeItems(active, result, items);
-    const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(active.job, 0), outcome);
+    const returned = await projects.returns.bringBackPart(
+      result.ended,
+      itemIdOf(active.job, 0),
+      outcome,
+    );
     // If their changes did not come, these items wait for the round at the end of the group.
-    if (!isReleased() && returned.missing === null) this.#closeItems(active, result, items, returned);
+    if (!isReleased() && returned.missing === null)
+      this.#closeItems(active, result, items, returned);
   }
 
   #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
     const known = results.slice(0, group.spec.group?.commands.length);
-    return known.map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
+    return known.map((result, at) => ({
+      ...this.#recordOf(itemOf(group, at), result),
+      group: group.job,
+    }));
   }
 
-  #closeItems(group: ActiveJob, result: JobResult, items: readonly JobRecord[], returned?: ReturnResult): void {
+  #closeItems(
+    group: ActiveJob,
+    result: JobResult,
+    items: readonly JobRecord[],
+    returned?: ReturnResult,
+  ): void {
     const { store } = this.#options;
     for (const [index, ended] of items.entries()) {
       const item = returned === undefined ? ended : withChanges(ended, returned);
@@ -123,7 +188,9 @@ export class OriginEnds {
   #adviceOnLoss({ job, spec }: ActiveJob, { node, name }: AttemptPlace): readonly string[] {
     const ofChanges = this.#options.projects?.returns.lost(job, node, spec.durable) ?? [];
     if (ofChanges.length > 0 || this.#options.jobLinks.executor(node) !== null) return ofChanges;
-    return [`once ${name} is back, \`${cliCommand(`wait ${job}`)}\` says what that node knows of its end`];
+    return [
+      `once ${name} is back, \`${cliCommand(`wait ${job}`)}\` says what that node knows of its end`,
+    ];
   }
 
   /** Closes the job once its changes have arrived or can't be fetched, unless another daemon takes it over. */
@@ -134,13 +201,19 @@ export class OriginEnds {
     returning: Promise<ReturnResult>,
   ): Promise<void> {
     const [[record, ...items], returned] = await Promise.all([records, returning]);
-    if (active.spec.target.kind === 'bash' && record.reason === 'exited' && record.return_code !== 0)
+    if (
+      active.spec.target.kind === 'bash' &&
+      record.reason === 'exited' &&
+      record.return_code !== 0
+    )
       await this.#options.marks?.onFailedThere(active.spec, record.executed_on ?? '');
     if (this.#options.isReleased()) return;
     this.#closeItems(active, result, items, returned);
     // If the node went down, the record's error does not say where the changes are, so a notice is added.
     const isLeft = returned.missing !== null && endedByShutdown(record) && result.kind === 'ended';
-    const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
+    const left = isLeft
+      ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? [])
+      : [];
     this.#closeJob(active, left.reduce(withNotice, withChanges(record, returned)), result);
   }
 
@@ -170,9 +243,11 @@ export class OriginEnds {
   #closeJob(active: ActiveJob, ended: JobRecord, result: JobResult): void {
     const { jobs, store, projects } = this.#options;
     const { job, spec, end, streams, client } = active;
-    const news = client === null || result.kind !== 'ended' ? [] : takeLateResultNotices(ended.project, store);
+    const news =
+      client === null || result.kind !== 'ended' ? [] : takeLateResultNotices(ended.project, store);
     // Without a client, as after a restart, only the journal can tell that the input was empty.
-    const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
+    const hadInput =
+      streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
     const wasFed = hadInput && spec.terminal === null;
     const record = {
       ...[...this.#markNotices(spec, ended, result), ...news].reduce(withNotice, ended),
@@ -182,17 +257,26 @@ export class OriginEnds {
     jobs.delete(job);
     if (result.kind === 'unknown') {
       const place = placeEntryOf(result.place);
-      store.note({ e: 'loose', job, attempt: record.attempt, place, unwanted: end !== null || !spec.durable });
+      store.note({
+        e: 'loose',
+        job,
+        attempt: record.attempt,
+        place,
+        unwanted: end !== null || !spec.durable,
+      });
     }
     store.note({ e: 'finished', record });
     projects?.finished(job, result.kind === 'ended' ? result.place.node : null);
-    if (result.kind === 'ended') this.ackAfterWrite(result.place.node, job, result.ended.attempt, spec.durable);
+    if (result.kind === 'ended')
+      this.ackAfterWrite(result.place.node, job, result.ended.attempt, spec.durable);
     streams?.finish();
     const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
     const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
     // The stored record has a shortened refusal. The waiting client gets the whole one, with each node's reasons.
     const isRefusal = result.kind === 'refused';
-    client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
+    client?.resolve(
+      isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object,
+    );
     this.#onRecorded(record, active, result);
   }
 
@@ -209,7 +293,8 @@ export class OriginEnds {
   #onRecorded(record: JobRecord, { spec, streams }: ActiveJob, result: JobResult): void {
     const loadFactor = result.kind === 'ended' ? result.place.loadFactor : undefined;
     const hadInput = streams?.hasInput === true;
-    if (spec.group === undefined) this.#options.history?.onFinished(record, spec, hadInput, loadFactor);
+    if (spec.group === undefined)
+      this.#options.history?.onFinished(record, spec, hadInput, loadFactor);
     this.#options.answerWaits(record.job);
   }
 
@@ -248,14 +333,16 @@ export class OriginEnds {
     // Deferred, so that the waiting client gets its answer first.
     if (!waitForDisk) return void setImmediate(ack);
     const { store, log } = this.#options;
-    const warn = (error: unknown): void => log.warn('an end is not acknowledged', { job, error: messageOf(error) });
+    const warn = (error: unknown): void =>
+      log.warn('an end is not acknowledged', { job, error: messageOf(error) });
     store.sync().then(ack, warn);
   }
 
   ack(node: NodeId, job: JobId, attempt: number): void {
     this.#acked.set(node, [...(this.#acked.get(node) ?? []), { job, attempt }].slice(-ACKS_MAX));
     const isSent = this.#options.jobLinks.executor(node)?.send({ t: 'job.ack', job, attempt });
-    if (isSent !== true) this.#options.log.debug('not sent: no link', { to: node, message: 'job.ack' });
+    if (isSent !== true)
+      this.#options.log.debug('not sent: no link', { to: node, message: 'job.ack' });
   }
 }
 
@@ -271,13 +358,17 @@ function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): num
   const isHere = (one: JobRecord): boolean => one.executed_on_id === record.origin_id;
   if (isHere(record) || !hasSucceeded(record)) return null;
   const isSame = (one: JobRecord): boolean => one.command === record.command && one.cwd === cwd;
-  const here = [...finished.values()].filter((one) => isSame(one) && isHere(one) && hasSucceeded(one));
+  const here = [...finished.values()].filter(
+    (one) => isSame(one) && isHere(one) && hasSucceeded(one),
+  );
   return timeHereMs(workOf(record), here.map(workOf));
 }
 
 /** Notices about a project's results that came late and were never reported. Marks these results as reported. */
 function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
-  const unreported = [...store.finished.values()].filter((one) => one.untold === true && one.project === project);
+  const unreported = [...store.finished.values()].filter(
+    (one) => one.untold === true && one.project === project,
+  );
   return unreported.slice(0, LATE_REPORTED_MAX).map((record) => {
     store.note({ e: 'late', record: { ...record, untold: undefined } });
     return lateText(record);

@@ -3,7 +3,15 @@
 // record, which is `untold` until the user has heard of it. A job's `stage` is `reading` while its command and project
 // are examined, `scheduled` once the scheduler has it, and `returning` while its changes come home.
 import { randomBytes } from 'node:crypto';
-import { isJobId, type JobId, makeJobId, MeshError, type MeshId, messageOf, type NodeId } from '../../util/index.ts';
+import {
+  isJobId,
+  type JobId,
+  makeJobId,
+  MeshError,
+  type MeshId,
+  messageOf,
+  type NodeId,
+} from '../../util/index.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
@@ -20,7 +28,12 @@ import { StepTimes } from './job-trace.ts';
 import type { ActiveJob, OnEvent, OriginServiceOptions, ParentJob } from './active-job.ts';
 import { activeJobOf, markToEnd, NOT_PLACED, openEntryOf, attemptOf } from './active-job.ts';
 import { OriginRestore } from './restore-jobs.ts';
-import { type ClientStreams, OriginStreams, type OutputBytes, type Progress } from './origin-streams.ts';
+import {
+  type ClientStreams,
+  OriginStreams,
+  type OutputBytes,
+  type Progress,
+} from './origin-streams.ts';
 import type { SentFiles } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
@@ -54,8 +67,10 @@ export class OriginService {
   #idle: (() => void)[] = [];
 
   constructor(options: OriginServiceOptions) {
-    const { post } = options.loop.add<OriginInput, OriginEffect>(options.origin, { kind: 'timer' }, (effect) =>
-      this.#effects.carryOut(effect),
+    const { post } = options.loop.add<OriginInput, OriginEffect>(
+      options.origin,
+      { kind: 'timer' },
+      (effect) => this.#effects.carryOut(effect),
     );
     this.post = (input) => {
       if (!this.#released) post(input);
@@ -95,7 +110,8 @@ export class OriginService {
 
   get returningJobs(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
-      const { executed_on_id: node = null, executed_on: name = null } = stage.at === 'returning' ? stage.reported : {};
+      const { executed_on_id: node = null, executed_on: name = null } =
+        stage.at === 'returning' ? stage.reported : {};
       return node === null || name === null ? [] : [{ job, node, name }];
     });
   }
@@ -103,7 +119,8 @@ export class OriginService {
   /** Why a job can't be run again: its variables or part of its stdin are gone. Null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#parts.store.hasLostVariables(job)) return 'the variables that it was submitted with are lost';
+    if (this.#parts.store.hasLostVariables(job))
+      return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
@@ -184,7 +201,11 @@ export class OriginService {
     if (active === undefined) return false;
     if (active.spec.durable) return true;
     const { environment } = active;
-    await this.#parts.store.noteDurably({ e: 'detached', job, ...(environment === null ? {} : { environment }) });
+    await this.#parts.store.noteDurably({
+      e: 'detached',
+      job,
+      ...(environment === null ? {} : { environment }),
+    });
     if (this.#jobs.get(job) !== active) return false;
     active.spec = { ...active.spec, durable: true };
     const sent = attemptOf(active);
@@ -198,9 +219,13 @@ export class OriginService {
   clientGone(job: JobId): void {
     const { spec, end } = this.#jobs.get(job) ?? {};
     const isSent = this.#parts.origin.view(job, nowMs())?.isSent === true;
-    if (spec === undefined || end !== null || !isSent || !outlastsClient(spec)) return void this.cancel(job);
+    if (spec === undefined || end !== null || !isSent || !outlastsClient(spec))
+      return void this.cancel(job);
     this.detach(job).catch((error: unknown) => {
-      this.#parts.log.warn('a shell cannot be kept, and is ended', { job, error: messageOf(error) });
+      this.#parts.log.warn('a shell cannot be kept, and is ended', {
+        job,
+        error: messageOf(error),
+      });
       this.cancel(job);
     });
   }
@@ -246,7 +271,8 @@ export class OriginService {
     if (active === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
     if (active.end === null) this.#parts.store.note({ e: 'cancel', job });
     markToEnd(active, lostBecause);
-    if (active.stage.at === 'reading') this.#parts.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    if (active.stage.at === 'reading')
+      this.#parts.ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
     else if (active.stage.at === 'scheduled') this.post({ kind: 'cancel', job });
     else if (active.stage.at === 'returning') this.#parts.projects?.returns.giveUp(job);
     return true;
@@ -274,8 +300,12 @@ export class OriginService {
     const [atMs, resumed] = [nowMs(), this.#parts.origin.resumedJobs];
     const active = [...this.#jobs.values()].map((one) => recordOfActive(this.#parts, one, atMs));
     const waiting = this.#restore.waiting.flatMap((job) => this.#restore.record(job) ?? []);
-    const finished = [...this.#parts.store.finished.values()].map((record) => this.#asOfNow(record, resumed));
-    return [...active, ...waiting, ...finished].filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
+    const finished = [...this.#parts.store.finished.values()].map((record) =>
+      this.#asOfNow(record, resumed),
+    );
+    return [...active, ...waiting, ...finished]
+      .filter(isWanted)
+      .sort((a, b) => (a.job < b.job ? 1 : -1));
   }
 
   find(prefix: string): readonly JobRecord[] {
@@ -314,7 +344,8 @@ export class OriginService {
   /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
   isChildOf(name: string, parent: string): boolean {
     const id = name.toUpperCase();
-    for (const [job, within] of this.#parts.store.parents) if (within === parent && job.startsWith(id)) return true;
+    for (const [job, within] of this.#parts.store.parents)
+      if (within === parent && job.startsWith(id)) return true;
     return false;
   }
 
@@ -323,7 +354,8 @@ export class OriginService {
     if (active !== undefined) return recordOfActive(this.#parts, active);
     const record = this.#parts.store.finished.get(job);
     const group = this.#groupEndingWith(job);
-    if (record === undefined && group !== undefined) return { ...recordOfActive(this.#parts, group), job };
+    if (record === undefined && group !== undefined)
+      return { ...recordOfActive(this.#parts, group), job };
     if (record === undefined) return this.#restore.record(job);
     return this.#asOfNow(record, this.#parts.origin.resumedJobs);
   }
@@ -340,7 +372,8 @@ export class OriginService {
    */
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     const now = this.record(job);
-    const isOver = now === null || now.state === 'finished' || waitMs <= 0 || signal?.aborted === true;
+    const isOver =
+      now === null || now.state === 'finished' || waitMs <= 0 || signal?.aborted === true;
     if (isOver || this.#waits.size >= WAITS_MAX) return Promise.resolve(now);
     return new Promise((resolve) => {
       const settle = (): void => {
@@ -380,7 +413,8 @@ export class OriginService {
   noteApplied(job: JobId): void {
     const { store } = this.#parts;
     const record = store.finished.get(job);
-    if (record !== undefined) store.note({ e: 'late', record: { ...withoutApplyAdvice(record), untold: undefined } });
+    if (record !== undefined)
+      store.note({ e: 'late', record: { ...withoutApplyAdvice(record), untold: undefined } });
   }
 
   receive(from: NodeId, message: JobMessage): void {
@@ -400,7 +434,8 @@ export class OriginService {
     this.post({ kind: 'link_down', node });
     // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
-      const isOver = stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
+      const isOver =
+        stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
       if (isOver) this.#parts.projects?.returns.giveUp(job);
     }
   }
@@ -426,7 +461,11 @@ export class OriginService {
     const onStdinEnded = (bytes: number): void => {
       if (this.#jobs.get(job) === active) this.#parts.store.note({ e: 'stdin_ended', job, bytes });
     };
-    active.streams = new OriginStreams({ ...client, isOutlasted: outlastsClient(spec) }, onStdinEnded, earlier);
+    active.streams = new OriginStreams(
+      { ...client, isOutlasted: outlastsClient(spec) },
+      onStdinEnded,
+      earlier,
+    );
   }
 
   #answerWaits(ended: JobId): void {

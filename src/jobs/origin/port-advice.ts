@@ -5,10 +5,15 @@ import type { ActiveJob, OriginParts } from './active-job.ts';
 import { notifyFollowers, recordOfActive } from './client-answers.ts';
 
 /** Call this when an attempt is sent or reattached. */
-export function beginPortAdvice(parts: OriginParts, active: ActiveJob, { node, name }: AttemptPlace): void {
+export function beginPortAdvice(
+  parts: OriginParts,
+  active: ActiveJob,
+  { node, name }: AttemptPlace,
+): void {
   const { ports, jobs, self, log } = parts;
   // The jobs of `cp` and `ports open` neither open a port nor look for a server.
-  if (ports === undefined || active.portAdvice !== undefined || active.spec.serves !== undefined) return;
+  if (ports === undefined || active.portAdvice !== undefined || active.spec.serves !== undefined)
+    return;
   const { job, spec, stage, silentPorts = [] } = active;
   const isHere = node === self();
   const ownBackPorts = isHere || stage.at !== 'scheduled' ? [] : (stage.context?.ports?.back ?? []);

@@ -41,18 +41,25 @@ export class OriginRestore {
 
   begin(): void {
     const { store, log, post } = this.#options;
-    for (const unresolved of store.unresolved) post({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
+    for (const unresolved of store.unresolved)
+      post({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
     const open = [...store.open.values()];
     for (const entry of open) {
       // An uncertain job is ended now, since the journal has been rewritten and the next daemon would see no damage.
-      if (entry.place === null && store.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
-      else if (entry.place === null && store.hasLostVariables(entry.job)) this.#endJob(entry, VARIABLES_LOST);
+      if (entry.place === null && store.isUncertain(entry.job))
+        this.#endJob(entry, JOURNAL_DAMAGED);
+      else if (entry.place === null && store.hasLostVariables(entry.job))
+        this.#endJob(entry, VARIABLES_LOST);
       else if (entry.spec.durable) this.resume(activeJobOf(entry));
       else this.#waiting.set(entry.job, entry);
     }
     if (open.length > 0)
-      log.info('jobs of an earlier daemon', { jobs: open.length, waitForClient: this.#waiting.size });
-    if (this.#waiting.size > 0) setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
+      log.info('jobs of an earlier daemon', {
+        jobs: open.length,
+        waitForClient: this.#waiting.size,
+      });
+    if (this.#waiting.size > 0)
+      setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
   }
 
   /** Hands out the entry of a job whose client has reconnected; null if the job is not waiting for a client. */
@@ -75,8 +82,16 @@ export class OriginRestore {
     if (entry === undefined) return null;
     const { spec, notices } = entry;
     const atMs = nowMs();
-    const view = viewFromJournal(entry, 'waits for its client: the daemon of this node started again', atMs);
-    const record = liveRecordOf(view, { ...factsOfJob(this.#options, entry, spec), notices, received: null }, atMs);
+    const view = viewFromJournal(
+      entry,
+      'waits for its client: the daemon of this node started again',
+      atMs,
+    );
+    const record = liveRecordOf(
+      view,
+      { ...factsOfJob(this.#options, entry, spec), notices, received: null },
+      atMs,
+    );
     return withEarlierRunTime(record, entry);
   }
 
@@ -95,20 +110,29 @@ export class OriginRestore {
     if (spec.stdin && spec.terminal === null && !hasStdin) {
       markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
     }
-    if (entry.place === null && active.end !== null) return ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    if (entry.place === null && active.end !== null)
+      return ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
     let prepared: PreparedJob;
     try {
       prepared = await this.#options.prepare(job, spec, active.environment);
     } catch (error) {
       if (jobs.get(job) !== active) return;
-      if (entry.place === null) return ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
+      if (entry.place === null)
+        return ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
       // A job that runs already is taken over even if its project cannot be read any more.
       prepared = bareSubmission(job, spec);
     }
     if (jobs.get(job) !== active) return;
     const { context } = prepared;
     active.silentPorts = prepared.silentPorts;
-    active.stage = { at: 'scheduled', staysHere: null, context, sent: null, syncNotices: [], passed: null };
+    active.stage = {
+      at: 'scheduled',
+      staysHere: null,
+      context,
+      sent: null,
+      syncNotices: [],
+      passed: null,
+    };
     const present = { cancelAsked: active.end !== null, queueMs: queueMsOf(entry) };
     post({ kind: 'restore', job: { ...restoredOf(entry, prepared), ...present } });
   }
@@ -121,7 +145,10 @@ export class OriginRestore {
         continue;
       }
       const what = entry.place === null ? 'nothing was run' : 'it ran in part and was ended';
-      this.#endJob(entry, `its client did not come back after the daemon of this node had started again: ${what}`);
+      this.#endJob(
+        entry,
+        `its client did not come back after the daemon of this node had started again: ${what}`,
+      );
     }
     this.#waiting.clear();
   }
@@ -150,7 +177,14 @@ export function restoredOf(entry: OpenEntry, submission: Submission): RestoredJo
 
 /** Stands in for the submission of a running job whose project cannot be read any more. */
 function bareSubmission(job: JobId, spec: OpenEntry['spec']): Submission {
-  const cwd = { home_relative: null, boot_id: null, device: '0', inode: '0', clean_commit: null, git_prefix: null };
+  const cwd = {
+    home_relative: null,
+    boot_id: null,
+    device: '0',
+    inode: '0',
+    clean_commit: null,
+    git_prefix: null,
+  };
   return {
     job,
     command: spec.command,

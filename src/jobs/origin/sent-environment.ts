@@ -45,21 +45,30 @@ export interface SentEnvironment {
   /** The variables that name no path in the project, and so are the same on every node. */
   readonly everywhere: Readonly<Record<string, string>>;
   /** All variables for a given directory. @param cwd the job's directory on its executor */
-  readonly at: (cwd: string) => Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
+  readonly at: (
+    cwd: string,
+  ) => Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
 }
 
 /** The notice for a node whose release can't receive variables with unusual names. */
-export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptSpec['odd_env']): string[] {
+export function oddNamesLost(
+  link: { readonly protocol?: number },
+  odd: AttemptSpec['odd_env'],
+): string[] {
   if (odd === undefined || !isBeforeProtocol4(link)) return [];
   const names = namesOf(Object.keys(odd));
-  return [`runs an older meshwork, so the command did not get your ${names}: install the newest there`];
+  return [
+    `runs an older meshwork, so the command did not get your ${names}: install the newest there`,
+  ];
 }
 
 /** Decides which variables go to another node: no secrets without consent, and none that are only valid here. */
 export class EnvironmentFilter {
   readonly #options: EnvironmentFilterOptions;
   readonly #recurring = new RepeatedNotices();
-  readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(SEARCHES_MAX);
+  readonly #searches = new RecentMap<string, { untilMs: number; readonly found: Promise<string> }>(
+    SEARCHES_MAX,
+  );
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
@@ -85,9 +94,18 @@ export class EnvironmentFilter {
       return { notices: () => notices, everywhere: spec.env, at: () => ({ env: spec.env }) };
     }
     const isOtherPlatform = !this.#options.hasThisPlatform(node);
-    const passed = this.#passOn([root, shown], { variables: environment, named: spec.env, decisions, isOtherPlatform });
+    const passed = this.#passOn([root, shown], {
+      variables: environment,
+      named: spec.env,
+      decisions,
+      isOtherPlatform,
+    });
     const mentions = new VariableMentions(withheldNames(passed, true));
-    mentions.read(Buffer.from(`${spec.command.kind === 'line' ? spec.command.line : spec.command.argv.join(' ')}\n`));
+    mentions.read(
+      Buffer.from(
+        `${spec.command.kind === 'line' ? spec.command.line : spec.command.argv.join(' ')}\n`,
+      ),
+    );
     const named = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
       notices: (hasFailed) => {
@@ -100,7 +118,9 @@ export class EnvironmentFilter {
       searchProject: async (hasFailed) => {
         const names = withheldNames(passed, hasFailed).filter((name) => !mentions.has(name));
         if (names.length === 0) return;
-        mentions.read(Buffer.from(`\n${await this.#search(root, names, hasFailed ? (spec.batch ?? job) : '')}`));
+        mentions.read(
+          Buffer.from(`\n${await this.#search(root, names, hasFailed ? (spec.batch ?? job) : '')}`),
+        );
       },
       everywhere: variablesThere({ ...passed, inProject: {} }, null).env,
       at: (cwd) => ({
@@ -115,8 +135,12 @@ export class EnvironmentFilter {
     const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
     if (environment === null || decisions instanceof MeshError) return spec.env;
-    return this.#passOn([root], { variables: environment, named: spec.env, decisions, isOtherPlatform: false })
-      .everywhere;
+    return this.#passOn([root], {
+      variables: environment,
+      named: spec.env,
+      decisions,
+      isOtherPlatform: false,
+    }).everywhere;
   }
 
   /** Searches a project for variable names. @param asker a result is reused only for the same asker and names */
@@ -145,13 +169,17 @@ export class EnvironmentFilter {
     return this.#topNames;
   }
 
-  #passOn(places: readonly string[], given: Omit<Submitter, 'login' | 'roots' | 'topNames'>): PassedOn {
+  #passOn(
+    places: readonly string[],
+    given: Omit<Submitter, 'login' | 'roots' | 'topNames'>,
+  ): PassedOn {
     const roots = [...new Set(places)].filter((path) => path !== '/' && path !== '');
     const of = { ...given, roots, login: this.#options.login.env, topNames: this.#topLevelNames() };
     const { variables, login, topNames, ...rest } = of;
     const key = JSON.stringify([rest, ...topNames]);
     const last = this.#last;
-    if (last?.of.variables === variables && last.of.login === login && last.key === key) return last.passed;
+    if (last?.of.variables === variables && last.of.login === login && last.key === key)
+      return last.passed;
     this.#last = { of, key, passed: filterEnv(of) };
     return this.#last.passed;
   }

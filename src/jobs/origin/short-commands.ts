@@ -22,7 +22,8 @@ export async function isTooShortToSend(
   classified: Pick<Classification, 'class' | 'tools'>,
   { probe, projects, history, ownLoad }: ShortCommandContext,
 ): Promise<boolean> {
-  if (history === undefined || ownLoad === undefined || !mayStayForItsLength(spec, classified)) return false;
+  if (history === undefined || ownLoad === undefined || !mayStayForItsLength(spec, classified))
+    return false;
   const usualS = history.estimate(spec.cwd, spec.command);
   if (usualS === null || usualS >= SHORT_COMMAND_S) return false;
   if (projects?.hasProductsElsewhere(spec.cwd) === true) return false;

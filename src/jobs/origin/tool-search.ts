@@ -31,9 +31,10 @@ export interface ToolSearchOptions extends Pick<ThisNode, 'link' | 'factsOf'> {
 export class ToolSearch {
   readonly #options: ToolSearchOptions;
   readonly #rules: ToolRules;
-  readonly #ofBatches = new RecentMap<string, { readonly atMs: number; readonly done: Promise<void> }>(
-    SEARCHES_KEPT_MAX,
-  );
+  readonly #ofBatches = new RecentMap<
+    string,
+    { readonly atMs: number; readonly done: Promise<void> }
+  >(SEARCHES_KEPT_MAX);
 
   constructor(options: ToolSearchOptions, rules: ToolRules) {
     this.#options = options;
@@ -44,15 +45,23 @@ export class ToolSearch {
   async askNodesThatLackTools(request: PlacementRequest, batch: string | undefined): Promise<void> {
     const { origin, link, random } = this.#options;
     const required = requiredTools(request.requires);
-    const names = [...request.tools, ...required].filter(({ length }) => length > 0 && length <= TOOL_CHARS_MAX);
+    const names = [...request.tools, ...required].filter(
+      ({ length }) => length > 0 && length <= TOOL_CHARS_MAX,
+    );
     if (names.length === 0) return;
     const placement = place(request, { nodes: origin.candidates(), rules: this.#rules, random });
     const isAboutTools = ({ code }: Reason): boolean =>
-      code === 'tool_missing' || code === 'tool_version' || (code === 'capability' && required.length > 0);
+      code === 'tool_missing' ||
+      code === 'tool_version' ||
+      (code === 'capability' && required.length > 0);
     const searches = placement.rejected
-      .filter(({ id, reasons }) => reasons.every(isAboutTools) && (link(id)?.protocol ?? 0) >= TOOLS_QUESTION_PROTOCOL)
+      .filter(
+        ({ id, reasons }) =>
+          reasons.every(isAboutTools) && (link(id)?.protocol ?? 0) >= TOOLS_QUESTION_PROTOCOL,
+      )
       .map(({ id }) => this.#searchOnce(id, names.slice(0, TOOLS_WANTED_MAX), batch));
-    const hasOtherNode = placement.kind === 'candidates' && placement.ordered.some(({ isSelf }) => !isSelf);
+    const hasOtherNode =
+      placement.kind === 'candidates' && placement.ordered.some(({ isSelf }) => !isSelf);
     if (!hasOtherNode) await Promise.all(searches);
   }
 
@@ -71,7 +80,8 @@ export class ToolSearch {
     const { jobs, factsOf } = this.#options;
     const answer = await jobs.questions.ask(node, { kind: 'tools', names }, ANSWER_MS_MAX);
     if (answer.kind !== 'tools') return;
-    const whenKnown = (): true | null => isDeepStrictEqual(factsOf(node)?.tools, answer.tools) || null;
+    const whenKnown = (): true | null =>
+      isDeepStrictEqual(factsOf(node)?.tools, answer.tools) || null;
     await pollFor(whenKnown, FACTS_POLL_MS, FACTS_MS_MAX);
   }
 }

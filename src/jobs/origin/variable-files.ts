@@ -49,7 +49,11 @@ export function splitOffVariables(entry: OriginEntry, open: OpenEntry | undefine
   return {
     noted: { ...entry, values_apart: true },
     line: { ...rest, spec: { ...rest.spec, env: plain }, values_apart: true },
-    values: { job: entry.job, env: Object.fromEntries(named), ...(environment === undefined ? {} : { environment }) },
+    values: {
+      job: entry.job,
+      env: Object.fromEntries(named),
+      ...(environment === undefined ? {} : { environment }),
+    },
   };
 }
 

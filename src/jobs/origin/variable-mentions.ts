@@ -10,7 +10,9 @@ const OVERLAP_BYTES = 256;
 /** Each name costs a pass over the bytes, so beyond this much output only the last few chunks are searched. */
 const HEAD_BYTES_MAX = 16 * MIB;
 const TAIL_CHUNKS_MAX = 16;
-const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map((folder) => `:(exclude,glob)**/${folder}/**`);
+const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
+  (folder) => `:(exclude,glob)**/${folder}/**`,
+);
 
 /** Finds which of some variables the words of a command, its output or its project mention. */
 export class VariableMentions {
@@ -47,8 +49,18 @@ export class VariableMentions {
 }
 
 /** Returns the names that occur in a project's sources, one per line. Empty also if git is missing or too slow. */
-export async function namesInProject(root: string, names: readonly string[], path = ''): Promise<string> {
-  const grep = ['grep', '--no-index', '--exclude-standard', '-IhowF', ...names.flatMap((name) => ['-e', name])];
+export async function namesInProject(
+  root: string,
+  names: readonly string[],
+  path = '',
+): Promise<string> {
+  const grep = [
+    'grep',
+    '--no-index',
+    '--exclude-standard',
+    '-IhowF',
+    ...names.flatMap((name) => ['-e', name]),
+  ];
   const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
   const args = ['-C', root, ...grep, '--', '.', ...DEPENDENCIES];
   const found = await outputOf({ file: 'git', args, env: { PATH: path }, ...bounds });

@@ -69,19 +69,29 @@ export class JobDirectory {
 
   /** Lists unfinished and newest jobs of nodes in reach; with `all`, older ones, too. Notices name silent members. */
   async jobs(all: boolean, signal: AbortSignal): Promise<JobsReport> {
-    const { reported, more, silent } = await this.#askAll({ kind: 'list', all }, signal, () => false);
+    const { reported, more, silent } = await this.#askAll(
+      { kind: 'list', all },
+      signal,
+      () => false,
+    );
     // After the wait for a silent node, the times in this node's own records are out of date.
     const self = this.#options.self();
     const own = silent.length === 0 ? [] : await this.#askOne(self, { kind: 'list', all }, signal);
     const merged = mergeReported([...own, ...reported]).map(({ record }) => record);
     const listed = listRecords(merged.filter(isListed), all);
     const fitting = withinBytes(listed.records);
-    const claims = [...contestedJobs(reported, self)].map(([job, by]) => this.#contestedText(job, by));
+    const claims = [...contestedJobs(reported, self)].map(([job, by]) =>
+      this.#contestedText(job, by),
+    );
     const shown = [
       ...claims.slice(0, MATCHES_SHOWN_MAX),
       ...silent.map((line) => `${line}: jobs of that node may be missing here`),
     ];
-    return { notices: shown, jobs: withWaits(fitting.records), more: more + listed.more + fitting.more };
+    return {
+      notices: shown,
+      jobs: withWaits(fitting.records),
+      more: more + listed.more + fitting.more,
+    };
   }
 
   async find(name: string, signal: AbortSignal): Promise<JobRecord> {
@@ -109,7 +119,8 @@ export class JobDirectory {
     if (found === undefined) throw notFound(prefix, answers);
     if (others.length > 0) throw ambiguous(prefix, [found, ...others], answers.more);
     const claims = contestedJobs(answers.reported, this.#options.self()).get(found.record.job);
-    if (claims !== undefined) throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claims));
+    if (claims !== undefined)
+      throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claims));
     this.#origins.set(found.record.job, found.record.origin_id);
     return found;
   }
@@ -119,14 +130,18 @@ export class JobDirectory {
     const startedMs = performance.now();
     let reportedMs = startedMs;
     let { record, by } = await this.locate(name, signal);
-    const leftMs = (): number => (waitMs === null ? Infinity : waitMs - (performance.now() - startedMs));
+    const leftMs = (): number =>
+      waitMs === null ? Infinity : waitMs - (performance.now() - startedMs);
     while (record.state !== 'finished' && leftMs() > 0 && !signal.aborted) {
       const next = await this.#waitOnce(record, by, Math.min(WAIT_SLICE_MS, leftMs()), signal);
       if (next !== null) {
         ({ record, by } = next);
         reportedMs = performance.now();
       } else if (performance.now() - reportedMs > UNREACHABLE_MS_MAX) {
-        throw new MeshError('job_unreachable', `${unreachableText(record)}; ask again, it may be back later`);
+        throw new MeshError(
+          'job_unreachable',
+          `${unreachableText(record)}; ask again, it may be back later`,
+        );
       }
     }
     return record;
@@ -148,11 +163,19 @@ export class JobDirectory {
       if (answer.kind !== 'error') break;
       if (answer.code !== 'job_unreachable') throw errorOf(answer);
     }
-    throw new MeshError('job_unreachable', `${unreachableText(record)}, so it may run on; cancel it again later`);
+    throw new MeshError(
+      'job_unreachable',
+      `${unreachableText(record)}, so it may run on; cancel it again later`,
+    );
   }
 
   /** Asks a node, possibly this one. The promise never rejects: failures are answers, too (see PeerQuestions). */
-  async ask(node: NodeId, question: PlainQuestion, waitMs: number, signal: AbortSignal): Promise<JobAnswer> {
+  async ask(
+    node: NodeId,
+    question: PlainQuestion,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<JobAnswer> {
     const { self, own, questions } = this.#options;
     if (node === self()) return own.answer(question, signal);
     const answer = await questions.ask(node, question, waitMs, signal);
@@ -161,12 +184,19 @@ export class JobDirectory {
   }
 
   #contestedText(job: JobId, by: readonly NodeId[]): string {
-    const names = by.map((id) => (this.otherMembers.includes(id) ? this.#options.mesh().nameOf(id) : id));
+    const names = by.map((id) =>
+      this.otherMembers.includes(id) ? this.#options.mesh().nameOf(id) : id,
+    );
     return `${names.join(' and ')} each say that job ${job} was submitted at them: one of them lies; ask where you submitted it`;
   }
 
   /** @returns the job once it has finished, or after about `waitMs` at most; null if no node in reach knows it */
-  async #waitOnce(record: JobRecord, by: NodeId, waitMs: number, signal: AbortSignal): Promise<ReportedRecord | null> {
+  async #waitOnce(
+    record: JobRecord,
+    by: NodeId,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<ReportedRecord | null> {
     const { job } = record;
     if (by === record.origin_id) {
       const question = { kind: 'wait', job, wait_ms: Math.ceil(waitMs) } as const;
@@ -186,7 +216,11 @@ export class JobDirectory {
   }
 
   /** Asks one node about jobs. The result is empty if that node does not answer. */
-  async #askOne(node: NodeId, question: PlainQuestion, signal: AbortSignal): Promise<ReportedRecord[]> {
+  async #askOne(
+    node: NodeId,
+    question: PlainQuestion,
+    signal: AbortSignal,
+  ): Promise<ReportedRecord[]> {
     const answer = await this.ask(node, question, ANSWER_MS_MAX, signal);
     return answer.kind === 'records' ? reportedBy(node, answer.records) : [];
   }
@@ -254,7 +288,8 @@ function notFound(prefix: string, { dropped, silent }: MeshAnswers): MeshError {
     const text = `job ${prefix} is not kept any more: ${dropped.name} dropped it at ${when} (settings jobs.keep_days, jobs.keep_max, jobs.keep_max_bytes)`;
     return new MeshError('job_expired', text);
   }
-  const unasked = silent.length === 0 ? '' : `; not every node could be asked: ${silent.join('; ')}`;
+  const unasked =
+    silent.length === 0 ? '' : `; not every node could be asked: ${silent.join('; ')}`;
   return new MeshError('job_unknown', `no node of this mesh knows a job ${prefix}${unasked}`);
 }
 
@@ -266,10 +301,14 @@ function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: 
   const shown = sorted.slice(0, MATCHES_SHOWN_MAX).map(lineOf);
   const left = sorted.length - shown.length + unsent;
   const matches = `${shown.join(', ')}${left > 0 ? `, and ${left} more` : ''}`;
-  return new MeshError('job_ambiguous', `several jobs begin with ${prefix}: ${matches}; give more of the id`);
+  return new MeshError(
+    'job_ambiguous',
+    `several jobs begin with ${prefix}: ${matches}; give more of the id`,
+  );
 }
 
 function unreachableText({ job, origin, executed_on: executor }: JobRecord): string {
-  const nodes = executor === null || executor === origin ? `${origin} is` : `${origin} and ${executor} are`;
+  const nodes =
+    executor === null || executor === origin ? `${origin} is` : `${origin} and ${executor} are`;
   return `job ${job} was submitted at ${origin}${executor === null ? '' : ` and ran on ${executor}`}: ${nodes} unreachable`;
 }

@@ -4,7 +4,11 @@ import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { UNREACHABLE_MS_MAX, type JobDirectory, type JobDirectoryOptions } from './job-directory.ts';
+import {
+  UNREACHABLE_MS_MAX,
+  type JobDirectory,
+  type JobDirectoryOptions,
+} from './job-directory.ts';
 import { errorOf } from './peer-questions.ts';
 import type { OutputSink } from './output-sink.ts';
 import { errorAnswer, type OutputRequest } from './own-jobs.ts';
@@ -29,11 +33,18 @@ export class JobOutput {
    * If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
-  async read(params: LogsParams, sink: OutputSink, signal: AbortSignal): Promise<ApiResults['logs']> {
+  async read(
+    params: LogsParams,
+    sink: OutputSink,
+    signal: AbortSignal,
+  ): Promise<ApiResults['logs']> {
     const { directory, link, questions } = this.#options;
     const { stream, offset, follow } = params;
     if (offset < 0) {
-      throw new MeshError('offset_out_of_range', `offset ${offset} is negative: bytes count from 0; nothing was read`);
+      throw new MeshError(
+        'offset_out_of_range',
+        `offset ${offset} is negative: bytes count from 0; nothing was read`,
+      );
     }
     let record = await directory.find(params.job, signal);
     let { attempt } = params;
@@ -73,7 +84,11 @@ export class JobOutput {
       silentSinceMs = read === null ? (silentSinceMs ?? performance.now()) : null;
       // While the origin still waits for the job's node, which may be long for a shell, this read waits too.
       const isAwaited = (record.away?.in_ms ?? 0) > 0;
-      if (silentSinceMs !== null && !isAwaited && performance.now() - silentSinceMs > UNREACHABLE_MS_MAX) {
+      if (
+        silentSinceMs !== null &&
+        !isAwaited &&
+        performance.now() - silentSinceMs > UNREACHABLE_MS_MAX
+      ) {
         const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / 1000} s`;
         throw new MeshError('job_unreachable', `${text}; read on later from offset ${position}`);
       }
@@ -93,16 +108,25 @@ export class JobOutput {
   }
 
   /** Reads from an offset on: from this node's runner, or from the job's node for as long as one link lasts. */
-  async #readAt(record: JobRecord, request: OutputRequest, sink: OutputSink, signal: AbortSignal): Promise<JobAnswer> {
+  async #readAt(
+    record: JobRecord,
+    request: OutputRequest,
+    sink: OutputSink,
+    signal: AbortSignal,
+  ): Promise<JobAnswer> {
     const { self, own, questions, link } = this.#options;
     const { executed_on_id: node } = record;
     const { attempt } = request;
     if (node === null || attempt !== record.attempt) {
-      return errorAnswer('job_unknown', `there is no output of attempt ${attempt} of job ${record.job}`);
+      return errorAnswer(
+        'job_unknown',
+        `there is no output of attempt ${attempt} of job ${record.job}`,
+      );
     }
     const mux = link(node)?.mux ?? null;
     // A job that ran here before this node left a mesh names the id that this node had then.
-    if (node === self() || (mux === null && own.ranHere(record.job))) return own.read(request, sink);
+    if (node === self() || (mux === null && own.ranHere(record.job)))
+      return own.read(request, sink);
     if (mux === null) {
       const text = `${record.executed_on ?? 'the node'}, where job ${record.job} ran, is unreachable, and its output is there`;
       return errorAnswer('job_unreachable', text);
@@ -114,12 +138,18 @@ export class JobOutput {
     signal.addEventListener('abort', giveUp);
     void transfer.done.then((how) => how === 'gone' && giveUp());
     try {
-      const question = { kind: 'read', ...request, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES } as const;
+      const question = {
+        kind: 'read',
+        ...request,
+        stream_id: streamId,
+        window_bytes: STREAM_WINDOW_BYTES,
+      } as const;
       const answer = await questions.ask(node, question, null, aborter.signal);
       // A refusal opens no stream. Output comes on another socket than the answer, so its end is awaited separately.
       if (answer.kind === 'error') transfer.stop();
       const how = await transfer.done;
-      if (answer.kind === 'read' && how === 'lost') return errorAnswer('job_unreachable', 'the link was lost');
+      if (answer.kind === 'read' && how === 'lost')
+        return errorAnswer('job_unreachable', 'the link was lost');
       return answer;
     } finally {
       signal.removeEventListener('abort', giveUp);

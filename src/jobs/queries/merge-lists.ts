@@ -1,6 +1,10 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
 import { append, DAY_MS, type JobId, type NodeId, cliCommand } from '../../util/index.ts';
-import { JOBS_LISTED_MAX, type PlainQuestion, type WatchQuestion } from '../../protocol/job-query.ts';
+import {
+  JOBS_LISTED_MAX,
+  type PlainQuestion,
+  type WatchQuestion,
+} from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ListedJob } from '../../protocol/control-socket.ts';
 
@@ -32,7 +36,8 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
   const best = new Map<JobId, ReportedRecord>();
   for (const one of reported) {
     const known = best.get(one.record.job);
-    const better = known === undefined || isOrigin(one) || one.record.attempt > known.record.attempt;
+    const better =
+      known === undefined || isOrigin(one) || one.record.attempt > known.record.attempt;
     if (better && (known === undefined || !isOrigin(known))) best.set(one.record.job, one);
   }
   for (const { record, by } of reported) {
@@ -40,34 +45,48 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
     const isExecutor = kept?.record.executed_on_id === by && kept.record.attempt === record.attempt;
     if (!isExecutor || kept.record.state !== 'running') continue;
     const { stopped, cluster_wait: wait } = record;
-    const added = { ...(stopped === true && { stopped }), ...(wait ? { detail: wait, cluster_wait: wait } : {}) };
+    const added = {
+      ...(stopped === true && { stopped }),
+      ...(wait ? { detail: wait, cluster_wait: wait } : {}),
+    };
     best.set(record.job, { ...kept, record: { ...kept.record, ...added } });
   }
   return [...best.values()];
 }
 
 /** Finds jobs for which several other nodes claim to be the origin. One of them lies, but it is unknown which. */
-export function contestedJobs(reported: readonly ReportedRecord[], self: NodeId): Map<JobId, NodeId[]> {
+export function contestedJobs(
+  reported: readonly ReportedRecord[],
+  self: NodeId,
+): Map<JobId, NodeId[]> {
   const claims = new Map<JobId, NodeId[]>();
-  for (const { record, by } of reported) if (record.origin_id === by) append(claims, record.job, by);
+  for (const { record, by } of reported)
+    if (record.origin_id === by) append(claims, record.job, by);
   for (const [job, by] of claims) if (new Set(by).size < 2 || by.includes(self)) claims.delete(job);
   return claims;
 }
 
 /** Checks an answer of node `by`: keeps only requested records, of jobs that were submitted or run at that node. */
-export function validRecords(by: NodeId, question: PlainQuestion, records: readonly JobRecord[]): JobRecord[] {
+export function validRecords(
+  by: NodeId,
+  question: PlainQuestion,
+  records: readonly JobRecord[],
+): JobRecord[] {
   const wanted = (job: JobId): boolean => {
     if (question.kind === 'list' || question.kind === 'watch') return true;
     return question.kind === 'find' ? job.startsWith(question.prefix) : job === question.job;
   };
-  const isOwn = ({ origin_id, executed_on_id }: JobRecord): boolean => origin_id === by || executed_on_id === by;
+  const isOwn = ({ origin_id, executed_on_id }: JobRecord): boolean =>
+    origin_id === by || executed_on_id === by;
   return records.filter((record) => wanted(record.job) && isOwn(record));
 }
 
 /** Puts unfinished jobs first, then the newest. Ids begin with the time of submission, so they sort by age. */
 export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
   const rank = ({ state }: JobRecord): number => (state === 'finished' ? 1 : 0);
-  return [...records].sort((a, b) => rank(a) - rank(b) || (a.job < b.job ? 1 : a.job > b.job ? -1 : 0));
+  return [...records].sort(
+    (a, b) => rank(a) - rank(b) || (a.job < b.job ? 1 : a.job > b.job ? -1 : 0),
+  );
 }
 
 /** Keeps all unfinished jobs and the newest ended ones, or all with `all`; never more than JOBS_LISTED_MAX. */
@@ -79,7 +98,10 @@ export function listRecords(records: readonly JobRecord[], all: boolean): Record
 }
 
 /** Keeps the first records, as many as fit into one message. */
-export function withinBytes(records: readonly JobRecord[], bytesMax = RECORDS_BYTES_MAX): RecordList {
+export function withinBytes(
+  records: readonly JobRecord[],
+  bytesMax = RECORDS_BYTES_MAX,
+): RecordList {
   let bytes = 0;
   const fitting: JobRecord[] = [];
   for (const record of records) {
@@ -92,7 +114,8 @@ export function withinBytes(records: readonly JobRecord[], bytesMax = RECORDS_BY
 
 /** One line for `status` about jobs submitted here whose outcome has become unknown lately; empty if there are none. */
 export function unknownEndNotices(records: readonly JobRecord[], wallMs: number): string[] {
-  const isRecent = ({ finished_ms: atMs }: JobRecord): boolean => atMs !== null && wallMs - atMs < UNKNOWN_REPORTED_MS;
+  const isRecent = ({ finished_ms: atMs }: JobRecord): boolean =>
+    atMs !== null && wallMs - atMs < UNKNOWN_REPORTED_MS;
   const unknown = records.filter((record) => record.reason === 'unknown' && isRecent(record));
   const [newest] = sortRecords(unknown);
   if (newest === undefined) return [];
@@ -136,8 +159,12 @@ export function withWaits(records: readonly JobRecord[]): ListedJob[] {
   return records.map((record) => {
     const { queue_position: position, origin_id: origin, waits_at: nodes = [] } = record;
     if (position === null) return record;
-    const before = records.find((other) => other.origin_id === origin && other.queue_position === position - 1);
-    const there = holding.filter(({ executed_on_id: node }) => node !== null && nodes.includes(node));
+    const before = records.find(
+      (other) => other.origin_id === origin && other.queue_position === position - 1,
+    );
+    const there = holding.filter(
+      ({ executed_on_id: node }) => node !== null && nodes.includes(node),
+    );
     const waitsFor = before === undefined ? there : [before];
     return { ...record, waits_for: waitsFor.slice(0, WAITS_FOR_MAX).map(({ job }) => job) };
   });
@@ -147,9 +174,14 @@ export function withWaits(records: readonly JobRecord[]): ListedJob[] {
 const PAGE_BYTES_MAX = 512 * 1024;
 
 /** One page of the jobs that have changed, newest first, for `meshwork ui`. */
-export function watchedPage(records: readonly JobRecord[], { since_ms: sinceMs, before, only }: WatchQuestion) {
+export function watchedPage(
+  records: readonly JobRecord[],
+  { since_ms: sinceMs, before, only }: WatchQuestion,
+) {
   const isWanted = ({ job, finished_ms: atMs }: JobRecord): boolean =>
-    (atMs === null || atMs >= sinceMs) && (before === undefined || job < before) && (only ?? job) === job;
+    (atMs === null || atMs >= sinceMs) &&
+    (before === undefined || job < before) &&
+    (only ?? job) === job;
   const wanted = records.filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
   const page = withinBytes(wanted.slice(0, JOBS_LISTED_MAX), PAGE_BYTES_MAX).records;
   return { records: page, more: wanted.length - page.length };

@@ -22,7 +22,10 @@ const TREE_ROOT_MS_MAX = 10_000;
 /** The first protocol version that has the `tree_root` question. */
 const TREE_ROOT_PROTOCOL = 5;
 
-export type MeshJobsOptions = Omit<LocalJobsOptions & JobAnswersOptions, 'own' | 'localSteering' | 'output' | 'only'>;
+export type MeshJobsOptions = Omit<
+  LocalJobsOptions & JobAnswersOptions,
+  'own' | 'localSteering' | 'output' | 'only'
+>;
 
 /** Answers this node's clients about any job of the mesh, and other members about the jobs here. */
 export class MeshJobs {
@@ -37,10 +40,21 @@ export class MeshJobs {
   constructor(options: MeshJobsOptions) {
     this.#options = options;
     this.#localSteering = new LocalSteering(options);
-    const parts = { ...options, localSteering: this.#localSteering, output: new RunnerOutput(options.runner) };
-    this.#answers = new PeerAnswers({ ...parts, own: new LocalJobs({ ...parts, only: () => options.mesh().id }) });
+    const parts = {
+      ...options,
+      localSteering: this.#localSteering,
+      output: new RunnerOutput(options.runner),
+    };
+    this.#answers = new PeerAnswers({
+      ...parts,
+      own: new LocalJobs({ ...parts, only: () => options.mesh().id }),
+    });
     this.questions = new PeerQuestions(options);
-    const asking = { ...parts, own: new LocalJobs({ ...parts, only: () => null }), questions: this.questions };
+    const asking = {
+      ...parts,
+      own: new LocalJobs({ ...parts, only: () => null }),
+      questions: this.questions,
+    };
     this.directory = new JobDirectory(asking);
     this.steering = new JobSteering({ ...asking, directory: this.directory });
     this.#output = new JobOutput({ ...asking, directory: this.directory });
@@ -53,19 +67,33 @@ export class MeshJobs {
   }
 
   /** Asks a node for its jobs that have changed. An earlier release lists only its newest jobs. @throws MeshError */
-  async watch({ node, ...asked }: ApiParams<'watch'>, signal: AbortSignal): Promise<ApiResults['watch']> {
+  async watch(
+    { node, ...asked }: ApiParams<'watch'>,
+    signal: AbortSignal,
+  ): Promise<ApiResults['watch']> {
     const { link, self } = this.#options;
     // Without a link the node's release is unknown, and an older node would close its next link over `watch`.
     const isOlder = node !== self() && (link(node as NodeId)?.protocol ?? 1) < WATCH_PROTOCOL;
-    const question: PlainQuestion = isOlder ? { kind: 'list', all: asked.since_ms === 0 } : { kind: 'watch', ...asked };
+    const question: PlainQuestion = isOlder
+      ? { kind: 'list', all: asked.since_ms === 0 }
+      : { kind: 'watch', ...asked };
     const answer = await this.directory.ask(node as NodeId, question, WATCH_MS_MAX, signal);
     if (answer.kind === 'error') throw errorOf(answer);
     if (answer.kind !== 'records') throw new MeshError('refused', 'it answered something else');
     const { records, more, now_ms: nowMs = Date.now(), load } = answer;
-    return { records, more: isOlder ? 0 : more, now_ms: nowMs, ...(load === undefined ? {} : { load }) };
+    return {
+      records,
+      more: isOlder ? 0 : more,
+      now_ms: nowMs,
+      ...(load === undefined ? {} : { load }),
+    };
   }
 
-  async logs(request: LogsParams, to: LogsTarget, signal: AbortSignal): Promise<ApiResults['logs']> {
+  async logs(
+    request: LogsParams,
+    to: LogsTarget,
+    signal: AbortSignal,
+  ): Promise<ApiResults['logs']> {
     // AbortSignal.any would keep a listener for each link that was tried, and a client may follow a log for days.
     const gone = new AbortController();
     const leave = (): void => gone.abort();
@@ -87,7 +115,11 @@ export class MeshJobs {
   /** Asks a member to end this node's commands and remove its projects and output. @returns null, or why it did not */
   async askToForget(node: NodeId, givesUp: boolean): Promise<string | null> {
     if (this.#options.link(node)?.protocol === 1) return 'its release cannot be asked';
-    const answer = await this.questions.ask(node, { kind: 'forget', gives_up: givesUp }, FORGET_MS_MAX);
+    const answer = await this.questions.ask(
+      node,
+      { kind: 'forget', gives_up: givesUp },
+      FORGET_MS_MAX,
+    );
     return answer.kind === 'error' ? answer.message : null;
   }
 
@@ -113,7 +145,8 @@ export class MeshJobs {
   /** Called once at the daemon's start. For a second, queries to a member without a link wait for its first link. */
   begin(): void {
     const { link } = this.#options;
-    for (const node of this.directory.otherMembers) if (link(node) === null) this.questions.linkExpected(node);
+    for (const node of this.directory.otherMembers)
+      if (link(node) === null) this.questions.linkExpected(node);
     void this.#localSteering.restore();
   }
 

@@ -1,11 +1,23 @@
 import { type AttemptKey, type JobId, type MeshId, type NodeId } from '../../util/index.ts';
 import type { Runner } from '../../processes/index.ts';
-import type { JobAnswer, LoadHistoryReport, LogStream, PlainQuestion } from '../../protocol/job-query.ts';
+import type {
+  JobAnswer,
+  LoadHistoryReport,
+  LogStream,
+  PlainQuestion,
+} from '../../protocol/job-query.ts';
 import { sizeText } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { endText, listRecords, mergeReported, reportedBy, watchedPage, withinBytes } from './merge-lists.ts';
+import {
+  endText,
+  listRecords,
+  mergeReported,
+  reportedBy,
+  watchedPage,
+  withinBytes,
+} from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-service.ts';
@@ -34,25 +46,34 @@ export class LocalJobs {
     const { originJobs: origin, executorJobs: executor } = this.#options;
     switch (question.kind) {
       case 'list':
-        return recordsAnswer(listRecords(this.#merged(origin.records(), '').filter(isListed), question.all));
+        return recordsAnswer(
+          listRecords(this.#merged(origin.records(), '').filter(isListed), question.all),
+        );
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
-        const load = seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
+        const load =
+          seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
         // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has ended.
         const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);
         const page = watchedPage(this.#merged(changed, '', sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
       }
       case 'find': {
-        const found = listRecords(this.#merged(origin.find(question.prefix), question.prefix), true);
+        const found = listRecords(
+          this.#merged(origin.find(question.prefix), question.prefix),
+          true,
+        );
         const only = this.#options.only();
-        const droppedMs = origin.droppedAt(question.prefix, only) ?? executor.droppedAt(question.prefix, only);
+        const droppedMs =
+          origin.droppedAt(question.prefix, only) ?? executor.droppedAt(question.prefix, only);
         return { ...recordsAnswer(found), dropped_ms: found.records.length > 0 ? null : droppedMs };
       }
       case 'wait': {
         if (!this.#isVisible(question.job)) return this.#unknown(question.job);
         const record = await origin.wait(question.job, question.wait_ms, signal);
-        return record === null ? this.#unknown(question.job) : recordsAnswer({ records: [record], more: 0 });
+        return record === null
+          ? this.#unknown(question.job)
+          : recordsAnswer({ records: [record], more: 0 });
       }
       case 'cancel':
         return this.#cancel(question.job);
@@ -60,9 +81,14 @@ export class LocalJobs {
   }
 
   /** Sends output into `sink`, and leaves the sink open. */
-  async read(question: OutputRequest, sink: OutputSink, reader: NodeId = this.#options.self()): Promise<JobAnswer> {
+  async read(
+    question: OutputRequest,
+    sink: OutputSink,
+    reader: NodeId = this.#options.self(),
+  ): Promise<JobAnswer> {
     const { job, attempt, stream, offset, follow } = question;
-    if (!this.#isVisible(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
+    if (!this.#isVisible(job))
+      return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
     // An unrecorded job can be read only as `attach` does it: the origin follows the output from its current end.
     if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
@@ -74,12 +100,21 @@ export class LocalJobs {
     const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? whole;
     const until = part.until ?? Number.POSITIVE_INFINITY;
     if (from + offset > until)
-      return this.#readFailure({ ok: false, kind: 'past_end', end: until - from, message: '' }, question);
-    const end = await this.#options.output.read({ ...part, attempt, stream, offset: from + offset, follow }, sink);
+      return this.#readFailure(
+        { ok: false, kind: 'past_end', end: until - from, message: '' },
+        question,
+      );
+    const end = await this.#options.output.read(
+      { ...part, attempt, stream, offset: from + offset, follow },
+      sink,
+    );
     if (!end.ok) return this.#readFailure({ ...end, end: Math.max(0, end.end - from) }, question);
     const inItem = (inGroup: number): number => Math.min(inGroup, until) - from;
     const ended = end.ended || end.next_offset >= until;
-    return { kind: 'read', read: { from: inItem(end.from), next_offset: inItem(end.next_offset), ended } };
+    return {
+      kind: 'read',
+      read: { from: inItem(end.from), next_offset: inItem(end.next_offset), ended },
+    };
   }
 
   ranHere(job: JobId): boolean {
@@ -96,17 +131,29 @@ export class LocalJobs {
     return errorAnswer('job_finished', `job ${job} ${endText(record)}; nothing was done`);
   }
 
-  #readFailure(end: Extract<ReadEnd, { ok: false }>, { job, attempt, stream, offset }: OutputRequest): JobAnswer {
+  #readFailure(
+    end: Extract<ReadEnd, { ok: false }>,
+    { job, attempt, stream, offset }: OutputRequest,
+  ): JobAnswer {
     const what = stream === 'merged' ? 'the output' : stream;
     switch (end.kind) {
       case 'past_end': {
         const size = `${what} of job ${job} ${sizeText(end.end)}`;
-        return errorAnswer('offset_out_of_range', `offset ${offset} is past the end: ${size} nothing was read`);
+        return errorAnswer(
+          'offset_out_of_range',
+          `offset ${offset} is past the end: ${size} nothing was read`,
+        );
       }
       case 'io':
-        return errorAnswer('io', `${what} of job ${job} can't be read at ${this.#options.name}: ${end.message}`);
+        return errorAnswer(
+          'io',
+          `${what} of job ${job} can't be read at ${this.#options.name}: ${end.message}`,
+        );
       case 'unknown':
-        return errorAnswer('job_unknown', `${this.#options.name} keeps no output of job ${job}, attempt ${attempt}`);
+        return errorAnswer(
+          'job_unknown',
+          `${this.#options.name} keeps no output of job ${job}, attempt ${attempt}`,
+        );
     }
   }
 
@@ -114,15 +161,22 @@ export class LocalJobs {
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
     const { executorJobs, localSteering } = this.#options;
     const withStop = (one: JobRecord): JobRecord =>
-      one.state === 'running' && localSteering?.isStopped(one) === true ? { ...one, stopped: true } : one;
+      one.state === 'running' && localSteering?.isStopped(one) === true
+        ? { ...one, stopped: true }
+        : one;
     const asExecutor = executorJobs.records(prefix, sinceMs).map(withStop);
     const only = this.#options.only();
-    const reported = [...asOrigin, ...asExecutor].filter(({ mesh }) => only === null || mesh === only);
+    const reported = [...asOrigin, ...asExecutor].filter(
+      ({ mesh }) => only === null || mesh === only,
+    );
     return mergeReported(reportedBy(this.#options.self(), reported)).map(({ record }) => record);
   }
 
   #isVisible(job: JobId): boolean {
-    return this.#options.only() === null || this.#merged(this.#options.originJobs.find(job), job).length > 0;
+    return (
+      this.#options.only() === null ||
+      this.#merged(this.#options.originJobs.find(job), job).length > 0
+    );
   }
 
   #unknown(job: string): JobAnswer {
@@ -130,9 +184,15 @@ export class LocalJobs {
   }
 }
 
-export const errorAnswer = (code: string, message: string): JobAnswer => ({ kind: 'error', code, message });
+export const errorAnswer = (code: string, message: string): JobAnswer => ({
+  kind: 'error',
+  code,
+  message,
+});
 
-function recordsAnswer(list: ReturnType<typeof listRecords>): Extract<JobAnswer, { kind: 'records' }> {
+function recordsAnswer(
+  list: ReturnType<typeof listRecords>,
+): Extract<JobAnswer, { kind: 'records' }> {
   const { records, more } = withinBytes(list.records);
   return { kind: 'records', records, more: more + list.more, dropped_ms: null };
 }
@@ -171,11 +231,14 @@ export class RunnerOutput {
         if (how === 'lost' && mux.isDead) resolve(failed('the runner died while its log was read'));
       };
       void sourceClosed();
-      runner.read({ ...request, holds: false, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES }, (end) => {
-        // A refused read sends nothing, and may leave its stream open.
-        if (!end.ok) transfer.stop();
-        resolve(transfer.done.then(() => end));
-      });
+      runner.read(
+        { ...request, holds: false, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES },
+        (end) => {
+          // A refused read sends nothing, and may leave its stream open.
+          if (!end.ok) transfer.stop();
+          resolve(transfer.done.then(() => end));
+        },
+      );
     });
   }
 }

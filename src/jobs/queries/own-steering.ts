@@ -32,7 +32,8 @@ export class LocalSteering {
     const runner = this.#options.runner();
     const checks = runner?.kept.map(async (attempt) => {
       const steered = await runner.steer(attempt, { act: 'look' });
-      if (typeof steered !== 'string' && steered.stopped) this.#stopped.set(attemptName(attempt), true);
+      if (typeof steered !== 'string' && steered.stopped)
+        this.#stopped.set(attemptName(attempt), true);
     });
     await Promise.all(checks ?? []);
   }
@@ -48,16 +49,21 @@ export class LocalSteering {
     const barred = why === null ? null : `${nodeName} ${why}`;
     if (barred !== null && steering.act !== 'look') return errorAnswer('not_permitted', barred);
     const runner = this.#options.runner();
-    if (runner === null) return errorAnswer('job_unreachable', `the runner of ${nodeName} is starting again`);
+    if (runner === null)
+      return errorAnswer('job_unreachable', `the runner of ${nodeName} is starting again`);
     if (steering.act === 'type' && this.#audited.get(`${job} ${from}`) === undefined) {
       this.#audited.set(`${job} ${from}`, true);
       audit.append({ event: 'typed', job, attempt, by: from });
     }
     const steered = await runner.steer({ job, attempt }, steering);
-    if (steered === 'ended') return errorAnswer('job_finished', `the command of job ${job} has ended`);
+    if (steered === 'ended')
+      return errorAnswer('job_finished', `the command of job ${job} has ended`);
     if (steered === 'older') {
       const remedy = '`meshwork down` and `meshwork up` there replace it, and end its jobs';
-      return errorAnswer('protocol_mismatch', `an earlier release still runs the commands of ${nodeName}: ${remedy}`);
+      return errorAnswer(
+        'protocol_mismatch',
+        `an earlier release still runs the commands of ${nodeName}: ${remedy}`,
+      );
     }
     if (steered.stopped) this.#stopped.set(attemptName({ job, attempt }), true);
     else this.#stopped.delete(attemptName({ job, attempt }));

@@ -1,6 +1,19 @@
-import { isJobId, messageOf, namesOf, type NodeId, stackOf, TokenBucket } from '../../util/index.ts';
+import {
+  isJobId,
+  messageOf,
+  namesOf,
+  type NodeId,
+  stackOf,
+  TokenBucket,
+} from '../../util/index.ts';
 import { type OnlyCopies, TREES_REPORTED_MAX } from '../../protocol/sync/only-copies.ts';
-import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion } from '../../protocol/job-query.ts';
+import type {
+  DrainQuestion,
+  JobAnswer,
+  JobQuestion,
+  QueryMessage,
+  ReadQuestion,
+} from '../../protocol/job-query.ts';
 import type { UpgradeStep } from '../../protocol/upgrade.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
@@ -24,7 +37,10 @@ export interface JobAnswersOptions extends ThisNode {
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
   readonly projects: {
     /** Removes a member's projects. @returns how many of them remain, and the only copies for which some do */
-    forget(node: NodeId, givesUp: boolean): Promise<{ remaining: number; kept: readonly OnlyCopies[] }>;
+    forget(
+      node: NodeId,
+      givesUp: boolean,
+    ): Promise<{ remaining: number; kept: readonly OnlyCopies[] }>;
     onlyCopiesOf(node: NodeId): Promise<readonly OnlyCopies[]>;
     treeRootOf(node: NodeId, project: string): Promise<string | null>;
   };
@@ -63,10 +79,17 @@ export class PeerAnswers {
   }
 
   /** The error that refuses a query, or null if it may be answered. Charges a query for a list to the rate limit. */
-  #refusal(from: NodeId, open: ReadonlyMap<number, unknown>, { id, question }: Ask): JobAnswer | null {
+  #refusal(
+    from: NodeId,
+    open: ReadonlyMap<number, unknown>,
+    { id, question }: Ask,
+  ): JobAnswer | null {
     const member = this.#options.mesh().trust.members.get(from);
     if (!MAY_ASK.some((role) => member?.roles.includes(role))) {
-      return errorAnswer('not_permitted', 'only members with the role submit or admin are told of jobs');
+      return errorAnswer(
+        'not_permitted',
+        'only members with the role submit or admin are told of jobs',
+      );
     }
     if (open.has(id)) return errorAnswer('bad_argument', `question ${id} is open already`);
     if (open.size >= OPEN_PER_PEER_MAX) {
@@ -82,7 +105,10 @@ export class PeerAnswers {
     const lists = this.#lists.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
     this.#lists.set(from, lists);
     if (lists.take(nowMs())) return null;
-    return errorAnswer('limit', `one node asks for at most ${LISTS_PER_S} lists of jobs a second; ask again`);
+    return errorAnswer(
+      'limit',
+      `one node asks for at most ${LISTS_PER_S} lists of jobs a second; ask again`,
+    );
   }
 
   async #serve(from: NodeId, { id, question }: Ask, dropped: AbortSignal): Promise<void> {
@@ -113,7 +139,10 @@ export class PeerAnswers {
         return { kind: 'only_copies', trees: trees.slice(0, TREES_REPORTED_MAX) };
       }
       case 'tree_root':
-        return { kind: 'tree_root', root: await this.#options.projects.treeRootOf(from, question.project) };
+        return {
+          kind: 'tree_root',
+          root: await this.#options.projects.treeRootOf(from, question.project),
+        };
       case 'tools':
         await this.#options.probe.lookFor(question.names);
         return { kind: 'tools', tools: this.#options.facts().tools };
@@ -135,16 +164,26 @@ export class PeerAnswers {
     if (remaining === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
     if (kept.length > 0) {
       const names = namesOf(kept.flatMap(({ paths }) => paths.map(({ path }) => path)));
-      return errorAnswer('refused', `it has the only copy of ${names}. \`meshwork workspaces\` there says where`);
+      return errorAnswer(
+        'refused',
+        `it has the only copy of ${names}. \`meshwork workspaces\` there says where`,
+      );
     }
-    const what = remaining === 1 ? 'the files of a project are' : `the files of ${remaining} projects are`;
-    return errorAnswer('refused', `${what} still in use there. \`meshwork workspaces rm\` there removes them later`);
+    const what =
+      remaining === 1 ? 'the files of a project are' : `the files of ${remaining} projects are`;
+    return errorAnswer(
+      'refused',
+      `${what} still in use there. \`meshwork workspaces rm\` there removes them later`,
+    );
   }
 
   async #read(from: NodeId, question: ReadQuestion, dropped: AbortSignal): Promise<JobAnswer> {
     const mux = this.#options.link(from)?.mux;
     if (mux?.canOpen([question.stream_id]) !== true) {
-      return errorAnswer('bad_argument', 'the stream of the question is in use, or there are too many');
+      return errorAnswer(
+        'bad_argument',
+        'the stream of the question is in use, or there are too many',
+      );
     }
     const to = { mux, id: question.stream_id, creditBytes: question.window_bytes };
     const sink = new OutputSink(to, () => undefined);

@@ -13,7 +13,11 @@ interface Asked {
   readonly question: JobQuestion;
 }
 
-const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job_unreachable', message });
+const unreachable = (message: string): JobAnswer => ({
+  kind: 'error',
+  code: 'job_unreachable',
+  message,
+});
 
 /**
  * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as `job_unreachable`. If a
@@ -34,9 +38,15 @@ export class PeerQuestions {
   }
 
   /** @param waitMs the timeout; null waits for as long as the link lasts @param signal aborts the query */
-  ask(node: NodeId, question: JobQuestion, waitMs: number | null, signal?: AbortSignal): Promise<JobAnswer> {
+  ask(
+    node: NodeId,
+    question: JobQuestion,
+    waitMs: number | null,
+    signal?: AbortSignal,
+  ): Promise<JobAnswer> {
     const { link, mesh } = this.#node;
-    if (signal?.aborted === true) return Promise.resolve(unreachable('nobody waits for the answer'));
+    if (signal?.aborted === true)
+      return Promise.resolve(unreachable('nobody waits for the answer'));
     if (this.#open.size >= OPEN_MAX) {
       const message = `more than ${OPEN_MAX} questions to other nodes at once; ask again`;
       return Promise.resolve({ kind: 'error', code: 'limit', message });
@@ -48,7 +58,10 @@ export class PeerQuestions {
       return unreachable(why === 'timeout' ? late : 'nobody waits for the answer');
     };
     const answer = this.#open.wait(id, { node, question }, { waitMs, signal, giveUp });
-    if (link(node)?.send({ t: 'query.ask', id, question }) !== true && !this.#mayWait({ node, question }))
+    if (
+      link(node)?.send({ t: 'query.ask', id, question }) !== true &&
+      !this.#mayWait({ node, question })
+    )
       this.#open.settle(id, unreachable(`${mesh().nameOf(node)} is not reachable`));
     return answer;
   }
@@ -70,7 +83,10 @@ export class PeerQuestions {
   linkDown(node: NodeId): void {
     const text = `${this.#node.mesh().nameOf(node)} is not reachable: the link to it was lost`;
     this.#awaitLink(node, text);
-    this.#open.settleAll(unreachable(text), (asked) => asked.node === node && !this.#mayWait(asked));
+    this.#open.settleAll(
+      unreachable(text),
+      (asked) => asked.node === node && !this.#mayWait(asked),
+    );
   }
 
   /** Called when a member is linked again: sends it the questions that it has not answered yet. */

@@ -35,7 +35,8 @@ export class JobSteering {
 
   /** @throws as `JobDirectory.find`, and `job_finished`, `job_unreachable`, `not_permitted`, `protocol_mismatch` */
   async steer({ job, steering }: ApiParams<'steer'>, signal: AbortSignal): Promise<Steered> {
-    if (steering.act === 'stop' || steering.act === 'continue') return this.#sendWithRetry(job, steering, signal);
+    if (steering.act === 'stop' || steering.act === 'continue')
+      return this.#sendWithRetry(job, steering, signal);
     const known = steering.act === 'look' ? undefined : this.#places.get(job);
     return this.#ask(known ?? (await this.#find(job, signal)), steering, signal);
   }
@@ -57,7 +58,10 @@ export class JobSteering {
           await pause(TRY_AGAIN_MS, signal);
         }
       }
-      throw new MeshError('cancelled', `job ${job} was not told to ${steering.act}: that is not wanted any more`);
+      throw new MeshError(
+        'cancelled',
+        `job ${job} was not told to ${steering.act}: that is not wanted any more`,
+      );
     } finally {
       if (this.#pending.get(job) === steering) this.#pending.delete(job);
     }
@@ -67,25 +71,35 @@ export class JobSteering {
     const record = await this.#options.directory.find(name, signal);
     const { job, attempt, state, executed_on_id: node } = record;
     if (state === 'finished') throw new MeshError('job_finished', `job ${job} ${endText(record)}`);
-    if (state !== 'running' || node === null) throw new MeshError('job_unreachable', `job ${job} does not run yet`);
+    if (state !== 'running' || node === null)
+      throw new MeshError('job_unreachable', `job ${job} does not run yet`);
     const place = { job, attempt, node, name: record.executed_on ?? 'its node' };
     this.#places.set(job, place);
     return place;
   }
 
-  async #ask({ job, attempt, node, name }: Place, steering: Steering, signal: AbortSignal): Promise<Steered> {
+  async #ask(
+    { job, attempt, node, name }: Place,
+    steering: Steering,
+    signal: AbortSignal,
+  ): Promise<Steered> {
     const { self, localSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
     const isHere = node === self();
     const protocol = isHere ? STEERING_PROTOCOL : (link(node)?.protocol ?? null);
-    if (protocol === null) throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
+    if (protocol === null)
+      throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
     if (protocol < STEERING_PROTOCOL) {
       const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
       throw new MeshError('protocol_mismatch', text);
     }
-    const asked = isHere ? localSteering.answer(node, question) : questions.ask(node, question, ANSWER_MS_MAX, signal);
+    const asked = isHere
+      ? localSteering.answer(node, question)
+      : questions.ask(node, question, ANSWER_MS_MAX, signal);
     const answer = await asked;
     if (answer.kind === 'steer') return answer.steered;
-    throw answer.kind === 'error' ? errorOf(answer) : new MeshError('refused', `${name} answered something else`);
+    throw answer.kind === 'error'
+      ? errorOf(answer)
+      : new MeshError('refused', `${name} answered something else`);
   }
 }

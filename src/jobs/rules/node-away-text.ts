@@ -3,7 +3,8 @@ import { formatDuration, MS_PER_SECOND, cliCommand, shortened } from '../../util
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { NodeAway, JobRecord } from '../../protocol/job-record.ts';
 
-export const DAEMON_DOWN = 'the daemon of this node went down: what had been started of the command was ended';
+export const DAEMON_DOWN =
+  'the daemon of this node went down: what had been started of the command was ended';
 
 export const executorDownText = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;
@@ -20,11 +21,19 @@ const SECONDS_SHOWN_MS_MAX = 120 * MS_PER_SECOND;
 const waitText = (ms: number): string =>
   ms > SECONDS_SHOWN_MS_MAX ? formatDuration(ms) : `${Math.round(ms / MS_PER_SECOND)} s`;
 
-export const originAwayText = (node: string, origin: string, awayMs: number, isLong: boolean): string =>
+export const originAwayText = (
+  node: string,
+  origin: string,
+  awayMs: number,
+  isLong: boolean,
+): string =>
   `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part. ${limitAdvice(isLong)}`;
 
 /** Whether a job is `lost` because a node was shut down. A record shows that only by the text of its error. */
-export const endedByShutdown = ({ error, executed_on: node }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
+export const endedByShutdown = ({
+  error,
+  executed_on: node,
+}: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
   error !== null && [DAEMON_DOWN, executorDownText(node ?? '')].includes(error.message);
 
 /** Says that a job's node is out of reach, what follows if it stays so, and when; or that it only restarts. */
@@ -53,8 +62,10 @@ export const isAdviceOn = (job: string, text: string): boolean =>
   text.includes(`apply ${job}`) || text.includes(`wait ${job}`);
 
 /** Finds the job's last notice that advises `meshwork apply` or `meshwork wait`. */
-export const adviceOf = (record: { readonly job: string; readonly notices: readonly string[] }): string | undefined =>
-  record.notices.findLast((notice) => isAdviceOn(record.job, notice));
+export const adviceOf = (record: {
+  readonly job: string;
+  readonly notices: readonly string[];
+}): string | undefined => record.notices.findLast((notice) => isAdviceOn(record.job, notice));
 
 const LATE_COMMAND_CHARS_MAX = 40;
 
@@ -66,8 +77,16 @@ export const hasPendingChanges = ({ job, error }: JobRecord): boolean =>
 export function lateText(record: JobRecord): string {
   const { job, command, executed_on: node, reason, return_code: code, signal } = record;
   const short = shortened(command, LATE_COMMAND_CHARS_MAX);
-  const ends = { exited: `exit ${code}`, signaled: signal, timeout: 'it timed out', unknown: 'how is not known' };
-  const end = reason !== null && reason in ends ? ends[reason as keyof typeof ends] : 'it was ended before it was done';
+  const ends = {
+    exited: `exit ${code}`,
+    signaled: signal,
+    timeout: 'it timed out',
+    unknown: 'how is not known',
+  };
+  const end =
+    reason !== null && reason in ends
+      ? ends[reason as keyof typeof ends]
+      : 'it was ended before it was done';
   // A later command on that node may have brought the changes meanwhile.
   const advice = hasPendingChanges(record)
     ? `its changes did not come home then: \`${cliCommand(`apply ${job}`)}\` brings what is missing`

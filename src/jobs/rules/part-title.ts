@@ -8,7 +8,9 @@ export const partTitle = (command: string, what: string): string =>
   `${START}${command.replaceAll(/\s+/g, ' ').slice(0, COMMAND_CHARS_MAX)} (${what})`;
 
 /** Parses a title into the command that was split and the part that this job runs; null for any other job. */
-export function readPartTitle(line: string): { readonly command: string; readonly what: string } | null {
+export function readPartTitle(
+  line: string,
+): { readonly command: string; readonly what: string } | null {
   const [, command, what = ''] = new RegExp(String.raw`^${START}(.*) \((.*)\)\n`).exec(line) ?? [];
   return command === undefined ? null : { command, what };
 }

@@ -6,13 +6,22 @@ import type { ResultField, ResultName } from '../../protocol/result-fields.ts';
 import { mapFields, pickFields, RESULT_FIELDS } from '../../protocol/result-fields.ts';
 
 /** Not imported from `protocol/sync/changes.ts`: the command line would load zod with it. */
-const NO_CHANGES: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
+const NO_CHANGES: Changes = {
+  returned: [],
+  deleted: [],
+  conflicts: [],
+  held_back: [],
+  left_there: [],
+};
 
 type Submitted = 'job' | 'origin_id' | 'origin' | 'command' | 'background' | 'submitted_ms';
 
 /** The record of a job that was just submitted; everything else is still empty. */
 export const NO_RECORD: Omit<JobRecord, Submitted> = {
-  ...(mapFields(RESULT_FIELDS, ({ initial }: ResultField) => initial) as Pick<JobRecord, ResultName>),
+  ...(mapFields(RESULT_FIELDS, ({ initial }: ResultField) => initial) as Pick<
+    JobRecord,
+    ResultName
+  >),
   finished_ms: null,
   detail: '',
   queue_position: null,
@@ -26,13 +35,17 @@ export const hasSucceeded = ({
   reason,
   return_code: code,
   error,
-}: Pick<JobRecord, 'reason' | 'return_code' | 'error'>) => reason === 'exited' && code === 0 && error === null;
+}: Pick<JobRecord, 'reason' | 'return_code' | 'error'>) =>
+  reason === 'exited' && code === 0 && error === null;
 
 /** Makes the run object (docs/cli.md) of a job, finished or not. The client fills in stdout and stderr. */
-export function runObjectOf(record: Omit<JobRecord, Submitted> & { readonly job: string }): RunObject {
+export function runObjectOf(
+  record: Omit<JobRecord, Submitted> & { readonly job: string },
+): RunObject {
   const isFinished = record.state === 'finished';
   const fields = pickFields(RESULT_FIELDS, record);
-  const { notices, state, return_code, executed_on, cwd, changes, signal, reason, ...others } = fields;
+  const { notices, state, return_code, executed_on, cwd, changes, signal, reason, ...others } =
+    fields;
   return {
     notices,
     state,

@@ -1,7 +1,13 @@
 // The hash chain of the audit log: writes chained lines, and verifies a whole log.
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
-import { closeSegments, LINE_BYTES_MAX, linesOf, openSegments, type Segment } from './audit-segments.ts';
+import {
+  closeSegments,
+  LINE_BYTES_MAX,
+  linesOf,
+  openSegments,
+  type Segment,
+} from './audit-segments.ts';
 import { type ChainBreak, explainBreaks, type Fault, type LinePosition } from './audit-breaks.ts';
 
 /** The value of `prev` in the first line of the log. */
@@ -15,9 +21,11 @@ const GAP = /^\{"at":"([^"]+)","event":"gap","entries":([0-9]+),"since":"([^"]+)
 const LISTED_MAX = 20;
 const CHANGED = { kind: 'changed', what: 'was changed after it was written' } as const;
 const START_MISSING = 'is the first one here, but others were written before it: they are missing';
-const END_MISSING = 'is the last one here, but the running daemon wrote others after it: they are missing';
+const END_MISSING =
+  'is the last one here, but the running daemon wrote others after it: they are missing';
 
-export const hashOf = (line: string | Uint8Array): string => createHash('sha256').update(line).digest('hex');
+export const hashOf = (line: string | Uint8Array): string =>
+  createHash('sha256').update(line).digest('hex');
 
 const sumOf = (line: string | Uint8Array): string => hashOf(line).slice(0, SUM_CHARS);
 
@@ -39,7 +47,12 @@ export interface Gap {
 }
 
 /** The entry that reports a gap. Its keys must stay in this order, because the pattern GAP matches them. */
-export const gapEntry = (at: string, { entries, since }: Gap) => ({ at, event: 'gap', entries, since });
+export const gapEntry = (at: string, { entries, since }: Gap) => ({
+  at,
+  event: 'gap',
+  entries,
+  since,
+});
 
 export interface AuditFault {
   readonly segment: string;
@@ -77,7 +90,10 @@ export interface CheckOptions {
 }
 
 /** Checks that all segments' lines are one chain. A daemon may write meanwhile, and the oldest segments may be gone. */
-export function checkAudit(path: string, { newestOnly = false, written = null }: CheckOptions = {}): AuditCheck {
+export function checkAudit(
+  path: string,
+  { newestOnly = false, written = null }: CheckOptions = {},
+): AuditCheck {
   const all = openSegments(path);
   try {
     const filled = all.filter(({ fd }) => fstatSync(fd).size > 0);
@@ -139,12 +155,15 @@ function checkChain(segments: readonly Segment[], hasFirstLine: boolean, written
   const endsCut = last?.state === 'unread' && isCutOff(last.text);
   if (last !== undefined) {
     // If the line before has a `sum`, this line was written with one, too.
-    const lostItsEnd = last.state === 'unread' || (last.state === 'unproven' && before?.state === 'sound');
+    const lostItsEnd =
+      last.state === 'unread' || (last.state === 'unproven' && before?.state === 'sound');
     if (endsCut) cut.push(placeText(last.at));
     else if (lostItsEnd) faults.push({ at: last.at, ...CHANGED });
     // Only a damaged log is read a second time.
-    if (breaks.length > 0) for (const fault of explainBreaks(breaks, [...parsedLines(segments)])) faults.push(fault);
-    if (!hasLastWritten && faults.length === 0) faults.push({ at: last.at, kind: 'missing', what: END_MISSING });
+    if (breaks.length > 0)
+      for (const fault of explainBreaks(breaks, [...parsedLines(segments)])) faults.push(fault);
+    if (!hasLastWritten && faults.length === 0)
+      faults.push({ at: last.at, kind: 'missing', what: END_MISSING });
   }
   const named = faults.toSorted((a, b) => a.at.index - b.at.index).slice(0, LISTED_MAX);
   const beyond = ({ length }: readonly unknown[]): number => Math.max(0, length - LISTED_MAX);
@@ -169,14 +188,17 @@ function parseLine(at: LinePosition, bytes: Buffer): Line {
   const whole = text.endsWith('\n') ? bytes : Buffer.concat([bytes, Buffer.from('\n')]);
   const hash = hashOf(whole);
   const [end, sumPart = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];
-  if (end === undefined || prev === undefined) return { at, hash, prev: null, text, state: 'unread' };
+  if (end === undefined || prev === undefined)
+    return { at, hash, prev: null, text, state: 'unread' };
   if (sum === undefined) return { at, hash, prev, text: '', state: 'unproven' };
   const start = text.length - end.length;
   const rest = Buffer.concat([whole.subarray(0, start), whole.subarray(start + sumPart.length)]);
   if (sumOf(rest) !== sum) return { at, hash, prev, text: '', state: 'changed' };
   const [, until, entries, since = ''] = GAP.exec(text) ?? [];
   const gap =
-    until === undefined ? undefined : { segment: at.segment, line: at.line, entries: Number(entries), since, until };
+    until === undefined
+      ? undefined
+      : { segment: at.segment, line: at.line, entries: Number(entries), since, until };
   return { at, hash, prev, text: '', state: 'sound', gap };
 }
 

@@ -1,4 +1,12 @@
-import { countOf, type Logger, messageOf, type NodeId, cliCommand, RecentMap, TokenBucket } from '../../util/index.ts';
+import {
+  countOf,
+  type Logger,
+  messageOf,
+  type NodeId,
+  cliCommand,
+  RecentMap,
+  TokenBucket,
+} from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { chainedLine, checkAudit, type Gap, gapEntry, hashOf } from './audit-chain.ts';
 import { requireFile } from './audit-segments.ts';
@@ -64,14 +72,20 @@ export class ChainedLog {
     const found = checkAudit(path, { newestOnly: true });
     const [fault] = found.faults;
     if (fault !== undefined) log.error('the audit log is not whole', { path, found: fault.found });
-    this.notice = fault === undefined ? null : `${fault.found}. \`${cliCommand('audit verify')}\` looks at all of it`;
+    this.notice =
+      fault === undefined
+        ? null
+        : `${fault.found}. \`${cliCommand('audit verify')}\` looks at all of it`;
     this.#lastHash = found.last;
   }
 
   append(entry: AuditEntry): void {
     const at = new Date().toISOString();
     if (this.#write(at, [{ at, ...entry, ...shortenedCommand(entry) }])) return;
-    const oneMore = (gap: Gap | null): Gap => ({ entries: (gap?.entries ?? 0) + 1, since: gap?.since ?? at });
+    const oneMore = (gap: Gap | null): Gap => ({
+      entries: (gap?.entries ?? 0) + 1,
+      since: gap?.since ?? at,
+    });
     this.#gap = oneMore(this.#gap);
     this.#lost = oneMore(this.#lost);
   }
@@ -85,7 +99,8 @@ export class ChainedLog {
     if (this.#lost === null) return null;
     const { entries, since } = this.#lost;
     const missing = `lacks ${countOf(entries, 'entry', 'entries')} since ${since}`;
-    if (this.#gap !== null) return `cannot be written, and ${missing}: ${this.#cause}. Commands run on`;
+    if (this.#gap !== null)
+      return `cannot be written, and ${missing}: ${this.#cause}. Commands run on`;
     return `${missing}: it could not be written then, and can be again. \`${cliCommand('restart')}\` ends this notice, and \`${cliCommand('audit verify')}\` names the gap`;
   }
 
@@ -105,18 +120,23 @@ export class ChainedLog {
   /** Writes entries, after a line about the gap if earlier ones are missing. @returns false if nothing was written */
   #write(at: string, entries: readonly { readonly at: string }[]): boolean {
     let last = this.#lastHash;
-    const lines = [...(this.#gap === null ? [] : [gapEntry(at, this.#gap)]), ...entries].map((entry) => {
-      const line = chainedLine(entry, last);
-      last = hashOf(line);
-      return line;
-    });
+    const lines = [...(this.#gap === null ? [] : [gapEntry(at, this.#gap)]), ...entries].map(
+      (entry) => {
+        const line = chainedLine(entry, last);
+        last = hashOf(line);
+        return line;
+      },
+    );
     try {
       this.#file.append(Buffer.concat(lines));
     } catch (error) {
       this.#cause = fileFault(error, this.#path)?.message ?? messageOf(error);
       // One error in daemon.log is enough for a gap.
       if (this.#gap === null)
-        this.#log.error('the audit log cannot be written', { path: this.#path, error: this.#cause });
+        this.#log.error('the audit log cannot be written', {
+          path: this.#path,
+          error: this.#cause,
+        });
       return false;
     }
     this.#lastHash = last;
@@ -129,7 +149,11 @@ export class ChainedLog {
 function shortenedCommand({ command }: AuditEntry): object {
   if (command === undefined || command.length <= COMMAND_CHARS_MAX) return {};
   const end = command.slice(COMMAND_CHARS_MAX).slice(-COMMAND_END_CHARS_MAX);
-  return { command: command.slice(0, COMMAND_CHARS_MAX), command_end: end, command_sha256: hashOf(command) };
+  return {
+    command: command.slice(0, COMMAND_CHARS_MAX),
+    command_end: end,
+    command_sha256: hashOf(command),
+  };
 }
 
 /** Rate limit for logging one origin's refused requests: a burst, then lines per second. The rest are only counted. */
@@ -141,7 +165,9 @@ export const REFUSING_ORIGINS_MAX = 1024;
 export class AuditedRefusals {
   readonly #audit: AuditLog;
   readonly #nowMs: () => number;
-  readonly #origins = new RecentMap<NodeId, { readonly lines: TokenBucket; unsaid: number }>(REFUSING_ORIGINS_MAX);
+  readonly #origins = new RecentMap<NodeId, { readonly lines: TokenBucket; unsaid: number }>(
+    REFUSING_ORIGINS_MAX,
+  );
 
   constructor(audit: AuditLog, nowMs: () => number) {
     this.#audit = audit;

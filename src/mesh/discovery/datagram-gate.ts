@@ -38,10 +38,13 @@ export class DatagramGate {
     const isOurType = text.includes(TYPE_LABEL);
     const isAboutUs = text.includes(this.#ownLabel);
     // Responses about this node are its own packets, which multicast returns to the sender.
-    const isRelevant = isResponse ? isOurType && !isAboutUs : isOurType || isAboutUs || text.includes(LISTING_LABEL);
+    const isRelevant = isResponse
+      ? isOurType && !isAboutUs
+      : isOurType || isAboutUs || text.includes(LISTING_LABEL);
     if (!isRelevant) return { kind: 'irrelevant' };
     const records = COUNTS_AT.reduce((sum, offset) => sum + datagram.readUInt16BE(offset), 0);
-    if (datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX) return { kind: 'excess' };
+    if (datagram.byteLength > DATAGRAM_BYTES_MAX || records > RECORDS_MAX)
+      return { kind: 'excess' };
     const ofSource = this.#sources.getOrCreate(
       source,
       () => new TokenBucket(SOURCE_PER_SECOND_MAX, SOURCE_BURST_MAX, nowMs),

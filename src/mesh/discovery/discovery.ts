@@ -66,7 +66,10 @@ export class Discovery {
     const thread = this.#thread;
     if (thread !== null) {
       this.#post({ t: 'stop' });
-      await waitUpTo(new Promise((resolve) => thread.once('exit', resolve)), this.#timing.stopMsMax);
+      await waitUpTo(
+        new Promise((resolve) => thread.once('exit', resolve)),
+        this.#timing.stopMsMax,
+      );
       this.#thread = null;
       await thread.terminate();
     }
@@ -103,17 +106,22 @@ export class Discovery {
     thread.on('error', (error) => this.#onThreadLost(thread, messageOf(error)));
     thread.on('exit', (code) => this.#onThreadLost(thread, `its thread ended with code ${code}`));
     for (const output of [thread.stdout, thread.stderr]) {
-      output.on('data', (text) => this.#log.debug('mdns: output', { text: String(text).slice(0, MESSAGE_CHARS_MAX) }));
+      output.on('data', (text) =>
+        this.#log.debug('mdns: output', { text: String(text).slice(0, MESSAGE_CHARS_MAX) }),
+      );
       output.on('error', (error) => this.#log.debug('mdns: output', { error: error.message }));
     }
     thread.unref();
-    this.#setTimer(this.#timing.startMsMax, () => this.#onThreadLost(thread, 'its thread did not start in time'));
+    this.#setTimer(this.#timing.startMsMax, () =>
+      this.#onThreadLost(thread, 'its thread did not start in time'),
+    );
   }
 
   /** Restarts a thread that does not answer pings. Missed pings are counted, not timed: the machine may have slept. */
   #keepPinging(thread: Worker): void {
     this.#setTimer(this.#timing.pingMs, () => {
-      if (this.#unanswered >= UNANSWERED_PINGS_MAX) return this.#onThreadLost(thread, 'its thread did not answer');
+      if (this.#unanswered >= UNANSWERED_PINGS_MAX)
+        return this.#onThreadLost(thread, 'its thread did not answer');
       this.#unanswered += 1;
       this.#post({ t: 'ping' });
       this.#keepPinging(thread);
@@ -148,7 +156,9 @@ export class Discovery {
   #onThreadLost(thread: Worker, reason: string): void {
     if (thread !== this.#thread || this.#isStopped) return;
     this.#thread = null;
-    thread.terminate().catch((error: unknown) => this.#log.debug('mdns: terminate', { error: messageOf(error) }));
+    thread
+      .terminate()
+      .catch((error: unknown) => this.#log.debug('mdns: terminate', { error: messageOf(error) }));
     this.#restartAfter(reason);
   }
 
@@ -168,7 +178,8 @@ export class Discovery {
     const text = JSON.stringify(state);
     if (text === this.#stateText) return;
     this.#stateText = text;
-    if (state.kind === 'failed') this.#log.warn('mdns: discovery is failing', { reason: state.message });
+    if (state.kind === 'failed')
+      this.#log.warn('mdns: discovery is failing', { reason: state.message });
     else this.#log.info(`mdns: ${state.kind}`);
     this.#started?.handlers.onState(state);
   }

@@ -64,7 +64,10 @@ export class HintFilter {
     const isDue = before?.claims !== claims || nowMs - before.forwardedMs >= REPEAT_MS;
     const forwards = isDue && this.#rate.take(nowMs);
     if (before === undefined && !forwards) return [];
-    this.#known.set(key, forwards || before === undefined ? { source, claims, forwardedMs: nowMs } : before);
+    this.#known.set(
+      key,
+      forwards || before === undefined ? { source, claims, forwardedMs: nowMs } : before,
+    );
     return forwards ? hosts.map((host) => ({ host, port, claimedId: id, claimedName })) : [];
   }
 

@@ -21,7 +21,9 @@ const UNECHOED_QUERIES_MAX = 3;
 const SETTLE_MS = 5 * MS_PER_SECOND;
 const GOODBYE_MS_MAX = 500;
 
-type PresenceState = { readonly kind: 'opening' | 'up' } | { readonly kind: 'failed'; readonly message: string };
+type PresenceState =
+  | { readonly kind: 'opening' | 'up' }
+  | { readonly kind: 'failed'; readonly message: string };
 
 interface PresenceOptions {
   /** The network interface, not a link between nodes. */
@@ -85,15 +87,22 @@ export class InterfacePresence {
     this.#options = options;
     this.#socket = createSocket({ type: 'udp4', reuseAddr: true });
     this.#guardSocket();
-    const mdnsOptions: object = { socket: this.#socket, interface: this.#bindAddress(), bind: '0.0.0.0' };
+    const mdnsOptions: object = {
+      socket: this.#socket,
+      interface: this.#bindAddress(),
+      bind: '0.0.0.0',
+    };
     this.#bonjour = new Bonjour(mdnsOptions, (error: unknown) => this.#onSent(error));
     const inner = innerMdnsOf(this.#bonjour);
     // Emitted twice if the port is taken, whatever callback the library has. Unhandled, it would end the thread.
     inner.on('error', (error: unknown) => this.#fail(error));
     inner.on('warning', (error: unknown) => (this.#warning = messageOf(error)));
     inner.on('response', ({ answers = [] }: DnsPacket) => {
-      const goodbyes = answers.filter(({ type, ttl, name }) => type === 'PTR' && ttl === 0 && name === SERVICE_NAME);
-      if (goodbyes.length > 0) options.onGoodbye(goodbyes.map(({ data }) => String(data).split('.')[0] ?? ''));
+      const goodbyes = answers.filter(
+        ({ type, ttl, name }) => type === 'PTR' && ttl === 0 && name === SERVICE_NAME,
+      );
+      if (goodbyes.length > 0)
+        options.onGoodbye(goodbyes.map(({ data }) => String(data).split('.')[0] ?? ''));
     });
     const send = inner.send;
     inner.send = (packet, to, sent) => {
@@ -107,18 +116,27 @@ export class InterfacePresence {
   }
 
   state(): PresenceState {
-    const failed = (why: string): PresenceState => ({ kind: 'failed', message: `${this.#options.link.name}: ${why}` });
+    const failed = (why: string): PresenceState => ({
+      kind: 'failed',
+      message: `${this.#options.link.name}: ${why}`,
+    });
     if (this.#fatal !== null) return failed(this.#fatal);
     if (this.#sendError !== null) return failed(`cannot send multicast (${this.#sendError})`);
     if (this.#isSettled && (!this.#hasReceived || this.#unechoedQueries > UNECHOED_QUERIES_MAX))
-      return failed(`multicast seems to be blocked${this.#warning === null ? '' : ` (${this.#warning})`}`);
+      return failed(
+        `multicast seems to be blocked${this.#warning === null ? '' : ` (${this.#warning})`}`,
+      );
     return { kind: this.#hasReceived ? 'up' : 'opening' };
   }
 
   /** True if a new socket might help: right after an error, but after mere silence only when the next query is due. */
   isStale(): boolean {
     if (this.state().kind !== 'failed') return false;
-    return this.#fatal !== null || this.#sendError !== null || this.#options.schedule.isDue(performance.now());
+    return (
+      this.#fatal !== null ||
+      this.#sendError !== null ||
+      this.#options.schedule.isDue(performance.now())
+    );
   }
 
   /** Sends a query if one is due. Skips it if another node has just asked, but never skips two in a row. */
@@ -184,7 +202,11 @@ export class InterfacePresence {
     }
     const { kind } = gate.check(datagram, source, performance.now());
     if (kind === 'excess') this.#options.onExcess();
-    if (kind === 'query' && !link.addresses.includes(source) && datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0)
+    if (
+      kind === 'query' &&
+      !link.addresses.includes(source) &&
+      datagram.readUInt16BE(KNOWN_ANSWERS_AT) === 0
+    )
       this.#foreignQueryMs = performance.now();
     return kind === 'query' || kind === 'response';
   }
@@ -203,7 +225,12 @@ export class InterfacePresence {
         // a goodbye packet for the name's first owner.
         probe: false,
         disableIPv6: !advertised.some((address) => isIPv6(address)),
-        txt: { id: settings.nodeId, name: settings.name, port: settings.port, version: settings.productVersion },
+        txt: {
+          id: settings.nodeId,
+          name: settings.name,
+          port: settings.port,
+          version: settings.productVersion,
+        },
       });
     }
     this.#query();
@@ -229,7 +256,10 @@ export class InterfacePresence {
     // The library sends the first query when the browser is made.
     if (this.#browser !== null) return this.#browser.update();
     const report = (service: Service): void => this.#reportSighting(service);
-    this.#browser = this.#bonjour.find(SERVICE, report).on('srv-update', report).on('txt-update', report);
+    this.#browser = this.#bonjour
+      .find(SERVICE, report)
+      .on('srv-update', report)
+      .on('txt-update', report);
   }
 
   #reportSighting(service: Service): void {
@@ -245,7 +275,8 @@ export class InterfacePresence {
   #withoutForeignRecords(packet: DnsPacket): DnsPacket {
     const { advertised } = this.#options;
     const isOurs = (record: DnsRecord): boolean => {
-      if (record.type === 'A' || record.type === 'AAAA') return advertised.some((address) => address === record.data);
+      if (record.type === 'A' || record.type === 'AAAA')
+        return advertised.some((address) => address === record.data);
       return record.ttl > 0 || !record.name.startsWith('_services.');
     };
     const { answers = [], additionals = [] } = packet;
@@ -278,8 +309,12 @@ function forgetServices(browser: Browser): void {
 
 function innerMdnsOf(bonjour: Bonjour): InnerMdns {
   const server: unknown = Reflect.get(bonjour, 'server');
-  const mdns: unknown = typeof server === 'object' && server !== null ? Reflect.get(server, 'mdns') : null;
-  assert(mdns instanceof EventEmitter && 'send' in mdns, 'this version of bonjour-service has another inside');
+  const mdns: unknown =
+    typeof server === 'object' && server !== null ? Reflect.get(server, 'mdns') : null;
+  assert(
+    mdns instanceof EventEmitter && 'send' in mdns,
+    'this version of bonjour-service has another inside',
+  );
   return mdns as InnerMdns;
 }
 
@@ -296,7 +331,8 @@ export class QuerySchedule {
   }
 
   noteQuery(nowMs: number): void {
-    const waitedMs = this.waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.waitMs, nowMs - this.#lastQueryMs);
+    const waitedMs =
+      this.waitMs === 0 ? FIRST_WAIT_MS / 2 : Math.max(this.waitMs, nowMs - this.#lastQueryMs);
     this.waitMs = Math.min(2 * waitedMs, WAIT_MS_MAX);
     this.#lastQueryMs = nowMs;
   }

@@ -3,7 +3,8 @@ import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 
 /** Machines with many containers have dozens of interfaces. The real ones come first. */
 export const INTERFACES_MAX = 16;
-const VIRTUAL = /^(docker|br-|veth|virbr|cni|flannel|cali|vmnet|vboxnet|utun|tun|tap|wg|tailscale|zt)/;
+const VIRTUAL =
+  /^(docker|br-|veth|virbr|cni|flannel|cali|vmnet|vboxnet|utun|tun|tap|wg|tailscale|zt)/;
 
 export interface LanInterface {
   readonly name: string;
@@ -20,7 +21,9 @@ type Interfaces = Readonly<Record<string, NetworkInterfaceInfo[] | undefined>>;
 
 /** Interfaces with an IPv4 address that may reach other machines. Those of containers and VPNs come last. */
 export function listInterfaces(all: Interfaces = networkInterfaces()): LanInterface[] {
-  const found = Object.entries(all).flatMap(([name, infos = []]) => toLanInterface(name, infos) ?? []);
+  const found = Object.entries(all).flatMap(
+    ([name, infos = []]) => toLanInterface(name, infos) ?? [],
+  );
   const rank = (link: LanInterface): number => (VIRTUAL.test(link.name) ? 1 : 0);
   return found.sort((a, b) => rank(a) - rank(b)).slice(0, INTERFACES_MAX);
 }
@@ -32,7 +35,8 @@ function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): L
   const subnets = new BlockList();
   for (const { cidr } of ipv4) {
     const [network, prefix] = (cidr ?? '').split('/');
-    if (network !== undefined && prefix !== undefined) subnets.addSubnet(network, Number(prefix), 'ipv4');
+    if (network !== undefined && prefix !== undefined)
+      subnets.addSubnet(network, Number(prefix), 'ipv4');
   }
   return {
     name,
@@ -44,4 +48,5 @@ function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): L
   };
 }
 
-export const isLoopback = (host: string): boolean => host === 'localhost' || host === '::1' || host.startsWith('127.');
+export const isLoopback = (host: string): boolean =>
+  host === 'localhost' || host === '::1' || host.startsWith('127.');

@@ -44,7 +44,9 @@ function refresh(): void {
 function stop(): void {
   clearTimeout(checkTimer);
   clearTimeout(refreshTimer);
-  void Promise.all([...presences.values()].map((presence) => presence.close(true))).finally(() => process.exit(0));
+  void Promise.all([...presences.values()].map((presence) => presence.close(true))).finally(() =>
+    process.exit(0),
+  );
 }
 
 /** Checks for changed interfaces and sends the queries that are due, then schedules its own next run. */
@@ -52,7 +54,10 @@ function checkRegularly(): void {
   updateInterfaces((presence) => presence.isStale());
   for (const presence of presences.values()) presence.queryIfDue();
   reportDropped();
-  checkTimer = setTimeout(checkRegularly, CHECK_MS_MIN + Math.random() * (CHECK_MS_MAX - CHECK_MS_MIN));
+  checkTimer = setTimeout(
+    checkRegularly,
+    CHECK_MS_MIN + Math.random() * (CHECK_MS_MAX - CHECK_MS_MIN),
+  );
 }
 
 /** Announces this node on new interfaces, and no longer on those that are gone. */
@@ -65,7 +70,8 @@ function updateInterfaces(needsNewSocket: (presence: InterfacePresence) => boole
     void presence.close(false);
   }
   for (const key of schedules.keys()) if (!wanted.has(key)) schedules.delete(key);
-  for (const link of links) if (!presences.has(link.key)) presences.set(link.key, openPresence(link));
+  for (const link of links)
+    if (!presences.has(link.key)) presences.set(link.key, openPresence(link));
   reportState();
 }
 
@@ -78,7 +84,8 @@ function openPresence(link: LanInterface): InterfacePresence {
     settings,
     advertised: link.addresses.filter((address) => onlyHost === null || address === onlyHost),
     gate,
-    isForeignSource: (source) => !link.contains(source) && links.some((other) => other.contains(source)),
+    isForeignSource: (source) =>
+      !link.contains(source) && links.some((other) => other.contains(source)),
     onSighting: postHints,
     onGoodbye: (names) => {
       for (const id of names) if (filter.forget(id)) post({ t: 'gone', claimed_id: id });
@@ -94,7 +101,12 @@ function openPresence(link: LanInterface): InterfacePresence {
 function postHints(sighting: Sighting): void {
   for (const { claimedId, claimedName, ...address } of filter.offer(sighting, performance.now())) {
     if (claimedId !== null)
-      post({ t: 'hint', ...address, claimed_id: claimedId, claimed_name: claimedName ?? undefined });
+      post({
+        t: 'hint',
+        ...address,
+        claimed_id: claimedId,
+        claimed_name: claimedName ?? undefined,
+      });
   }
 }
 
@@ -105,7 +117,9 @@ function reportState(): void {
   if (!isUp && states.some(({ kind }) => kind === 'opening')) return;
   const reasons = states.flatMap((state) => (state.kind === 'failed' ? state.message : []));
   const why = reasons.join('; ') || 'no network interface with an IPv4 address is up';
-  const state: FromThread = isUp ? { t: 'running' } : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX) };
+  const state: FromThread = isUp
+    ? { t: 'running' }
+    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX) };
   if (JSON.stringify(state) !== reported) post(state);
   reported = JSON.stringify(state);
 }

@@ -46,7 +46,10 @@ export interface LoadedIdentity {
  * Makes a key and certificate if the folder is missing or empty. Damaged ones are never replaced, since a new key means
  * a new node. @throws MeshError `identity_corrupt`, also if others may read the key; `home_not_writable`
  */
-export async function loadOrCreateIdentity(directory: string, nowWallMs: number): Promise<LoadedIdentity> {
+export async function loadOrCreateIdentity(
+  directory: string,
+  nowWallMs: number,
+): Promise<LoadedIdentity> {
   const made = isEmptyOrMissing(directory) ? await createIdentity(directory, nowWallMs) : null;
   return made ?? loadIdentity(directory);
 }
@@ -69,7 +72,9 @@ export async function renewIdentity(directory: string, nowWallMs: number): Promi
     if (made === null && existsSync(old)) renameSync(old, directory);
   }
   // Whatever else lay beside the old key is the user's.
-  const others = (ifThere(() => readdirSync(old)) ?? []).filter((name) => name !== KEY_FILE && name !== CERT_FILE);
+  const others = (ifThere(() => readdirSync(old)) ?? []).filter(
+    (name) => name !== KEY_FILE && name !== CERT_FILE,
+  );
   for (const name of others) renameSync(join(old, name), join(directory, name));
   rmSync(old, { recursive: true, force: true });
   return made ?? loadIdentity(directory);
@@ -86,7 +91,10 @@ function isEmptyOrMissing(directory: string): boolean {
 }
 
 /** Renames a complete folder, so a crash can't leave half an identity. @returns null if another process was faster */
-async function createIdentity(directory: string, nowWallMs: number): Promise<LoadedIdentity | null> {
+async function createIdentity(
+  directory: string,
+  nowWallMs: number,
+): Promise<LoadedIdentity | null> {
   const keys = generateKeyPairSync('ed25519');
   const identity = identityOf(keys.privateKey, keys.publicKey);
   const certPem = await selfSignedCertificate(identity, nowWallMs);
@@ -115,22 +123,43 @@ function loadIdentity(directory: string): LoadedIdentity {
   const keyPath = join(directory, KEY_FILE);
   const certPath = join(directory, CERT_FILE);
   if ((statSync(directory).mode & 0o022) !== 0) {
-    throw corrupt(directory, 'is writable by other users', undefined, `run: chmod 700 '${directory}'`);
+    throw corrupt(
+      directory,
+      'is writable by other users',
+      undefined,
+      `run: chmod 700 '${directory}'`,
+    );
   }
   const keyPem = readPem(keyPath);
   const certPem = readPem(certPath);
   if ((statSync(keyPath).mode & 0o077) !== 0) {
     const remedy = `if nobody else can have read it, run: chmod 600 '${keyPath}'`;
-    throw corrupt(keyPath, 'is readable by other users, who may have copied the key', undefined, remedy);
+    throw corrupt(
+      keyPath,
+      'is readable by other users, who may have copied the key',
+      undefined,
+      remedy,
+    );
   }
   const privateKey = readOrCorrupt(keyPath, 'is not a private key', () => createPrivateKey(keyPem));
   if (privateKey.asymmetricKeyType !== 'ed25519') throw corrupt(keyPath, 'is not an Ed25519 key');
-  const certificate = readOrCorrupt(certPath, 'is not a certificate', () => new X509Certificate(certPem));
-  if (!readOrCorrupt(certPath, 'is not a certificate', () => certificate.checkPrivateKey(privateKey))) {
+  const certificate = readOrCorrupt(
+    certPath,
+    'is not a certificate',
+    () => new X509Certificate(certPem),
+  );
+  if (
+    !readOrCorrupt(certPath, 'is not a certificate', () => certificate.checkPrivateKey(privateKey))
+  ) {
     throw corrupt(certPath, `does not belong to the key in ${keyPath}`);
   }
   if (!certificate.verify(certificate.publicKey)) throw corrupt(certPath, 'has a wrong signature');
-  return { identity: identityOf(privateKey, createPublicKey(privateKey)), keyPem, certPem, created: false };
+  return {
+    identity: identityOf(privateKey, createPublicKey(privateKey)),
+    keyPem,
+    certPem,
+    created: false,
+  };
 }
 
 function identityOf(privateKey: KeyObject, publicKey: KeyObject): Identity {
@@ -141,11 +170,13 @@ function identityOf(privateKey: KeyObject, publicKey: KeyObject): Identity {
 /** @throws MeshError `identity_corrupt` if the file is missing or too large; `io` for known faults of the system */
 function readPem(path: string): string {
   try {
-    if (statSync(path).size > PEM_BYTES_MAX) throw corrupt(path, 'is far larger than a key or certificate');
+    if (statSync(path).size > PEM_BYTES_MAX)
+      throw corrupt(path, 'is far larger than a key or certificate');
     return readFileSync(path, 'utf8');
   } catch (error) {
     if (error instanceof MeshError) throw error;
-    const problem = systemCodeOf(error) === 'ENOENT' ? 'is missing' : `cannot be read (${messageOf(error)})`;
+    const problem =
+      systemCodeOf(error) === 'ENOENT' ? 'is missing' : `cannot be read (${messageOf(error)})`;
     throw fileFault(error, path) ?? corrupt(path, problem, error);
   }
 }
@@ -161,8 +192,17 @@ function readOrCorrupt<T>(path: string, problem: string, read: () => T): T {
 const RESTORE_ADVICE =
   'restore it from a backup, or, to start as a new node that must be invited again, move the identity folder away';
 
-function corrupt(path: string, problem: string, cause?: unknown, remedy = RESTORE_ADVICE): MeshError {
-  return new MeshError('identity_corrupt', `${path} ${problem}. Nothing was changed. To go on, ${remedy}`, cause);
+function corrupt(
+  path: string,
+  problem: string,
+  cause?: unknown,
+  remedy = RESTORE_ADVICE,
+): MeshError {
+  return new MeshError(
+    'identity_corrupt',
+    `${path} ${problem}. Nothing was changed. To go on, ${remedy}`,
+    cause,
+  );
 }
 
 function notWritable(path: string, cause: unknown): MeshError {
@@ -182,7 +222,8 @@ async function selfSignedCertificate(identity: Identity, nowWallMs: number): Pro
   await import('reflect-metadata');
   const { X509CertificateGenerator, BasicConstraintsExtension } = await import('@peculiar/x509');
   const subtle = {
-    sign: async (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer) => identity.sign(Buffer.from(bytes)),
+    sign: async (_algorithm: unknown, _key: unknown, bytes: ArrayBuffer) =>
+      identity.sign(Buffer.from(bytes)),
   };
   const algorithm = { name: 'Ed25519' };
   const certificate = await X509CertificateGenerator.create(

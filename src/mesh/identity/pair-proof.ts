@@ -22,17 +22,32 @@ export function makePairProof(secret: Uint8Array, input: PairProofInput): string
 }
 
 /** Checks a proof in constant time. @param secret null if the invitation is unknown @param mac base64, as received */
-export function checkPairProof(secret: Uint8Array | null, input: PairProofInput, mac: string): boolean {
+export function checkPairProof(
+  secret: Uint8Array | null,
+  input: PairProofInput,
+  mac: string,
+): boolean {
   const expected = proofBytes(secret ?? DECOY_SECRET, input);
   const given = Buffer.from(mac, 'base64');
   const equal = given.length === expected.length && timingSafeEqual(given, expected);
   return equal && secret !== null;
 }
 
-function proofBytes(secret: Uint8Array, { exporter, inviter, joiner, invite }: PairProofInput): Buffer {
-  assert(exporter.byteLength === PAIR_EXPORTER_BYTES, `an exporter of ${exporter.byteLength} bytes`);
+function proofBytes(
+  secret: Uint8Array,
+  { exporter, inviter, joiner, invite }: PairProofInput,
+): Buffer {
+  assert(
+    exporter.byteLength === PAIR_EXPORTER_BYTES,
+    `an exporter of ${exporter.byteLength} bytes`,
+  );
   // All parts but the last have a fixed length, so no two inputs give the same bytes.
-  return createHmac('sha256', secret).update(exporter).update(inviter).update(joiner).update(invite).digest();
+  return createHmac('sha256', secret)
+    .update(exporter)
+    .update(inviter)
+    .update(joiner)
+    .update(invite)
+    .digest();
 }
 
 export function makeInviteSecret(): { readonly id: InviteId; readonly secret: Uint8Array } {

@@ -1,7 +1,14 @@
 // Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
 import { createHash, createPublicKey, verify } from 'node:crypto';
 import { assert, base32, isMeshId, type NodeId } from '../../util/index.ts';
-import type { Grant, Revoke, Statement, StatementHash, UnsignedGrant, UnsignedRevoke } from '../../protocol/trust.ts';
+import type {
+  Grant,
+  Revoke,
+  Statement,
+  StatementHash,
+  UnsignedGrant,
+  UnsignedRevoke,
+} from '../../protocol/trust.ts';
 import { hashedText, ROLES, signedText } from '../../protocol/trust.ts';
 import type { VerifiedStatement } from '../rules/trust/authority.ts';
 import type { VerifyItem } from '../rules/trust/trust-machine.ts';
@@ -25,23 +32,39 @@ const sha256 = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(by
 export const nodeIdOf = (spki: Uint8Array): NodeId => base32(sha256(spki)) as NodeId;
 
 /** @returns false also for a key that is malformed or not Ed25519 */
-export function isValidSignature(spki: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
-  if (signature.byteLength !== SIGNATURE_BYTES || spki.byteLength !== ED25519_SPKI_BYTES) return false;
+export function isValidSignature(
+  spki: Uint8Array,
+  bytes: Uint8Array,
+  signature: Uint8Array,
+): boolean {
+  if (signature.byteLength !== SIGNATURE_BYTES || spki.byteLength !== ED25519_SPKI_BYTES)
+    return false;
   if (ED25519_SPKI_PREFIX.compare(spki, 0, ED25519_SPKI_PREFIX.length) !== 0) return false;
-  return verify(null, bytes, createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }), signature);
+  return verify(
+    null,
+    bytes,
+    createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' }),
+    signature,
+  );
 }
 
 const ascii = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
-const hashOf = (statement: Statement): StatementHash => base32(sha256(ascii(hashedText(statement))));
+const hashOf = (statement: Statement): StatementHash =>
+  base32(sha256(ascii(hashedText(statement))));
 
 type Signer = Pick<Identity, 'sign'>;
 
-export const signGrant = (signer: Signer, grant: UnsignedGrant): VerifiedStatement<Grant> => signed(signer, grant);
-export const signRevoke = (signer: Signer, revoke: UnsignedRevoke): VerifiedStatement<Revoke> => signed(signer, revoke);
+export const signGrant = (signer: Signer, grant: UnsignedGrant): VerifiedStatement<Grant> =>
+  signed(signer, grant);
+export const signRevoke = (signer: Signer, revoke: UnsignedRevoke): VerifiedStatement<Revoke> =>
+  signed(signer, revoke);
 
 function signed<S extends UnsignedGrant | UnsignedRevoke>(signer: Signer, unsigned: S) {
-  const statement = { ...unsigned, sig: Buffer.from(signer.sign(ascii(signedText(unsigned)))).toString('base64') };
+  const statement = {
+    ...unsigned,
+    sig: Buffer.from(signer.sign(ascii(signedText(unsigned)))).toString('base64'),
+  };
   return { statement, hash: hashOf(statement) };
 }
 
@@ -71,19 +94,22 @@ export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
     const spki = Buffer.from(signerSpki, 'base64');
     if (nodeIdOf(spki) !== statement.by) continue;
     if (statement.kind === 'grant' && !keyMatchesNode(statement)) continue;
-    if (!isValidSignature(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64'))) continue;
+    if (!isValidSignature(spki, ascii(signedText(statement)), Buffer.from(statement.sig, 'base64')))
+      continue;
     genuine.push({ statement, hash: hashOf(statement) });
   }
   return genuine;
 }
 
-const keyMatchesNode = (grant: Grant): boolean => nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
+const keyMatchesNode = (grant: Grant): boolean =>
+  nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
 
 /** Checks a complete set of statements, in which grants name the keys of all signers. @returns the genuine ones */
 export function verifySet(statements: readonly Statement[]): VerifiedStatement[] {
   const keys = new Map<string, string>();
   for (const statement of statements) {
-    if (statement.kind === 'grant' && keyMatchesNode(statement)) keys.set(statement.node, statement.spki);
+    if (statement.kind === 'grant' && keyMatchesNode(statement))
+      keys.set(statement.node, statement.spki);
   }
   const items = statements.flatMap((statement) => {
     const signerSpki = keys.get(statement.by);

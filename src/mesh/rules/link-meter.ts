@@ -27,7 +27,9 @@ export class LinkMeter {
 
   /** Queues and busy processes only ever add to a round trip, so the shortest one counts. */
   speedAt(nowMs: number): LinkSpeed {
-    const rates = this.#rates.filter(({ atMs }) => nowMs - atMs < RATE_AGE_MS_MAX).map(({ bytesPerS }) => bytesPerS);
+    const rates = this.#rates
+      .filter(({ atMs }) => nowMs - atMs < RATE_AGE_MS_MAX)
+      .map(({ bytesPerS }) => bytesPerS);
     return {
       ...(this.needsMorePings ? {} : { rttMs: Math.min(...this.#rttsMs) }),
       ...(rates.length < SAMPLES_MIN ? {} : { bytesPerS: median(rates) }),

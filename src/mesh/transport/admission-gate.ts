@@ -1,7 +1,14 @@
 // Protects the listening port from floods: limits on connections before and after their key is known, and on logging.
 import { createHmac } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
-import { base32, type LogFields, type Logger, type MeshId, type NodeId, TokenBucket } from '../../util/index.ts';
+import {
+  base32,
+  type LogFields,
+  type Logger,
+  type MeshId,
+  type NodeId,
+  TokenBucket,
+} from '../../util/index.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';
 
 /** Limits for one address's connections that have not authenticated yet: open ones, and failures per second. */
@@ -78,9 +85,14 @@ export class AdmissionGate {
   /** For a connection that `admit` refused and that then knocked. @returns null if refused again */
   admitMember(host: string, nowMs: number, evict: () => void): Ticket | null {
     const entry = this.#entry(addressGroup(host), nowMs);
-    if (entry === null || !makeSpace(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs)) return null;
-    if (!makeSpace(this.#memberPending, MEMBER_PENDING_MAX, nowMs) || !entry.members.take(nowMs)) return null;
-    return countPending(entry, [entry.memberPending, this.#memberPending], { sinceMs: nowMs, evict });
+    if (entry === null || !makeSpace(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs))
+      return null;
+    if (!makeSpace(this.#memberPending, MEMBER_PENDING_MAX, nowMs) || !entry.members.take(nowMs))
+      return null;
+    return countPending(entry, [entry.memberPending, this.#memberPending], {
+      sinceMs: nowMs,
+      evict,
+    });
   }
 
   /** Gets or makes an address's entry, and marks it as most recently used. Null if there are too many addresses. */
@@ -104,7 +116,8 @@ export class AdmissionGate {
     let checked = 0;
     for (const [group, entry] of this.#addresses) {
       if (entry.pending.size > 0 || entry.memberPending.size > 0) continue;
-      if (entry.failures.isFull(nowMs) && entry.members.isFull(nowMs)) return this.#addresses.delete(group);
+      if (entry.failures.isFull(nowMs) && entry.members.isFull(nowMs))
+        return this.#addresses.delete(group);
       fallback ??= group;
       if (++checked >= FORGET_CHECKS_MAX) break;
     }
@@ -115,7 +128,11 @@ export class AdmissionGate {
 /** Number of addresses that are looked at to find one to remove. It limits the work for each new connection. */
 const FORGET_CHECKS_MAX = 64;
 
-function countPending(entry: AddressEntry, sets: readonly Set<Pending>[], connection: Omit<Pending, 'fail'>): Ticket {
+function countPending(
+  entry: AddressEntry,
+  sets: readonly Set<Pending>[],
+  connection: Omit<Pending, 'fail'>,
+): Ticket {
   const end = (): boolean => sets.every((set) => set.delete(pending));
   const fail = (atMs: number): void => {
     if (end()) entry.failures.charge(atMs);
@@ -148,7 +165,8 @@ export class PeerLimits {
   /** Counts a socket as pending; null if over the limit. Call the result once the socket is in a link or closed. */
   admitSocket(peer: NodeId, nowMs: number): (() => void) | null {
     const entry = this.#entry(peer, nowMs);
-    if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.sockets.take(nowMs)) return null;
+    if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.sockets.take(nowMs))
+      return null;
     const release = (): void => void entry.pending.delete(release);
     entry.pending.add(release);
     return release;
@@ -181,7 +199,8 @@ export class PeerLimits {
 
   #forgetIdle(nowMs: number): void {
     for (const [peer, entry] of this.#peers) {
-      if (entry.pending.size === 0 && entry.links === 0 && entry.sockets.isFull(nowMs)) this.#peers.delete(peer);
+      if (entry.pending.size === 0 && entry.links === 0 && entry.sockets.isFull(nowMs))
+        this.#peers.delete(peer);
     }
   }
 }
@@ -208,7 +227,8 @@ export class KnockWaiters {
   /** Tells `onDone` whether the first bytes, which stay unread, are a knock. If too many wait, the oldest is closed. */
   listen(raw: Socket, knock: string, onDone: (knocked: boolean) => void): void {
     const [oldest] = this.#waiting;
-    if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX) this.#waiting.delete(oldest.resetAndDestroy());
+    if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX)
+      this.#waiting.delete(oldest.resetAndDestroy());
     this.#waiting.add(raw);
     const timer = setTimeout(() => raw.resetAndDestroy(), KNOCK_MS);
     const leave = (): void => {
@@ -234,7 +254,8 @@ export class KnockWaiters {
 }
 
 /** `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`. */
-export const normaliseHost = (host: string): string => host.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/i, '');
+export const normaliseHost = (host: string): string =>
+  host.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/i, '');
 
 /** `10.0.0.1:47470`, `[fe80::1]:47470`. */
 export const formatAddress = (host: string, port: number): string => formatHostPort({ host, port });
@@ -294,12 +315,17 @@ export class RefusalLog {
     }
     const suppressed = state?.suppressed ?? 0;
     this.#kinds.set(kind, { loggedAtMs: nowMs, suppressed: 0 });
-    this.#log.warn('refused a connection', { kind, ...fields, ...(suppressed > 0 ? { suppressed } : {}) });
+    this.#log.warn('refused a connection', {
+      kind,
+      ...fields,
+      ...(suppressed > 0 ? { suppressed } : {}),
+    });
   }
 
   flush(): void {
     for (const [kind, state] of this.#kinds) {
-      if (state.suppressed > 0) this.#log.warn('refused connections', { kind, suppressed: state.suppressed });
+      if (state.suppressed > 0)
+        this.#log.warn('refused connections', { kind, suppressed: state.suppressed });
       state.suppressed = 0;
     }
   }

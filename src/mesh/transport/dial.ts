@@ -30,7 +30,14 @@ import {
   protocolsText,
 } from '../../protocol/version.ts';
 import { formatAddress, knockOf, normaliseHost } from './admission-gate.ts';
-import { HANDSHAKE_MS, helloOf, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
+import {
+  HANDSHAKE_MS,
+  helloOf,
+  type LocalPeer,
+  type PeerKey,
+  peerKeyOf,
+  tlsOptionsOf,
+} from './tls-peer.ts';
 import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import {
   bytesOf,
@@ -86,18 +93,24 @@ type KeyCheck = (key: PeerKey) => DialFailure | null;
 function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
   const { local, at } = dial;
   return (key) => {
-    if (expectedPeer !== null && key.peer !== expectedPeer) return keyCheckForKey(dial, expectedPeer)(key);
+    if (expectedPeer !== null && key.peer !== expectedPeer)
+      return keyCheckForKey(dial, expectedPeer)(key);
     if (key.peer === local.nodeId) return { kind: 'other', message: `${at} is this node itself` };
     const trust = local.authorize(key.peer, key.spki);
     if (trust === 'trusted') return null;
-    return { kind: 'untrusted', message: `the node at ${at} is not in this mesh (${key.peer} is ${trust})` };
+    return {
+      kind: 'untrusted',
+      message: `the node at ${at} is not in this mesh (${key.peer} is ${trust})`,
+    };
   };
 }
 
 /** The rule for pairings and for a link's second socket: exactly this key. */
 export function keyCheckForKey({ at }: Dial, expected: NodeId): KeyCheck {
   return ({ peer }) =>
-    peer === expected ? null : { kind: 'wrong_key', message: `${at} has the key of ${peer}, not of ${expected}` };
+    peer === expected
+      ? null
+      : { kind: 'wrong_key', message: `${at} has the key of ${peer}, not of ${expected}` };
 }
 
 /** Pause before the next attempt if a connection was cut during TLS, since the other node may be flooded. */
@@ -107,7 +120,11 @@ const RETRY_SPREAD_MS = 200;
 const SSH_HANDSHAKE_MS = 15_000;
 
 /** Connects by TLS and checks the key. If a flooded node cuts TLS off, connects again until the dial is `due`. */
-export async function connectSecure(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dialled<SecureConnection>> {
+export async function connectSecure(
+  dial: Dial,
+  knock: string,
+  checkKey: KeyCheck,
+): Promise<Dialled<SecureConnection>> {
   for (;;) {
     const outcome = await tryConnect(dial, knock, checkKey);
     if (outcome !== 'cut') return outcome;
@@ -120,11 +137,16 @@ export async function connectSecure(dial: Dial, knock: string, checkKey: KeyChec
 }
 
 /** `cut`: the connection was closed during TLS, and another attempt may succeed. */
-function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dialled<SecureConnection> | 'cut'> {
+function tryConnect(
+  dial: Dial,
+  knock: string,
+  checkKey: KeyCheck,
+): Promise<Dialled<SecureConnection> | 'cut'> {
   const { local, host, port, at } = dial;
   const handshakeMs = dial.ssh === true ? SSH_HANDSHAKE_MS : HANDSHAKE_MS;
   return new Promise((resolve) => {
-    const pipe = dial.ssh === true ? openSshPipe(dial, local.sshKey, (failure) => fail(failure)) : null;
+    const pipe =
+      dial.ssh === true ? openSshPipe(dial, local.sshKey, (failure) => fail(failure)) : null;
     const way = pipe === null ? { host, port } : { socket: pipe.stream };
     const socket = connect({ ...tlsOptionsOf(local), ...way, servername: knock });
     const settle = (outcome: Dialled<SecureConnection> | 'cut'): void => {
@@ -134,7 +156,10 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
       resolve(outcome);
     };
     const fail = (failure: DialFailure): void => settle(err(failure));
-    const late = { kind: 'timeout', message: `${at} did not finish TLS within ${handshakeMs / 1000} s` } as const;
+    const late = {
+      kind: 'timeout',
+      message: `${at} did not finish TLS within ${handshakeMs / 1000} s`,
+    } as const;
     const timer = deadline(() => fail(late), handshakeMs);
     // This listener stays for the socket's whole life: an error without a listener would end the process.
     socket.on('error', (error) => {
@@ -145,7 +170,8 @@ function tryConnect(dial: Dial, knock: string, checkKey: KeyCheck): Promise<Dial
     socket.once('close', () => (pipe === null ? settle('cut') : pipe.end()));
     socket.once('secureConnect', () => {
       const key = peerKeyOf(socket, local.nodeIdOf);
-      if (key === null) return fail({ kind: 'wrong_key', message: `${at} shows no key of a kind that nodes have` });
+      if (key === null)
+        return fail({ kind: 'wrong_key', message: `${at} shows no key of a kind that nodes have` });
       const failure = checkKey(key);
       settle(failure === null ? ok({ socket, key }) : err(failure));
     });
@@ -170,21 +196,37 @@ function failureOfError(error: unknown, at: string): DialFailure {
   return { kind: 'other', message: `the connection to ${at} failed: ${messageOf(error)}` };
 }
 
-function failureOfStatus({ statusCode: status = 0, statusMessage }: IncomingMessage, at: string): DialFailure {
+function failureOfStatus(
+  { statusCode: status = 0, statusMessage }: IncomingMessage,
+  at: string,
+): DialFailure {
   const node = `the node at ${at}`;
-  if (statusMessage === REVOKED_TEXT) return { kind: 'revoked', message: `${node} says that this node was revoked` };
+  if (statusMessage === REVOKED_TEXT)
+    return { kind: 'revoked', message: `${node} says that this node was revoked` };
   if (status === 401 || status === 403)
-    return { kind: 'untrusted', message: `${node} does not trust this node: it is in another mesh, or revoked` };
-  if (status === 429 || status === 503) return { kind: 'other', message: `${node} takes no more connections now` };
-  return { kind: 'other', message: `${at} is no meshwork node of this version (HTTP status ${status})` };
+    return {
+      kind: 'untrusted',
+      message: `${node} does not trust this node: it is in another mesh, or revoked`,
+    };
+  if (status === 429 || status === 503)
+    return { kind: 'other', message: `${node} takes no more connections now` };
+  return {
+    kind: 'other',
+    message: `${at} is no meshwork node of this version (HTTP status ${status})`,
+  };
 }
 
-function failureOfHello(fault: HelloFault | { code: 'refused'; refusal: HelloRefusal }, at: string): DialFailure {
+function failureOfHello(
+  fault: HelloFault | { code: 'refused'; refusal: HelloRefusal },
+  at: string,
+): DialFailure {
   const code = fault.code === 'refused' ? fault.refusal.code : fault.code;
-  if (code === 'wrong_mesh') return { kind: 'untrusted', message: `the node at ${at} is in another mesh` };
+  if (code === 'wrong_mesh')
+    return { kind: 'untrusted', message: `the node at ${at} is in another mesh` };
   if (fault.code === 'bad_hello')
     return { kind: 'other', message: `the node at ${at} sent a malformed hello (${fault.detail})` };
-  if (code === 'bad_hello') return { kind: 'other', message: `the node at ${at} could not read this node's hello` };
+  if (code === 'bad_hello')
+    return { kind: 'other', message: `the node at ${at} could not read this node's hello` };
   if (fault.code === 'protocol_mismatch') return failureOfProtocol(fault.theirs, at);
   const newest = fault.code === 'refused' ? fault.refusal.protocol : 0;
   return failureOfProtocol({ oldest: newest, newest }, at);
@@ -199,13 +241,19 @@ const failureOfProtocol = (theirs: ProtocolRange, at: string): DialFailure => ({
 type Connecting = Promise<Dialled<SecureConnection>>;
 
 /** Makes a link to a peer: control socket, hellos in both directions, bulk socket. */
-export async function dialLink(dial: Dial, expected: NodeId | null, linkState: LinkState): Promise<Dialled<PeerLink>> {
+export async function dialLink(
+  dial: Dial,
+  expected: NodeId | null,
+  linkState: LinkState,
+): Promise<Dialled<PeerLink>> {
   const knock = knockOf(dial.local.hello().mesh);
   const open = (checkKey: KeyCheck): Connecting => connectSecure(dial, knock, checkKey);
   const checkKey = keyCheckForLink(dial, expected);
   if (dial.ssh !== true) {
     const first = await open(checkKey);
-    return first.ok ? linkOver(dial, linkState, first.value, (peer) => open(keyCheckForKey(dial, peer))) : first;
+    return first.ok
+      ? linkOver(dial, linkState, first.value, (peer) => open(keyCheckForKey(dial, peer)))
+      : first;
   }
   // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it has the first.
   const [first, second] = await Promise.all([open(checkKey), open(checkKey)]);
@@ -237,7 +285,9 @@ async function linkOver(
   const second = await connectSecond(link.peer);
   // The peer may send at once, so the socket must join the link within the open event.
   const onOpen = (bulk: WebSocket): void => link.joinBulk(bulk);
-  const bulk = second.ok ? await openSocket(dial, second.value, BULK_SUBPROTOCOL, { linkId, onOpen }) : second;
+  const bulk = second.ok
+    ? await openSocket(dial, second.value, BULK_SUBPROTOCOL, { linkId, onOpen })
+    : second;
   if (!bulk.ok) {
     link.close(bulk.error.message);
     return bulk;
@@ -262,7 +312,10 @@ export async function openSocket(
     // The URL's host is only a header, since the connection exists already.
     const socket = new WebSocket(`wss://meshwork${LINK_PATH}`, subprotocol, {
       ...SOCKET_OPTIONS,
-      headers: { [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS), ...(bulk && { [LINK_ID_HEADER]: bulk.linkId }) },
+      headers: {
+        [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS),
+        ...(bulk && { [LINK_ID_HEADER]: bulk.linkId }),
+      },
       createConnection: () => connection.socket,
       followRedirects: false,
       // TLS encrypts already, and `ws` skips masking if the mask is zeros. Masks only guard proxies (RFC 6455 §5.3).
@@ -281,12 +334,17 @@ export async function openSocket(
       resolve(outcome);
     };
     socket.on('error', (error) => settle(err(failureOfError(error, dial.at))));
-    socket.once('close', () => settle(err({ kind: 'other', message: `${dial.at} closed the connection` })));
+    socket.once('close', () =>
+      settle(err({ kind: 'other', message: `${dial.at} closed the connection` })),
+    );
     socket.once('unexpected-response', (_request, response) => {
       response.resume();
       settle(err(failureOfStatus(response, dial.at)));
     });
-    socket.once('upgrade', (response) => (theirs = protocolsOf(response.headers[PROTOCOLS_HEADER])));
+    socket.once(
+      'upgrade',
+      (response) => (theirs = protocolsOf(response.headers[PROTOCOLS_HEADER])),
+    );
     socket.once('open', () => {
       if (settled) return;
       const protocol = commonProtocol(theirs);
@@ -318,7 +376,10 @@ async function exchangeHello(
       resolve(outcome);
     };
     const onClose = (code: number, reason: Buffer): void => {
-      settle(err({ kind: 'other', message: `${at} closed the connection: ${closeText(code, reason)}` }), code);
+      settle(
+        err({ kind: 'other', message: `${at} closed the connection: ${closeText(code, reason)}` }),
+        code,
+      );
     };
     control.once('close', onClose);
     control.once('message', (data, isBinary) => {
@@ -327,9 +388,16 @@ async function exchangeHello(
       if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
       const hello = readHelloAnswer(bytesOf(data).toString('utf8'), mesh, protocol);
       if (!hello.ok) return refuse(hello.error);
-      if (hello.value.link_id !== linkId) return refuse({ code: 'bad_hello', detail: 'another link id' });
+      if (hello.value.link_id !== linkId)
+        return refuse({ code: 'bad_hello', detail: 'another link id' });
       // Made within the message event, because more messages may follow in the same packet.
-      const facts = { key: connection.key, hello: hello.value, dialledByUs: true, remoteAddress, linkState };
+      const facts = {
+        key: connection.key,
+        hello: hello.value,
+        dialledByUs: true,
+        remoteAddress,
+        linkState,
+      };
       settle(ok(new PeerSocketLink(control, facts)), 0);
     });
     const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure), CLOSE_TOO_LATE));
@@ -347,7 +415,9 @@ const STDERR_CHARS_MAX = 1000;
  */
 function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void) {
   const at = formatSshUrl(to);
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')));
+  const env = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_')),
+  );
   const words = [...UNATTENDED_OPTIONS, ...keyWords(key), ...destinationWords(to), REMOTE_LINK];
   const child = spawn('ssh', words, { env, cwd: '/', stdio: ['pipe', 'pipe', 'pipe'] });
   let stderrText = '';
@@ -365,7 +435,10 @@ function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: Dial
 }
 
 function notStarted(error: Error, at: string): DialFailure {
-  const why = systemCodeOf(error) === 'ENOENT' ? 'this machine has no ssh' : `ssh did not start: ${messageOf(error)}`;
+  const why =
+    systemCodeOf(error) === 'ENOENT'
+      ? 'this machine has no ssh'
+      : `ssh did not start: ${messageOf(error)}`;
   return { kind: 'other', message: `${at} cannot be reached: ${why}` };
 }
 
@@ -373,6 +446,7 @@ function failureOfSsh(code: number | null, stderrText: string, at: string): Dial
   const why = escapeControls(stderrText.trim().replaceAll(/\s+/g, ' '));
   const fault = code === SSH_FAILED ? sshFaultOf(stderrText) : 'other';
   const message = `${at} cannot be reached: ${why === '' ? `ssh ended with ${code ?? 'a signal'}` : why}`;
-  if (fault === 'refused_login' || fault === 'host_unknown') return { kind: 'refused_login', message };
+  if (fault === 'refused_login' || fault === 'host_unknown')
+    return { kind: 'refused_login', message };
   return { kind: fault === 'unreachable' ? 'unreachable' : 'other', message };
 }

@@ -2,7 +2,12 @@ import type { WebSocket } from 'ws';
 import type { NodeId } from '../../util/index.ts';
 import type { ListenOptions, PeerRefusal } from './link-interface.ts';
 import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../protocol/hello.ts';
-import { commonProtocol, PROTOCOLS, protocolsText, type ProtocolRange } from '../../protocol/version.ts';
+import {
+  commonProtocol,
+  PROTOCOLS,
+  protocolsText,
+  type ProtocolRange,
+} from '../../protocol/version.ts';
 import type { InboundConnection } from './inbound-connection.ts';
 import type { PeerLimits, RefusalLog } from './admission-gate.ts';
 import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
@@ -29,7 +34,10 @@ export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefu
 /** Builds links on the listening side: a control socket with hellos, then a bulk socket with its key and link id. */
 export class HalfLinks {
   readonly #options: HalfLinksOptions;
-  readonly #half = new Map<string, { readonly link: PeerSocketLink; readonly settle: () => void }>();
+  readonly #half = new Map<
+    string,
+    { readonly link: PeerSocketLink; readonly settle: () => void }
+  >();
   readonly #awaitingHello = new Set<WebSocket>();
 
   constructor(options: HalfLinksOptions) {
@@ -41,10 +49,19 @@ export class HalfLinks {
   }
 
   /** Exchanges hellos on the first socket of a link, which then waits for `acceptBulk`. A wrong hello closes it. */
-  acceptControl(socket: WebSocket, key: PeerKey, inbound: InboundConnection, theirs: ProtocolRange): void {
+  acceptControl(
+    socket: WebSocket,
+    key: PeerKey,
+    inbound: InboundConnection,
+    theirs: ProtocolRange,
+  ): void {
     const protocol = commonProtocol(theirs);
     const noteBadHello = (detail: string): void =>
-      this.#options.refusals.note('bad_hello', { peer: key.peer, address: inbound.remoteAddress, detail });
+      this.#options.refusals.note('bad_hello', {
+        peer: key.peer,
+        address: inbound.remoteAddress,
+        detail,
+      });
     const refuse = (fault: HelloFault): void => this.#refuse(socket, key, inbound, fault);
     const timer = setTimeout(() => {
       noteBadHello('too late');
@@ -66,7 +83,11 @@ export class HalfLinks {
       this.#awaitingHello.delete(socket);
       if (socket.readyState !== socket.OPEN) return;
       if (isBinary) return refuse({ code: 'bad_hello', detail: 'binary' });
-      const hello = readHello(bytesOf(data).toString('utf8'), this.#options.local.hello().mesh, protocol);
+      const hello = readHello(
+        bytesOf(data).toString('utf8'),
+        this.#options.local.hello().mesh,
+        protocol,
+      );
       if (!hello.ok) return refuse(hello.error);
       this.#makeHalf(socket, key, inbound, hello.value, () => clearTimeout(timer));
     });
@@ -75,7 +96,8 @@ export class HalfLinks {
   /** Completes a link with its second (bulk) socket. Closes that socket if no link waits for it. */
   acceptBulk(socket: WebSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
     const half = this.#half.get(halfLinkKey(key.peer, linkId));
-    if (half === undefined) return closeSocket(socket, CLOSE_VIOLATION, 'no control socket waits for this one');
+    if (half === undefined)
+      return closeSocket(socket, CLOSE_VIOLATION, 'no control socket waits for this one');
     half.settle();
     half.link.joinBulk(socket);
     inbound.markLinked();
@@ -89,7 +111,13 @@ export class HalfLinks {
     for (const { link } of this.#half.values()) link.close(reason);
   }
 
-  #makeHalf(socket: WebSocket, key: PeerKey, inbound: InboundConnection, hello: Hello, stopTimer: () => void): void {
+  #makeHalf(
+    socket: WebSocket,
+    key: PeerKey,
+    inbound: InboundConnection,
+    hello: Hello,
+    stopTimer: () => void,
+  ): void {
     const { bounds, local, linkState, refusals } = this.#options;
     const id = halfLinkKey(key.peer, hello.link_id);
     if (this.#half.has(id) || !bounds.canLink(key.peer)) {
@@ -99,7 +127,14 @@ export class HalfLinks {
     let isUp = false;
     const onClosed = (): void => (isUp ? bounds.linkDown(key.peer) : void this.#half.delete(id));
     const { remoteAddress } = inbound;
-    const link = new PeerSocketLink(socket, { key, hello, dialledByUs: false, remoteAddress, linkState, onClosed });
+    const link = new PeerSocketLink(socket, {
+      key,
+      hello,
+      dialledByUs: false,
+      remoteAddress,
+      linkState,
+      onClosed,
+    });
     const settle = (): void => {
       isUp = true;
       stopTimer();
@@ -117,14 +152,21 @@ export class HalfLinks {
     const { refusals, onRefused } = this.#options;
     const from = { peer: key.peer, address: inbound.remoteAddress };
     if (fault.code === 'bad_hello') refusals.note(fault.code, { ...from, detail: fault.detail });
-    else if (fault.code === 'wrong_mesh') refusals.note(fault.code, { ...from, theirs: fault.theirs });
+    else if (fault.code === 'wrong_mesh')
+      refusals.note(fault.code, { ...from, theirs: fault.theirs });
     else refusals.note(fault.code, { ...from, theirs: protocolsText(fault.theirs) });
-    onRefused?.({ peer: key.peer, remoteAddress: inbound.remoteAddress, fault: publicFault(fault) });
+    onRefused?.({
+      peer: key.peer,
+      remoteAddress: inbound.remoteAddress,
+      fault: publicFault(fault),
+    });
   }
 }
 
 const publicFault = (fault: HelloFault): PeerRefusal['fault'] =>
-  fault.code === 'protocol_mismatch' ? { kind: fault.code, theirs: fault.theirs } : { kind: fault.code };
+  fault.code === 'protocol_mismatch'
+    ? { kind: fault.code, theirs: fault.theirs }
+    : { kind: fault.code };
 
 /** The map key includes the peer's id, so a bulk socket can only join a control socket of the same peer. */
 const halfLinkKey = (peer: NodeId, linkId: string): string => `${peer}/${linkId}`;

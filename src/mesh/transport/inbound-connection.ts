@@ -54,7 +54,9 @@ export class InboundConnection {
 
   /** Replies with a plain HTTP status and an empty body, then closes the connection. */
   refuse(socket: Duplex, status: number, statusText: string): void {
-    socket.end(`HTTP/1.1 ${status} ${statusText}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
+    socket.end(
+      `HTTP/1.1 ${status} ${statusText}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`,
+    );
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#raw.destroy(), LINGER_MS);
   }

@@ -6,7 +6,16 @@ import { type AddressInfo, createServer as createNetServer, type Socket } from '
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { err, KIB, type LogFields, MeshError, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
+import {
+  err,
+  KIB,
+  type LogFields,
+  MeshError,
+  messageOf,
+  ok,
+  type Result,
+  systemCodeOf,
+} from '../../util/index.ts';
 import type { Listening, ListenOptions } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,
@@ -18,13 +27,26 @@ import {
   PAIR_SUBPROTOCOL,
   REVOKED_TEXT,
 } from '../../protocol/hello.ts';
-import { commonProtocol, PROTOCOLS, PROTOCOLS_HEADER, protocolsOf, protocolsText } from '../../protocol/version.ts';
+import {
+  commonProtocol,
+  PROTOCOLS,
+  PROTOCOLS_HEADER,
+  protocolsOf,
+  protocolsText,
+} from '../../protocol/version.ts';
 import type { AdmissionGate, RefusalKind, Ticket } from './admission-gate.ts';
 import { formatAddress, knockOf, KnockWaiters } from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
 import { servePairing } from './pairing.ts';
-import { exporterOf, HANDSHAKE_MS, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
+import {
+  exporterOf,
+  HANDSHAKE_MS,
+  type LocalPeer,
+  type PeerKey,
+  peerKeyOf,
+  tlsOptionsOf,
+} from './tls-peer.ts';
 import { SOCKET_OPTIONS } from './web-socket.ts';
 
 const UPGRADE_HEADER_BYTES_MAX = 8 * KIB;
@@ -52,14 +74,22 @@ export class LinkListener {
   constructor(options: LinkListenerOptions) {
     this.#options = options;
     this.#half = new HalfLinks(options);
-    this.#tls = createTlsServer({ ...tlsOptionsOf(options.local), requestCert: true, handshakeTimeout: HANDSHAKE_MS });
+    this.#tls = createTlsServer({
+      ...tlsOptionsOf(options.local),
+      requestCert: true,
+      handshakeTimeout: HANDSHAKE_MS,
+    });
     this.#tls.on('secureConnection', (socket) => this.#onSecured(socket));
     this.#tls.on('tlsClientError', (error, socket) => {
-      this.#logRefusal('tls_failed', this.#inbound.get(endpointsOf(socket)), { detail: messageOf(error) });
+      this.#logRefusal('tls_failed', this.#inbound.get(endpointsOf(socket)), {
+        detail: messageOf(error),
+      });
       socket.destroy();
     });
     for (const server of [this.#links, this.#pairs]) {
-      server.on('headers', (headers) => headers.push(`${PROTOCOLS_HEADER}: ${protocolsText(PROTOCOLS)}`));
+      server.on('headers', (headers) =>
+        headers.push(`${PROTOCOLS_HEADER}: ${protocolsText(PROTOCOLS)}`),
+      );
     }
     this.#http.maxHeadersCount = 0;
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
@@ -85,7 +115,9 @@ export class LinkListener {
       throw bindError(error, formatAddress(host, port));
     }
     // An error such as EMFILE on accept costs only that connection.
-    this.#tcpServer.on('error', (error) => this.#logRefusal('flood', undefined, { detail: messageOf(error) }));
+    this.#tcpServer.on('error', (error) =>
+      this.#logRefusal('flood', undefined, { detail: messageOf(error) }),
+    );
     return { port: (this.#tcpServer.address() as AddressInfo).port, close: () => this.#close() };
   }
 
@@ -121,7 +153,9 @@ export class LinkListener {
   }
 
   #handshake(raw: Socket, ticket: Ticket): void {
-    const inbound = new InboundConnection(raw, ticket, () => this.#logRefusal('handshake_timeout', inbound));
+    const inbound = new InboundConnection(raw, ticket, () =>
+      this.#logRefusal('handshake_timeout', inbound),
+    );
     const endpoints = endpointsOf(raw);
     this.#inbound.set(endpoints, inbound);
     raw.once('close', () => this.#inbound.delete(endpoints));
@@ -136,7 +170,11 @@ export class LinkListener {
     const { local, bounds } = this.#options;
     const key = peerKeyOf(socket, local.nodeIdOf);
     inbound.key = key;
-    if (key !== null && key.peer !== local.nodeId && local.authorize(key.peer, key.spki) === 'trusted') {
+    if (
+      key !== null &&
+      key.peer !== local.nodeId &&
+      local.authorize(key.peer, key.spki) === 'trusted'
+    ) {
       const release = bounds.admitSocket(key.peer, performance.now());
       inbound.trust(release);
       if (release === null) {
@@ -155,7 +193,11 @@ export class LinkListener {
     if (!checked.ok) {
       const { status, kind } = checked.error;
       this.#logRefusal(kind, inbound);
-      return inbound.refuse(socket, status, kind === 'revoked' ? REVOKED_TEXT : (STATUS_CODES[status] ?? ''));
+      return inbound.refuse(
+        socket,
+        status,
+        kind === 'revoked' ? REVOKED_TEXT : (STATUS_CODES[status] ?? ''),
+      );
     }
     const upgrade = checked.value;
     if (upgrade.kind === 'bulk' && !this.#half.has(upgrade.key.peer, upgrade.linkId)) {
@@ -163,29 +205,47 @@ export class LinkListener {
       return inbound.refuse(socket, 409, 'Conflict');
     }
     const server = upgrade.kind === 'pair' ? this.#pairs : this.#links;
-    server.handleUpgrade(request, socket, head, (opened) => this.#onUpgraded(opened, upgrade, inbound, request));
+    server.handleUpgrade(request, socket, head, (opened) =>
+      this.#onUpgraded(opened, upgrade, inbound, request),
+    );
   }
 
-  #onUpgraded(socket: WebSocket, upgrade: Upgrade, inbound: InboundConnection, request: IncomingMessage): void {
+  #onUpgraded(
+    socket: WebSocket,
+    upgrade: Upgrade,
+    inbound: InboundConnection,
+    request: IncomingMessage,
+  ): void {
     inbound.upgraded();
     const protocols = protocolsOf(request.headers[PROTOCOLS_HEADER]);
     const { key } = upgrade;
-    if (upgrade.kind === 'control') return this.#half.acceptControl(socket, key, inbound, protocols);
+    if (upgrade.kind === 'control')
+      return this.#half.acceptControl(socket, key, inbound, protocols);
     if (upgrade.kind === 'bulk') return this.#half.acceptBulk(socket, key, inbound, upgrade.linkId);
     const from = { peer: key.peer, peerSpki: key.spki, remoteAddress: inbound.remoteAddress };
-    const context = { ...from, exporter: exporterOf(request.socket as TLSSocket), protocol: commonProtocol(protocols) };
+    const context = {
+      ...from,
+      exporter: exporterOf(request.socket as TLSSocket),
+      protocol: commonProtocol(protocols),
+    };
     const onFault = (detail: string): void => this.#logRefusal('bad_pairing', inbound, { detail });
     servePairing(socket, { onPair: this.#options.onPair, context, onFault });
   }
 
-  #logRefusal(kind: RefusalKind, inbound: InboundConnection | undefined, fields: LogFields = {}): void {
-    const from = inbound === undefined ? {} : { address: inbound.remoteAddress, peer: inbound.key?.peer };
+  #logRefusal(
+    kind: RefusalKind,
+    inbound: InboundConnection | undefined,
+    fields: LogFields = {},
+  ): void {
+    const from =
+      inbound === undefined ? {} : { address: inbound.remoteAddress, peer: inbound.key?.peer };
     this.#options.refusals.note(kind, { ...from, ...fields });
   }
 }
 
 /** Identifies a connection by either its TCP or its TLS socket. */
-const endpointsOf = (socket: Socket): string => `${socket.remoteAddress}|${socket.remotePort}|${socket.localAddress}`;
+const endpointsOf = (socket: Socket): string =>
+  `${socket.remoteAddress}|${socket.remotePort}|${socket.localAddress}`;
 
 function bindError(error: unknown, at: string): MeshError {
   const remedy = 'Choose another with --listen HOST:PORT';
@@ -209,11 +269,17 @@ const refuse = (status: number, kind: RefusalKind): Checked => err({ status, kin
 function checkUpgrade(request: IncomingMessage, key: PeerKey | null, local: LocalPeer): Checked {
   const { headers } = request;
   if (request.url !== LINK_PATH) return refuse(404, 'path');
-  if (headers.origin !== undefined || headers['sec-websocket-origin'] !== undefined) return refuse(403, 'origin');
-  if (request.method !== 'GET' || headers.upgrade?.toLowerCase() !== 'websocket') return refuse(426, 'not_websocket');
+  if (headers.origin !== undefined || headers['sec-websocket-origin'] !== undefined)
+    return refuse(403, 'origin');
+  if (request.method !== 'GET' || headers.upgrade?.toLowerCase() !== 'websocket')
+    return refuse(426, 'not_websocket');
   if (headers['sec-websocket-version'] !== '13') return refuse(426, 'not_websocket');
   const subprotocol = headers['sec-websocket-protocol'];
-  if (subprotocol !== CONTROL_SUBPROTOCOL && subprotocol !== BULK_SUBPROTOCOL && subprotocol !== PAIR_SUBPROTOCOL) {
+  if (
+    subprotocol !== CONTROL_SUBPROTOCOL &&
+    subprotocol !== BULK_SUBPROTOCOL &&
+    subprotocol !== PAIR_SUBPROTOCOL
+  ) {
     return refuse(400, 'subprotocol');
   }
   if (key === null) return refuse(401, 'no_certificate');

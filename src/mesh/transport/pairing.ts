@@ -2,7 +2,15 @@ import type { WebSocket } from 'ws';
 import { assert, err, messageOf, ok, parseJson } from '../../util/index.ts';
 import type { PairContext, PairOptions } from './link-interface.ts';
 import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
-import { connectSecure, type Dial, type Dialled, keyCheckForKey, onGiveUp, openSocket, remoteOf } from './dial.ts';
+import {
+  connectSecure,
+  type Dial,
+  type Dialled,
+  keyCheckForKey,
+  onGiveUp,
+  openSocket,
+  remoteOf,
+} from './dial.ts';
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';
 import {
   bytesOf,
@@ -27,26 +35,39 @@ export async function pairWith(dial: Dial, options: PairOptions): Promise<Dialle
   const exporter = exporterOf(socket);
   const opened = await openSocket(dial, connection.value, PAIR_SUBPROTOCOL);
   if (!opened.ok) return opened;
-  const context = { peer: key.peer, peerSpki: key.spki, exporter, remoteAddress, protocol: opened.value.protocol };
+  const context = {
+    peer: key.peer,
+    peerSpki: key.spki,
+    exporter,
+    remoteAddress,
+    protocol: opened.value.protocol,
+  };
   const request = JSON.stringify(options.makeRequest(context));
   assert(Buffer.byteLength(request) <= PAIR_REQUEST_BYTES_MAX, 'a pairing request over its bound');
   return requestOnce(dial, opened.value.socket, request);
 }
 
-async function requestOnce(dial: Dial, socket: WebSocket, request: string): Promise<Dialled<unknown>> {
+async function requestOnce(
+  dial: Dial,
+  socket: WebSocket,
+  request: string,
+): Promise<Dialled<unknown>> {
   return new Promise((resolve) => {
     const settle = (outcome: Dialled<unknown>): void => {
       unsubscribe();
       closeSocket(socket, 1000, '');
       resolve(outcome);
     };
-    const fail = (message: string): void => settle(err({ kind: 'other', message: `${dial.at} ${message}` }));
+    const fail = (message: string): void =>
+      settle(err({ kind: 'other', message: `${dial.at} ${message}` }));
     socket.once('message', (data, isBinary) => {
       const reply = isBinary ? undefined : parseJson(bytesOf(data).toString());
       if (reply === undefined) fail('sent a reply that is not JSON');
       else settle(ok(reply));
     });
-    socket.once('close', (code, reason) => fail(`closed the connection: ${closeText(code, reason)}`));
+    socket.once('close', (code, reason) =>
+      fail(`closed the connection: ${closeText(code, reason)}`),
+    );
     const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure)));
     socket.send(request);
   });
@@ -85,6 +106,8 @@ export function servePairing(socket: WebSocket, serving: PairServeOptions): void
     asked = true;
     clearTimeout(timer);
     timer = deadline(expire, PAIR_MS);
-    answer(request).catch((error: unknown) => close(CLOSE_INTERNAL, 'pairing failed', messageOf(error)));
+    answer(request).catch((error: unknown) =>
+      close(CLOSE_INTERNAL, 'pairing failed', messageOf(error)),
+    );
   });
 }

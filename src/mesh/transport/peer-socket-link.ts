@@ -132,7 +132,10 @@ export class PeerSocketLink implements PeerLink {
   /** Ends the link if too much waits to be sent. @returns false if the link has ended */
   sendControl(json: string): boolean {
     if (this.endReason !== null) return false;
-    assert(json.length > 0 && json.length <= MESSAGE_BYTES_MAX, `a control message of ${json.length} characters`);
+    assert(
+      json.length > 0 && json.length <= MESSAGE_BYTES_MAX,
+      `a control message of ${json.length} characters`,
+    );
     this.#control.send(json);
     if (this.#control.bufferedAmount <= CONTROL_QUEUED_BYTES_MAX) return true;
     this.#end(CLOSE_OVERFLOW, 'the peer reads control messages too slowly');
@@ -150,12 +153,18 @@ export class PeerSocketLink implements PeerLink {
 
   /** Hands frames to the socket while they fit into the send buffer, and all of them once the link has ended. */
   #writeBulk(): void {
-    for (let [parts] = this.#unsent; parts !== undefined && this.#bulk !== null; [parts] = this.#unsent) {
+    for (
+      let [parts] = this.#unsent;
+      parts !== undefined && this.#bulk !== null;
+      [parts] = this.#unsent
+    ) {
       const [header, payload] = parts;
       const end = this.#inUseBytes + header.byteLength + payload.byteLength;
       const fits = end <= SEND_BUFFER_BYTES;
       if (!fits && this.#inUseBytes > 0 && this.endReason === null) return;
-      const frame = fits ? this.#sendBuffer.subarray(this.#inUseBytes, end) : Buffer.alloc(end - this.#inUseBytes);
+      const frame = fits
+        ? this.#sendBuffer.subarray(this.#inUseBytes, end)
+        : Buffer.alloc(end - this.#inUseBytes);
       frame.set(header);
       frame.set(payload, header.byteLength);
       this.#unsent.shift();
@@ -212,13 +221,19 @@ export class PeerSocketLink implements PeerLink {
   /** Delivers a message or, before `attach`, keeps it. Ends the link if it is malformed, or too much is kept. */
   #receive(kind: 'control' | 'bulk', bytes: Buffer, isBinary: boolean): void {
     if (isBinary !== (kind === 'bulk'))
-      return this.#end(CLOSE_VIOLATION, `${isBinary ? 'binary data' : 'text'} on the ${kind} socket`);
+      return this.#end(
+        CLOSE_VIOLATION,
+        `${isBinary ? 'binary data' : 'text'} on the ${kind} socket`,
+      );
     if (bytes.byteLength === 0) return this.#end(CLOSE_VIOLATION, `an empty ${kind} message`);
     const message = isBinary ? bytes : bytes.toString('utf8');
     if (this.#handlers !== null) return deliver(this.#handlers, message);
     this.#waiting.push(message);
     this.#waitingBytes += bytes.byteLength;
-    if (this.#waiting.length > UNATTACHED_MESSAGES_MAX || this.#waitingBytes > UNATTACHED_BYTES_MAX) {
+    if (
+      this.#waiting.length > UNATTACHED_MESSAGES_MAX ||
+      this.#waitingBytes > UNATTACHED_BYTES_MAX
+    ) {
       this.#end(CLOSE_OVERFLOW, 'too much sent before the link was taken up');
     }
   }
@@ -232,7 +247,8 @@ export class PeerSocketLink implements PeerLink {
     for (const [socket, heardAtMs] of this.#heardAtMs) {
       const silentMs = frozen ? 0 : nowMs - heardAtMs;
       if (frozen) this.#heardAtMs.set(socket, nowMs);
-      if (silentMs >= silenceMs) return this.#end(CLOSE_SILENT, `nothing heard for ${Math.round(silenceMs / 1000)} s`);
+      if (silentMs >= silenceMs)
+        return this.#end(CLOSE_SILENT, `nothing heard for ${Math.round(silenceMs / 1000)} s`);
       // The control socket is pinged in any case, to measure the round trip.
       if (frozen || silentMs >= pingMs / 2 || socket === this.#control) this.ping(socket);
     }

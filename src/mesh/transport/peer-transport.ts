@@ -1,6 +1,13 @@
 import { err, type Logger, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
-import type { DialFailure, DialOptions, Listening, ListenOptions, PairOptions, PeerLink } from './link-interface.ts';
+import type {
+  DialFailure,
+  DialOptions,
+  Listening,
+  ListenOptions,
+  PairOptions,
+  PeerLink,
+} from './link-interface.ts';
 import { AdmissionGate, PeerLimits, RefusalLog } from './admission-gate.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
 import { type Dial, dialLink } from './dial.ts';
@@ -31,9 +38,10 @@ export class WebSocketTransport {
   readonly #bounds = new PeerLimits();
   readonly #listenings = new Set<Listening>();
   readonly #closing = new AbortController();
-  readonly #refusedLogins = new RecentMap<string, { readonly failure: DialFailure; readonly untilMs: number }>(
-    REFUSED_LOGINS_MAX,
-  );
+  readonly #refusedLogins = new RecentMap<
+    string,
+    { readonly failure: DialFailure; readonly untilMs: number }
+  >(REFUSED_LOGINS_MAX);
 
   constructor(options: PeerTransportOptions) {
     this.#local = options;
@@ -45,7 +53,12 @@ export class WebSocketTransport {
   /** @throws MeshError `port_in_use`, or `io` if the address can't be used */
   async listen(options: ListenOptions): Promise<Listening> {
     const shared = { local: this.#local, linkState: this.#linkState, refusals: this.#refusals };
-    const listener = new LinkListener({ ...options, ...shared, gate: this.#gate, bounds: this.#bounds });
+    const listener = new LinkListener({
+      ...options,
+      ...shared,
+      gate: this.#gate,
+      bounds: this.#bounds,
+    });
     const listening = await listener.listen(options.host, options.port);
     this.#listenings.add(listening);
     return listening;
@@ -60,8 +73,13 @@ export class WebSocketTransport {
       dialLink(dial, options.expectedPeer, this.#linkState),
     );
     if (!link.ok && link.error.kind === 'refused_login') {
-      this.#refusedLogins.set(key, { failure: link.error, untilMs: performance.now() + REFUSED_LOGIN_MS });
-      this.#local.log.warn('ssh refused a login; it is tried again later', { why: link.error.message });
+      this.#refusedLogins.set(key, {
+        failure: link.error,
+        untilMs: performance.now() + REFUSED_LOGIN_MS,
+      });
+      this.#local.log.warn('ssh refused a login; it is tried again later', {
+        why: link.error.message,
+      });
     }
     return link;
   }
@@ -87,14 +105,21 @@ export class WebSocketTransport {
   }
 
   /** Runs a dial until its time is up, the caller cancels it, or the transport closes. */
-  async #withDeadline<T>(options: DialOptions, usualMs: number, run: (dial: Dial) => Promise<T>): Promise<T> {
+  async #withDeadline<T>(
+    options: DialOptions,
+    usualMs: number,
+    run: (dial: Dial) => Promise<T>,
+  ): Promise<T> {
     const { ssh, signal, timeoutMs } = options;
     const at = formatHostPort(options);
     const due = new AbortController();
     const end = (failure: DialFailure): void => due.abort(failure);
     const cancel = (): void => end({ kind: 'other', message: 'the dial was called off' });
     const ms = ssh === true ? SSH_DIAL_MS : (timeoutMs ?? usualMs);
-    const timer = deadline(() => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }), ms);
+    const timer = deadline(
+      () => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }),
+      ms,
+    );
     const sources = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
     for (const source of sources) {
       if (source.aborted) cancel();

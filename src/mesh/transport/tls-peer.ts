@@ -55,7 +55,11 @@ export function peerKeyOf(socket: TLSSocket, nodeIdOf: LocalPeer['nodeIdOf']): P
   const key = publicKeyOf(socket);
   if (key === null) return null;
   const curve = key.asymmetricKeyDetails?.namedCurve;
-  if (key.asymmetricKeyType !== 'ed25519' && !(key.asymmetricKeyType === 'ec' && curve === 'prime256v1')) return null;
+  if (
+    key.asymmetricKeyType !== 'ed25519' &&
+    !(key.asymmetricKeyType === 'ec' && curve === 'prime256v1')
+  )
+    return null;
   const spki = new Uint8Array(key.export({ type: 'spki', format: 'der' }));
   return { peer: nodeIdOf(spki), spki };
 }
@@ -71,5 +75,7 @@ function publicKeyOf(socket: TLSSocket): KeyObject | null {
 
 /** A secret that only the two ends of this connection know (RFC 5705). */
 export function exporterOf(socket: TLSSocket): Uint8Array {
-  return new Uint8Array(socket.exportKeyingMaterial(PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL, Buffer.alloc(0)));
+  return new Uint8Array(
+    socket.exportKeyingMaterial(PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL, Buffer.alloc(0)),
+  );
 }

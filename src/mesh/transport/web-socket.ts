@@ -49,7 +49,9 @@ export function closeSocket(socket: WebSocket, code: number, reason: string): vo
   if (socket.readyState === socket.CLOSED) return;
   if (socket.readyState === socket.CONNECTING) return socket.terminate();
   // With `stream`, the decoder leaves out an incomplete last character.
-  const text = new TextDecoder().decode(Buffer.from(reason).subarray(0, CLOSE_REASON_BYTES_MAX), { stream: true });
+  const text = new TextDecoder().decode(Buffer.from(reason).subarray(0, CLOSE_REASON_BYTES_MAX), {
+    stream: true,
+  });
   socket.close(code, text);
   const cut = setTimeout(() => socket.terminate(), LINGER_MS);
   socket.once('close', () => clearTimeout(cut));

@@ -35,7 +35,9 @@ export function findCgroupLimits(root: string): CgroupLimits {
 
 /** A group without a limit has NaN, -1 or V1_UNLIMITED_BYTES in its place. */
 const lowestOf = (limits: readonly Limit[]): Limit | undefined =>
-  limits.filter(({ limit }) => limit > 0 && limit < V1_UNLIMITED_BYTES).sort((a, b) => a.limit - b.limit)[0];
+  limits
+    .filter(({ limit }) => limit > 0 && limit < V1_UNLIMITED_BYTES)
+    .sort((a, b) => a.limit - b.limit)[0];
 
 function cpuLimitV2(dir: string): Limit {
   const [quota, period] = readText(dir, 'cpu.max').split(' ');
@@ -48,13 +50,16 @@ function cpuLimitV2(dir: string): Limit {
 
 const cpuLimitV1 = (dir: string, accountingDir: string | undefined): Limit => ({
   limit: Number(readText(dir, 'cpu.cfs_quota_us')) / Number(readText(dir, 'cpu.cfs_period_us')),
-  used: () => (accountingDir === undefined ? null : numberIn(readText(accountingDir, 'cpuacct.usage'))),
+  used: () =>
+    accountingDir === undefined ? null : numberIn(readText(accountingDir, 'cpuacct.usage')),
 });
 
 function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheField: string): Limit {
   const used = (): number | null => {
     const usage = numberIn(readText(dir, usageFile));
-    return usage === null ? null : Math.max(0, usage - (fieldOf(readText(dir, 'memory.stat'), cacheField) ?? 0));
+    return usage === null
+      ? null
+      : Math.max(0, usage - (fieldOf(readText(dir, 'memory.stat'), cacheField) ?? 0));
   };
   return { limit: Number(readText(dir, limitFile)), used };
 }
@@ -63,20 +68,30 @@ function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheFie
 function groupDirectories(root: string, controller: string): string[] {
   const mount = mountOf(readText(root, 'proc/self/mountinfo'), controller);
   const lines = [...readText(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)];
-  const own = lines.find(([, controllers = '']) => controllers.split(',').includes(controller))?.[2];
+  const own = lines.find(([, controllers = '']) =>
+    controllers.split(',').includes(controller),
+  )?.[2];
   if (mount === null || own === undefined) return [];
   const below = relative(mount.root, own);
   // In a container without its own cgroup namespace, the path lies outside of the mount. Then the mounted group counts.
-  return withParents(below.startsWith('..') ? '/' : `/${below}`).map((group) => join(root, mount.point, group));
+  return withParents(below.startsWith('..') ? '/' : `/${below}`).map((group) =>
+    join(root, mount.point, group),
+  );
 }
 
 /** Lines of mountinfo, proc(5): id parent dev root point options… - type source options. */
-function mountOf(mountinfo: string, controller: string): { readonly point: string; readonly root: string } | null {
+function mountOf(
+  mountinfo: string,
+  controller: string,
+): { readonly point: string; readonly root: string } | null {
   for (const line of mountinfo.split('\n')) {
     const [mount = '', superBlock = ''] = line.split(' - ');
     const [type, , options = ''] = superBlock.split(' ');
     const [, , , root, point] = mount.split(' ');
-    const isIt = controller === '' ? type === 'cgroup2' : type === 'cgroup' && options.split(',').includes(controller);
+    const isIt =
+      controller === ''
+        ? type === 'cgroup2'
+        : type === 'cgroup' && options.split(',').includes(controller);
     if (isIt && root !== undefined && point !== undefined) return { point, root };
   }
   return null;

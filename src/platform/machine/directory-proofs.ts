@@ -30,10 +30,16 @@ export class LocalDirectories {
   /** Describes `cwd`. The `git` state takes milliseconds; named nodes need none. @throws MeshError `cwd_missing` */
   async evidence(cwd: string, options = { git: true }): Promise<CwdEvidence> {
     if (!isAbsolute(cwd))
-      throw new MeshError('cwd_missing', `The directory "${cwd}" is not an absolute path; nothing was run.`);
+      throw new MeshError(
+        'cwd_missing',
+        `The directory "${cwd}" is not an absolute path; nothing was run.`,
+      );
     const found = await findDirectory(cwd);
     if (typeof found === 'string') {
-      throw new MeshError('cwd_missing', `The directory "${cwd}" ${found}; nothing was run. Give another with --cwd.`);
+      throw new MeshError(
+        'cwd_missing',
+        `The directory "${cwd}" ${found}; nothing was run. Give another with --cwd.`,
+      );
     }
     const checkout = options.git ? await this.#checkouts.inspect(cwd) : null;
     return {
@@ -54,18 +60,27 @@ export class LocalDirectories {
 
   /** For jobs whose user named this node. A path below the origin's home means one below this home, and must exist. */
   async #resolveExplicit(evidence: CwdEvidence): Promise<Resolved> {
-    const cwd = evidence.home_relative === null ? evidence.path : this.#underHome(evidence.home_relative);
+    const cwd =
+      evidence.home_relative === null ? evidence.path : this.#underHome(evidence.home_relative);
     if (cwd === null)
-      return refuse('cwd_missing', `"${evidence.home_relative ?? ''}" leads out of the home on that node`);
+      return refuse(
+        'cwd_missing',
+        `"${evidence.home_relative ?? ''}" leads out of the home on that node`,
+      );
     const found = await findDirectory(cwd);
-    if (typeof found !== 'string') return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
+    if (typeof found !== 'string')
+      return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
     const from = cwd === evidence.path ? '' : ` (for "${evidence.path}" at the origin)`;
-    return refuse('cwd_missing', `the directory "${cwd}"${from} ${found} on that node. ${SYNC_HINT}`);
+    return refuse(
+      'cwd_missing',
+      `the directory "${cwd}"${from} ${found} on that node. ${SYNC_HINT}`,
+    );
   }
 
   /** For automatic routing: the same directory, or a clean checkout of its commit at this path or below the home. */
   async #resolveProven(evidence: CwdEvidence): Promise<Resolved> {
-    if (!isAbsolute(evidence.path)) return refuse('files', `"${evidence.path}" is not an absolute path`);
+    if (!isAbsolute(evidence.path))
+      return refuse('files', `"${evidence.path}" is not an absolute path`);
     const here = await findDirectory(evidence.path);
     if (this.#isSameDirectory(evidence, here)) return { ok: true, cwd: evidence.path };
     if (evidence.clean_commit === null) {
@@ -90,19 +105,30 @@ export class LocalDirectories {
   #isSameDirectory(evidence: CwdEvidence, here: DirectoryId | string): boolean {
     // Device numbers can be compared only within one boot of one kernel. This includes containers.
     const sameKernel = evidence.boot_id !== null && evidence.boot_id === this.#bootId;
-    return sameKernel && typeof here !== 'string' && here.device === evidence.device && here.inode === evidence.inode;
+    return (
+      sameKernel &&
+      typeof here !== 'string' &&
+      here.device === evidence.device &&
+      here.inode === evidence.inode
+    );
   }
 
   /** Null if the directory is the same part of a clean checkout of the same commit; else the difference, for people. */
   async #whyOtherFiles(candidate: string, evidence: CwdEvidence): Promise<string | null> {
     const checkout = await this.#checkouts.inspect(candidate);
-    if (checkout === null) return `"${candidate}" is another directory on that node, in no git work tree`;
-    if (checkout.commit === null) return `"${candidate}" is no clean git checkout on that node: ${checkout.why}`;
+    if (checkout === null)
+      return `"${candidate}" is another directory on that node, in no git work tree`;
+    if (checkout.commit === null)
+      return `"${candidate}" is no clean git checkout on that node: ${checkout.why}`;
     if (checkout.commit !== evidence.clean_commit) {
-      const [there, here] = [(evidence.clean_commit ?? '').slice(0, 12), checkout.commit.slice(0, 12)];
+      const [there, here] = [
+        (evidence.clean_commit ?? '').slice(0, 12),
+        checkout.commit.slice(0, 12),
+      ];
       return `"${candidate}" is at commit ${here} on that node and at ${there} at the origin`;
     }
-    if (checkout.prefix !== evidence.git_prefix) return `"${candidate}" is another part of its work tree on that node`;
+    if (checkout.prefix !== evidence.git_prefix)
+      return `"${candidate}" is another part of its work tree on that node`;
     return null;
   }
 
@@ -121,7 +147,8 @@ export class LocalDirectories {
   }
 }
 
-const SYNC_HINT = 'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
+const SYNC_HINT =
+  'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
 
 type DirectoryId = Pick<CwdEvidence, 'device' | 'inode'>;
 
@@ -129,7 +156,9 @@ type DirectoryId = Pick<CwdEvidence, 'device' | 'inode'>;
 async function findDirectory(path: string): Promise<DirectoryId | string> {
   try {
     const stats = await userFiles.stat(path, { bigint: true });
-    return stats.isDirectory() ? { device: String(stats.dev), inode: String(stats.ino) } : 'is not a directory';
+    return stats.isDirectory()
+      ? { device: String(stats.dev), inode: String(stats.ino) }
+      : 'is not a directory';
   } catch (error) {
     const code = systemCodeOf(error);
     // U+FFFD replaces bytes that are not UTF-8.
@@ -138,7 +167,8 @@ async function findDirectory(path: string): Promise<DirectoryId | string> {
     if (code === 'ENOENT') return 'does not exist';
     if (code === 'ENOTDIR') return 'does not exist (a part of its path is a file)';
     if (code === 'EACCES') return 'may not be entered by this user';
-    if (['ELOOP', 'ENAMETOOLONG', 'EIO', 'ESTALE'].includes(code)) return `cannot be read (${code})`;
+    if (['ELOOP', 'ENAMETOOLONG', 'EIO', 'ESTALE'].includes(code))
+      return `cannot be read (${code})`;
     throw error;
   }
 }
@@ -149,9 +179,14 @@ function below(parent: string, path: string): string | null {
   return rest === '..' || rest.startsWith('../') || isAbsolute(rest) ? null : rest;
 }
 
-const realOf = async (path: string): Promise<string> => (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
+const realOf = async (path: string): Promise<string> =>
+  (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
 
-const refuse = (code: 'files' | 'cwd_missing', message: string): Resolved => ({ ok: false, code, message });
+const refuse = (code: 'files' | 'cwd_missing', message: string): Resolved => ({
+  ok: false,
+  code,
+  message,
+});
 
 /** A directory's place in a git work tree, and whether its files are those of a commit, apart from ignored ones. */
 interface GitCheckout {
@@ -175,9 +210,20 @@ interface GitOptions {
 const GIT_TIMEOUT_MS = 5000;
 const GIT_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
-const GIT_ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
+const GIT_ENVIRONMENT = {
+  GIT_OPTIONAL_LOCKS: '0',
+  GIT_TERMINAL_PROMPT: '0',
+  GIT_NO_LAZY_FETCH: '1',
+  LC_ALL: 'C',
+};
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.quotePath=false'];
-const GIT_REDIRECTIONS = ['GIT_DIR', 'GIT_WORK_TREE', 'GIT_INDEX_FILE', 'GIT_COMMON_DIR', 'GIT_OBJECT_DIRECTORY'];
+const GIT_REDIRECTIONS = [
+  'GIT_DIR',
+  'GIT_WORK_TREE',
+  'GIT_INDEX_FILE',
+  'GIT_COMMON_DIR',
+  'GIT_OBJECT_DIRECTORY',
+];
 
 /** Runs git for each call, as edits may leave no trace in `.git`. Concurrent calls share the next run of git. */
 export function createGitCheckouts(options: GitOptions) {
@@ -186,7 +232,10 @@ export function createGitCheckouts(options: GitOptions) {
     /** Null if the directory is in no git work tree, or in one that is no project (see `GitOptions.home`). */
     async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
-      const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), NO_ACCESS)) ?? options.home);
+      const top = await findTop(
+        real,
+        (await whenThere(userFiles.realpath(options.home), NO_ACCESS)) ?? options.home,
+      );
       if (top === null) return null;
       const prefix = relative(top, real);
       if (prefix === '.git' || prefix.startsWith('.git/')) return null;
@@ -208,15 +257,35 @@ async function inspectTree(top: string, options: GitOptions): Promise<TreeState>
   if (git === null) return { commit: null, why: 'git is not on PATH here' };
   const env: Record<string, string> = { ...options.env, ...GIT_ENVIRONMENT };
   for (const name of GIT_REDIRECTIONS) delete env[name];
-  const limits = { timeoutMs: options.timeoutMs ?? GIT_TIMEOUT_MS, outputBytesMax: GIT_OUTPUT_BYTES_MAX };
+  const limits = {
+    timeoutMs: options.timeoutMs ?? GIT_TIMEOUT_MS,
+    outputBytesMax: GIT_OUTPUT_BYTES_MAX,
+  };
   const run = (args: readonly string[]): Promise<ProgramEnd> =>
-    runProgram({ file: git, args: [...QUIET, '-C', top, ...args], env, user: options.user, isUrgent: true, ...limits });
+    runProgram({
+      file: git,
+      args: [...QUIET, '-C', top, ...args],
+      env,
+      user: options.user,
+      isUrgent: true,
+      ...limits,
+    });
   const [status, files] = await Promise.all([
-    run(['status', '--porcelain=v2', '--branch', '-unormal', '--no-renames', '--ignore-submodules=none', '-z']),
+    run([
+      'status',
+      '--porcelain=v2',
+      '--branch',
+      '-unormal',
+      '--no-renames',
+      '--ignore-submodules=none',
+      '-z',
+    ]),
     run(['ls-files', '-v', '-z']),
   ]);
-  if (status.kind !== 'exited' || status.code !== 0) return { commit: null, why: `git status ${whyGitFailed(status)}` };
-  if (files.kind !== 'exited' || files.code !== 0) return { commit: null, why: `git ls-files ${whyGitFailed(files)}` };
+  if (status.kind !== 'exited' || status.code !== 0)
+    return { commit: null, why: `git status ${whyGitFailed(status)}` };
+  if (files.kind !== 'exited' || files.code !== 0)
+    return { commit: null, why: `git ls-files ${whyGitFailed(files)}` };
   return treeStateOf(status.stdout.toString('utf8'), files.stdout.toString('utf8'));
 }
 
@@ -225,11 +294,13 @@ function treeStateOf(gitStatus: string, gitLsFiles: string): TreeState {
   const commit = /(?:^|\0)# branch\.oid ([0-9a-f]{40,64})\0/.exec(gitStatus)?.[1];
   if (commit === undefined) return { commit: null, why: 'it has no commit yet' };
   const changed = lines.find((line) => !line.startsWith('# '));
-  if (changed !== undefined) return { commit: null, why: `it has uncommitted or new files (${statusPathOf(changed)})` };
+  if (changed !== undefined)
+    return { commit: null, why: `it has uncommitted or new files (${statusPathOf(changed)})` };
   const tracked = gitLsFiles.split('\0').filter((entry) => entry !== '');
   // git-ls-files(1) -v: lower case means assume-unchanged, S skip-worktree. `git status` sees no change in such files.
   const hidden = tracked.find((entry) => !entry.startsWith('H '));
-  if (hidden !== undefined) return { commit: null, why: `git does not watch all of its files (${hidden.slice(2)})` };
+  if (hidden !== undefined)
+    return { commit: null, why: `git does not watch all of its files (${hidden.slice(2)})` };
   const holdsTracked = (prefix: string): boolean =>
     prefix === '' || tracked.some((entry) => entry.startsWith(`${prefix}/`, 2));
   return { commit, holdsTracked };
@@ -245,7 +316,8 @@ function statusPathOf(entry: string): string {
 
 function whyGitFailed(end: ProgramEnd): string {
   if (end.kind === 'not_started') return `could not be started (${end.message})`;
-  if (end.kind !== 'exited') return end.kind === 'timeout' ? 'took too long' : 'lists too many files';
+  if (end.kind !== 'exited')
+    return end.kind === 'timeout' ? 'took too long' : 'lists too many files';
   const [firstLine = ''] = end.stderr.toString('utf8').trim().split('\n');
   return `failed (${firstLine.slice(0, SHOWN_CHARS_MAX)})`;
 }

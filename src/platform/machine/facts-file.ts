@@ -34,7 +34,9 @@ export function openFactsFile(path: string, log: Logger, nowMs: () => number) {
       } catch (error) {
         if (nowMs() - warnedAtMs < WARNING_INTERVAL_MS) return false;
         warnedAtMs = nowMs();
-        log.warn('MESHWORK_FACTS_FILE cannot be used now; what it said last still counts', { error: messageOf(error) });
+        log.warn('MESHWORK_FACTS_FILE cannot be used now; what it said last still counts', {
+          error: messageOf(error),
+        });
       }
       return !isDeepStrictEqual(overrides, before);
     },
@@ -42,12 +44,29 @@ export function openFactsFile(path: string, log: Logger, nowMs: () => number) {
 }
 
 export function overrideFacts(detected: DetectedFacts, overrides: FactsOverrides): DetectedFacts {
-  const { os = detected.os, arch = detected.arch, cores = detected.cores, tools = detected.tools } = overrides;
-  return { ...detected, os, arch, cores, tools, labels: { ...detected.labels, ...overrides.labels }, overridden: true };
+  const {
+    os = detected.os,
+    arch = detected.arch,
+    cores = detected.cores,
+    tools = detected.tools,
+  } = overrides;
+  return {
+    ...detected,
+    os,
+    arch,
+    cores,
+    tools,
+    labels: { ...detected.labels, ...overrides.labels },
+    overridden: true,
+  };
 }
 
 /** Replaces measured values by those of the file. Values that follow from them, such as free memory, are adapted. */
-export function overrideLoad(measured: MeasuredLoad, overrides: FactsOverrides, memoryBytes: number): MeasuredLoad {
+export function overrideLoad(
+  measured: MeasuredLoad,
+  overrides: FactsOverrides,
+  memoryBytes: number,
+): MeasuredLoad {
   const { cpu_percent, memory_percent, load_1m = measured.load_1m } = overrides;
   const cpu = cpu_percent === undefined ? {} : { cpu_percent, psi_cpu_some_avg10: null };
   const load = { ...measured, ...cpu, load_1m };
@@ -58,7 +77,11 @@ export function overrideLoad(measured: MeasuredLoad, overrides: FactsOverrides, 
 
 function readFacts(path: string): FactsOverrides {
   const badFacts = (what: string, cause?: unknown): MeshError =>
-    new MeshError('bad_config', `MESHWORK_FACTS_FILE ${path} ${what}. Correct the file or unset the variable.`, cause);
+    new MeshError(
+      'bad_config',
+      `MESHWORK_FACTS_FILE ${path} ${what}. Correct the file or unset the variable.`,
+      cause,
+    );
   let json: unknown;
   try {
     if (statSync(path).size <= FACTS_FILE_BYTES_MAX) json = JSON.parse(readFileSync(path, 'utf8'));
@@ -78,6 +101,7 @@ function faultIn(error: z.ZodError, json: unknown): string {
   const keys = `keys are ${Object.keys(overridesSchema.shape).join(', ')}`;
   if (issue.code === 'unrecognized_keys' && issue.path.length === 0)
     return `has the unknown key "${issue.keys[0] ?? ''}"; ${keys}`;
-  if (issue.path.length === 0) return `holds ${Array.isArray(json) ? 'a list' : typeof json}, not an object; ${keys}`;
+  if (issue.path.length === 0)
+    return `holds ${Array.isArray(json) ? 'a list' : typeof json}, not an object; ${keys}`;
   return `has a bad value at "${issue.path.join('.')}": ${issue.message}`;
 }

@@ -10,7 +10,8 @@ const PROBE_TIMEOUT_MS = 3000;
 const NAME_CHARS_MAX = 128;
 
 /** Display adapters that can't compute: screens of virtual machines and management chips. */
-const NO_GPU = /virtio|bochs|qxl|cirrus|vmware|svga|virtualbox|aspeed|matrox|hyper-v|basic (display|render)|llvmpipe/i;
+const NO_GPU =
+  /virtio|bochs|qxl|cirrus|vmware|svga|virtualbox|aspeed|matrox|hyper-v|basic (display|render)|llvmpipe/i;
 
 export interface HardwareOptions {
   readonly root: string;
@@ -22,26 +23,38 @@ export interface HardwareOptions {
 /** Names of the GPUs that jobs can use: NVIDIA's, from /proc or `nvidia-smi`; other makes only if both are missing. */
 export async function detectGpus(options: HardwareOptions): Promise<readonly string[]> {
   const nvidia = await nvidiaGpus(options);
-  const mayHaveOthers = nvidia.length === 0 && options.nvidiaSmi === null && (await mayHaveGraphics(options));
+  const mayHaveOthers =
+    nvidia.length === 0 && options.nvidiaSmi === null && (await mayHaveGraphics(options));
   const others = mayHaveOthers ? await graphicsCards(options) : [];
-  return [...nvidia, ...others].map((name) => name.trim().slice(0, NAME_CHARS_MAX)).slice(0, GPUS_MAX);
+  return [...nvidia, ...others]
+    .map((name) => name.trim().slice(0, NAME_CHARS_MAX))
+    .slice(0, GPUS_MAX);
 }
 
 async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> {
   // Containers see the host's /proc/driver/nvidia. Only a device file shows that they may use the GPU.
-  const hasDevice = (await namesIn(join(options.root, 'dev'))).some((name) => /^nvidia\d+$/.test(name));
+  const hasDevice = (await namesIn(join(options.root, 'dev'))).some((name) =>
+    /^nvidia\d+$/.test(name),
+  );
   if (hasDevice) {
     const folder = join(options.root, 'proc/driver/nvidia/gpus');
     const names: string[] = [];
     for (const bus of (await namesIn(folder)).slice(0, GPUS_MAX)) {
-      const model = /^Model:\s*(.+)$/m.exec((await textOf(join(folder, bus, 'information'))) ?? '')?.[1];
+      const model = /^Model:\s*(.+)$/m.exec(
+        (await textOf(join(folder, bus, 'information'))) ?? '',
+      )?.[1];
       if (model !== undefined) names.push(model);
     }
     if (names.length > 0) return names;
   }
   if (options.nvidiaSmi === null) return hasDevice ? ['NVIDIA GPU'] : [];
   const { nvidiaSmi: file, env, timeoutMs = PROBE_TIMEOUT_MS } = options;
-  const names = await outputOf({ file, args: ['--query-gpu=name', '--format=csv,noheader'], env, timeoutMs });
+  const names = await outputOf({
+    file,
+    args: ['--query-gpu=name', '--format=csv,noheader'],
+    env,
+    timeoutMs,
+  });
   return (names ?? '').split('\n').filter((line) => line.trim() !== '');
 }
 
@@ -54,10 +67,16 @@ const LIST_CARDS_SCRIPT =
   'require(process.argv[1]).graphics().then((found) => console.log(JSON.stringify(found.controllers)))';
 
 /** `systeminformation` runs programs synchronously here, so it gets its own process instead of blocking the daemon. */
-async function graphicsCards({ env, timeoutMs = PROBE_TIMEOUT_MS }: HardwareOptions): Promise<readonly string[]> {
+async function graphicsCards({
+  env,
+  timeoutMs = PROBE_TIMEOUT_MS,
+}: HardwareOptions): Promise<readonly string[]> {
   const args = ['-e', LIST_CARDS_SCRIPT, libraryPath('systeminformation')];
   const text = await outputOf({ file: process.execPath, args, env, timeoutMs });
-  const cards = JSON.parse(text ?? '[]') as readonly { readonly vendor: string; readonly model: string }[];
+  const cards = JSON.parse(text ?? '[]') as readonly {
+    readonly vendor: string;
+    readonly model: string;
+  }[];
   return cards
     .filter((card) => !NO_GPU.test(`${card.vendor} ${card.model}`))
     .map((card) => card.model || card.vendor)
@@ -66,4 +85,5 @@ async function graphicsCards({ env, timeoutMs = PROBE_TIMEOUT_MS }: HardwareOpti
 
 const namesIn = async (folder: string): Promise<readonly string[]> =>
   (await whenThere(readdir(folder), UNREADABLE)) ?? [];
-const textOf = (path: string): Promise<string | null> => whenThere(readFile(path, 'utf8'), UNREADABLE);
+const textOf = (path: string): Promise<string | null> =>
+  whenThere(readFile(path, 'utf8'), UNREADABLE);

@@ -1,5 +1,11 @@
 import { dirname, join } from 'node:path';
-import { installedName, type JobId, MANAGED_TOOLS, RecentMap, familyOfPlugin } from '../../util/index.ts';
+import {
+  installedName,
+  type JobId,
+  MANAGED_TOOLS,
+  RecentMap,
+  familyOfPlugin,
+} from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../if-there.ts';
 import { userFiles } from '../user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
@@ -20,7 +26,12 @@ interface Manager {
 const MANAGERS: readonly Manager[] = [
   { variable: 'NVM_DIR', usual: '.nvm', versions: 'versions/node', tool: 'node' },
   { variable: 'FNM_DIR', usual: '.local/share/fnm', versions: 'node-versions', tool: 'node' },
-  { variable: 'FNM_DIR', usual: 'Library/Application Support/fnm', versions: 'node-versions', tool: 'node' },
+  {
+    variable: 'FNM_DIR',
+    usual: 'Library/Application Support/fnm',
+    versions: 'node-versions',
+    tool: 'node',
+  },
   { variable: 'FNM_DIR', usual: '.fnm', versions: 'node-versions', tool: 'node' },
   { variable: 'PYENV_ROOT', usual: '.pyenv', versions: 'versions', tool: 'python' },
   { variable: 'RUSTUP_HOME', usual: '.rustup', versions: 'toolchains', tool: 'rustc' },
@@ -83,7 +94,8 @@ export class InstalledVersions {
     for (const { tool, folder, name } of folders.slice(0, FOLDERS_MAX)) {
       const found = await this.#installedIn(tool, folder, name);
       const key = installedName(tool, found?.version ?? '');
-      if (found !== null && !installed.has(key) && installed.size < INSTALLED_MAX) installed.set(key, found);
+      if (found !== null && !installed.has(key) && installed.size < INSTALLED_MAX)
+        installed.set(key, found);
     }
     this.#installed = installed;
     return true;
@@ -109,7 +121,10 @@ export class InstalledVersions {
   loginFor<T extends { readonly env: Environment }>(job: JobId, login: T): T {
     const chosen = this.chosenFor(job).flatMap((name) => this.#installed.get(name) ?? []);
     const usual = login.env['PATH'] ?? '';
-    const PATH = [...chosen.flatMap(({ programs }) => programs ?? []), this.#completePath(usual)].join(':');
+    const PATH = [
+      ...chosen.flatMap(({ programs }) => programs ?? []),
+      this.#completePath(usual),
+    ].join(':');
     if (chosen.length === 0 && PATH === usual) return login;
     const variables = Object.fromEntries(chosen.flatMap((one) => Object.entries(one.variables)));
     return { ...login, env: { ...login.env, ...variables, PATH } };
@@ -117,15 +132,25 @@ export class InstalledVersions {
 
   async #foldersOf({ variable, usual, versions, tool }: Manager) {
     const data = usual.replace(/^\.local\/share/, (share) => this.#env['XDG_DATA_HOME'] || share);
-    const top = join(this.#env[variable] || (data.startsWith('/') ? data : join(this.#home, data)), versions);
+    const top = join(
+      this.#env[variable] || (data.startsWith('/') ? data : join(this.#home, data)),
+      versions,
+    );
     const parents =
       tool === undefined
-        ? (await namesIn(top)).map((plugin) => ({ tool: familyOfPlugin(plugin), folder: join(top, plugin) }))
+        ? (await namesIn(top)).map((plugin) => ({
+            tool: familyOfPlugin(plugin),
+            folder: join(top, plugin),
+          }))
         : [{ tool, folder: top }];
     const lists = parents
       .filter((parent) => KNOWN_TOOLS.has(parent.tool))
       .map(async (parent) =>
-        (await namesIn(parent.folder)).map((name) => ({ tool: parent.tool, folder: join(parent.folder, name), name })),
+        (await namesIn(parent.folder)).map((name) => ({
+          tool: parent.tool,
+          folder: join(parent.folder, name),
+          name,
+        })),
       );
     return (await Promise.all(lists)).flat();
   }
@@ -141,7 +166,11 @@ export class InstalledVersions {
       // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject `cargo +nightly`.
       if (dirname(folder).endsWith('/toolchains') && (await this.#hasRustupFirst()))
         return { version, programs: null, variables: { RUSTUP_TOOLCHAIN: name } };
-      return { version, programs: dirname(file), variables: tool === 'java' ? { JAVA_HOME: folder } : {} };
+      return {
+        version,
+        programs: dirname(file),
+        variables: tool === 'java' ? { JAVA_HOME: folder } : {},
+      };
     }
     return null;
   }

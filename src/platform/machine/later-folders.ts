@@ -60,7 +60,10 @@ export class LaterFolders {
     const stamp = await this.#stampOfStartFiles();
     if (stamp !== this.#startFilesStamp) this.#loginPath = await this.#readLoginPath();
     this.#startFilesStamp = stamp;
-    const searched = [...pathDirectories(this.#loginPath), ...INSTALLERS_FOLDERS.map((one) => join(this.#home, one))];
+    const searched = [
+      ...pathDirectories(this.#loginPath),
+      ...INSTALLERS_FOLDERS.map((one) => join(this.#home, one)),
+    ];
     for (const name of missing.filter((one) => !one.includes('/'))) {
       const file = await findExecutable(name, searched.join(':'));
       if (file !== null && this.#folders.size < FOLDERS_MAX) this.#folders.add(dirname(file));

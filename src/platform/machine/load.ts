@@ -46,7 +46,8 @@ export function createLoadSampler(options: LoadSamplerOptions) {
     machineCores = countCores(readText(proc, 'stat')) || machineCores;
   };
   /** Cores that this process may use, by affinity and quota. With a quota, this may be a fraction. */
-  const cores = (): number => Math.min(allowed?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
+  const cores = (): number =>
+    Math.min(allowed?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
   const readTimes = (): CpuTimes => ({
     atMs: options.nowMs(),
     ...(linux ? procTimes(readText(proc, 'stat'), allowed) : timesOfAllCores()),
@@ -89,12 +90,20 @@ export function createLoadSampler(options: LoadSamplerOptions) {
 }
 
 /** CPU use in percent: of the allowed cores or of the cgroup's quota, whichever is higher. Null if no tick passed. */
-function busyPercent(before: CpuTimes, after: CpuTimes, quotaCores: number | undefined): number | null {
+function busyPercent(
+  before: CpuTimes,
+  after: CpuTimes,
+  quotaCores: number | undefined,
+): number | null {
   const total = after.total - before.total;
   if (total <= 0) return null;
   const machine = ((after.busy - before.busy) / total) * 100;
   let group = 0;
-  if (quotaCores !== undefined && before.groupNanoseconds !== null && after.groupNanoseconds !== null) {
+  if (
+    quotaCores !== undefined &&
+    before.groupNanoseconds !== null &&
+    after.groupNanoseconds !== null
+  ) {
     const grantedNanoseconds = (after.atMs - before.atMs) * 1e6 * quotaCores;
     group = ((after.groupNanoseconds - before.groupNanoseconds) / grantedNanoseconds) * 100;
   }
@@ -105,7 +114,11 @@ function busyPercent(before: CpuTimes, after: CpuTimes, quotaCores: number | und
 type MachineMemory = Readonly<Record<'total' | 'available', number>>;
 
 /** Takes the tighter of two: the machine's memory (`measuredAvailable` if known), and the control group's limit. */
-function measureMemory(machine: MachineMemory, group: CgroupLimits['memory'], measuredAvailable: number | null) {
+function measureMemory(
+  machine: MachineMemory,
+  group: CgroupLimits['memory'],
+  measuredAvailable: number | null,
+) {
   let available = Math.min(machine.total, measuredAvailable ?? machine.available);
   let percent = machine.total > 0 ? (1 - available / machine.total) * 100 : 0;
   const used = group === undefined || group.limit >= machine.total ? null : group.used();
@@ -129,14 +142,19 @@ function machineMemory(linux: boolean, proc: string): MachineMemory {
 }
 
 /** Clock ticks of the allowed cores (null: all). proc(5): user nice system idle iowait irq softirq steal, guests. */
-function procTimes(stat: string, allowed: ReadonlySet<number> | null): { busy: number; total: number } {
+function procTimes(
+  stat: string,
+  allowed: ReadonlySet<number> | null,
+): { busy: number; total: number } {
   let busy = 0;
   let total = 0;
   const wholeMachine = allowed === null || allowed.size >= countCores(stat);
   for (const line of stat.split('\n', 4096)) {
     if (!line.startsWith('cpu')) break;
     const [label = '', ...fields] = line.split(/\s+/);
-    const wanted = wholeMachine ? label === 'cpu' : label !== 'cpu' && allowed.has(Number(label.slice(3)));
+    const wanted = wholeMachine
+      ? label === 'cpu'
+      : label !== 'cpu' && allowed.has(Number(label.slice(3)));
     if (!wanted) continue;
     const ticks = fields.slice(0, 8).map(Number);
     const sum = ticks.reduce((a, b) => a + b, 0);
@@ -173,4 +191,5 @@ function allowedCoresIn(status: string): ReadonlySet<number> | null {
   return cores;
 }
 
-const round = (value: number, digits: number): number => Math.round(value * 10 ** digits) / 10 ** digits;
+const round = (value: number, digits: number): number =>
+  Math.round(value * 10 ** digits) / 10 ** digits;

@@ -16,7 +16,14 @@ const LOGIN_OUTPUT_BYTES_MAX = 1024 * 1024;
 
 const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 const SHELL_NOISE: ReadonlySet<string> = new Set(['_', 'SHLVL', 'PWD', 'OLDPWD']);
-const NO_LOGIN_SHELLS: ReadonlySet<string> = new Set(['nologin', 'false', 'true', 'sync', 'halt', 'shutdown']);
+const NO_LOGIN_SHELLS: ReadonlySet<string> = new Set([
+  'nologin',
+  'false',
+  'true',
+  'sync',
+  'halt',
+  'shutdown',
+]);
 
 interface LoginOptions {
   readonly user: ExecUser;
@@ -31,7 +38,10 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
   const daemonPath = user.own ? (options.daemonEnv['PATH'] ?? '') : '';
   const locales = await listLocales(joinPaths(daemonPath, DEFAULT_PATH));
   // macOS 13 has no C.UTF-8.
-  const usual = locales.length === 0 || locales.some((name) => /^C\.utf-?8$/i.test(name)) ? 'C.UTF-8' : 'en_US.UTF-8';
+  const usual =
+    locales.length === 0 || locales.some((name) => /^C\.utf-?8$/i.test(name))
+      ? 'C.UTF-8'
+      : 'en_US.UTF-8';
   const minimal: Record<string, string> = {
     HOME: user.home,
     USER: user.name,
@@ -40,22 +50,43 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
     PATH: DEFAULT_PATH,
     LANG: options.daemonEnv['LANG'] ?? usual,
   };
-  const { env: found = minimal, warning = null, printed = '' } = await runLoginShell(shell, minimal, options);
+  const {
+    env: found = minimal,
+    warning = null,
+    printed = '',
+  } = await runLoginShell(shell, minimal, options);
   // nvm and Homebrew may set PATH in interactive shells only, such as the one where the user typed `meshwork up`.
   // So the daemon's PATH, from that shell, is appended: at the end, where it can't shadow other tools.
-  const env = { ...found, HOME: user.home, PATH: joinPaths(found['PATH'] ?? DEFAULT_PATH, daemonPath) };
+  const env = {
+    ...found,
+    HOME: user.home,
+    PATH: joinPaths(found['PATH'] ?? DEFAULT_PATH, daemonPath),
+  };
   return { env, home: user.home, user: user.name, warning, printed, locales };
 }
 
 async function listLocales(path: string): Promise<string[]> {
-  const limits = { timeoutMs: LOGIN_SHELL_TIMEOUT_MS, outputBytesMax: LOGIN_OUTPUT_BYTES_MAX, isUrgent: true };
-  const listed = await outputOf({ file: 'locale', args: ['-a'], env: { PATH: path, LC_ALL: 'C' }, ...limits });
+  const limits = {
+    timeoutMs: LOGIN_SHELL_TIMEOUT_MS,
+    outputBytesMax: LOGIN_OUTPUT_BYTES_MAX,
+    isUrgent: true,
+  };
+  const listed = await outputOf({
+    file: 'locale',
+    args: ['-a'],
+    env: { PATH: path, LC_ALL: 'C' },
+    ...limits,
+  });
   return listed?.match(/\S+/g) ?? [];
 }
 
 type Captured = Partial<Pick<LoginEnvironment, 'env' | 'warning' | 'printed'>>;
 
-async function runLoginShell(shell: string, env: Record<string, string>, options: LoginOptions): Promise<Captured> {
+async function runLoginShell(
+  shell: string,
+  env: Record<string, string>,
+  options: LoginOptions,
+): Promise<Captured> {
   const { user, timeoutMs = LOGIN_SHELL_TIMEOUT_MS } = options;
   const mark = `meshwork-${randomBytes(12).toString('hex')}`;
   const end = await runProgram({
@@ -73,9 +104,12 @@ async function runLoginShell(shell: string, env: Record<string, string>, options
   });
   const output = end.kind === 'exited' ? end.stdout.toString('utf8') : '';
   const found = between(output, mark);
-  if (found !== null) return { env: parseEnvironment(found), printed: output.slice(0, output.indexOf(mark)) };
+  if (found !== null)
+    return { env: parseEnvironment(found), printed: output.slice(0, output.indexOf(mark)) };
   const remedy = `jobs here get a minimal environment. Check what ${shell} runs at login, then start the daemon again`;
-  return { warning: `the login shell ${shell} of ${user.name} ${whyNoEnvironment(end, timeoutMs)}: ${remedy}` };
+  return {
+    warning: `the login shell ${shell} of ${user.name} ${whyNoEnvironment(end, timeoutMs)}: ${remedy}`,
+  };
 }
 
 function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {
@@ -101,14 +135,21 @@ const PRINT_ENVIRONMENT =
 function between(output: string, mark: string): string | null {
   const start = output.indexOf(`${mark}\n`);
   const end = output.lastIndexOf(`\n${mark}`);
-  return start < 0 || end <= start + mark.length ? null : output.slice(start + mark.length + 1, end);
+  return start < 0 || end <= start + mark.length
+    ? null
+    : output.slice(start + mark.length + 1, end);
 }
 
 /** Leaves out variables of the shell itself and of meshwork. */
 function parseEnvironment(nulSeparated: string): Record<string, string> {
   const env: Record<string, string> = {};
   for (const [name, value] of nulSeparated.split('\0').map(splitAtEquals)) {
-    if (name !== '' && value !== undefined && !SHELL_NOISE.has(name) && !name.startsWith('MESHWORK_'))
+    if (
+      name !== '' &&
+      value !== undefined &&
+      !SHELL_NOISE.has(name) &&
+      !name.startsWith('MESHWORK_')
+    )
       env[name] = value;
   }
   return env;
@@ -142,12 +183,22 @@ const USER_NAME = /^[A-Za-z_][A-Za-z0-9._@-]{0,255}$/;
 
 /** The user of this process. HOME wins over the account database, as in every program. */
 export function currentUser(env: Readonly<Record<string, string | undefined>>): ExecUser {
-  const own = { uid: process.getuid?.() ?? -1, gid: process.getgid?.() ?? -1, groups: [], own: true };
+  const own = {
+    uid: process.getuid?.() ?? -1,
+    gid: process.getgid?.() ?? -1,
+    groups: [],
+    own: true,
+  };
   const envHome = env['HOME'];
   const home = envHome !== undefined && envHome.startsWith('/') ? envHome : null;
   try {
     const entry = userInfo();
-    return { ...own, name: entry.username, home: home ?? entry.homedir, shell: entry.shell ?? '/bin/sh' };
+    return {
+      ...own,
+      name: entry.username,
+      home: home ?? entry.homedir,
+      shell: entry.shell ?? '/bin/sh',
+    };
   } catch (error) {
     // Containers may run with a uid that no account has.
     if (systemCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
@@ -156,18 +207,30 @@ export function currentUser(env: Readonly<Record<string, string | undefined>>): 
 }
 
 /** Finds the user that `exec.user` names; '' is this process's own. Throws if commands can't be run as that user. */
-export async function resolveExecUser(name: string, env: NodeJS.ProcessEnv, runId = runLookup): Promise<ExecUser> {
+export async function resolveExecUser(
+  name: string,
+  env: NodeJS.ProcessEnv,
+  runId = runLookup,
+): Promise<ExecUser> {
   const own = currentUser(env);
   if (name === '' || name === own.name) return own;
   if (!USER_NAME.test(name)) throw badUser(name, 'is not a user name');
-  if (own.uid !== 0) throw badUser(name, `needs a daemon that runs as root; this one runs as ${own.name}`);
+  if (own.uid !== 0)
+    throw badUser(name, `needs a daemon that runs as root; this one runs as ${own.name}`);
   const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
   if (entry === null) throw badUser(name, 'names no account of this machine');
-  const groups = ((await runId('/usr/bin/id', ['-G', name])) ?? '').split(/\s+/).filter(Boolean).map(Number);
+  const groups = ((await runId('/usr/bin/id', ['-G', name])) ?? '')
+    .split(/\s+/)
+    .filter(Boolean)
+    .map(Number);
   const hasMore = groups.some((group) => group !== entry.gid);
   if (hasMore && (await findExecutable('setpriv', env['PATH'] ?? '')) === null) {
-    const remedy = 'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
-    throw badUser(name, `is in several groups, which only setpriv (util-linux) can give to its commands: ${remedy}`);
+    const remedy =
+      'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
+    throw badUser(
+      name,
+      `is in several groups, which only setpriv (util-linux) can give to its commands: ${remedy}`,
+    );
   }
   return { ...entry, groups, own: false };
 }
@@ -177,7 +240,9 @@ type AccountEntry = Omit<ExecUser, 'groups' | 'own'>;
 async function passwdEntry(name: string): Promise<AccountEntry | null> {
   const fromFile = parsePasswd(await readFile('/etc/passwd', 'utf8'), name);
   // The file lacks accounts of directory services.
-  return fromFile ?? parsePasswd((await runLookup('/usr/bin/getent', ['passwd', name])) ?? '', name);
+  return (
+    fromFile ?? parsePasswd((await runLookup('/usr/bin/getent', ['passwd', name])) ?? '', name)
+  );
 }
 
 /** passwd(5): `name:password:uid:gid:gecos:home:shell`; an empty shell means /bin/sh. */
@@ -195,14 +260,32 @@ export function parsePasswd(text: string, name: string): AccountEntry | null {
 async function darwinEntry(name: string): Promise<AccountEntry | null> {
   const keys = ['UniqueID', 'PrimaryGroupID', 'NFSHomeDirectory', 'UserShell'];
   const text = (await runLookup('/usr/bin/dscl', ['.', '-read', `/Users/${name}`, ...keys])) ?? '';
-  const field = (key: string): string => new RegExp(`^${key}:\\s*(.+)$`, 'm').exec(text)?.[1]?.trim() ?? '';
-  const [uid, gid] = [field('UniqueID'), field('PrimaryGroupID')].map((id) => (id === '' ? Number.NaN : Number(id)));
-  if (uid === undefined || gid === undefined || !Number.isInteger(uid) || !Number.isInteger(gid)) return null;
-  return { name, uid, gid, home: field('NFSHomeDirectory') || '/', shell: field('UserShell') || '/bin/sh' };
+  const field = (key: string): string =>
+    new RegExp(`^${key}:\\s*(.+)$`, 'm').exec(text)?.[1]?.trim() ?? '';
+  const [uid, gid] = [field('UniqueID'), field('PrimaryGroupID')].map((id) =>
+    id === '' ? Number.NaN : Number(id),
+  );
+  if (uid === undefined || gid === undefined || !Number.isInteger(uid) || !Number.isInteger(gid))
+    return null;
+  return {
+    name,
+    uid,
+    gid,
+    home: field('NFSHomeDirectory') || '/',
+    shell: field('UserShell') || '/bin/sh',
+  };
 }
 
 const runLookup = (file: string, args: readonly string[]): Promise<string | null> =>
-  outputOf({ file, args, env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' }, timeoutMs: LOOKUP_TIMEOUT_MS });
+  outputOf({
+    file,
+    args,
+    env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
+    timeoutMs: LOOKUP_TIMEOUT_MS,
+  });
 
 const badUser = (name: string, why: string): MeshError =>
-  new MeshError('bad_config', `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`);
+  new MeshError(
+    'bad_config',
+    `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`,
+  );

@@ -1,7 +1,12 @@
 // The interfaces by which the daemon learns about its machine: facts, load and login environment.
 import type { Facts, Load } from '../../protocol/facts.ts';
 
-type CountedByDaemon = 'jobs_running' | 'jobs_slotless' | 'jobs_queued' | 'slots_free' | 'overloaded';
+type CountedByDaemon =
+  | 'jobs_running'
+  | 'jobs_slotless'
+  | 'jobs_queued'
+  | 'slots_free'
+  | 'overloaded';
 
 export type MeasuredLoad = Omit<Load, CountedByDaemon> & {
   /** Whether macOS reports memory pressure. If set, it counts instead of `memory_percent`. It is not sent to peers. */

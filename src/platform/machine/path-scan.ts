@@ -40,7 +40,8 @@ export async function scanTools(path: string): Promise<ReadonlyMap<string, strin
     entriesLeft -= all.length;
     const names = all.filter((name) => KNOWN_TOOLS.has(name) && !found.has(name));
     for (const name of names) {
-      if (found.size < TOOLS_MAX && (await isExecutable(join(dir, name)))) found.set(name, join(dir, name));
+      if (found.size < TOOLS_MAX && (await isExecutable(join(dir, name))))
+        found.set(name, join(dir, name));
     }
     if (entriesLeft <= 0) break;
   }

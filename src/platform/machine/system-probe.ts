@@ -5,7 +5,13 @@ import type { MemoryReading } from '../system/system-interface.ts';
 import { userFiles } from '../user-files.ts';
 import { system } from '../system/this-system.ts';
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
-import { ARCH_NAMES, OS_NAMES, type ArchName, type OsName, TOOLS_MAX } from '../../protocol/facts.ts';
+import {
+  ARCH_NAMES,
+  OS_NAMES,
+  type ArchName,
+  type OsName,
+  TOOLS_MAX,
+} from '../../protocol/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
 import { createLoadSampler } from './load.ts';
@@ -53,7 +59,12 @@ export class MachineProbe {
   readonly #laterFolders: LaterFolders;
   readonly #factsFile: FactsFile | null;
   readonly #versions;
-  readonly #sampler = createLoadSampler({ hasProc: system.hasProc, root: '/', nowMs, memory: () => this.#memory });
+  readonly #sampler = createLoadSampler({
+    hasProc: system.hasProc,
+    root: '/',
+    nowMs,
+    memory: () => this.#memory,
+  });
   readonly #platform = detectPlatform(process.platform, process.arch);
   readonly #timers: NodeJS.Timeout[] = [];
   /** The programs that the next `#lookAgain` searches outside of the PATH. */
@@ -75,11 +86,13 @@ export class MachineProbe {
   constructor(options: SystemProbeOptions) {
     this.#options = options;
     this.#laterFolders = new LaterFolders(options.home, options.readLoginPath ?? (async () => ''));
-    this.#factsFile = options.factsFile === null ? null : openFactsFile(options.factsFile, options.log, nowMs);
+    this.#factsFile =
+      options.factsFile === null ? null : openFactsFile(options.factsFile, options.log, nowMs);
     const cwd = existsSync(options.home) ? options.home : '/';
     this.#versions = new ToolVersions({ ...options, cwd });
     const caller = { env: options.env, cwd, pins: {} };
-    const askVersion = (name: string, path: string): Promise<string> => this.#versions.versionFor(name, path, caller);
+    const askVersion = (name: string, path: string): Promise<string> =>
+      this.#versions.versionFor(name, path, caller);
     const completePath = (path: string): string => this.#laterFolders.appendedTo(path);
     this.managers = new InstalledVersions(options.env, options.home, askVersion, completePath);
   }
@@ -91,7 +104,9 @@ export class MachineProbe {
   /** Resolves with the facts known within START_WAIT_MS. `onFacts` gets each later change, by a scan or facts file. */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.readMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
-    this.#firstProbe = this.#logFailure(() => this.#laterFolders.begin()).then(() => this.#detect());
+    this.#firstProbe = this.#logFailure(() => this.#laterFolders.begin()).then(() =>
+      this.#detect(),
+    );
     await waitUpTo(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
     const facts = this.facts();
@@ -136,24 +151,32 @@ export class MachineProbe {
   /** If a facts file lists tools, KNOWN_TOOLS that it omits count as missing. Other programs are searched in PATH. */
   async hasTool(name: string): Promise<boolean> {
     const overridden = this.#factsFile?.current().tools;
-    if (Object.hasOwn(overridden ?? this.#tools, name) || Object.hasOwn(this.managers.tools, name)) return true;
+    if (Object.hasOwn(overridden ?? this.#tools, name) || Object.hasOwn(this.managers.tools, name))
+      return true;
     if (overridden !== undefined && KNOWN_TOOLS.has(name)) return false;
     return (await findExecutable(name, this.#path)) !== null;
   }
 
   /** Finds the tools that `caller` would run by these names, with versions ('' if unknown). Omits those not found. */
-  async toolsOf(names: readonly string[], caller: ToolCaller): Promise<ReadonlyMap<string, CalledTool>> {
+  async toolsOf(
+    names: readonly string[],
+    caller: ToolCaller,
+  ): Promise<ReadonlyMap<string, CalledTool>> {
     const found = new Map<string, CalledTool>();
     if (names.length === 0) return found;
     const { tools, overridden } = this.facts();
     for (const name of new Set(names)) {
       const usual = await findExecutable(name, this.#path);
       // If jobs run as another user, they get that user's login environment, whatever the caller's PATH is.
-      const path = this.#options.user === null ? await findExecutable(name, caller.env['PATH'] ?? this.#path) : usual;
+      const path =
+        this.#options.user === null
+          ? await findExecutable(name, caller.env['PATH'] ?? this.#path)
+          : usual;
       if ((await isSameFile(path, usual)) && (path === null || overridden || !isShim(path))) {
         if (!(await this.hasTool(name))) continue;
         // The facts lack a tool that was installed since the last scan.
-        const version = tools[name] ?? (path === null ? '' : await this.#versions.versionFor(name, path, caller));
+        const version =
+          tools[name] ?? (path === null ? '' : await this.#versions.versionFor(name, path, caller));
         found.set(name, { path, version });
       } else if (path !== null) {
         found.set(name, { path, version: await this.#versions.versionFor(name, path, caller) });
@@ -229,13 +252,18 @@ export class MachineProbe {
     if (this.#factsFile?.current().tools !== undefined) return;
     if (stamp === this.#pathStamp) return;
     const stubs = await system.stubs();
-    const found = new Map([...(await scanTools(this.#path))].filter(([, path]) => !stubs.has(path)));
+    const found = new Map(
+      [...(await scanTools(this.#path))].filter(([, path]) => !stubs.has(path)),
+    );
     const tools: Record<string, string> = {};
     for (const name of [...found.keys()].sort()) tools[name] = this.#tools[name] ?? '';
     // Tools are usable at once, even before their versions are known.
     this.#tools = tools;
     this.#pathStamp = stamp;
-    const complete = await this.#versions.detectAll(found, (name, version) => (tools[name] = version));
+    const complete = await this.#versions.detectAll(
+      found,
+      (name, version) => (tools[name] = version),
+    );
     this.#retries = complete ? 0 : this.#retries + 1;
     // Tries again in a minute, but not endlessly, since the tool may always hang.
     if (!complete && this.#retries <= RETRIES_MAX) this.#pathStamp = '';
@@ -265,7 +293,8 @@ export class MachineProbe {
       on_battery: this.#onBattery,
       overridden: false,
     };
-    const facts = this.#factsFile === null ? detected : overrideFacts(detected, this.#factsFile.current());
+    const facts =
+      this.#factsFile === null ? detected : overrideFacts(detected, this.#factsFile.current());
     const tools = Object.entries({ ...facts.tools, ...this.managers.tools }).slice(0, TOOLS_MAX);
     return { ...facts, tools: Object.fromEntries(tools) };
   }
@@ -282,13 +311,17 @@ export class MachineProbe {
 /** Compares two paths with symlinks resolved, since /bin often links to /usr/bin. True if both are null. */
 async function isSameFile(one: string | null, other: string | null): Promise<boolean> {
   if (one === null || other === null || one === other) return one === other;
-  const realOf = (path: string): Promise<string | null> => whenThere(userFiles.realpath(path), UNREADABLE);
+  const realOf = (path: string): Promise<string | null> =>
+    whenThere(userFiles.realpath(path), UNREADABLE);
   const [real, otherReal] = await Promise.all([realOf(one), realOf(other)]);
   return real !== null && real === otherReal;
 }
 
 /** @throws MeshError `daemon_start_failed` if meshwork does not know the system or the processor */
-function detectPlatform(platform: string, arch: string): { readonly os: OsName; readonly arch: ArchName } {
+function detectPlatform(
+  platform: string,
+  arch: string,
+): { readonly os: OsName; readonly arch: ArchName } {
   const osName = OS_NAMES.find((name) => name === (platform === 'win32' ? 'windows' : platform));
   const archName = ARCH_NAMES.find((name) => name === arch);
   if (osName !== undefined && archName !== undefined) return { os: osName, arch: archName };

@@ -51,8 +51,14 @@ export class ToolVersions {
   async versionFor(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
     const own = this.#options;
     // Only settings of version managers are taken from the caller's environment, since others may be secrets.
-    const settings = Object.entries(env).filter(([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable));
-    const asked = { ...own.env, ...Object.fromEntries(settings), PATH: env['PATH'] ?? own.env['PATH'] ?? '' };
+    const settings = Object.entries(env).filter(
+      ([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable),
+    );
+    const asked = {
+      ...own.env,
+      ...Object.fromEntries(settings),
+      PATH: env['PATH'] ?? own.env['PATH'] ?? '',
+    };
     const where = { ...own, env: asked, cwd: isShim(path) ? cwd : own.cwd };
     const dependsOn = isShim(path) ? [cwd, pins, settings] : [];
     return (await whenThere(this.#versionOf(name, path, where, dependsOn), NO_ACCESS)) ?? '';
@@ -82,20 +88,31 @@ export class ToolVersions {
   }
 
   /** Like `versionByRunning`, but cached. @param dependsOn what the version depends on besides the tool's file */
-  async #versionOf(name: string, path: string, where: ToolVersionsOptions, dependsOn: unknown): Promise<string | null> {
+  async #versionOf(
+    name: string,
+    path: string,
+    where: ToolVersionsOptions,
+    dependsOn: unknown,
+  ): Promise<string | null> {
     const question = VERSION_PROBES.get(name);
     if (question === undefined) return '';
     const { mtimeNs, size, ino } = await userFiles.stat(path, { bigint: true });
     const key = JSON.stringify([path, `${mtimeNs} ${size} ${ino}`, dependsOn]);
     const version =
-      this.#answers.get(key) ?? (await versionByFile(name, path)) ?? (await versionByRunning(path, question, where));
+      this.#answers.get(key) ??
+      (await versionByFile(name, path)) ??
+      (await versionByRunning(path, question, where));
     if (version !== null) this.#answers.set(key, version);
     return version;
   }
 }
 
 /** Runs the tool to get its version. Returns '' if it prints none, and null if it timed out. */
-async function versionByRunning(path: string, question: VersionProbe, options: ToolVersionsOptions) {
+async function versionByRunning(
+  path: string,
+  question: VersionProbe,
+  options: ToolVersionsOptions,
+) {
   const end = await runProgram({
     ...throughShell(options.cwd, path, question.args),
     env: { ...options.env, ...QUIET_ENVIRONMENT },
@@ -103,7 +120,9 @@ async function versionByRunning(path: string, question: VersionProbe, options: T
     user: options.user,
   });
   if (end.kind === 'exited' && (end.code === 0 || end.code === question.code)) {
-    const answers = [end.stdout, end.stderr].map((output) => parseVersion(output.toString('utf8'), question));
+    const answers = [end.stdout, end.stderr].map((output) =>
+      parseVersion(output.toString('utf8'), question),
+    );
     return answers.find((answer) => answer !== null) ?? '';
   }
   options.log.debug('a tool did not tell its version', { tool: path, end: end.kind });
@@ -116,20 +135,25 @@ export function parseVersion(output: string, question: VersionProbe): string | n
   return version === undefined ? null : modernJava(version).slice(0, VERSION_CHARS_MAX);
 }
 
-const modernJava = (version: string): string => version.replace(/^1\.(\d+)\.(\d+)_(\d+)$/, '$1.$2.$3');
+const modernJava = (version: string): string =>
+  version.replace(/^1\.(\d+)\.(\d+)_(\d+)$/, '$1.$2.$3');
 
 /** Finds out the version without running the tool, mostly from a file near it, which is faster. Null if that fails. */
 async function versionByFile(name: string, path: string): Promise<string | null> {
   const real = await userFiles.realpath(path);
   // …/npm/bin/npm-cli.js, …/typescript/bin/tsc, …/java-17-openjdk-amd64/bin/java
   const root = dirname(dirname(real));
-  if (name === 'node') return real === (await userFiles.realpath(process.execPath)) ? process.versions.node : null;
+  if (name === 'node')
+    return real === (await userFiles.realpath(process.execPath)) ? process.versions.node : null;
   if (name === 'npm' || name === 'npx') return packageVersion(root, 'npm');
   if (name === 'tsc') return packageVersion(root, 'typescript');
   return name === 'java' || name === 'javac' ? javaVersion(root) : null;
 }
 
-const packageSchema = z.object({ name: z.string(), version: z.string().min(1).max(VERSION_CHARS_MAX) });
+const packageSchema = z.object({
+  name: z.string(),
+  version: z.string().min(1).max(VERSION_CHARS_MAX),
+});
 
 /** npm and tsc need 0.1 to 0.4 s to print the version that is in their package.json. */
 async function packageVersion(root: string, packageName: string): Promise<string | null> {

@@ -14,7 +14,9 @@ const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubec
   nvidia-smi parallel tmux ldd`;
 
 export const KNOWN_TOOLS: ReadonlySet<string> = new Set(
-  [COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap((group) => group.split(/\s+/)),
+  [COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap((group) =>
+    group.split(/\s+/),
+  ),
 );
 
 export interface VersionProbe {

@@ -44,20 +44,32 @@ export class WakeLock {
     const { words = system.keepsAwake, path = process.env['PATH'] } = this.#options;
     // `cat` exits when its stdin closes, which also happens if this process dies.
     const [program, ...args] = [...words, 'cat'];
-    const child = spawn(program, args, { cwd: '/', env: { PATH: path }, stdio: ['pipe', 'ignore', 'pipe'] });
+    const child = spawn(program, args, {
+      cwd: '/',
+      env: { PATH: path },
+      stdio: ['pipe', 'ignore', 'pipe'],
+    });
     this.#child = child;
     let errorText = '';
     const ended = (why: string): void => {
       if (this.#child !== child) return;
       this.#child = null;
       if (this.#notBeforeMs === Number.NEGATIVE_INFINITY)
-        this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', { program, why });
+        this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', {
+          program,
+          why,
+        });
       this.#notBeforeMs = this.#nowMs() + RETRY_MS;
     };
-    child.stderr.on('data', (chunk: Buffer) => (errorText = `${errorText}${chunk}`.slice(0, REASON_CHARS_MAX)));
+    child.stderr.on(
+      'data',
+      (chunk: Buffer) => (errorText = `${errorText}${chunk}`.slice(0, REASON_CHARS_MAX)),
+    );
     child.stdin.on('error', (error) => ended(messageOf(error)));
     child.once('error', (error) => ended(messageOf(error)));
-    child.once('close', (code, signal) => ended(errorText.trim() || `it ended with ${code ?? signal}`));
+    child.once('close', (code, signal) =>
+      ended(errorText.trim() || `it ended with ${code ?? signal}`),
+    );
     child.unref();
   }
 }

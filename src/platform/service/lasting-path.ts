@@ -22,7 +22,9 @@ const realPathOf = (path: string): string | null => ifThere(() => realpathSync(p
 
 /** Another path of the same file that survives upgrades; the path itself if there is none. */
 export function stablePath(path: string, realPath = realPathOf): string {
-  const links = LINKS.filter(([folder]) => folder.test(path)).map(([folder, link]) => path.replace(folder, link));
+  const links = LINKS.filter(([folder]) => folder.test(path)).map(([folder, link]) =>
+    path.replace(folder, link),
+  );
   return links.find((link) => realPath(link) === path) ?? path;
 }
 
@@ -36,7 +38,9 @@ export function lastingProgramPath(real: string, called: string): string {
   const [, folder, inside = ''] = PNPM_INSTALL.exec(called) ?? [];
   if (folder === undefined) return stablePath(real);
   const entries = ifThere(() => readdirSync(folder, { withFileTypes: true }), NO_ACCESS) ?? [];
-  const links = entries.filter((entry) => entry.isSymbolicLink()).map(({ name }) => join(folder, name, inside));
+  const links = entries
+    .filter((entry) => entry.isSymbolicLink())
+    .map(({ name }) => join(folder, name, inside));
   return links.find((link) => realPathOf(link) === real) ?? real;
 }
 

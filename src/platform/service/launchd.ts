@@ -20,7 +20,8 @@ export class Launchd implements ServiceHost {
   readonly #target: string;
 
   constructor(name: string, scope: ServiceScope, file: string | null) {
-    const folder = scope === 'system' ? '/Library/LaunchDaemons' : join(homedir(), 'Library/LaunchAgents');
+    const folder =
+      scope === 'system' ? '/Library/LaunchDaemons' : join(homedir(), 'Library/LaunchAgents');
     this.file = file ?? join(folder, `${name}.plist`);
     this.#scope = scope;
     // `gui/UID` is the user's graphical login session. It is used even if this process was started through ssh.
@@ -40,7 +41,9 @@ export class Launchd implements ServiceHost {
     const end = await launchctl('print-disabled', this.#domain);
     if (outputOnSuccess(end) !== null) return null;
     const reason = reasonOf('launchctl', end);
-    return this.#scope === 'system' ? reason : `${reason}. Its user must be logged in at the screen`;
+    return this.#scope === 'system'
+      ? reason
+      : `${reason}. Its user must be logged in at the screen`;
   }
 
   /** Stops the service first, because launchd reads the plist only when it loads a service that is not loaded yet. */
@@ -88,11 +91,13 @@ export class Launchd implements ServiceHost {
   }
 }
 
-const launchctl = (...args: readonly string[]): Promise<ProgramEnd> => runManager('launchctl', args);
+const launchctl = (...args: readonly string[]): Promise<ProgramEnd> =>
+  runManager('launchctl', args);
 
 type Value = string | number | boolean | readonly string[] | { readonly [key: string]: Value };
 
-const escaped = (text: string): string => text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
+const escaped = (text: string): string =>
+  text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 
 function xmlOf(value: Value, indent: string): string {
   if (typeof value === 'string') return `${indent}<string>${escaped(value)}</string>\n`;
@@ -109,7 +114,11 @@ function xmlOf(value: Value, indent: string): string {
   return `${indent}<dict>\n${entries.join('')}${indent}</dict>\n`;
 }
 
-export function launchdPlist({ words, env }: ServiceCommand, scope: ServiceScope, label: string): string {
+export function launchdPlist(
+  { words, env }: ServiceCommand,
+  scope: ServiceScope,
+  label: string,
+): string {
   const job: Value = {
     Label: label,
     ProgramArguments: words,

@@ -49,8 +49,16 @@ const MANAGER_MS_MAX = 60_000;
 const MANAGER_OUTPUT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Runs a program of the service manager, found through PATH, with this process's environment. */
-export function runManager(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<ProgramEnd> {
-  const limits = { timeoutMs: MANAGER_MS_MAX, outputBytesMax: MANAGER_OUTPUT_BYTES_MAX, isUrgent: true };
+export function runManager(
+  file: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+): Promise<ProgramEnd> {
+  const limits = {
+    timeoutMs: MANAGER_MS_MAX,
+    outputBytesMax: MANAGER_OUTPUT_BYTES_MAX,
+    isUrgent: true,
+  };
   return runProgram({ file, args, env: { ...process.env, LC_ALL: 'C', ...env }, ...limits });
 }
 
@@ -59,9 +67,15 @@ export function reasonOf(file: string, end: ProgramEnd): string {
   if (end.kind === 'not_started') return `${file} cannot be started: ${end.message}`;
   if (end.kind !== 'exited') return `${file} did not answer`;
   const output = end.stderr.toString('utf8').trim();
-  return output === '' ? `${file} ended with ${end.code ?? 'a signal'}` : output.replaceAll('\n', ' ');
+  return output === ''
+    ? `${file} ended with ${end.code ?? 'a signal'}`
+    : output.replaceAll('\n', ' ');
 }
 
-export function mustSucceed(file: string, end: ProgramEnd, code: 'refused' | 'daemon_start_failed'): void {
+export function mustSucceed(
+  file: string,
+  end: ProgramEnd,
+  code: 'refused' | 'daemon_start_failed',
+): void {
   if (outputOnSuccess(end) === null) throw new MeshError(code, reasonOf(file, end));
 }

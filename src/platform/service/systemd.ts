@@ -8,7 +8,10 @@ import { runManager, mustSucceed, reasonOf } from './service-host.ts';
 /** The place for units of administrators, or of the user (systemd.unit(5)). */
 function unitFile(name: string, scope: ServiceScope): string {
   const own = process.env['XDG_CONFIG_HOME'] || join(homedir(), '.config');
-  return join(scope === 'system' ? '/etc/systemd/system' : join(own, 'systemd/user'), `${name}.service`);
+  return join(
+    scope === 'system' ? '/etc/systemd/system' : join(own, 'systemd/user'),
+    `${name}.service`,
+  );
 }
 
 /** Supplies XDG_RUNTIME_DIR if it is unset, as under cron or `su`. systemctl needs it to find the user's manager. */
@@ -33,7 +36,10 @@ export class Systemd implements ServiceHost {
 
   /** systemd enables a service by a link in this folder. */
   get deepestFolder(): string {
-    return join(dirname(this.file), this.#scope === 'user' ? 'default.target.wants' : 'multi-user.target.wants');
+    return join(
+      dirname(this.file),
+      this.#scope === 'user' ? 'default.target.wants' : 'multi-user.target.wants',
+    );
   }
 
   get editCommand(): string {
@@ -75,7 +81,12 @@ export class Systemd implements ServiceHost {
   }
 
   async state(): Promise<ServiceState> {
-    const end = await this.#systemctl('show', this.#unit, '--property=MainPID', '--property=UnitFileState');
+    const end = await this.#systemctl(
+      'show',
+      this.#unit,
+      '--property=MainPID',
+      '--property=UnitFileState',
+    );
     const output = outputOnSuccess(end) ?? '';
     const pid = Number(/^MainPID=(\d+)$/m.exec(output)?.[1] ?? 0);
     return { enabled: /^UnitFileState=enabled/m.test(output), pid: pid === 0 ? null : pid };
@@ -83,20 +94,32 @@ export class Systemd implements ServiceHost {
 
   async startsAtBoot(): Promise<boolean> {
     if (this.#scope === 'system') return true;
-    const end = await runManager('loginctl', ['show-user', userInfo().username, '--property=Linger']);
+    const end = await runManager('loginctl', [
+      'show-user',
+      userInfo().username,
+      '--property=Linger',
+    ]);
     return outputOnSuccess(end)?.includes('Linger=yes') === true;
   }
 
   async requestStartAtBoot(): Promise<string | null> {
     if (await this.startsAtBoot()) return null;
     // Without a name, loginctl means the owner of the login session, who is somebody else after `su`.
-    const end = await runManager('loginctl', ['--no-ask-password', 'enable-linger', userInfo().username]);
+    const end = await runManager('loginctl', [
+      '--no-ask-password',
+      'enable-linger',
+      userInfo().username,
+    ]);
     return outputOnSuccess(end) === null ? reasonOf('loginctl', end) : null;
   }
 
   #systemctl(...args: readonly string[]): Promise<ProgramEnd> {
     const scope = this.#scope === 'user' ? ['--user'] : [];
-    return runManager('systemctl', [...scope, '--no-ask-password', ...args], managerEnvironment(this.#scope));
+    return runManager(
+      'systemctl',
+      [...scope, '--no-ask-password', ...args],
+      managerEnvironment(this.#scope),
+    );
   }
 }
 
@@ -110,7 +133,11 @@ const quoted = (text: string): string =>
 /** Quotes an argument of ExecStart. `$` is doubled, since in command lines, and only there, it begins a variable. */
 const word = (text: string): string => quoted(text).replaceAll('$', '$$$$');
 
-export function systemdUnit({ words, env, home }: ServiceCommand, scope: ServiceScope, name: string): string {
+export function systemdUnit(
+  { words, env, home }: ServiceCommand,
+  scope: ServiceScope,
+  name: string,
+): string {
   const isSystem = scope === 'system';
   const edit = isSystem ? `systemctl edit ${name}` : `systemctl --user edit ${name}`;
   return `# Written by \`meshwork service install\`, and again at upgrades. \`${edit}\` keeps changes of yours apart from it.

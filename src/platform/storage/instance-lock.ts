@@ -13,7 +13,8 @@ export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;
   const mine = `${file}.${process.pid}`;
-  const release = (): void => void ifThere(() => readFileSync(file, 'utf8') === content && unlinkSync(file));
+  const release = (): void =>
+    void ifThere(() => readFileSync(file, 'utf8') === content && unlinkSync(file));
   writeFileSync(mine, content, { mode: 0o600 });
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -34,7 +35,8 @@ export function takeLock(file: string): LockResult {
 /** The pid of the living process that holds the lock; null if there is none. */
 export const lockHolder = (file: string): number | null => livingHolder(readIfThere(file) ?? '');
 
-const tryLink = (from: string, to: string): boolean => ifThere(() => linkSync(from, to), ['EEXIST']) !== null;
+const tryLink = (from: string, to: string): boolean =>
+  ifThere(() => linkSync(from, to), ['EEXIST']) !== null;
 
 const readIfThere = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'));
 

@@ -38,9 +38,15 @@ export function decodeJournal(content: Uint8Array) {
       const { wholeBytes } = found;
       if (wholeBytes < end - at)
         damage.push({ line, offset: at, bytes: end - at, what: 'the last record is not whole' });
-      return { entries, damage: cappedList(damage), wholeBytes: at + wholeBytes, endsOpen: wholeBytes > 0 };
+      return {
+        entries,
+        damage: cappedList(damage),
+        wholeBytes: at + wholeBytes,
+        endsOpen: wholeBytes > 0,
+      };
     }
-    if (found.what !== null) damage.push({ line, offset: at, bytes: end + 1 - at, what: found.what });
+    if (found.what !== null)
+      damage.push({ line, offset: at, bytes: end + 1 - at, what: found.what });
     at = end + 1;
   }
   return { entries, damage: cappedList(damage), wholeBytes: at, endsOpen: false };
@@ -76,7 +82,9 @@ function decodeLine(line: Buffer): { entries: unknown[]; what: string | null; wh
 /** Undefined if the line is not exactly one intact record. */
 function recordOf(line: Buffer): unknown {
   const json = line.subarray(HEADER_BYTES);
-  return line.toString('latin1', 0, HEADER_BYTES) === `${checksumOf(json)} ` ? parseJson(json.toString()) : undefined;
+  return line.toString('latin1', 0, HEADER_BYTES) === `${checksumOf(json)} `
+    ? parseJson(json.toString())
+    : undefined;
 }
 
 const checksumOf = (json: Uint8Array | string): string => crc32(json).toString(16).padStart(8, '0');
@@ -86,5 +94,8 @@ function cappedList(damage: JournalDamage[]): readonly JournalDamage[] {
   const more = damage.length - DAMAGE_LISTED_MAX;
   const last = damage[DAMAGE_LISTED_MAX - 1];
   if (more <= 0 || last === undefined) return damage;
-  return [...damage.slice(0, DAMAGE_LISTED_MAX - 1), { ...last, what: `${last.what}; ${more} more like it` }];
+  return [
+    ...damage.slice(0, DAMAGE_LISTED_MAX - 1),
+    { ...last, what: `${last.what}; ${more} more like it` },
+  ];
 }

@@ -51,12 +51,19 @@ export function openJournal(path: string, { bytesMax = BYTES_MAX } = {}): Opened
     fchmodSync(fd, FILE_MODE);
     if (isNew) flushPath(dirname(path));
     const { size } = fstatSync(fd);
-    const { entries, damage, wholeBytes, endsOpen } = decodeJournal(readAt(fd, 0, Math.min(size, bytesMax)));
+    const { entries, damage, wholeBytes, endsOpen } = decodeJournal(
+      readAt(fd, 0, Math.min(size, bytesMax)),
+    );
     const what = `the file is longer than the ${bytesMax} bytes that a journal may have`;
-    const excess = size > bytesMax ? [{ line: 0, offset: bytesMax, bytes: size - bytesMax, what }] : [];
+    const excess =
+      size > bytesMax ? [{ line: 0, offset: bytesMax, bytes: size - bytesMax, what }] : [];
     if (size > wholeBytes) ftruncateSync(fd, wholeBytes);
     const bytes = wholeBytes + (endsOpen ? writeSync(fd, '\n') : 0);
-    return { entries, damage: [...damage, ...excess], journal: new FileJournal(path, fd, bytes, bytesMax) };
+    return {
+      entries,
+      damage: [...damage, ...excess],
+      journal: new FileJournal(path, fd, bytes, bytesMax),
+    };
   } catch (error) {
     closeSync(fd);
     throw error;
@@ -98,7 +105,10 @@ class FileJournal {
     assert(!this.#isClosed, 'appended to a journal that was closed');
     const line = encodeEntry(entry);
     if (line.byteLength > RECORD_BYTES_MAX)
-      throw new MeshError('limit', `a record of ${line.byteLength} bytes is too long for the journal ${this.#path}`);
+      throw new MeshError(
+        'limit',
+        `a record of ${line.byteLength} bytes is too long for the journal ${this.#path}`,
+      );
     if (this.bytes + line.byteLength > this.#bytesMax)
       throw new MeshError('limit', `the journal ${this.#path} is full (${this.#bytesMax} bytes)`);
     try {
@@ -204,7 +214,10 @@ class FileJournal {
     try {
       this.#cutTornEnd();
     } catch (second) {
-      return ioError(`${what}, and what was written of the record cannot be cut off: ${messageOf(second)}`, error);
+      return ioError(
+        `${what}, and what was written of the record cannot be cut off: ${messageOf(second)}`,
+        error,
+      );
     }
     return fileFault(error, this.#path) ?? ioError(what, error);
   }
@@ -225,4 +238,5 @@ async function writeEntries(fd: number, entries: readonly object[]): Promise<num
 
 const temporaryOf = (path: string): string => `${path}.new`;
 
-const ioError = (what: string, error: unknown): MeshError => new MeshError('io', `${what}: ${messageOf(error)}`, error);
+const ioError = (what: string, error: unknown): MeshError =>
+  new MeshError('io', `${what}: ${messageOf(error)}`, error);

@@ -1,4 +1,13 @@
-import { closeSync, existsSync, fstatSync, ftruncateSync, openSync, renameSync, rmSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeSync,
+} from 'node:fs';
 import { NEWLINE } from '../../util/index.ts';
 import { readAt, writeWhole } from '../descriptors.ts';
 
@@ -52,7 +61,8 @@ export class RotatingFile {
 
   /** Moves each file up by one number. Files beyond `segmentsMax` are deleted: several if the setting was lowered. */
   #moveSegments(): void {
-    const segment = (index: number): string => (index === 0 ? this.#path : `${this.#path}.${index}`);
+    const segment = (index: number): string =>
+      index === 0 ? this.#path : `${this.#path}.${index}`;
     for (let index = this.#segmentsMax; existsSync(segment(index)); index++) rmSync(segment(index));
     for (let index = this.#segmentsMax - 1; index >= 0; index--) {
       if (existsSync(segment(index))) renameSync(segment(index), segment(index + 1));

@@ -50,7 +50,8 @@ export class StateJournal<E extends object> {
     this.#options = options;
     const { of, log, schema, apply, rewriteBytesMin } = options;
     this.#writeError = typeof opened === 'string' ? opened : null;
-    if (this.#writeError !== null) log.error(`the journal of ${of} cannot be opened`, { error: this.#writeError });
+    if (this.#writeError !== null)
+      log.error(`the journal of ${of} cannot be opened`, { error: this.#writeError });
     const { journal, entries, damage } =
       typeof opened === 'string' ? { journal: null, entries: [], damage: [] } : opened;
     this.#journal = journal;
@@ -63,9 +64,11 @@ export class StateJournal<E extends object> {
     for (const { line, offset, bytes, what } of damage.slice(0, DAMAGE_LOGGED_MAX)) {
       log.error(`the journal of ${of} is damaged`, { line, offset, bytes, what });
     }
-    if (unknownCount > 0) log.error(`entries of the journal of ${of} are not understood`, { entries: unknownCount });
+    if (unknownCount > 0)
+      log.error(`entries of the journal of ${of} are not understood`, { entries: unknownCount });
     this.skippedCount = damage.length + unknownCount;
-    this.hasLostEntries = unknownCount > 0 || damage.some(({ offset }) => offset !== journal?.bytes);
+    this.hasLostEntries =
+      unknownCount > 0 || damage.some(({ offset }) => offset !== journal?.bytes);
     this.#rewriteAtBytes = Math.max(rewriteBytesMin, (journal?.bytes ?? 0) * REWRITE_GROWTH);
   }
 
@@ -81,7 +84,8 @@ export class StateJournal<E extends object> {
       journal.append(entry);
     } catch (error) {
       const { log, of } = this.#options;
-      if (this.#writeError === null) log.warn(`the journal of ${of} cannot be written`, { error: messageOf(error) });
+      if (this.#writeError === null)
+        log.warn(`the journal of ${of} cannot be written`, { error: messageOf(error) });
       this.#writeError = messageOf(error);
       this.#failedWrites += 1;
       return false;
@@ -93,7 +97,9 @@ export class StateJournal<E extends object> {
 
   sync(): Promise<void> {
     if (this.#writeError === null && this.#journal !== null) return this.#journal.sync();
-    return Promise.reject(new MeshError('io', this.#writeError ?? `the journal of ${this.#options.of} is closed`));
+    return Promise.reject(
+      new MeshError('io', this.#writeError ?? `the journal of ${this.#options.of} is closed`),
+    );
   }
 
   /** Begins to replace the journal by the present state. That drops damaged lines, so they are reported only once. */

@@ -4,13 +4,16 @@ import { type Limits, ULIMITS, limitsToCarry, UNLIMITED } from '../../util/index
 import { ifThere, NO_ACCESS } from '../if-there.ts';
 import { system } from './this-system.ts';
 
-const amountOf = (text: unknown): number => (Number.isSafeInteger(Number(text)) ? Number(text) : UNLIMITED);
+const amountOf = (text: unknown): number =>
+  Number.isSafeInteger(Number(text)) ? Number(text) : UNLIMITED;
 
 /** The limits of a process by /proc; null if the system does not tell them. */
 export function limitsOf(pid: number | 'self'): Limits | null {
   const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS) ?? '';
   if (text === '') return null;
-  const rows = new Map(text.split('\n').map((row) => [/^Max (.*?) {2}/.exec(row)?.[1], row.split(/ {2,}/)]));
+  const rows = new Map(
+    text.split('\n').map((row) => [/^Max (.*?) {2}/.exec(row)?.[1], row.split(/ {2,}/)]),
+  );
   return Object.fromEntries(
     Object.entries(ULIMITS).map(([option, { name }]) => {
       const [, soft, hard] = rows.get(name) ?? [];
@@ -23,7 +26,9 @@ export function limitsOf(pid: number | 'self'): Limits | null {
 function reportedLimits(): Limits {
   // The report would otherwise ask the name service about each socket.
   Object.assign(process.report, { excludeNetwork: true });
-  const { userLimits = {} } = process.report.getReport() as { userLimits?: Record<string, Limits[string]> };
+  const { userLimits = {} } = process.report.getReport() as {
+    userLimits?: Record<string, Limits[string]>;
+  };
   return Object.fromEntries(
     Object.entries(ULIMITS).map(([option, { reported }]) => {
       const text = Object.entries(userLimits).find(([key]) => key.startsWith(reported))?.[1];
@@ -33,7 +38,8 @@ function reportedLimits(): Limits {
 }
 
 let own: Limits | undefined;
-export const ownLimits = (): Limits => (own ??= (system.hasProc ? limitsOf('self') : null) ?? reportedLimits());
+export const ownLimits = (): Limits =>
+  (own ??= (system.hasProc ? limitsOf('self') : null) ?? reportedLimits());
 
 let carried: ReturnType<typeof limitsToCarry> | undefined;
 

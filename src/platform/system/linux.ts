@@ -2,7 +2,13 @@ import { promises, readdirSync, readFileSync, readlinkSync, statSync } from 'nod
 import { basename, join } from 'node:path';
 import { KIB } from '../../util/index.ts';
 import { ifThere, UNREADABLE, NO_ACCESS, whenThere } from '../if-there.ts';
-import type { FileIdentity, Listener, ProcessRow, ProcessTable, System } from './system-interface.ts';
+import type {
+  FileIdentity,
+  Listener,
+  ProcessRow,
+  ProcessTable,
+  System,
+} from './system-interface.ts';
 
 const DIGITS = /^[0-9]+$/;
 /** Every Linux has at least this many pids, unless somebody has lowered pid_max. */
@@ -26,11 +32,15 @@ const LOCAL_ADDRESSES: ReadonlyMap<string, Listener['on']> = new Map([
   ['00000000000000000000000000000000', 'both'],
 ]);
 /** The statfs(2) types of ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS and overlayfs. */
-const LOCAL_DISKS = [0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630];
+const LOCAL_DISKS = [
+  0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630,
+];
 
 /** A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are slow. */
-const readProc = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
-const allPids = (): number[] => readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
+const readProc = (file: string): string =>
+  ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
+const allPids = (): number[] =>
+  readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
 
 /** The fields of `/proc/PID/stat` from the state on, see proc(5). The name before it may hold any byte. */
 function statOf(pid: number | 'self'): string[] {
@@ -82,7 +92,8 @@ export class Linux implements System {
         : allPids().filter((pid) => pid >= fromPid);
     return {
       rows: pids.flatMap((pid) => this.process(pid) ?? []),
-      bytesOf: (pid) => Number(/^RssAnon:\s*(\d+) kB$/m.exec(readProc(`/proc/${pid}/status`))?.[1] ?? 0) * KIB,
+      bytesOf: (pid) =>
+        Number(/^RssAnon:\s*(\d+) kB$/m.exec(readProc(`/proc/${pid}/status`))?.[1] ?? 0) * KIB,
     };
   }
 
@@ -131,23 +142,33 @@ export class Linux implements System {
   /** Counts the TCP sockets in use. Listing them would take the kernel many milliseconds, however few they are. */
   async listenersMark(servers: readonly number[]): Promise<string> {
     return ['', '6']
-      .flatMap((version) => /^TCP6?: inuse \d+/m.exec(readProc(`/proc/net/sockstat${version}`)) ?? [])
+      .flatMap(
+        (version) => /^TCP6?: inuse \d+/m.exec(readProc(`/proc/net/sockstat${version}`)) ?? [],
+      )
       .concat(servers.flatMap(socketsOf))
       .join();
   }
 
   async listenersOf(pids: readonly number[]): Promise<Listener[]> {
-    const owners = new Map(pids.flatMap((pid) => socketsOf(pid).map((inode) => [inode, pid] as const)));
-    return listeningRows(owners.size === 0 ? '' : await tcpTables()).flatMap(({ address, port, inode }) => {
-      const [pid, on] = [owners.get(inode), LOCAL_ADDRESSES.get(address)];
-      return pid === undefined || on === undefined ? [] : [{ pid, port, on }];
-    });
+    const owners = new Map(
+      pids.flatMap((pid) => socketsOf(pid).map((inode) => [inode, pid] as const)),
+    );
+    return listeningRows(owners.size === 0 ? '' : await tcpTables()).flatMap(
+      ({ address, port, inode }) => {
+        const [pid, on] = [owners.get(inode), LOCAL_ADDRESSES.get(address)];
+        return pid === undefined || on === undefined ? [] : [{ pid, port, on }];
+      },
+    );
   }
 
   /** A socket that no process holds any more has the inode 0, and may seem to be root's. */
   async ownConnections(): Promise<ReadonlySet<string>> {
-    const own = tcpRows(await tcpTables()).filter(({ uid, inode }) => uid === process.getuid?.() && inode !== '0');
-    return new Set(own.map(({ local, remote }) => `${formatSocketEnd(local)}->${formatSocketEnd(remote)}`));
+    const own = tcpRows(await tcpTables()).filter(
+      ({ uid, inode }) => uid === process.getuid?.() && inode !== '0',
+    );
+    return new Set(
+      own.map(({ local, remote }) => `${formatSocketEnd(local)}->${formatSocketEnd(remote)}`),
+    );
   }
 
   async isOnBattery(folder = '/sys/class/power_supply'): Promise<boolean> {
@@ -171,7 +192,8 @@ export class Linux implements System {
 const textOf = async (path: string): Promise<string> =>
   (await whenThere(promises.readFile(path, 'utf8'), UNREADABLE))?.trim() ?? '';
 
-const tcpTables = async (): Promise<string> => `${await textOf('/proc/net/tcp')}\n${await textOf('/proc/net/tcp6')}`;
+const tcpTables = async (): Promise<string> =>
+  `${await textOf('/proc/net/tcp')}\n${await textOf('/proc/net/tcp6')}`;
 
 function parseSocketEnd(text: string): { address: string; port: number } {
   const [address = '', port = ''] = text.split(':');
@@ -185,19 +207,37 @@ function formatSocketEnd({ address, port }: ReturnType<typeof parseSocketEnd>): 
 
 const tcpRows = (table: string) =>
   table.split('\n').map((line) => {
-    const { 1: local = '', 2: remote = '', 3: state, 7: uid, 9: inode = '' } = line.trim().split(/\s+/);
-    return { local: parseSocketEnd(local), remote: parseSocketEnd(remote), state, uid: Number(uid), inode };
+    const {
+      1: local = '',
+      2: remote = '',
+      3: state,
+      7: uid,
+      9: inode = '',
+    } = line.trim().split(/\s+/);
+    return {
+      local: parseSocketEnd(local),
+      remote: parseSocketEnd(remote),
+      state,
+      uid: Number(uid),
+      inode,
+    };
   });
 
 const listeningRows = (table: string): { address: string; port: number; inode: string }[] =>
-  tcpRows(table).flatMap(({ local, state, inode }) => (state === LISTENS ? [{ ...local, inode }] : []));
+  tcpRows(table).flatMap(({ local, state, inode }) =>
+    state === LISTENS ? [{ ...local, inode }] : [],
+  );
 
-export const openPortsInProc = (table: string): number[] => listeningRows(table).map(({ port }) => port);
+export const openPortsInProc = (table: string): number[] =>
+  listeningRows(table).map(({ port }) => port);
 
 /** The inodes of the sockets that a process has open. */
 const socketsOf = (pid: number): string[] =>
   (ifThere(() => readdirSync(`/proc/${pid}/fd`), NO_ACCESS) ?? []).flatMap(
-    (fd) => /(?<=^socket:\[)\d+/.exec(ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`), NO_ACCESS) ?? '') ?? [],
+    (fd) =>
+      /(?<=^socket:\[)\d+/.exec(
+        ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`), NO_ACCESS) ?? '',
+      ) ?? [],
   );
 
 /**
@@ -216,17 +256,20 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   for (const pid of pids) {
     if (pid === process.pid) continue;
     for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
-      const target = ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
+      const target =
+        ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
       // A file that was hard-linked to another name and then replaced still shows its old name, marked as deleted.
       const mayBe = hasOtherNames || names.has(basename(target)) || target.endsWith(' (deleted)');
       if (!target.startsWith('/') || !mayBe) continue;
-      const info = ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
+      const info =
+        ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
       if ((Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8) & WRITING) === 0) continue;
       const stat = ifThere(() => statSync(`/proc/${pid}/fd/${fd}`), UNREADABLE);
       if (stat !== null && isWanted(stat)) open.add(stat.ino);
     }
     // On Btrfs and overlayfs a mapping has another device than `stat` gives, so the name may stand in for that.
-    for (const mapped of writableMappingsOf(pid)) if (isWanted(mapped) || names.has(mapped.name)) open.add(mapped.ino);
+    for (const mapped of writableMappingsOf(pid))
+      if (isWanted(mapped) || names.has(mapped.name)) open.add(mapped.ino);
   }
   return open;
 }
@@ -238,7 +281,10 @@ interface MappedFile {
 }
 
 /** What was last read of each living process. `activity` is its start, its page faults and the size of its memory. */
-const knownMappings = new Map<number, { readonly activity: string; readonly files: readonly MappedFile[] }>();
+const knownMappings = new Map<
+  number,
+  { readonly activity: string; readonly files: readonly MappedFile[] }
+>();
 
 /**
  * The files that a process can write through memory, which needs no open descriptor. The list of all mappings is long,
@@ -270,12 +316,17 @@ const deviceNumber = (major: number, minor: number): number =>
 // The functions below need /proc. On macOS they find none, and return their value for "unknown".
 
 /** CPU ticks and state of a process whose stdin is a pipe; else null. Shells give other background jobs /dev/null. */
-export function pipeReaderAt(pid: number): { readonly ticks: number; readonly isBusy: boolean } | null {
+export function pipeReaderAt(
+  pid: number,
+): { readonly ticks: number; readonly isBusy: boolean } | null {
   const stdin = ifThere(() => readlinkSync(`/proc/${pid}/fd/0`), NO_ACCESS);
   if (stdin?.startsWith('pipe:') !== true) return null;
   const fields = statOf(pid);
   // `R` runs or waits for a core, `D` waits for a disk.
-  return { ticks: Number(fields[11]) + Number(fields[12]), isBusy: fields[0] === 'R' || fields[0] === 'D' };
+  return {
+    ticks: Number(fields[11]) + Number(fields[12]),
+    isBusy: fields[0] === 'R' || fields[0] === 'D',
+  };
 }
 
 /** Pseudo-terminals have these major numbers (devices.txt of the kernel), each for 256 of them. */
@@ -306,4 +357,5 @@ export function lastPid(): number | null {
 export const pidCount = (): number => Number(readProc('/proc/sys/kernel/pid_max')) || PIDS_MIN;
 
 /** The pid namespace of this process, or ''. Pids from another namespace mean nothing here. */
-export const readPidNamespace = (): string => ifThere(() => readlinkSync('/proc/self/ns/pid'), NO_ACCESS) ?? '';
+export const readPidNamespace = (): string =>
+  ifThere(() => readlinkSync('/proc/self/ns/pid'), NO_ACCESS) ?? '';

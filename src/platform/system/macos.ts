@@ -63,7 +63,8 @@ export class Macos implements System {
     if (!isIdInUse(pid)) return null;
     const output = this.#runSync(PS, '-p', String(pid), ...PS_COLUMNS);
     // A process must not be taken for dead because `ps` has failed: another one would take over its lock.
-    if (output === '' && isIdInUse(pid)) throw new Error(`${PS} says nothing about the process ${pid}`);
+    if (output === '' && isIdInUse(pid))
+      throw new Error(`${PS} says nothing about the process ${pid}`);
     return tableIn(output).rows[0] ?? null;
   }
 
@@ -93,7 +94,12 @@ export class Macos implements System {
   /** `ps -E` prints the variables after the arguments, with nothing but blanks between them all. */
   async environments(): Promise<(pid: number) => string> {
     const list = async (flags: string): Promise<Map<number, string>> =>
-      new Map(linesIn((await this.#run(PS, flags, '-o', 'pid=,command=')) ?? '').map(({ pid, line }) => [pid, line]));
+      new Map(
+        linesIn((await this.#run(PS, flags, '-o', 'pid=,command=')) ?? '').map(({ pid, line }) => [
+          pid,
+          line,
+        ]),
+      );
     const [words, all] = await Promise.all([list('-axww'), list('-axwwE')]);
     return (pid) => {
       const [start, line = ''] = [words.get(pid), all.get(pid)];
@@ -103,8 +109,14 @@ export class Macos implements System {
   }
 
   async filesAt(descriptor: number): Promise<ReadonlyMap<number, string>> {
-    const output = (await this.#run(LSOF, '-w', '-n', '-P', '-d', String(descriptor), '-F', 'fn')) ?? '';
-    return new Map([...output.matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)].map(([, pid, path = '']) => [Number(pid), path]));
+    const output =
+      (await this.#run(LSOF, '-w', '-n', '-P', '-d', String(descriptor), '-F', 'fn')) ?? '';
+    return new Map(
+      [...output.matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)].map(([, pid, path = '']) => [
+        Number(pid),
+        path,
+      ]),
+    );
   }
 
   commandLineOf(pid: number): string {
@@ -112,7 +124,9 @@ export class Macos implements System {
   }
 
   ownCommandLines(): { readonly pid: number; readonly line: string }[] {
-    return linesIn(this.#runSync(PS, '-ww', '-U', String(process.getuid?.()), '-o', 'pid=,command='));
+    return linesIn(
+      this.#runSync(PS, '-ww', '-U', String(process.getuid?.()), '-o', 'pid=,command='),
+    );
   }
 
   isInForeground(): boolean {
@@ -134,7 +148,8 @@ export class Macos implements System {
     // A mapping is listed as `txt` or `mem`, without an access.
     let isWritten = false;
     for (const line of this.#runLsof(named).split('\n')) {
-      if (line.startsWith('f')) isWritten = query?.countsUnclear === true && (line === 'ftxt' || line === 'fmem');
+      if (line.startsWith('f'))
+        isWritten = query?.countsUnclear === true && (line === 'ftxt' || line === 'fmem');
       else if (line === 'aw' || line === 'au') isWritten = true;
       else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
     }
@@ -161,8 +176,21 @@ export class Macos implements System {
   }
 
   async ownConnections(): Promise<ReadonlySet<string>> {
-    const output = await this.#run(LSOF, '-w', '-n', '-P', '-a', '-u', String(process.getuid?.()), '-iTCP', '-F', 'n');
-    return new Set(output?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm));
+    const output = await this.#run(
+      LSOF,
+      '-w',
+      '-n',
+      '-P',
+      '-a',
+      '-u',
+      String(process.getuid?.()),
+      '-iTCP',
+      '-F',
+      'n',
+    );
+    return new Set(
+      output?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm),
+    );
   }
 
   /** A healthy Mac keeps its memory full and compresses idle pages, so only the pressure says whether it is short. */
@@ -178,7 +206,8 @@ export class Macos implements System {
 
   /** If Xcode's tools or Java are not installed, /usr/bin has stubs for them, which open a dialog when run. */
   async stubs(): Promise<ReadonlySet<string>> {
-    const xcode = (await this.#run('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
+    const xcode =
+      (await this.#run('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
     const java = (await this.#run('/usr/libexec/java_home')) === null ? ['java', 'javac'] : [];
     return new Set([...xcode, ...java].map((name) => `/usr/bin/${name}`));
   }
@@ -195,10 +224,16 @@ export class Macos implements System {
   /** lsof ends with 1 whenever a file is not open, and complains of one that is gone. Anything else is a failure. */
   #runLsof(named: readonly string[]): string {
     const args = ['-w', '-n', '-P', '-F', 'fai', ...named];
-    const { status, signal, error, stdout, stderr } = spawnSync(this.#pathOf(LSOF), args, PROGRAM_OPTIONS);
-    if (status === 0 || (status === 1 && (stderr === '' || stderr.includes('status error on')))) return stdout;
+    const { status, signal, error, stdout, stderr } = spawnSync(
+      this.#pathOf(LSOF),
+      args,
+      PROGRAM_OPTIONS,
+    );
+    if (status === 0 || (status === 1 && (stderr === '' || stderr.includes('status error on'))))
+      return stdout;
     const why = error?.message ?? signal ?? (stderr.split('\n')[0] || `exit code ${status}`);
-    const left = 'so files that a program may be writing were left as they are. Try again once it works';
+    const left =
+      'so files that a program may be writing were left as they are. Try again once it works';
     throw new MeshError('io', `${LSOF} has failed (${why}), ${left}`);
   }
 
@@ -220,7 +255,13 @@ function tableIn(text: string): ProcessTable {
     const [pid, ppid, pgid, kib, state, ...start] = line.trim().split(/\s+/);
     if (state === undefined || state.startsWith('Z')) continue;
     const startTag = `${start.join(' ')} UTC`;
-    rows.push({ pid: Number(pid), ppid: Number(ppid), pgid: Number(pgid), sid: Number(pgid), startTag });
+    rows.push({
+      pid: Number(pid),
+      ppid: Number(ppid),
+      pgid: Number(pgid),
+      sid: Number(pgid),
+      startTag,
+    });
     bytes.set(Number(pid), Number(kib) * KIB);
   }
   return { rows, bytesOf: (pid) => bytes.get(pid) ?? 0 };
@@ -239,7 +280,9 @@ export function availableIn(vmStat: string, totalBytes: number): number | null {
 }
 
 export const openPortsInNetstat = (table: string): number[] =>
-  [...table.matchAll(/^tcp\S*\s+\d+\s+\d+\s+\S+\.(\d+)\s+\S+\s+LISTEN/gm)].map(([, port]) => Number(port));
+  [...table.matchAll(/^tcp\S*\s+\d+\s+\d+\s+\S+\.(\d+)\s+\S+\s+LISTEN/gm)].map(([, port]) =>
+    Number(port),
+  );
 
 /** In the output of lsof(8) for programs, `p` begins a process, `t` is the type of a file and `n` its address. */
 export function listenersInLsof(text: string): Listener[] {
@@ -248,7 +291,8 @@ export function listenersInLsof(text: string): Listener[] {
   for (const line of text.split('\n')) {
     if (line.startsWith('p')) pid = Number(line.slice(1));
     else if (line.startsWith('t')) type = line.slice(1);
-    const [, host, port] = /^n(\*|127\.0\.0\.1|\[::1\]|\[::(?:ffff:)?127\.0\.0\.1\]):(\d+)$/.exec(line) ?? [];
+    const [, host, port] =
+      /^n(\*|127\.0\.0\.1|\[::1\]|\[::(?:ffff:)?127\.0\.0\.1\]):(\d+)$/.exec(line) ?? [];
     if (host === undefined) continue;
     const on = host === '[::1]' ? 'ipv6' : host === '*' && type === 'IPv6' ? 'both' : 'ipv4';
     found.push({ pid, port: Number(port), on });

@@ -94,8 +94,10 @@ export class Attempt {
     this.#size = order.terminal;
     const { log } = host;
     this.#launch = order.launch === undefined ? null : new Launch(order, order.launch, log);
-    const onLastItemRuns = (ended: readonly ItemEnd[]): void => host.onLastItemRuns(ended, this.#command?.pid);
-    this.#items = order.items === undefined ? null : new GroupRun(order.job, order.items, onLastItemRuns);
+    const onLastItemRuns = (ended: readonly ItemEnd[]): void =>
+      host.onLastItemRuns(ended, this.#command?.pid);
+    this.#items =
+      order.items === undefined ? null : new GroupRun(order.job, order.items, onLastItemRuns);
     const { window_bytes: windowBytes } = order;
     const handlers = {
       onCapacity: () => this.#pumps.forEach((pump) => pump.onCapacity()),
@@ -106,7 +108,8 @@ export class Attempt {
     const live = { offset: 0, follow: true, holds: true, window_bytes: windowBytes } as const;
     for (const stream of ['stdout', 'stderr'] as const) {
       const streamId = order[`${stream}_stream`];
-      if (streamId !== null) this.output.read(mux, { ...live, stream, stream_id: streamId }, () => undefined);
+      if (streamId !== null)
+        this.output.read(mux, { ...live, stream, stream_id: streamId }, () => undefined);
     }
     this.#stdin = order.stdin_stream === null ? null : new StdinPump(windowBytes, log);
     if (order.stdin_stream !== null) this.#stdin?.open(mux, order.stdin_stream);
@@ -122,7 +125,8 @@ export class Attempt {
     this.output.log.end(JSON.stringify(result));
     // The control group is removed after the result was sent, so that nobody waits for the removal.
     setImmediate(() => void this.#cgroup?.remove());
-    if (result.outcome.kind === 'cancelled') setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
+    if (result.outcome.kind === 'cancelled')
+      setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
     return result;
   }
 
@@ -138,7 +142,8 @@ export class Attempt {
 
   #newPumps(): OutputPump[] {
     const { merge, terminal, output_bytes_max: bytesMax } = this.#order;
-    const streams = merge || terminal !== null ? (['stdout'] as const) : (['stdout', 'stderr'] as const);
+    const streams =
+      merge || terminal !== null ? (['stdout'] as const) : (['stdout', 'stderr'] as const);
     return streams.map((stream) => new OutputPump(stream, this.output, bytesMax, this.#host.log));
   }
 
@@ -146,7 +151,8 @@ export class Attempt {
     try {
       const spawned = await this.#spawn();
       if (spawned?.kind !== 'spawned') this.#stdin?.close();
-      if (spawned === null) return await this.#finish(outcomeOf(this.#cause ?? 'cancelled', NO_EXIT), 0, 0);
+      if (spawned === null)
+        return await this.#finish(outcomeOf(this.#cause ?? 'cancelled', NO_EXIT), 0, 0);
       if (spawned.kind === 'spawned') return await this.#followCommand(spawned);
       if (spawned.kind === 'failed') {
         const message = spawned.message.slice(0, MESSAGE_CHARS_MAX);
@@ -188,8 +194,13 @@ export class Attempt {
   async steer(steering: Steering): Promise<Steered> {
     await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
     const isAsked = steering.act === 'look' && steering.asks_reading === true;
-    const reading = isAsked ? { is_reading: (await this.#command?.steering.isReading()) ?? false } : {};
-    const state = this.#command?.steering.state ?? { modes: this.#size === null ? null : [], stopped: false };
+    const reading = isAsked
+      ? { is_reading: (await this.#command?.steering.isReading()) ?? false }
+      : {};
+    const state = this.#command?.steering.state ?? {
+      modes: this.#size === null ? null : [],
+      stopped: false,
+    };
     return { ...state, ...reading, offset: offsetIn(this.output.log.ends, 'merged') };
   }
 
@@ -209,7 +220,9 @@ export class Attempt {
   #onReaderGone(stream: LogStream): void {
     const launch = this.#launch;
     this.#items?.close();
-    for (const pump of this.#pumps.filter((each) => stream === 'merged' || each.stream === stream)) {
+    for (const pump of this.#pumps.filter(
+      (each) => stream === 'merged' || each.stream === stream,
+    )) {
       if (launch === null) pump.end();
       // A launcher would swallow the broken pipe, and the command would write for ever.
       else pump.dropRest(() => void launch.signal('SIGPIPE'));
@@ -220,7 +233,9 @@ export class Attempt {
     this.#ending = this.#signalThenKill(command);
     command.steering.close();
     // `#followCommand` awaits this only after the command's exit. An earlier failure must not count as unhandled.
-    this.#ending.catch((error: unknown) => this.#host.log.error('cannot end a tree', { error: messageOf(error) }));
+    this.#ending.catch((error: unknown) =>
+      this.#host.log.error('cannot end a tree', { error: messageOf(error) }),
+    );
   }
 
   async #signalThenKill({ processTree, exited }: RunningCommand): Promise<void> {
@@ -242,7 +257,8 @@ export class Attempt {
     const { job, attempt } = this.#order;
     const { log, stopGraceMs } = this.#host;
     const processTree =
-      this.#command?.processTree ?? new ProcessTree({ job, attempt, leaderPid: null }, this.#cgroup, log);
+      this.#command?.processTree ??
+      new ProcessTree({ job, attempt, leaderPid: null }, this.#cgroup, log);
     try {
       await processTree.end(await processTree.scan(), stopGraceMs);
     } catch (error) {
@@ -253,7 +269,9 @@ export class Attempt {
 
   #startTimeLimit(): NodeJS.Timeout | undefined {
     const { timeout_ms: ms } = this.#order;
-    return ms === null ? undefined : setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
+    return ms === null
+      ? undefined
+      : setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
   }
 
   /** Writes a line to the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
@@ -290,8 +308,16 @@ export class Attempt {
     const wasKnown = this.#programs.size > 0;
     const program = await this.#findProgram();
     // With exit code 127, a missing launcher would look as if the user's own program were missing.
-    if (this.#launch !== null && program !== null && 'kind' in program && program.kind === 'not_executable')
-      return { kind: 'failed', message: `exec.launcher cannot be started (${program.message}). Nothing was run.` };
+    if (
+      this.#launch !== null &&
+      program !== null &&
+      'kind' in program &&
+      program.kind === 'not_executable'
+    )
+      return {
+        kind: 'failed',
+        message: `exec.launcher cannot be started (${program.message}). Nothing was run.`,
+      };
     if (program === null || 'kind' in program) return program;
     const fault = this.#launch === null ? null : await this.#launch.prepare();
     if (fault !== null) return { kind: 'failed', message: fault };
@@ -305,7 +331,8 @@ export class Attempt {
     if (this.#size !== null) return spawnTerminal(start, this.#size, log);
     const pipes = await pool.take(pipesNeeded(this.#order));
     if (this.#cause !== null) {
-      for (const { readFd, writeFd } of pipes ?? []) for (const fd of [readFd, writeFd]) closeQuietly(fd, log);
+      for (const { readFd, writeFd } of pipes ?? [])
+        for (const fd of [readFd, writeFd]) closeQuietly(fd, log);
       return null;
     }
     const spawned = await spawnCommand(start, pipes, log);
@@ -319,7 +346,11 @@ export class Attempt {
   async #followCommand(spawned: Extract<Spawned, { kind: 'spawned' }>): Promise<RunResult> {
     const { job, attempt, timeout_ms: timeoutMs } = this.#order;
     const { pid, exited } = spawned;
-    const processTree = new ProcessTree({ job, attempt, leaderPid: pid }, this.#cgroup, this.#host.log);
+    const processTree = new ProcessTree(
+      { job, attempt, leaderPid: pid },
+      this.#cgroup,
+      this.#host.log,
+    );
     const steering = new CommandSteering(spawned, processTree, this.#host.log);
     this.#command = { pid, processTree, exited, steering };
     // The terminal's size may have changed since the start.
@@ -350,7 +381,11 @@ export class Attempt {
     const isGone = this.#items !== null && this.#cgroup?.isEmpty() === true;
     const leftRunning =
       this.#cause === null && !isGone
-        ? await this.#endLeftovers(processTree, await findLeftovers(processTree, pid, durationMs), mayWait)
+        ? await this.#endLeftovers(
+            processTree,
+            await findLeftovers(processTree, pid, durationMs),
+            mayWait,
+          )
         : 0;
     const cause = (this.#cause ??= 'exited');
     await this.#ending;
@@ -364,7 +399,11 @@ export class Attempt {
    * Ends the processes that the command left behind, once they are silent and none is still working on piped input, as
    * in `> >(sort)`. With `keeps_leftovers` they go on. @returns how many it ended
    */
-  async #endLeftovers(processTree: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
+  async #endLeftovers(
+    processTree: ProcessTree,
+    found: readonly ProcessRow[],
+    mayWait: () => boolean,
+  ): Promise<number> {
     let left = found;
     let isAtWork = true;
     let wroteAtMs = performance.now();
@@ -374,13 +413,16 @@ export class Attempt {
       const bytesBefore = this.#writtenBytes();
       const ticksBefore = new Map(left.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks]));
       left = await processTree.waitUntilGone(left, LEFTOVER_SETTLE_MS, []);
-      const isWriting = this.#writtenBytes() > bytesBefore || this.#pumps.some((pump) => pump.isHeldBack);
+      const isWriting =
+        this.#writtenBytes() > bytesBefore || this.#pumps.some((pump) => pump.isHeldBack);
       if (isWriting) wroteAtMs = performance.now();
       const mayCompute = performance.now() - wroteAtMs < LEFTOVER_COMPUTE_MS_MAX;
       const computes = ({ pid }: ProcessRow): boolean => {
         const [reader, before] = [pipeReaderAt(pid), ticksBefore.get(pid)];
         // A process that has just closed its pipe is about to write its result and exit.
-        return reader === null ? before !== undefined : reader.isBusy || reader.ticks > (before ?? 0);
+        return reader === null
+          ? before !== undefined
+          : reader.isBusy || reader.ticks > (before ?? 0);
       };
       isAtWork = isWriting || (mayCompute && left.some(computes));
     }
@@ -396,7 +438,12 @@ export class Attempt {
   }
 
   /** @param note a line that follows all of the command's output */
-  async #finish(outcome: Outcome, leftRunning: number, durationMs: number, note?: string): Promise<RunResult> {
+  async #finish(
+    outcome: Outcome,
+    leftRunning: number,
+    durationMs: number,
+    note?: string,
+  ): Promise<RunResult> {
     for (const pump of this.#pumps) {
       if (this.#command === null) pump.end();
       else pump.drain();
@@ -404,7 +451,8 @@ export class Attempt {
     await Promise.all(this.#pumps.map((pump) => pump.done));
     if (note !== undefined) this.#writeNotice(note);
     if (this.#launch !== null) await this.#launch.remove();
-    const bytesOf = (stream: LogStream): number => this.#pumps.find((pump) => pump.stream === stream)?.bytes ?? 0;
+    const bytesOf = (stream: LogStream): number =>
+      this.#pumps.find((pump) => pump.stream === stream)?.bytes ?? 0;
     return {
       outcome,
       stdout_bytes: bytesOf('stdout'),

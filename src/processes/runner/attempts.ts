@@ -2,7 +2,14 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ControlGroup } from '../control-groups.ts';
 import { killTrees } from '../process-tree.ts';
-import { attemptKey, type AttemptKey, attemptName, messageOf, parseAttemptName, tryOrWarn } from '../../util/index.ts';
+import {
+  attemptKey,
+  type AttemptKey,
+  attemptName,
+  messageOf,
+  parseAttemptName,
+  tryOrWarn,
+} from '../../util/index.ts';
 import { Attempt, type AttemptHost } from './attempt.ts';
 import { LogReader } from './log-reader.ts';
 import { parseResult } from './orders.ts';
@@ -18,7 +25,10 @@ const ENDED_MAX = 16_384;
 const LOADED_BYTES_MAX = Number.MAX_SAFE_INTEGER;
 const KILLED = 'the runner was killed while it ran this';
 
-export interface AttemptsOptions extends Omit<AttemptHost, 'folder' | 'onStarted' | 'onWaiting' | 'onLastItemRuns'> {
+export interface AttemptsOptions extends Omit<
+  AttemptHost,
+  'folder' | 'onStarted' | 'onWaiting' | 'onLastItemRuns'
+> {
   /** MESHWORK_HOME. Its folder `jobs` holds a folder for each attempt with its output log. */
   readonly home: string;
   /** Sends a message to the daemon; does nothing while there is none. */
@@ -30,7 +40,10 @@ export interface AttemptsOptions extends Omit<AttemptHost, 'folder' | 'onStarted
 export class Attempts {
   readonly #options: AttemptsOptions;
   readonly #running = new Map<string, { readonly key: AttemptKey; readonly attempt: Attempt }>();
-  readonly #ended = new Map<string, { readonly key: AttemptKey; readonly result: RunResult; log: OutputLog }>();
+  readonly #ended = new Map<
+    string,
+    { readonly key: AttemptKey; readonly result: RunResult; log: OutputLog }
+  >();
   /** Attempts of an earlier runner that was killed. Their process trees are being ended. */
   readonly #lost = new Map<string, AttemptKey>();
 
@@ -51,9 +64,16 @@ export class Attempts {
   kept(): FromRunner[] {
     const kept: FromRunner[] = [];
     for (const { key, attempt } of this.#running.values())
-      kept.push({ t: 'runner.kept', ...key, durable: attempt.output.isDurable, stdin_bytes: attempt.stdinBytes });
-    for (const key of this.#lost.values()) kept.push({ t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 });
-    for (const { key, result } of this.#ended.values()) kept.push({ t: 'runner.ended', ...key, ...result });
+      kept.push({
+        t: 'runner.kept',
+        ...key,
+        durable: attempt.output.isDurable,
+        stdin_bytes: attempt.stdinBytes,
+      });
+    for (const key of this.#lost.values())
+      kept.push({ t: 'runner.kept', ...key, durable: true, stdin_bytes: 0 });
+    for (const { key, result } of this.#ended.values())
+      kept.push({ t: 'runner.ended', ...key, ...result });
     return kept;
   }
 
@@ -82,16 +102,21 @@ export class Attempts {
   run(order: RunnerRun, mux: StreamMux): string | null {
     const key = attemptKey(order);
     const name = attemptName(key);
-    const streams = [order.stdout_stream, order.stderr_stream, order.stdin_stream].filter((id) => id !== null);
-    if (this.#running.has(name) || this.#ended.has(name) || this.#lost.has(name)) return `it ordered ${name} twice`;
-    if (this.#running.size >= ATTEMPTS_OPEN_MAX) return `it ordered more than ${ATTEMPTS_OPEN_MAX} attempts at once`;
+    const streams = [order.stdout_stream, order.stderr_stream, order.stdin_stream].filter(
+      (id) => id !== null,
+    );
+    if (this.#running.has(name) || this.#ended.has(name) || this.#lost.has(name))
+      return `it ordered ${name} twice`;
+    if (this.#running.size >= ATTEMPTS_OPEN_MAX)
+      return `it ordered more than ${ATTEMPTS_OPEN_MAX} attempts at once`;
     if (!mux.canOpen(streams)) return `it named streams that cannot be opened, for ${name}`;
     const marked = { ...order, mark: path.join(this.#journal, name) };
     const attempt = new Attempt(marked, mux, {
       ...this.#options,
       folder: this.#folderOf(name),
       onStarted: (pid) => this.#options.tell({ t: 'runner.started', ...key, pid }),
-      onLastItemRuns: (ended, pid) => this.#options.tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
+      onLastItemRuns: (ended, pid) =>
+        this.#options.tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });
@@ -113,7 +138,8 @@ export class Attempts {
   /** Streams an attempt's logged output to the daemon, and then sends `runner.read_end`, also after a failure. */
   read(order: RunnerRead, mux: StreamMux): void {
     const { stream_id } = order;
-    const onEnd = (end: ReadEnd): void => this.#options.tell({ t: 'runner.read_end', stream_id, end });
+    const onEnd = (end: ReadEnd): void =>
+      this.#options.tell({ t: 'runner.read_end', stream_id, end });
     const refuse = (kind: 'unknown' | 'io', message: string): void => {
       mux.openOutgoing(stream_id, 0, {}).abort();
       onEnd({ ok: false, kind, message, end: 0 });
@@ -136,7 +162,9 @@ export class Attempts {
     if (ended === undefined) return;
     this.#ended.delete(name);
     const mark = path.join(this.#journal, name);
-    tryOrWarn(this.#options.log, 'cannot strike an attempt off', { name }, () => rmSync(mark, { force: true }));
+    tryOrWarn(this.#options.log, 'cannot strike an attempt off', { name }, () =>
+      rmSync(mark, { force: true }),
+    );
     ended.log.trim(() => true);
   }
 
@@ -164,7 +192,10 @@ export class Attempts {
     if (this.isIdle) this.#options.onIdle();
   }
 
-  async #endTrees(keys: readonly AttemptKey[], leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
+  async #endTrees(
+    keys: readonly AttemptKey[],
+    leftovers: ReadonlyMap<string, ControlGroup>,
+  ): Promise<void> {
     const { log } = this.#options;
     log.warn('ending what an earlier runner left', { attempts: keys.length });
     try {
@@ -174,7 +205,10 @@ export class Attempts {
     }
   }
 
-  async #endLost(keys: readonly AttemptKey[], leftovers: ReadonlyMap<string, ControlGroup>): Promise<void> {
+  async #endLost(
+    keys: readonly AttemptKey[],
+    leftovers: ReadonlyMap<string, ControlGroup>,
+  ): Promise<void> {
     await this.#endTrees(keys, leftovers);
     for (const key of keys) {
       const { output } = this.#loadOrCreate(attemptName(key));
@@ -191,12 +225,16 @@ export class Attempts {
     } catch (error) {
       log.error('an output log cannot be read', { name, error: messageOf(error) });
     }
-    return { output: new OutputLog(this.#folderOf(name), LOADED_BYTES_MAX, () => false, log), result: null };
+    return {
+      output: new OutputLog(this.#folderOf(name), LOADED_BYTES_MAX, () => false, log),
+      result: null,
+    };
   }
 
   /** Loads the log of an acknowledged attempt; null if there is none. A missing result becomes `unknown` for good. */
   #loadEnded(name: string): OutputLog | null {
-    const output = OutputLog.load(this.#folderOf(name), LOADED_BYTES_MAX, this.#options.log)?.output ?? null;
+    const output =
+      OutputLog.load(this.#folderOf(name), LOADED_BYTES_MAX, this.#options.log)?.output ?? null;
     if (output?.isEnded === false) endUnknown(output, 'no result was kept');
     return output;
   }
@@ -205,7 +243,12 @@ export class Attempts {
 function endUnknown(output: OutputLog, message: string): RunResult {
   const { stdout, stderr } = output.ends;
   const bytes = { stdout_bytes: stdout, stderr_bytes: stderr, truncated: false };
-  const result: RunResult = { outcome: { kind: 'unknown', message }, ...bytes, left_running: 0, duration_ms: 0 };
+  const result: RunResult = {
+    outcome: { kind: 'unknown', message },
+    ...bytes,
+    left_running: 0,
+    duration_ms: 0,
+  };
   output.end(JSON.stringify(result));
   return result;
 }

@@ -127,11 +127,14 @@ export class DaemonConnection {
     if (order.t === 'runner.run') return this.#attempts.run(order, from.mux);
     // This is no request, but the answer that `parseOrder` has made for one that it does not understand.
     if (order.t === 'runner.refused') {
-      this.#options.log.warn('an order of another version is not understood', { order: order.order });
+      this.#options.log.warn('an order of another version is not understood', {
+        order: order.order,
+      });
       from.sendControl(order);
       return null;
     }
-    if ('stream_id' in order && !from.mux.canOpen([order.stream_id])) return 'it named a stream that cannot be opened';
+    if ('stream_id' in order && !from.mux.canOpen([order.stream_id]))
+      return 'it named a stream that cannot be opened';
     this.#dispatch(order, from);
     return null;
   }
@@ -142,12 +145,20 @@ export class DaemonConnection {
     this.#stopListening();
     clearTimeout(this.#noDaemonTimer);
     const { instance } = this.#options;
-    daemon.sendControl({ t: 'runner.hello', protocol: PROTOCOL_VERSION, instance, pid: process.pid });
+    daemon.sendControl({
+      t: 'runner.hello',
+      protocol: PROTOCOL_VERSION,
+      instance,
+      pid: process.pid,
+    });
     for (const kept of this.#attempts.kept()) daemon.sendControl(kept);
     daemon.sendControl({ t: 'runner.ready' });
   }
 
-  #dispatch(order: Exclude<ToRunner, { t: 'runner.connect' | 'runner.run' }>, daemon: FrameSocket): void {
+  #dispatch(
+    order: Exclude<ToRunner, { t: 'runner.connect' | 'runner.run' }>,
+    daemon: FrameSocket,
+  ): void {
     const attempt = 'job' in order ? this.#attempts.running(order) : undefined;
     switch (order.t) {
       // Only daemons of earlier releases send this.

@@ -56,7 +56,8 @@ export class GroupRun {
     this.#last = result;
     const hasEndedByItself = outcome.kind === 'exited' || outcome.kind === 'signaled';
     const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
-    if (!hasEndedByItself || result.left_running > 0 || (this.#group.halts && hasFailed)) this.close();
+    if (!hasEndedByItself || result.left_running > 0 || (this.#group.halts && hasFailed))
+      this.close();
   }
 
   /** Lets no further item begin. The running item is not affected. */

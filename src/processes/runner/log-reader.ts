@@ -8,7 +8,13 @@ import {
   type Segment,
   SEGMENT_HEADER_BYTES,
 } from './log-segment.ts';
-import { type LogFollower, offsetIn, type OutputLog, type OutputStream, type Place } from './output-log.ts';
+import {
+  type LogFollower,
+  offsetIn,
+  type OutputLog,
+  type OutputStream,
+  type Place,
+} from './output-log.ts';
 import type { LogStream } from '../../protocol/job-query.ts';
 import type { ReadEnd, RunnerRead } from '../../protocol/runner.ts';
 import type { OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
@@ -131,7 +137,12 @@ export class LogReader implements LogFollower {
     } catch (error) {
       this.#outgoing.abort();
       const end = offsetIn(this.#log.ends, this.stream);
-      this.#reportEnd({ ok: false, kind: 'io', end, message: `the output cannot be read: ${messageOf(error)}` });
+      this.#reportEnd({
+        ok: false,
+        kind: 'io',
+        end,
+        message: `the output cannot be read: ${messageOf(error)}`,
+      });
     } finally {
       this.#isSending = false;
     }
@@ -206,7 +217,10 @@ export class LogCursor {
     this.#log = log;
     this.#stream = stream;
     this.#target = offset;
-    const first = log.segments.findLast((each) => offsetIn(each.base, stream) <= offset) ?? log.segments[0] ?? null;
+    const first =
+      log.segments.findLast((each) => offsetIn(each.base, stream) <= offset) ??
+      log.segments[0] ??
+      null;
     this.#offset = first === null ? 0 : offsetIn(first.base, stream);
     if (first !== null) this.#goToStart(first);
   }
@@ -243,7 +257,8 @@ export class LogCursor {
         this.#goToStart(next);
         const from = this.#offset;
         this.#offset = offsetIn(next.base, this.#stream);
-        if (this.#offset !== from && this.#offset > this.#target) return { kind: 'gap', to: this.#offset };
+        if (this.#offset !== from && this.#offset > this.#target)
+          return { kind: 'gap', to: this.#offset };
         continue;
       }
       const bytes = this.#readBlock(segment, bytesMax);
@@ -271,7 +286,11 @@ export class LogCursor {
 
   /** Whether the segment was dropped before it was opened. Segments in memory stay as long as somebody reads them. */
   #isGone(segment: Segment): boolean {
-    return segment.memory === null && this.#file?.segment !== segment && !this.#log.segments.includes(segment);
+    return (
+      segment.memory === null &&
+      this.#file?.segment !== segment &&
+      !this.#log.segments.includes(segment)
+    );
   }
 
   /** @returns the stream's bytes from the next block; empty if the block holds only bytes of the other stream */
@@ -312,7 +331,9 @@ export class LogCursor {
       throw new Error(`${this.#segment?.path ?? 'a log'} is damaged after byte ${this.#at}`);
     this.#left = length;
     this.#isWanted =
-      kind === RECORD_STDOUT ? this.#stream !== 'stderr' : kind === RECORD_STDERR && this.#stream !== 'stdout';
+      kind === RECORD_STDOUT
+        ? this.#stream !== 'stderr'
+        : kind === RECORD_STDERR && this.#stream !== 'stdout';
   }
 
   #openFile(segment: Segment): number {

@@ -55,16 +55,22 @@ export function encodeRecordHeader(kind: number, bytes: number): Buffer {
 }
 
 /** Reads a segment's base offsets and its size. Null if the header is not valid. Throws errors of the file system. */
-export function readSegmentHeader(path: string): { readonly base: Offsets; readonly bytes: number } | null {
+export function readSegmentHeader(
+  path: string,
+): { readonly base: Offsets; readonly bytes: number } | null {
   const header = closing(openSync(path, 'r'), (fd) => readAt(fd, 0, SEGMENT_HEADER_BYTES));
-  if (header.length < SEGMENT_HEADER_BYTES || !header.subarray(0, MAGIC.byteLength).equals(MAGIC)) return null;
+  if (header.length < SEGMENT_HEADER_BYTES || !header.subarray(0, MAGIC.byteLength).equals(MAGIC))
+    return null;
   const [stdout, stderr] = [Number(header.readBigUInt64BE(8)), Number(header.readBigUInt64BE(16))];
   if (!Number.isSafeInteger(stdout) || !Number.isSafeInteger(stderr)) return null;
   return { base: { stdout, stderr }, bytes: statSync(path).size };
 }
 
 /** Scans a segment's records. If the last one is incomplete, keeps its partial output and truncates the file. */
-export function repairSegment(fd: number, base: Offsets): { end: Offsets; bytes: number; result: string | null } {
+export function repairSegment(
+  fd: number,
+  base: Offsets,
+): { end: Offsets; bytes: number; result: string | null } {
   const { size } = fstatSync(fd);
   const end = { ...base };
   let at = SEGMENT_HEADER_BYTES;
@@ -81,7 +87,8 @@ export function repairSegment(fd: number, base: Offsets): { end: Offsets; bytes:
       if (kind === RECORD_RESULT || available === 0) break;
       writeWhole(fd, encodeRecordHeader(kind, available), at);
     }
-    if (kind === RECORD_RESULT) result = readAt(fd, at + RECORD_HEADER_BYTES, length).toString('utf8');
+    if (kind === RECORD_RESULT)
+      result = readAt(fd, at + RECORD_HEADER_BYTES, length).toString('utf8');
     else end[kind === RECORD_STDOUT ? 'stdout' : 'stderr'] += available;
     at += RECORD_HEADER_BYTES + available;
     ahead = ahead.subarray(RECORD_HEADER_BYTES + available);

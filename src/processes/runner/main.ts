@@ -35,7 +35,12 @@ function stderrLogger(): Logger {
       lines = LINES_MAX;
     }
   };
-  return { debug: () => undefined, info: writer('info'), warn: writer('warn'), error: writer('error') };
+  return {
+    debug: () => undefined,
+    info: writer('info'),
+    warn: writer('warn'),
+    error: writer('error'),
+  };
 }
 
 /** Closes descriptors that the parent leaked: every command would inherit them. Those of Node.js are close-on-exec. */
@@ -58,7 +63,8 @@ async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true
   for (;;) {
     const lock = takeLock(file);
     if (lock.ok) return lock;
-    if (performance.now() >= deadlineMs) throw new Error(`the runner with pid ${lock.holder} holds ${file}`);
+    if (performance.now() >= deadlineMs)
+      throw new Error(`the runner with pid ${lock.holder} holds ${file}`);
     await pause(LOCK_RETRY_MS);
   }
 }

@@ -9,7 +9,9 @@ type Fields = Readonly<Record<string, unknown>>;
 type Check<T> = (value: unknown) => value is T;
 type Checks<T> = { readonly [K in keyof T]-?: Check<T[K]> };
 type Table = Readonly<Record<string, Check<unknown>>>;
-type Kinds<T, K extends keyof T> = { readonly [V in T[K] & string]: Checks<Omit<Extract<T, Record<K, V>>, K>> };
+type Kinds<T, K extends keyof T> = {
+  readonly [V in T[K] & string]: Checks<Omit<Extract<T, Record<K, V>>, K>>;
+};
 
 const ORDER_CHARS_MAX = 40;
 
@@ -23,12 +25,17 @@ const isText = check<string>((value) => typeof value === 'string' && !value.incl
 const isNonEmptyText = check<string>((value) => isText(value) && value !== '');
 const isFlag = check<boolean>((value) => typeof value === 'boolean');
 const isJob = check<JobId>((value) => typeof value === 'string' && isJobId(value));
-const isTexts = check<Record<string, string>>((value) => isFields(value) && Object.values(value).every(isText));
-const intAtLeast = (least: number) => check<number>((value) => Number.isSafeInteger(value) && Number(value) >= least);
+const isTexts = check<Record<string, string>>(
+  (value) => isFields(value) && Object.values(value).every(isText),
+);
+const intAtLeast = (least: number) =>
+  check<number>((value) => Number.isSafeInteger(value) && Number(value) >= least);
 const isCode = check<number>((value) => intAtLeast(0)(value) && value <= 255);
-const oneOf = <T extends string>(...words: readonly T[]) => check<T>((value) => words.some((word) => word === value));
+const oneOf = <T extends string>(...words: readonly T[]) =>
+  check<T>((value) => words.some((word) => word === value));
 const orNull = <T>(some: Check<T>) => check<T | null>((value) => value === null || some(value));
-const orAbsent = <T>(some: Check<T>) => check<T | undefined>((value) => value === undefined || some(value));
+const orAbsent = <T>(some: Check<T>) =>
+  check<T | undefined>((value) => value === undefined || some(value));
 const listOf = <T>(each: Check<T>, least: number) =>
   check<T[]>((value) => Array.isArray(value) && value.length >= least && value.every(each));
 const hasFields = (value: unknown, checks: Table): boolean =>
@@ -37,7 +44,9 @@ const objectWith = <T>(checks: Checks<T> & Table) => check<T>((value) => hasFiel
 /** Checks a value of one of several kinds. The field `tag` tells the kinds apart, and each has its own fields. */
 const tagged = <T, K extends keyof T & string>(tag: K, kinds: Kinds<T, K>) =>
   check<T>((value) =>
-    Object.entries<Table>(kinds).some(([kind, checks]) => hasFields(value, { [tag]: oneOf(kind), ...checks })),
+    Object.entries<Table>(kinds).some(([kind, checks]) =>
+      hasFields(value, { [tag]: oneOf(kind), ...checks }),
+    ),
   );
 
 const isCommand = tagged<RunnerRun['command'], 'kind'>('kind', {
@@ -45,7 +54,11 @@ const isCommand = tagged<RunnerRun['command'], 'kind'>('kind', {
   argv: { argv: listOf(isText, 1) },
 });
 const isSize = objectWith({ columns: intAtLeast(1), rows: intAtLeast(1) });
-const isUser = objectWith({ uid: intAtLeast(0), gid: intAtLeast(0), groups: listOf(intAtLeast(0), 0) });
+const isUser = objectWith({
+  uid: intAtLeast(0),
+  gid: intAtLeast(0),
+  groups: listOf(intAtLeast(0), 0),
+});
 const isSteering = tagged<Steering, 'act'>('act', {
   look: { asks_reading: orAbsent(isFlag) },
   type: { typist: isText, count: intAtLeast(1), keys: isText },

@@ -1,4 +1,13 @@
-import { closeSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync, unlinkSync, writevSync } from 'node:fs';
+import {
+  closeSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  rmSync,
+  unlinkSync,
+  writevSync,
+} from 'node:fs';
 import path from 'node:path';
 import { assert, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { freeDiskSpace } from '../../platform/disk-space.ts';
@@ -88,7 +97,11 @@ export class OutputLog {
   }
 
   /** Loads a log from the disk, and repairs a torn end. Null if there is none; `result` is null if it holds none. */
-  static load(folder: string, bytesMax: number, log: Logger): { output: OutputLog; result: string | null } | null {
+  static load(
+    folder: string,
+    bytesMax: number,
+    log: Logger,
+  ): { output: OutputLog; result: string | null } | null {
     const names = ifThere(() => readdirSync(folder));
     if (names === null) return null;
     const numbers = names.flatMap((name) => segmentNumber(name) ?? []).sort((a, b) => a - b);
@@ -100,7 +113,8 @@ export class OutputLog {
   append(stream: OutputStream, chunk: Uint8Array): void {
     assert(!this.isEnded, 'output after the result');
     const kind = stream === 'stdout' ? RECORD_STDOUT : RECORD_STDERR;
-    const place = (this.isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
+    const place =
+      (this.isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
     this.ends = { ...this.ends, [stream]: this.ends[stream] + chunk.byteLength };
     for (const follower of this.followers) follower.appended(stream, chunk, place);
   }
@@ -109,7 +123,8 @@ export class OutputLog {
   end(result: string): void {
     if (this.isEnded) return;
     const payload = Buffer.from(result, 'utf8');
-    if (this.#writeToDisk(RECORD_RESULT, payload) === null) this.#writeToMemory(RECORD_RESULT, payload);
+    if (this.#writeToDisk(RECORD_RESULT, payload) === null)
+      this.#writeToMemory(RECORD_RESULT, payload);
     this.isEnded = true;
     this.#closeFile();
     for (const follower of this.followers) follower.ended();
@@ -120,9 +135,11 @@ export class OutputLog {
     const head = this.#headCount();
     while (this.#bytes > this.#bytesMax) {
       const [next, after] = [this.segments[head], this.segments[head + 1]];
-      if (next === undefined || after === undefined || next.memory !== null || !mayDrop(after.base)) return;
+      if (next === undefined || after === undefined || next.memory !== null || !mayDrop(after.base))
+        return;
       const drop = (): boolean => ifThere(() => unlinkSync(next.path)) ?? true;
-      if (tryOrWarn(this.#log, 'cannot drop output', { file: next.path }, drop) === undefined) return;
+      if (tryOrWarn(this.#log, 'cannot drop output', { file: next.path }, drop) === undefined)
+        return;
       this.segments.splice(head, 1);
       this.#bytes -= next.bytes;
     }
@@ -145,7 +162,11 @@ export class OutputLog {
   #writeToMemory(kind: number, payload: Uint8Array): Place {
     const size = RECORD_HEADER_BYTES + payload.byteLength;
     let segment = this.segments.at(-1);
-    if (segment === undefined || segment.memory === null || segment.bytes + size > segment.memory.byteLength) {
+    if (
+      segment === undefined ||
+      segment.memory === null ||
+      segment.bytes + size > segment.memory.byteLength
+    ) {
       const memory = Buffer.allocUnsafe(Math.max(SEGMENT_BYTES_MIN, SEGMENT_HEADER_BYTES + size));
       const number = (segment?.number ?? -1) + 1;
       segment = { number, path: 'memory', base: this.ends, bytes: SEGMENT_HEADER_BYTES, memory };
@@ -219,7 +240,13 @@ export class OutputLog {
       throw error;
     }
     this.#fd = fd;
-    const segment = { number, path: file, base: this.ends, bytes: SEGMENT_HEADER_BYTES, memory: null };
+    const segment = {
+      number,
+      path: file,
+      base: this.ends,
+      bytes: SEGMENT_HEADER_BYTES,
+      memory: null,
+    };
     this.segments.push(segment);
     this.#bytes += SEGMENT_HEADER_BYTES;
     this.trim();
@@ -230,17 +257,23 @@ export class OutputLog {
   #fallBackToMemory(error: unknown, sizeBefore: number | null): void {
     this.isInMemory = true;
     const [fd, folder] = [this.#fd, this.folder];
-    this.#log.warn('output is not kept: the disk does not take it', { folder, error: messageOf(error) });
+    this.#log.warn('output is not kept: the disk does not take it', {
+      folder,
+      error: messageOf(error),
+    });
     // If this fails, loading the log will cut off what follows the last whole record.
     if (fd !== null && sizeBefore !== null)
-      tryOrWarn(this.#log, 'cannot cut a torn record off', { folder }, () => ftruncateSync(fd, sizeBefore));
+      tryOrWarn(this.#log, 'cannot cut a torn record off', { folder }, () =>
+        ftruncateSync(fd, sizeBefore),
+      );
     this.#closeFile();
   }
 
   #closeFile(): void {
     const fd = this.#fd;
     this.#fd = null;
-    if (fd !== null) tryOrWarn(this.#log, 'cannot close a log', { folder: this.folder }, () => closeSync(fd));
+    if (fd !== null)
+      tryOrWarn(this.#log, 'cannot close a log', { folder: this.folder }, () => closeSync(fd));
   }
 
   /** Reads the headers of these segments, and mends the last one. @returns the result, null if there is none */
@@ -266,5 +299,7 @@ export class OutputLog {
 }
 
 export function removeOutputLog(folder: string, log: Logger): void {
-  tryOrWarn(log, 'cannot remove a log', { folder }, () => rmSync(folder, { recursive: true, force: true }));
+  tryOrWarn(log, 'cannot remove a log', { folder }, () =>
+    rmSync(folder, { recursive: true, force: true }),
+  );
 }

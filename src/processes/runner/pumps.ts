@@ -50,7 +50,9 @@ export class OutputPump {
     source.on('data', (chunk: Uint8Array) => this.#onData(chunk));
     source.on('end', () => this.end());
     source.on('close', () => this.end());
-    source.on('error', (error) => this.#log.warn('cannot read an output pipe', { error: messageOf(error) }));
+    source.on('error', (error) =>
+      this.#log.warn('cannot read an output pipe', { error: messageOf(error) }),
+    );
     if (this.#sourceEnded) source.destroy();
   }
 
@@ -74,7 +76,8 @@ export class OutputPump {
   }
 
   onCapacity(): void {
-    if (this.#source?.isPaused() === true && this.#output.hasCapacity(this.stream)) this.#source.resume();
+    if (this.#source?.isPaused() === true && this.#output.hasCapacity(this.stream))
+      this.#source.resume();
   }
 
   /** Called when the pipe has ended or nobody wants more. Closes it: a command that still writes gets SIGPIPE. */
@@ -177,7 +180,8 @@ export class StdinPump {
     this.#sink = sink;
     sink.on('error', (error) => {
       // EPIPE means that the command closed its stdin, which is no fault.
-      if (systemCodeOf(error) !== 'EPIPE') this.#log.warn('cannot write to stdin', { error: messageOf(error) });
+      if (systemCodeOf(error) !== 'EPIPE')
+        this.#log.warn('cannot write to stdin', { error: messageOf(error) });
       this.close();
     });
     if (this.#ended || this.#closed) this.#endIfWritten();

@@ -25,7 +25,10 @@ export class CommandSteering {
   readonly #processTree: ProcessTree;
   readonly #log: Logger;
   readonly #modes: TerminalModes | null;
-  readonly #typists = new RecentMap<string, { readonly count: number; readonly typed: Promise<void> }>(TYPISTS_MAX);
+  readonly #typists = new RecentMap<
+    string,
+    { readonly count: number; readonly typed: Promise<void> }
+  >(TYPISTS_MAX);
   #size: TerminalSize | null = null;
   #isStopped = false;
   #isOver = false;
@@ -43,7 +46,9 @@ export class CommandSteering {
     command.stdin?.on('typed', (keys: Uint8Array) => {
       if (keys.includes(CTRL_Z)) this.#screensLeftAtKey = modes.altScreenExits;
     });
-    command.stdin?.on('error', (error) => log.warn('cannot type at a terminal', { error: messageOf(error) }));
+    command.stdin?.on('error', (error) =>
+      log.warn('cannot type at a terminal', { error: messageOf(error) }),
+    );
   }
 
   get state(): Omit<Steered, 'offset'> {
@@ -95,7 +100,10 @@ export class CommandSteering {
       // read keys, they would be signals, and signals in quick succession merge into one.
       return (await isTerminalRead(device, pids)) || (await ignoresInterrupt(pid));
     } catch (error) {
-      this.#log.debug('cannot tell whether a command reads its terminal', { pid, error: messageOf(error) });
+      this.#log.debug('cannot tell whether a command reads its terminal', {
+        pid,
+        error: messageOf(error),
+      });
       // The terminal of a command that has just ended is gone.
       return isIdInUse(pid);
     }
@@ -109,8 +117,11 @@ export class CommandSteering {
     const last = this.#typists.get(typist);
     if (last !== undefined && count <= last.count) return last.typed;
     // A client sends its next keys only after the last ones were taken, so only a faulty client reaches this limit.
-    if (stdin.writableLength > WAITING_BYTES_MAX) return this.#log.warn('keys are dropped: the terminal takes none');
-    const typed = new Promise<void>((resolve) => stdin.write(Buffer.from(keys, 'base64'), () => resolve()));
+    if (stdin.writableLength > WAITING_BYTES_MAX)
+      return this.#log.warn('keys are dropped: the terminal takes none');
+    const typed = new Promise<void>((resolve) =>
+      stdin.write(Buffer.from(keys, 'base64'), () => resolve()),
+    );
     this.#typists.set(typist, { count, typed });
     return typed;
   }
@@ -135,7 +146,10 @@ export class CommandSteering {
         if (this.#modes?.altScreenExits !== this.#screensLeftAtKey) return true;
       }
     } catch (error) {
-      this.#log.warn('cannot tell what Ctrl-Z means to a command', { pid, error: messageOf(error) });
+      this.#log.warn('cannot tell what Ctrl-Z means to a command', {
+        pid,
+        error: messageOf(error),
+      });
     }
     return false;
   }

@@ -48,7 +48,8 @@ export class MadePaths {
     try {
       // A dangling symlink that this class made, to a tree that was removed since, is replaced.
       const isOwn = await this.#isOwnLink(path);
-      if (isOwn && (await whenThere(userFiles.realpath(path))) === null) await userFiles.unlink(path);
+      if (isOwn && (await whenThere(userFiles.realpath(path))) === null)
+        await userFiles.unlink(path);
       if ((await whenThere(userFiles.lstat(path))) === null) {
         const top = await userFiles.mkdir(dirname(path), { recursive: true });
         this.record({ top: top ?? path, path, target: tree });
@@ -56,7 +57,8 @@ export class MadePaths {
       }
       return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
     } catch (error) {
-      if ([...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error))) return false;
+      if ([...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error)))
+        return false;
       throw error;
     }
   }
@@ -71,7 +73,11 @@ export class MadePaths {
     if (!targets.includes(undefined)) return false;
     // The links of earlier releases lead to a tree, or to another path that they made.
     const trees = join(dirname(this.#listFile), 'for');
-    const places = [trees, ifThere(() => realpathSync(trees)) ?? trees, ...all.map((made) => made.path)];
+    const places = [
+      trees,
+      ifThere(() => realpathSync(trees)) ?? trees,
+      ...all.map((made) => made.path),
+    ];
     return places.some((place) => isAtOrBelow(place, now));
   }
 
@@ -93,7 +99,9 @@ export class MadePaths {
       });
     }
     if (this.#isWanted) return;
-    const settled = new Set(lines.filter((line) => !busy.some((path) => isAtOrBelow(parseLine(line).top, path))));
+    const settled = new Set(
+      lines.filter((line) => !busy.some((path) => isAtOrBelow(parseLine(line).top, path))),
+    );
     const kept = this.#read().filter((line) => !settled.has(line));
     replaceFile(this.#listFile, kept.map((line) => `${line}\n`).join(''));
   }
@@ -111,7 +119,8 @@ export async function topmostMissing(path: string): Promise<string | null> {
 }
 
 /** The path itself, and the folders above it that were made for it. */
-const pathsOf = ({ top, path }: MadePath): string[] => withParents(path).filter((one) => isAtOrBelow(top, one));
+const pathsOf = ({ top, path }: MadePath): string[] =>
+  withParents(path).filter((one) => isAtOrBelow(top, one));
 
 /** Removes a link or an empty folder. @returns false if it is busy: it has to be tried again */
 async function tryRemove(path: string, isOwnLink: boolean): Promise<boolean> {

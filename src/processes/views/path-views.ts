@@ -7,7 +7,11 @@ import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
 import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
 import type { ServerPlaces } from '../../commands/rules/environment/server-tools.ts';
-import { serverFolderOf, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
+import {
+  serverFolderOf,
+  VIEW_VARIABLE,
+  withPlaces,
+} from '../../commands/rules/environment/server-tools.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -59,7 +63,12 @@ interface HeldView extends PathView {
 }
 
 /** A view: a mount namespace that shows a tree at its project's paths. The sleeping process `holder` keeps it alive. */
-function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: ViewPlan, places: ServerPlaces): HeldView {
+function heldView(
+  holder: ChildProcess,
+  nsenter: string,
+  { isRoot, shown }: ViewPlan,
+  places: ServerPlaces,
+): HeldView {
   const user = isRoot ? [] : ['-U', '--preserve-credentials'];
   const into = [nsenter, '-t', String(holder.pid), ...user, '-m'];
   const keeper = new ViewKeeper(holder.stdio[3] as Duplex);
@@ -69,8 +78,13 @@ function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: View
       return holder.exitCode === null && holder.signalCode === null;
     },
     enter(command, cwd, named = []) {
-      const variables = serverVariables(named).map(([name, value]) => `${name}=${withPlaces(value, places)}`);
-      const words = wordsInView(command, cwd, shown, [`${VIEW_VARIABLE}=${places.own}`, ...variables]);
+      const variables = serverVariables(named).map(
+        ([name, value]) => `${name}=${withPlaces(value, places)}`,
+      );
+      const words = wordsInView(command, cwd, shown, [
+        `${VIEW_VARIABLE}=${places.own}`,
+        ...variables,
+      ]);
       return { kind: 'argv', argv: [...into, ...words] };
     },
     close(lingers = false) {
@@ -137,7 +151,9 @@ export class PathViews {
       this.#problem = null;
     } catch (error) {
       this.#problem = messageOf(error);
-      this.#options.log.info('projects of other nodes are not shown at their own paths', { why: this.#problem });
+      this.#options.log.info('projects of other nodes are not shown at their own paths', {
+        why: this.#problem,
+      });
     }
   }
 
@@ -147,9 +163,17 @@ export class PathViews {
     const [file = '', ...args] = entered.kind === 'argv' ? entered.argv : [];
     const env = { PATH: systemPath(), LC_ALL: 'C' };
     const { user } = this.#options;
-    const end = await runProgram({ file, args, env, user, timeoutMs: READY_MS_MAX, isUrgent: true });
+    const end = await runProgram({
+      file,
+      args,
+      env,
+      user,
+      timeoutMs: READY_MS_MAX,
+      isUrgent: true,
+    });
     if (end.kind === 'exited' && end.code === 0) return;
-    const stderrText = end.kind === 'exited' ? end.stderr.toString().trim().slice(0, ERROR_CHARS_MAX) : end.kind;
+    const stderrText =
+      end.kind === 'exited' ? end.stderr.toString().trim().slice(0, ERROR_CHARS_MAX) : end.kind;
     throw new Error(`no command can enter one: ${stderrText}`);
   }
 
@@ -170,7 +194,10 @@ export class PathViews {
       return known.view;
     } catch (error) {
       if (this.#views.get(name) === wanted) this.#views.delete(name);
-      this.#options.log.warn('a project cannot be shown at its own path', { tree, why: messageOf(error) });
+      this.#options.log.warn('a project cannot be shown at its own path', {
+        tree,
+        why: messageOf(error),
+      });
       return null;
     }
   }
@@ -190,7 +217,12 @@ export class PathViews {
     earlier?: Promise<CachedView>,
   ): Promise<CachedView> {
     const found = await viewOrNull(earlier);
-    if (found !== null && found.inode === inode && found.view.isAlive && (await found.view.keeper.confirm()))
+    if (
+      found !== null &&
+      found.inode === inode &&
+      found.view.isAlive &&
+      (await found.view.keeper.confirm())
+    )
       return found;
     if (found !== null) found.isReplaced = true;
     if (found?.users === 0) found.view.close();
@@ -210,7 +242,9 @@ export class PathViews {
 
   async #viewOfEachCommand(plan: ViewPlan): Promise<PathView> {
     const port = String(await freePort());
-    const paths = await Promise.all(plan.shown.map(async ({ path }) => ({ path, top: await topmostMissing(path) })));
+    const paths = await Promise.all(
+      plan.shown.map(async ({ path }) => ({ path, top: await topmostMissing(path) })),
+    );
     return {
       isAlive: true,
       enter: (command, cwd, named = []) => {
@@ -273,7 +307,9 @@ export class PathViews {
     this.#views.clear();
   }
 
-  async #each(act: (known: CachedView, name: string, pending: Promise<CachedView>) => void): Promise<void> {
+  async #each(
+    act: (known: CachedView, name: string, pending: Promise<CachedView>) => void,
+  ): Promise<void> {
     // The entries are taken before anything is awaited, because callers clear the map without waiting.
     await Promise.all(
       Array.from(this.#views, async ([name, pending]) => {
@@ -292,7 +328,8 @@ export class PathViews {
       // A command may have asked for the view meanwhile.
       if (known.users > 0 || this.#views.get(name) !== pending) continue;
       const hasTree = ifThere(() => lstatSync(known.tree).ino, NO_ACCESS) === known.inode;
-      if (hasTree && performance.now() - known.usedAtMs < IDLE_MS_MAX && keptCount < IDLE_MAX) keptCount += 1;
+      if (hasTree && performance.now() - known.usedAtMs < IDLE_MS_MAX && keptCount < IDLE_MAX)
+        keptCount += 1;
       else if (this.#views.delete(name)) known.view.close();
     }
     this.#idleCheck = this.#views.size === 0 ? undefined : this.#idleCheck?.refresh();
@@ -315,7 +352,11 @@ export class PathViews {
     holder.once('exit', () => holder.stdio[3]?.destroy());
     await whenReady(holder, (line) => this.#noteMade(line, plan.shown));
     // The holder's working directory is the view's private folder. Its path via /proc is short enough for sockets.
-    return heldView(holder, nsenter.file, plan, { own: `/proc/${holder.pid}/cwd`, kept: plan.kept ?? '', port });
+    return heldView(holder, nsenter.file, plan, {
+      own: `/proc/${holder.pid}/cwd`,
+      kept: plan.kept ?? '',
+      port,
+    });
   }
 }
 
@@ -338,13 +379,20 @@ function whenReady(holder: ChildProcess, onLine: (line: string) => void): Promis
   const { stdin, stdout, stderr } = holder;
   return new Promise((resolve, reject) => {
     let stderrText = '';
-    const late = deadline(() => fail(`it was not made within ${READY_MS_MAX / 1000} s`), READY_MS_MAX);
+    const late = deadline(
+      () => fail(`it was not made within ${READY_MS_MAX / 1000} s`),
+      READY_MS_MAX,
+    );
     const fail = (why: string): void => {
       clearTimeout(late);
       stdin?.destroy();
       reject(new Error(why));
     };
-    stderr?.on('data', (bytes: Buffer) => (stderrText = `${stderrText}${bytes.toString()}`.slice(0, ERROR_CHARS_MAX)));
+    stderr?.on(
+      'data',
+      (bytes: Buffer) =>
+        (stderrText = `${stderrText}${bytes.toString()}`.slice(0, ERROR_CHARS_MAX)),
+    );
     // The pipe breaks when the holder ends. The next command that needs the view will notice.
     stdin?.on('error', () => undefined);
     holder.once('error', (error) => fail(messageOf(error)));

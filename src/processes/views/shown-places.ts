@@ -12,7 +12,9 @@ export interface ShownPlace {
 
 /** Leaves out each path that lies in another. That is a link of the project itself, which commands may change. */
 export const outermost = <Place extends ShownPlace>(places: readonly Place[]): Place[] =>
-  places.filter(({ path }) => !places.some((other) => other.path !== path && isAtOrBelow(other.path, path)));
+  places.filter(
+    ({ path }) => !places.some((other) => other.path !== path && isAtOrBelow(other.path, path)),
+  );
 
 export const lostPlaceMessage = (path: string): string =>
   `${path} was just removed or replaced on this node, and no longer leads to its copy of the project. Nothing was run. Run the command again`;
@@ -26,4 +28,5 @@ export async function whyNotLinked(links: readonly ShownPlace[]): Promise<string
   return null;
 }
 
-const realPathOf = (path: string): Promise<string | null> => whenThere(userFiles.realpath(path), UNREADABLE);
+const realPathOf = (path: string): Promise<string | null> =>
+  whenThere(userFiles.realpath(path), UNREADABLE);

@@ -13,7 +13,9 @@ export class ViewKeeper {
 
   constructor(channel: Duplex) {
     this.#channel = channel;
-    const lines = createInterface(channel).on('line', (line) => this.#waiting.shift()?.(line === 'shown'));
+    const lines = createInterface(channel).on('line', (line) =>
+      this.#waiting.shift()?.(line === 'shown'),
+    );
     // An error closes the channel, which answers all questions.
     for (const source of [lines, channel]) source.on('error', () => channel.destroy());
     channel.on('close', () => {

@@ -1,7 +1,11 @@
 /** The command lines that make a view: one that a sleeping process keeps, or one that a command makes for itself. */
 import { join, relative } from 'node:path';
 import { fillScript, isAtOrBelow, isShimFolder, quoted, wrapInShell } from '../../util/index.ts';
-import { SERVER_VARIABLES, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
+import {
+  SERVER_VARIABLES,
+  VIEW_VARIABLE,
+  withPlaces,
+} from '../../commands/rules/environment/server-tools.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import { IGNORE_SIGNALS, privateFolderScript } from './view-scripts.ts';
@@ -11,14 +15,18 @@ import OWN_VIEW from './own-view.sh' with { type: 'text' };
 /** The path of the test view. It is the hardest case, since an ordinary account can't make it (like /Users). */
 const TRIAL_PATH = '/meshwork-trial';
 /** Drops the capabilities that `--keep-caps` gave a non-root account. Root got none, and so needs only BusyBox. */
-const dropRights = ({ isRoot }: ViewPlan): string => (isRoot ? '' : 'setpriv --inh-caps=-all --ambient-caps=-all');
+const dropRights = ({ isRoot }: ViewPlan): string =>
+  isRoot ? '' : 'setpriv --inh-caps=-all --ambient-caps=-all';
 
 /**
  * Where the programs that make and enter a view are found, whatever the command's own PATH is. This process's own PATH
  * follows the usual folders, since NixOS has next to nothing in those.
  */
 export function systemPath(): string {
-  const own = process.env['PATH']?.split(':').filter((entry) => entry.startsWith('/') && !isShimFolder(entry)) ?? [];
+  const own =
+    process.env['PATH']
+      ?.split(':')
+      .filter((entry) => entry.startsWith('/') && !isShimFolder(entry)) ?? [];
   return [...new Set(['/usr/sbin', '/usr/bin', '/sbin', '/bin', ...own])].join(':');
 }
 
@@ -32,7 +40,12 @@ export interface ViewPlan {
 }
 
 export function trialPlan(isRoot: boolean): ViewPlan {
-  return { tree: '/', shown: [{ folder: 'tmp', path: isRoot ? '/tmp' : TRIAL_PATH }], kept: null, isRoot };
+  return {
+    tree: '/',
+    shown: [{ folder: 'tmp', path: isRoot ? '/tmp' : TRIAL_PATH }],
+    kept: null,
+    isRoot,
+  };
 }
 
 /** If `path` leads into the project through a symbolic link, gives the same place by the project's real path. */
@@ -54,10 +67,23 @@ const privateFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' 
 function argumentsOf(plan: ViewPlan): string[] {
   const { tree, shown, kept, isRoot } = plan;
   // Each `folder` of the tree is shown at `path`. `isInHome` marks an optional extra path in this node's home.
-  const paths = shown.flatMap(({ folder, path, isInHome }) => [folder, path, isInHome ? '' : ownPathOf(path, shown)]);
-  const outside = shown.map(({ folder, path, isInHome }) => ({ path, real: join(tree, folder), isInHome }));
+  const paths = shown.flatMap(({ folder, path, isInHome }) => [
+    folder,
+    path,
+    isInHome ? '' : ownPathOf(path, shown),
+  ]);
+  const outside = shown.map(({ folder, path, isInHome }) => ({
+    path,
+    real: join(tree, folder),
+    isInHome,
+  }));
   const own = privateFolderOf(plan);
-  return [tree, own, privateFolderScript({ kept: kept ?? own, own, paths: outside, hasOneAccount: !isRoot }), ...paths];
+  return [
+    tree,
+    own,
+    privateFolderScript({ kept: kept ?? own, own, paths: outside, hasOneAccount: !isRoot }),
+    ...paths,
+  ];
 }
 
 /**
@@ -111,7 +137,16 @@ export function wordsWithOwnView(
       .map(([name, value]) => `export ${name}=${withPlaces(quoted(value), places)}`)
       .join('\n'),
   });
-  return ['/bin/sh', '-c', script, script, 'unshare', '', ...make, ...wordsInView(command, cwd, plan.shown, [])];
+  return [
+    '/bin/sh',
+    '-c',
+    script,
+    script,
+    'unshare',
+    '',
+    ...make,
+    ...wordsInView(command, cwd, plan.shown, []),
+  ];
 }
 
 /** A command that tests whether a machine allows views. If it does, the command prints nothing and exits with 0. */

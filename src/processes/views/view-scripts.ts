@@ -37,7 +37,8 @@ export interface ViewLayout {
 
 function placesScript(paths: readonly PlaceInView[]): string {
   const calls = outermost(paths).map(
-    ({ path, real, isInHome }) => `"$1" ${quoted(path)} ${quoted(real)} ${isInHome === true ? 'in-home' : "''"}`,
+    ({ path, real, isInHome }) =>
+      `"$1" ${quoted(path)} ${quoted(real)} ${isInHome === true ? 'in-home' : "''"}`,
   );
   return fillScript(PLACES_SCRIPT, { calls: calls.join(' && ') });
 }
@@ -46,12 +47,24 @@ function placesScript(paths: readonly PlaceInView[]): string {
 export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout): string {
   const places = { kept: quoted(kept), own: quoted(own) };
   const needAccounts = hasOneAccount ? USER_SWITCHERS : [];
-  const servers = SERVER_WRAPPERS.map(({ programs, line }) => [programs.split(' '), withPlaces(line, PLACES)] as const);
-  const names = [...new Set([...servers.flatMap(([programs]) => programs), ...CONTAINER_CLIENTS, ...needAccounts])];
+  const servers = SERVER_WRAPPERS.map(
+    ({ programs, line }) => [programs.split(' '), withPlaces(line, PLACES)] as const,
+  );
+  const names = [
+    ...new Set([
+      ...servers.flatMap(([programs]) => programs),
+      ...CONTAINER_CLIENTS,
+      ...needAccounts,
+    ]),
+  ];
   const wrapper = fillScript(WRAPPER, {
     ...places,
-    swaps: paths.map(({ path, real }) => `mw_swap ${quoted(path)} ${quoted(real)} "\${1-}"`).join('; '),
-    servers: servers.map(([programs, line]) => `case $mw_name in ${programs.join('|')}) ${line};; esac`).join('\n'),
+    swaps: paths
+      .map(({ path, real }) => `mw_swap ${quoted(path)} ${quoted(real)} "\${1-}"`)
+      .join('; '),
+    servers: servers
+      .map(([programs, line]) => `case $mw_name in ${programs.join('|')}) ${line};; esac`)
+      .join('\n'),
     containers: CONTAINER_CLIENTS.join('|'),
     needAccounts: needAccounts.join('|') || "''",
   });
@@ -61,15 +74,27 @@ export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLay
   const before = [...appended, ...LINES_BEFORE].join('\n');
   const write = (file: string, text: string): string => `printf '%s\\n' ${quoted(text)} > ${file}`;
   const root = paths[0]?.path ?? '';
-  const proof = { places: placesScript(paths), refusal: quoted(`meshwork: ${lostPlaceMessage(root)}`) };
+  const proof = {
+    places: placesScript(paths),
+    refusal: quoted(`meshwork: ${lostPlaceMessage(root)}`),
+  };
   return [
     `mkdir -p commands ${names.map((name) => `wrappers/${name}`).join(' ')}`,
     write(
       'enter',
-      fillScript(ENTER, { ...places, ...proof, root: quoted(root), wrapped: quoted(names.join(' ')), before }),
+      fillScript(ENTER, {
+        ...places,
+        ...proof,
+        root: quoted(root),
+        wrapped: quoted(names.join(' ')),
+        before,
+      }),
     ),
     write('keep', fillScript(KEEP, { ...places, ...proof })),
-    write('end', fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') })),
+    write(
+      'end',
+      fillScript(END, { signs: SERVER_MARKERS.map((sign) => `-e ${quoted(sign)}`).join(' ') }),
+    ),
     `wrapper=${quoted(wrapper)}`,
     `for name in ${names.join(' ')}; do printf '%s\\n' "$wrapper" > "wrappers/$name/$name"; done`,
     'chmod 755 wrappers/*/*',

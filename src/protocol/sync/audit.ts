@@ -28,7 +28,12 @@ export const diskStateSchema = z.discriminatedUnion('kind', [
 export type DiskState = Readonly<z.infer<typeof diskStateSchema>>;
 
 /** Reasons that the next command on that node removes. */
-export type PassingReason = 'changed_here' | 'not_home_yet' | 'postponed' | 'no_agreed_state' | 'changing';
+export type PassingReason =
+  | 'changed_here'
+  | 'not_home_yet'
+  | 'postponed'
+  | 'no_agreed_state'
+  | 'changing';
 
 /** Reasons that hold until the user changes a rule or a file. */
 export type LastingReason =
@@ -70,5 +75,9 @@ export interface AuditReport {
   readonly root: string;
   readonly trees: readonly (TreeAudit & { readonly node: string; readonly node_id: NodeId })[];
   /** The nodes that have a tree of the project, but could not be checked. */
-  readonly unchecked: readonly { readonly node: string; readonly node_id: NodeId; readonly why: string }[];
+  readonly unchecked: readonly {
+    readonly node: string;
+    readonly node_id: NodeId;
+    readonly why: string;
+  }[];
 }

@@ -15,7 +15,8 @@ const shownPath = z.string().max(PATH_CHARS_MAX);
 const paths = z.array(shownPath).max(CHANGES_SHOWN_MAX);
 
 const TOO_LONG = `more than ${CHANGES_SHOWN_CHARS_MAX} characters`;
-const fitsIntoMessage = (list: readonly string[]): boolean => list.join('').length <= CHANGES_SHOWN_CHARS_MAX;
+const fitsIntoMessage = (list: readonly string[]): boolean =>
+  list.join('').length <= CHANGES_SHOWN_CHARS_MAX;
 
 /** Ignored files that stayed on the executor: their topmost path, and the count and size of those that changed. */
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
@@ -68,7 +69,15 @@ export const changesSchema = z.object({
   held_back: paths,
   left_there: z.array(leftThereSchema).max(LEFT_THERE_MAX),
   /** How many entries were cut from each list. Absent if all are complete. */
-  more: z.object({ returned: count, deleted: count, conflicts: count, held_back: count, left_there: count }).optional(),
+  more: z
+    .object({
+      returned: count,
+      deleted: count,
+      conflicts: count,
+      held_back: count,
+      left_there: count,
+    })
+    .optional(),
 });
 export type Changes = z.infer<typeof changesSchema>;
 
@@ -80,7 +89,13 @@ export const NONE_OMITTED: NonNullable<Changes['more']> = {
   left_there: 0,
 };
 
-export const NO_CHANGES: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
+export const NO_CHANGES: Changes = {
+  returned: [],
+  deleted: [],
+  conflicts: [],
+  held_back: [],
+  left_there: [],
+};
 const PATH_LISTS = ['returned', 'deleted', 'conflicts', 'held_back'] as const;
 
 export const isUnchanged = (changes: Changes): boolean =>
@@ -96,7 +111,9 @@ export function cappedChanges(all: Changes): Changes {
     itemsMax: number,
   ): T[] => {
     let chars = 0;
-    const shown = items.slice(0, itemsMax).filter((item) => (chars += pathOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
+    const shown = items
+      .slice(0, itemsMax)
+      .filter((item) => (chars += pathOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
     more[list] += items.length - shown.length;
     return shown;
   };

@@ -12,9 +12,13 @@ export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
 export const GIT_LEFTOVERS_FOLDER = 'git-locks';
 
 /** The folder of a repository below the project's root, in bytes; '' is the root. */
-export const isRepositoryFolder = (folder: string): boolean => folder === '' || filePathProblem(folder) === null;
+export const isRepositoryFolder = (folder: string): boolean =>
+  folder === '' || filePathProblem(folder) === null;
 
-const repository = z.string().max(TREE_PATH_BYTES_MAX).refine(isRepositoryFolder, 'is no folder of a project');
+const repository = z
+  .string()
+  .max(TREE_PATH_BYTES_MAX)
+  .refine(isRepositoryFolder, 'is no folder of a project');
 const mark = z.string().max(64);
 const count = z.int().nonnegative();
 const format = z.enum(['sha1', 'sha256']);
@@ -24,11 +28,16 @@ export const OBJECT_BYTES = { sha1: 20, sha256: 32 };
 
 export const gitFingerprintsSchema = z
   .record(repository, z.object({ mark, busy: z.enum(['locked', 'rebase']).nullable() }))
-  .refine((marks) => Object.keys(marks).length <= REPOSITORIES_MAX, `has more than ${REPOSITORIES_MAX} repositories`);
+  .refine(
+    (marks) => Object.keys(marks).length <= REPOSITORIES_MAX,
+    `has more than ${REPOSITORIES_MAX} repositories`,
+  );
 export type GitFingerprints = z.infer<typeof gitFingerprintsSchema>;
 
 /** Changes to a GitState (sync/rules/git-state.ts): keys with their new values. Null removes a key. */
-export const gitDeltaSchema = z.array(z.tuple([z.string(), z.string().nullable()]).readonly()).readonly();
+export const gitDeltaSchema = z
+  .array(z.tuple([z.string(), z.string().nullable()]).readonly())
+  .readonly();
 export const objectIdsSchema = z.array(z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/));
 export const packOrderSchema = z.object({ wanted: objectIdsSchema, known: objectIdsSchema });
 export type PackOrder = z.infer<typeof packOrderSchema>;
@@ -50,7 +59,11 @@ const requestSchema = z.discriminatedUnion('kind', [
   /** The body is a pack. */
   z.object({ kind: z.literal('unpack'), repository }),
   /** The body is a file for `objects/pack`, which is stored as it is. */
-  z.object({ kind: z.literal('store'), repository, name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/) }),
+  z.object({
+    kind: z.literal('store'),
+    repository,
+    name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/),
+  }),
   /** The body is a delta, applied if the mark is still `from`. `endsRebase` first drops an unfinished rebase. */
   z.object({ kind: z.literal('move'), repository, from: mark, endsRebase: z.boolean() }),
 ]);

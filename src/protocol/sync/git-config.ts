@@ -38,7 +38,8 @@ export function allowedValues(settings: readonly GitSetting[]): Map<string, stri
   for (const setting of settings.slice(0, SETTINGS_MAX)) {
     const value = allowedValue(setting);
     const earlier = LIST_KEY.test(setting.key) ? (kept.get(setting.key) ?? []) : [];
-    if (value !== null) kept.set(setting.key, [...earlier.filter((known) => known !== value), value]);
+    if (value !== null)
+      kept.set(setting.key, [...earlier.filter((known) => known !== value), value]);
   }
   return kept;
 }
@@ -50,7 +51,12 @@ export const refusedKeys = (settings: readonly GitSetting[]): string[] => [
 /** Returns null if the setting must not be sent. Passwords in addresses are removed. */
 function allowedValue({ key, value }: GitSetting): string | null {
   // oxlint-disable-next-line no-control-regex -- that is what must not be there
-  if (value.length > VALUE_CHARS_MAX || /[\0-\x08\x0b-\x1f\x7f]/.test(value) || /[\0-\x1f\x7f]/.test(key)) return null;
+  if (
+    value.length > VALUE_CHARS_MAX ||
+    /[\0-\x08\x0b-\x1f\x7f]/.test(value) ||
+    /[\0-\x1f\x7f]/.test(key)
+  )
+    return null;
   if (!PLAIN_KEYS.has(key) && !NAMED_KEY.test(key)) return null;
   return /\.(?:url|remote)$/.test(key) ? withoutPassword(value) : value;
 }
@@ -60,24 +66,31 @@ function withoutPassword(url: string): string | null {
   if (url.startsWith('-')) return null;
   const scheme = /^([A-Za-z][A-Za-z0-9+.-]*):\/\//.exec(url)?.[1]?.toLowerCase();
   if (scheme === undefined) return /^[A-Za-z0-9+.-]*::/.test(url) ? null : url;
-  if (/^(?:https?|ftps?)$/.test(scheme)) return url.replace(/^([^/]+:\/\/)[^/?#]*@/, '$1').replace(/[?#].*$/s, '');
-  if (/^(?:ssh|git|git\+ssh|ssh\+git)$/.test(scheme)) return url.replace(/^([^/]+:\/\/[^/:@]*):[^/]*@/, '$1@');
+  if (/^(?:https?|ftps?)$/.test(scheme))
+    return url.replace(/^([^/]+:\/\/)[^/?#]*@/, '$1').replace(/[?#].*$/s, '');
+  if (/^(?:ssh|git|git\+ssh|ssh\+git)$/.test(scheme))
+    return url.replace(/^([^/]+:\/\/[^/:@]*):[^/]*@/, '$1@');
   return scheme === 'file' ? url : null;
 }
 
 /** Writes a `.git/config` with the allowed settings. Nodes of earlier releases take it only in exactly this form. */
 export function writeGitConfig(settings: readonly GitSetting[]): string {
   const kept = allowedValues(settings).set('core.bare', ['false']);
-  if (kept.get('core.repositoryformatversion')?.[0] !== '1') kept.set('core.repositoryformatversion', ['0']);
+  if (kept.get('core.repositoryformatversion')?.[0] !== '1')
+    kept.set('core.repositoryformatversion', ['0']);
   const sections = new Map<string, string>(FIRST_SECTIONS.map((section) => [section, '']));
   for (const key of [...kept.keys()].toSorted()) {
     const [first, last] = [key.indexOf('.'), key.lastIndexOf('.')];
-    const section = key.slice(0, first) + (first === last ? '' : ` ${quoted(key.slice(first + 1, last))}`);
-    const lines = kept.get(key)?.map((value) => `\t${key.slice(last + 1)} = ${quoted(value)}\n`) ?? [];
+    const section =
+      key.slice(0, first) + (first === last ? '' : ` ${quoted(key.slice(first + 1, last))}`);
+    const lines =
+      kept.get(key)?.map((value) => `\t${key.slice(last + 1)} = ${quoted(value)}\n`) ?? [];
     sections.set(section, (sections.get(section) ?? '') + lines.join(''));
   }
   return [...FIRST_SECTIONS, ...[...sections.keys()].slice(FIRST_SECTIONS.length).toSorted()]
-    .map((section) => (sections.get(section) === '' ? '' : `[${section}]\n${sections.get(section)}`))
+    .map((section) =>
+      sections.get(section) === '' ? '' : `[${section}]\n${sections.get(section)}`,
+    )
     .join('');
 }
 
@@ -92,7 +105,11 @@ export function parseGitConfigList(list: string): GitSetting[] {
   return list.split('\0').flatMap((entry) => {
     if (entry === '') return [];
     const end = entry.indexOf('\n');
-    return [end === -1 ? { key: entry, value: 'true' } : { key: entry.slice(0, end), value: entry.slice(end + 1) }];
+    return [
+      end === -1
+        ? { key: entry, value: 'true' }
+        : { key: entry.slice(0, end), value: entry.slice(end + 1) },
+    ];
   });
 }
 
@@ -111,7 +128,9 @@ export function parseGitConfig(bytes: string): GitSetting[] {
   const text = bytes.slice(0, GIT_CONFIG_BYTES_MAX).replace(/^\xef\xbb\xbf/, '');
   const settings: GitSetting[] = [];
   let section = '';
-  for (const [, header, subsection, name, written = 'true'] of text.replaceAll('\r\n', '\n').matchAll(PART)) {
+  for (const [, header, subsection, name, written = 'true'] of text
+    .replaceAll('\r\n', '\n')
+    .matchAll(PART)) {
     if (header !== undefined) section = header.toLowerCase();
     if (subsection !== undefined) section += `.${subsection.replaceAll(/\\(.)/g, '$1')}`;
     if (name === undefined) continue;

@@ -23,7 +23,9 @@ export type ManifestHash = string & { readonly [brand]: 'ManifestHash' };
 
 const HASH = /^[0-9a-f]{64}$/;
 export const isManifestHash = (text: string): text is ManifestHash => HASH.test(text);
-export const manifestHashSchema = z.string().refine(isManifestHash, { message: 'is not a SHA-256 in hexadecimal' });
+export const manifestHashSchema = z
+  .string()
+  .refine(isManifestHash, { message: 'is not a SHA-256 in hexadecimal' });
 
 export interface Chunk {
   readonly hash: ObjectHash;

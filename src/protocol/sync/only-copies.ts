@@ -24,12 +24,17 @@ export const onlyCopiesSchema = z.object({
 export type OnlyCopies = z.infer<typeof onlyCopiesSchema>;
 
 /** Names the files and the ways to save them. @param node the name of the node that has the tree */
-export function onlyCopiesText({ name, root, tree, paths, more }: OnlyCopies, node: string): string {
+export function onlyCopiesText(
+  { name, root, tree, paths, more }: OnlyCopies,
+  node: string,
+): string {
   const names = paths.map(({ path }) => path);
   const example = quoteWord(`${node}:${tree}/${names[0] ?? ''}`);
   const what = `${node} has the only copy of ${namesOf(names, names.length + more)} of ${root}`;
   const save = `\`${cliCommand(`cp ${example} .`)}\` or \`--out\` fetches such files, and \`apply JOB\` a job's changes`;
-  return escapeControls(`${what}: ${save}. \`meshwork workspaces rm ${quoteWord(name)}\` on ${node} gives them up`);
+  return escapeControls(
+    `${what}: ${save}. \`meshwork workspaces rm ${quoteWord(name)}\` on ${node} gives them up`,
+  );
 }
 
 /** Names the changes that wait on a project's shelf, which has their only copy, and the way to save them. */

@@ -9,7 +9,12 @@ import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
-import { outputGlobsSchema, projectKeySchema, treeNameSchema, wantedFilesSchema } from './tree-session.ts';
+import {
+  outputGlobsSchema,
+  projectKeySchema,
+  treeNameSchema,
+  wantedFilesSchema,
+} from './tree-session.ts';
 
 /** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
 export const CALL_BYTES_MAX = 128 * MIB;
@@ -27,8 +32,10 @@ export const FAULT_CHARS_MAX = 2000;
 const count = z.int().nonnegative();
 /** Any path, even one that can't travel because of its name or its length. */
 const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
-const shortList = <T extends z.ZodType>(item: T) => z.array(item).max(PATHS_PER_CALL_MAX).readonly();
-const longList = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
+const shortList = <T extends z.ZodType>(item: T) =>
+  z.array(item).max(PATHS_PER_CALL_MAX).readonly();
+const longList = <T extends z.ZodType>(item: T) =>
+  z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
 const folderPath = z.union([z.literal(''), filePathSchema]);
 const repositories = z.array(folderPath).max(REPOSITORIES_MAX).readonly();
 const chunkSchema = z.object({ hash: contentHashSchema, size: count });
@@ -65,7 +72,12 @@ const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCo
 /** The last round count that the tree confirmed to the origin, and the count that the tree shall store now. */
 export type RoundCounts = z.infer<typeof countsSchema>;
 
-const toHashSchema = z.object({ path: filePathSchema, size: count, timeUs: count, prefixBytes: count });
+const toHashSchema = z.object({
+  path: filePathSchema,
+  size: count,
+  timeUs: count,
+  prefixBytes: count,
+});
 /** A file to hash, as scanned. Its first `prefixBytes` get a hash of their own, which shows whether it only grew. */
 export type FileToHash = z.infer<typeof toHashSchema>;
 const hashedSchema = z.object({
@@ -143,7 +155,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     id: stagedName.optional(),
   }),
   /** Since version 4. Renames files or folders. Nothing may exist at the new paths. */
-  z.object({ op: z.literal('rename'), renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })) }),
+  z.object({
+    op: z.literal('rename'),
+    renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })),
+  }),
   z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
   /** Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the tree. */
   z.object({
@@ -168,7 +183,11 @@ export const treeCallSchema = z.discriminatedUnion('op', [
 export type TreeCall = z.infer<typeof treeCallSchema>;
 export type TreeCallOf<Op extends TreeCall['op']> = Extract<TreeCall, { op: Op }>;
 
-export const addressedCallSchema = z.object({ project: projectKeySchema, tree: treeNameSchema, call: treeCallSchema });
+export const addressedCallSchema = z.object({
+  project: projectKeySchema,
+  tree: treeNameSchema,
+  call: treeCallSchema,
+});
 
 /** The files sent along with a scan, with their sizes, and (`closed`) files that nobody has open for writing. */
 const filesAheadSchema = z.object({
@@ -217,7 +236,9 @@ export const TREE_ANSWERS = {
   stage: z.boolean(),
   staged: count,
   /** `isPartial`, since version 5: the path has too many files below it, and not all were looked at. */
-  written: shortList(z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() })),
+  written: shortList(
+    z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() }),
+  ),
   clear: z.null(),
   uv: z.null(),
   rename: shortList(z.boolean()),
@@ -233,4 +254,7 @@ export const treeFaultSchema = z.object({
   message: z.string().max(FAULT_CHARS_MAX),
 });
 export type TreeFault = z.infer<typeof treeFaultSchema>;
-export const answerSchema = z.union([z.object({ fault: treeFaultSchema }), z.object({ value: z.unknown() })]);
+export const answerSchema = z.union([
+  z.object({ fault: treeFaultSchema }),
+  z.object({ value: z.unknown() }),
+]);

@@ -23,14 +23,18 @@ const GIT_REF = /^(?:refs|reftable)(?:\/(?!\.)(?![^/]*\.lock(?:\/|$))[^/]+)+$/;
 /** Git lists all stashes but the newest only in this reflog. Nodes of the first release refuse this path. */
 export const STASH_LOG = 'logs/refs/stash';
 /** Folders that `git init` makes. They are sent even if they are empty, because git needs them. */
-const GIT_FOLDER = /^(?:objects|objects\/info|objects\/pack|refs|refs\/heads|refs\/tags|reftable|hooks|info|branches)$/;
+const GIT_FOLDER =
+  /^(?:objects|objects\/info|objects\/pack|refs|refs\/heads|refs\/tags|reftable|hooks|info|branches)$/;
 
 /** Names of files and folders that make other programs run things. */
 const PROTECTED = new Set(
-  '.git .claude .mcp.json .vscode .idea .envrc .husky .meshwork.toml opencode.json opencode.jsonc'.split(' '),
+  '.git .claude .mcp.json .vscode .idea .envrc .husky .meshwork.toml opencode.json opencode.jsonc'.split(
+    ' ',
+  ),
 );
 /** Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their folder. */
-const PROTECTED_PATH = /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\.[^/]+)?|\/conf\.d\/[^/]+)?\.toml$/;
+const PROTECTED_PATH =
+  /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\.[^/]+)?|\/conf\.d\/[^/]+)?\.toml$/;
 /** Also protected, but formatters and the like edit these: a command that names such a file may change it. */
 const PROTECTED_UNLESS_NAMED =
   /^(?:\.(?:cursor|cursorrules|devcontainer|zed|gemini|codex|opencode|lefthook|pre-commit-config\.yaml)|(?:claude|agents|gemini)(?:\.local|\.override)?\.md|\.?lefthook(?:-local)?\.(?:ya?ml|toml|jsonc?))$/;
@@ -38,10 +42,12 @@ const PROTECTED_UNLESS_NAMED =
 const parsed = (bytes: string, problem: string | null): Result<TreePath, string> =>
   problem === null ? ok(bytes as TreePath) : err(`${shownPath(bytes)} ${problem}`);
 
-export const parseTreePath = (bytes: string): Result<TreePath, string> => parsed(bytes, treePathProblem(bytes));
+export const parseTreePath = (bytes: string): Result<TreePath, string> =>
+  parsed(bytes, treePathProblem(bytes));
 
 /** Parses a path that a job changed. Below `.git` all names are allowed, because `isProtected` holds them back. */
-export const parseChangedPath = (bytes: string): Result<TreePath, string> => parsed(bytes, partsProblem(bytes));
+export const parseChangedPath = (bytes: string): Result<TreePath, string> =>
+  parsed(bytes, partsProblem(bytes));
 
 /** What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file. */
 export function filePathProblem(bytes: string): string | null {
@@ -53,7 +59,9 @@ export function treePathProblem(bytes: string): string | null {
   const plain = partsProblem(bytes);
   if (plain !== null) return plain;
   const inside = insideGit(bytes);
-  return inside === null || isSentInGit(inside) ? null : 'is not among the files of .git that travel';
+  return inside === null || isSentInGit(inside)
+    ? null
+    : 'is not among the files of .git that travel';
 }
 
 export function kindProblem(path: string, kind: 'file' | 'link' | 'folder'): string | null {
@@ -83,10 +91,12 @@ export function foldedPath(path: string): string {
   return textOfBytes(path).normalize('NFD').toUpperCase().toLowerCase().normalize('NFC');
 }
 
-const isValidTarget = (target: string): boolean => target.length <= TREE_PATH_BYTES_MAX && !NUL_OR_NO_BYTE.test(target);
+const isValidTarget = (target: string): boolean =>
+  target.length <= TREE_PATH_BYTES_MAX && !NUL_OR_NO_BYTE.test(target);
 
 /** Whether a link has a valid absolute target. Nodes of the first release refuse such links. */
-export const isAbsoluteLink = (target: string): boolean => target.startsWith('/') && isValidTarget(target);
+export const isAbsoluteLink = (target: string): boolean =>
+  target.startsWith('/') && isValidTarget(target);
 
 /** Whether a link's text is relative and stays below the root. That suffices, as nothing is written through links. */
 export function isPortableLink(path: TreePath, target: string): boolean {
@@ -106,7 +116,8 @@ export function folderOf(path: string): string {
 
 export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
-export const childPath = (folder: string, name: string): string => (folder === '' ? name : `${folder}/${name}`);
+export const childPath = (folder: string, name: string): string =>
+  folder === '' ? name : `${folder}/${name}`;
 
 function partsProblem(bytes: string): string | null {
   if (bytes === '') return 'is empty';
@@ -136,7 +147,8 @@ function insideGit(path: string): string | null {
 }
 
 const isSentInGit = (inside: string): boolean =>
-  inside === STASH_LOG || [GIT_FILE, GIT_OBJECT, GIT_REF, GIT_INFO, GIT_FOLDER].some((sent) => sent.test(inside));
+  inside === STASH_LOG ||
+  [GIT_FILE, GIT_OBJECT, GIT_REF, GIT_INFO, GIT_FOLDER].some((sent) => sent.test(inside));
 
 export const isStashLog = (path: string): boolean => insideGit(path) === STASH_LOG;
 

@@ -7,11 +7,16 @@ export const RULE_REPOSITORIES_MAX = 1024;
 /** Size limit of each list of paths. A path counts as its length plus one. */
 export const RULE_PATHS_CHARS_MAX = 1024 * 1024;
 
-export const charsOf = (texts: readonly string[]): number => texts.reduce((sum, text) => sum + text.length + 1, 0);
+export const charsOf = (texts: readonly string[]): number =>
+  texts.reduce((sum, text) => sum + text.length + 1, 0);
 
 const path = z.string().max(TREE_PATH_BYTES_MAX + 1);
-const paths = z.array(path).refine((all) => charsOf(all) <= RULE_PATHS_CHARS_MAX, { message: 'has too many paths' });
-const patterns = z.array(z.string()).refine((all) => charsOf(all) <= RULES_CHARS_MAX, { message: 'is too long' });
+const paths = z
+  .array(path)
+  .refine((all) => charsOf(all) <= RULE_PATHS_CHARS_MAX, { message: 'has too many paths' });
+const patterns = z
+  .array(z.string())
+  .refine((all) => charsOf(all) <= RULES_CHARS_MAX, { message: 'is too long' });
 
 /**
  * What an executor needs, besides the ignore files in its tree, to scan that tree by the same rules as the origin scans
@@ -34,7 +39,9 @@ export const treeRulesSchema = z.object({
   repositories: z
     .array(z.object({ folder: path, excludes: z.string(), foldsCase: z.boolean() }))
     .max(RULE_REPOSITORIES_MAX)
-    .refine((all) => charsOf(all.map(({ excludes }) => excludes)) <= RULES_CHARS_MAX, { message: 'is too long' }),
+    .refine((all) => charsOf(all.map(({ excludes }) => excludes)) <= RULES_CHARS_MAX, {
+      message: 'is too long',
+    }),
   /** Those tracked files that would not be sources otherwise. A submodule ends with a slash. */
   tracked: paths,
   /** The secrets that the user decided to send. A folder ends with a slash. */

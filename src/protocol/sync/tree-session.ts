@@ -1,6 +1,12 @@
 import { z } from 'zod';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
-import { attemptMessage, attemptShape, leaseIdSchema, REASON_CHARS_MAX, streamIdSchema } from '../jobs.ts';
+import {
+  attemptMessage,
+  attemptShape,
+  leaseIdSchema,
+  REASON_CHARS_MAX,
+  streamIdSchema,
+} from '../jobs.ts';
 import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
 
@@ -164,17 +170,26 @@ const viewNeedsSchema = z.object({
   /** The command runs a container tool. */
   containers: z.boolean().optional(),
   /** The command runs a program that fails in a view. `is_certain` is false if only a makefile or script says so. */
-  without_view: z.object({ program: z.string().regex(/^[\w-]{1,64}$/), is_certain: z.boolean() }).optional(),
+  without_view: z
+    .object({ program: z.string().regex(/^[\w-]{1,64}$/), is_certain: z.boolean() })
+    .optional(),
 });
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
 
 /** Which changed files the executor may send along with a scan. `portable` is all but build folders. */
 export const wantedFilesSchema = z.enum(['sources', 'portable', 'all']);
 export type WantedFiles = z.infer<typeof wantedFilesSchema>;
-export const outputGlobsSchema = z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX).readonly();
+export const outputGlobsSchema = z
+  .array(z.string().min(1).max(GLOB_CHARS_MAX))
+  .max(OUTPUT_GLOBS_MAX)
+  .readonly();
 const callNumber = z.int().min(1).max(0xffff_ffff);
 /** When the command has ended, the executor repeats its last scan (`look`) with these values, as answer to `call`. */
-const finalScanSchema = z.object({ call: callNumber, outputs: outputGlobsSchema, wanted: wantedFilesSchema });
+const finalScanSchema = z.object({
+  call: callNumber,
+  outputs: outputGlobsSchema,
+  wanted: wantedFilesSchema,
+});
 export type FinalScan = z.infer<typeof finalScanSchema>;
 
 export const treeMessageSchema = z.discriminatedUnion('t', [
@@ -226,7 +241,11 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     clean: z.boolean(),
     /** Ignored files are sent, too, and come back within these limits, except for `apart`. Absent: they stay. */
     ignored: z
-      .object({ bytes_max: count, files_max: count, apart: z.array(treePath).max(IGNORED_APART_MAX) })
+      .object({
+        bytes_max: count,
+        files_max: count,
+        apart: z.array(treePath).max(IGNORED_APART_MAX),
+      })
       .optional(),
     up: streamIdSchema,
   }),

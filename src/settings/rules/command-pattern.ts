@@ -39,7 +39,8 @@ export function parsePattern(source: string): Result<CommandPattern, string> {
   if (source.length > PATTERN_CHARS_MAX || words.length > PATTERN_WORDS_MAX) {
     return err(`the pattern "${source.slice(0, 40)}…" is longer than ${PATTERN_WORDS_MAX} words`);
   }
-  if (name.startsWith('-') || name === '$') return err(`the pattern "${source}" begins with no command`);
+  if (name.startsWith('-') || name === '$')
+    return err(`the pattern "${source}" begins with no command`);
   const ends = words.at(-1) === '$';
   const rest = words.slice(1, ends ? -1 : undefined);
   const operands = rest.filter((word) => !word.startsWith('-'));
@@ -111,13 +112,15 @@ const OPTION_OFF = /=(?:false|0|no|off)$/;
 /** These take a toolchain as their first word: `cargo +nightly test`. */
 const RUSTUP_PROXIES = new Set(['cargo', 'rustc', 'rustdoc', 'rustfmt']);
 
-const valuedOptionsOf = (name: string): ReadonlySet<string> => new Set((VALUED_OPTIONS.get(name) ?? '').split(/\s+/));
+const valuedOptionsOf = (name: string): ReadonlySet<string> =>
+  new Set((VALUED_OPTIONS.get(name) ?? '').split(/\s+/));
 
 /** Index of the next argument from `at` on that is no option and no value of VALUED_OPTIONS. May lie beyond the end. */
 export function nextOperand(name: string, args: readonly CommandArg[], at: number): number {
   const valued = valuedOptionsOf(name);
   let i = at;
-  for (let arg = args[i]; arg?.text.startsWith('-') === true; arg = args[i]) i += valued.has(arg.text) ? 2 : 1;
+  for (let arg = args[i]; arg?.text.startsWith('-') === true; arg = args[i])
+    i += valued.has(arg.text) ? 2 : 1;
   return i;
 }
 
@@ -158,12 +161,16 @@ const fits = (word: string, operand: string | undefined): boolean =>
   (word.startsWith('*') && operand?.endsWith(word.slice(1)) === true);
 
 /** Programs whose names may end with a version: `python3.12`. */
-export const VERSIONED = 'python pip pypy gcc g++ clang clang++ cc c++ ruby php perl node lua'.split(' ');
+export const VERSIONED =
+  'python pip pypy gcc g++ clang clang++ cc c++ ruby php perl node lua'.split(' ');
 /** Programs whose names may begin with the machine that they build for: `aarch64-linux-gnu-gcc`. */
 export const CROSS_TOOLS = 'gcc g++ cc c++ clang clang++ ld ar'.split(' ');
-const anyOf = (names: readonly string[]): string => `(${names.join('|').replaceAll('+', String.raw`\+`)})`;
+const anyOf = (names: readonly string[]): string =>
+  `(${names.join('|').replaceAll('+', String.raw`\+`)})`;
 const WITH_VERSION = new RegExp(String.raw`^${anyOf(VERSIONED)}-?\d+(?:\.\d+)*$`);
-const WITH_MACHINE = new RegExp(String.raw`^[a-z0-9_]+(?:-[a-z0-9_]+){1,3}-${anyOf(CROSS_TOOLS)}(?:-\d+)?$`);
+const WITH_MACHINE = new RegExp(
+  String.raw`^[a-z0-9_]+(?:-[a-z0-9_]+){1,3}-${anyOf(CROSS_TOOLS)}(?:-\d+)?$`,
+);
 export const ALIASES: ReadonlyMap<string, string> = lookupTable({
   gmake: 'make',
   bmake: 'make',

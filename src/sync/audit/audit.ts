@@ -38,14 +38,24 @@ export async function auditTree(
 ): Promise<Result<TreeAudit | null, string>> {
   const pair = store.pair(request.node, request.tree);
   const terms = pair.facts.lastTerms;
-  if (terms === undefined) return err('no command of this release has run in its tree yet. Run one, and check again');
-  const scan = terms.withholdsIgnored ? { ...request.scan, isForOtherPlatform: true } : request.scan;
+  if (terms === undefined)
+    return err('no command of this release has run in its tree yet. Run one, and check again');
+  const scan = terms.withholdsIgnored
+    ? { ...request.scan, isForOtherPlatform: true }
+    : request.scan;
   const asRound: RoundRequest = { ...request, ...terms, ...NO_JOB_STARTS, scan };
-  const parts = { request: asRound, store, pair, tree: new TreeClient(ask, asRound, pair), report: new Report() };
+  const parts = {
+    request: asRound,
+    store,
+    pair,
+    tree: new TreeClient(ask, asRound, pair),
+    report: new Report(),
+  };
   try {
     return ok(await audit(parts));
   } catch (error) {
-    if (error instanceof RoundError) return error.fault.code === 'gone' ? ok(null) : err(error.message);
+    if (error instanceof RoundError)
+      return error.fault.code === 'gone' ? ok(null) : err(error.message);
     if (error instanceof MeshError) return err(error.message);
     throw error;
   } finally {
@@ -77,12 +87,21 @@ async function readBothDisks(parts: RoundParts): Promise<BothDisks> {
   const listed = await askBothDisks(parts, { paths: null, corrects: false });
   const paths = filesOfEqualSize(listed.here, listed.there);
   const hashed = await askBothDisks(parts, { paths, corrects: false });
-  return { here: withUpdates(listed.here, paths, hashed.here), there: withUpdates(listed.there, paths, hashed.there) };
+  return {
+    here: withUpdates(listed.here, paths, hashed.here),
+    there: withUpdates(listed.there, paths, hashed.there),
+  };
 }
 
-async function askBothDisks({ store, tree }: RoundParts, question: DiskQuestion): Promise<BothDisks> {
+async function askBothDisks(
+  { store, tree }: RoundParts,
+  question: DiskQuestion,
+): Promise<BothDisks> {
   const project = { root: store.project.root, side: 'project', scanner: store.scanner } as const;
-  const [here, there] = await Promise.all([readDiskStates(project, question), tree.audit(question)]);
+  const [here, there] = await Promise.all([
+    readDiskStates(project, question),
+    tree.audit(question),
+  ]);
   return { here: new Map(here), there: new Map(there) };
 }
 
@@ -101,12 +120,20 @@ function withUpdates(states: DiskStates, asked: readonly string[], found: DiskSt
  * Reads the differences without a reason once more, and lets both scanners learn the truth about them. One that has
  * changed since the walk is no fault: a program is at work on it.
  */
-async function confirmFaults(parts: RoundParts, all: readonly JudgedDifference[]): Promise<JudgedDifference[]> {
+async function confirmFaults(
+  parts: RoundParts,
+  all: readonly JudgedDifference[],
+): Promise<JudgedDifference[]> {
   const suspects = withoutMereContainers(all).filter(({ explanation }) => explanation === null);
   if (suspects.length === 0) return [...all];
-  const now = await askBothDisks(parts, { paths: suspects.map(({ path }) => path), corrects: true });
+  const now = await askBothDisks(parts, {
+    paths: suspects.map(({ path }) => path),
+    corrects: true,
+  });
   const changing = new Set(suspects.filter((one) => hasChangedSince(one, now)));
-  return all.map((one) => (changing.has(one) ? { ...one, explanation: { reason: 'changing' } } : one));
+  return all.map((one) =>
+    changing.has(one) ? { ...one, explanation: { reason: 'changing' } } : one,
+  );
 }
 
 const hasChangedSince = ({ path, here, there }: Difference, now: BothDisks): boolean =>
@@ -119,5 +146,7 @@ function isStill(before: DiskState | undefined, now: DiskState | undefined): boo
 }
 
 function countFilesAlike({ here, there }: BothDisks): number {
-  return [...here].filter(([path, state]) => state.kind === 'file' && hasEqualContent(state, there.get(path))).length;
+  return [...here].filter(
+    ([path, state]) => state.kind === 'file' && hasEqualContent(state, there.get(path)),
+  ).length;
 }

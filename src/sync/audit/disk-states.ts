@@ -23,7 +23,10 @@ export interface AuditedFolder {
 }
 
 /** @throws MeshError `too_large`, or the system's error if the root can't be read */
-export async function readDiskStates(folder: AuditedFolder, question: DiskQuestion): Promise<[string, DiskState][]> {
+export async function readDiskStates(
+  folder: AuditedFolder,
+  question: DiskQuestion,
+): Promise<[string, DiskState][]> {
   if (question.paths === null) return listAll(folder);
   const states = await hashSome(folder, question.paths, question.corrects);
   if (question.corrects) {
@@ -68,14 +71,16 @@ async function hashSome(
     const hash = await found.hash();
     states.set(path, { ...state, hash });
     const believed = corrects ? scanner.known(path, found.stat) : null;
-    if (hash !== null && believed?.kind === 'file') scanner.note(path, { ...believed, hash, readMs }, found.stat);
+    if (hash !== null && believed?.kind === 'file')
+      scanner.note(path, { ...believed, hash, readMs }, found.stat);
     return 'skip';
   });
   return [...states];
 }
 
 function stateOf(found: Found): DiskState {
-  if (nameOf(found.path) === '.git') return { kind: 'repository', isFolder: found.kind === 'folder' };
+  if (nameOf(found.path) === '.git')
+    return { kind: 'repository', isFolder: found.kind === 'folder' };
   switch (found.kind) {
     case 'file':
       return { kind: 'file', size: found.stat.size, mode: found.stat.mode & FILE_MODE_BITS };

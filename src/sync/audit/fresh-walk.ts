@@ -37,7 +37,11 @@ export type Visit = (found: Found) => NextStep | Promise<NextStep>;
  * and then for other work of the thread. What vanishes during the walk is passed over, and so is a missing root.
  * @throws the system's error if the root can't be opened
  */
-export async function walkAfresh(root: string, side: 'project' | 'tree', visit: Visit): Promise<void> {
+export async function walkAfresh(
+  root: string,
+  side: 'project' | 'tree',
+  visit: Visit,
+): Promise<void> {
   if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return;
   const folders = new TreeFolders(root, null, side === 'tree' ? 'ours' : 'theirs');
   await closingAsync(folders, () => new FreshWalk(folders, visit).run());
@@ -87,13 +91,15 @@ class FreshWalk {
 
   #examine(path: string): Found | null {
     // This bounds the depth, and so the number of folders that are open at once.
-    if (path.length > TREE_PATH_BYTES_MAX) return { path, kind: 'unreadable', code: 'ENAMETOOLONG' };
+    if (path.length > TREE_PATH_BYTES_MAX)
+      return { path, kind: 'unreadable', code: 'ENAMETOOLONG' };
     try {
       const where = this.#folders.find(path);
       const stat = where === null ? undefined : freshStat(where);
       if (where === null || stat === undefined) return null;
       if (stat.isFile()) return { path, kind: 'file', stat, hash: () => this.#hashOf(path, stat) };
-      if (stat.isSymbolicLink()) return { path, kind: 'link', stat, target: readlinkSync(where, 'latin1') };
+      if (stat.isSymbolicLink())
+        return { path, kind: 'link', stat, target: readlinkSync(where, 'latin1') };
       return { path, kind: stat.isDirectory() ? 'folder' : 'special', stat };
     } catch (error) {
       return systemCodeOf(error) === 'ENOENT' ? null : unreadable(path, error);

@@ -19,7 +19,8 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
   const { identities, isRestored, mayHoldMore } = pair.facts;
   const postponedPaths = new Set(pair.pending.all.keys());
   // A tree also stays unsettled while a change is postponed, and that must not excuse every other path.
-  const hasUnknownJobs = there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
+  const hasUnknownJobs =
+    there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
   const scope = scopeOfScans(parts, scans);
   const { clones } = await repositoriesOfRound(parts, scans, scope);
   const account: RoundsAccount = {
@@ -33,7 +34,9 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
       agreed: new Set(pair.repositories),
       takesMoreClones: here.treeRules.git && clones.size < CLONES_MAX,
       isUsable: (folder, side) =>
-        side === 'here' ? store.git.repositories.find(folder) !== null : folder in scans.allFingerprintsThere,
+        side === 'here'
+          ? store.git.repositories.find(folder) !== null
+          : folder in scans.allFingerprintsThere,
     },
     hasAgreedState: identities?.there === there.identity && isRestored !== true,
     pathsInDoubt: new Set(pair.doubted.all.keys()),

@@ -54,7 +54,10 @@ export function decodeCallFrame(bytes: Uint8Array): CallFrame {
     const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     const [flags, jsonBytes] = [frame.readUInt8(0), frame.readUInt32BE(1)];
     const rest = frame.subarray(HEAD_BYTES);
-    const plain = (flags & IS_COMPRESSED) === 0 ? rest : inflateRawSync(rest, { maxOutputLength: CALL_BYTES_MAX });
+    const plain =
+      (flags & IS_COMPRESSED) === 0
+        ? rest
+        : inflateRawSync(rest, { maxOutputLength: CALL_BYTES_MAX });
     const value: unknown = JSON.parse(plain.toString('utf8', 0, jsonBytes));
     return { value, body: plain.subarray(jsonBytes), isFar: (flags & IS_FAR) !== 0 };
   } catch (error) {

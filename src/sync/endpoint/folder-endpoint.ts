@@ -20,7 +20,14 @@ import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
-import type { Hashed, Piece, Placed, Placing, FileToHash, TreeAnswer } from '../../protocol/sync/tree-calls.ts';
+import type {
+  Hashed,
+  Piece,
+  Placed,
+  Placing,
+  FileToHash,
+  TreeAnswer,
+} from '../../protocol/sync/tree-calls.ts';
 import { BODY_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { Chunker } from '../files/chunker.ts';
@@ -57,7 +64,12 @@ export interface Endpoint {
   /** The content-defined chunks of a large file; none if it can't be read. */
   chunks(path: string): Promise<readonly Chunk[]>;
   /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of local files. False if one is gone. */
-  stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean>;
+  stage(
+    name: string,
+    offset: number,
+    parts: readonly (number | Piece)[],
+    body: Uint8Array,
+  ): Promise<boolean>;
   stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
   /** Writes or deletes paths. `body` has their contents in order. @param id names the call's receipt */
@@ -102,7 +114,10 @@ export class FolderEndpoint implements Endpoint {
 
   constructor(options: FolderEndpointOptions) {
     this.#options = options;
-    this.#replacedFiles = new ReplacedFiles(bytesOfText(options.root), join(options.own, 'displaced'));
+    this.#replacedFiles = new ReplacedFiles(
+      bytesOfText(options.root),
+      join(options.own, 'displaced'),
+    );
     this.#staging = join(options.own, 'staged');
     this.#inPlaceWriter = new InPlaceWriter(join(options.own, 'rewrites'));
     this.receipts = new Receipts(join(options.own, 'receipts'));
@@ -131,7 +146,10 @@ export class FolderEndpoint implements Endpoint {
           const where = folders.find(path);
           if (where === null) return null;
           const open = (): ReturnType<typeof openRegular> => openRegular(where);
-          const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? openUnreadable(where));
+          const file =
+            this.#options.side === 'here'
+              ? open()
+              : (ifThere(open, ['EACCES']) ?? openUnreadable(where));
           return file === null ? null : { fd: file.fd, stat: file.stat, where };
         }),
       this.#options.side === 'here' && statSync(this.#options.root).uid === process.geteuid?.(),
@@ -146,10 +164,21 @@ export class FolderEndpoint implements Endpoint {
         const where = ifThere(() => folders.find(path), NO_ACCESS);
         const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
         if (where === null || stat === undefined) continue;
-        const file = { kind: 'file', size: stat.size, mode: stat.mode & 0o777, hash: null } as const;
-        if (stat.isDirectory()) entries.set(path, { kind: 'folder', mode: stat.mode & FOLDER_MODE_BITS });
-        else if (stat.isSymbolicLink()) entries.set(path, { kind: 'link', target: readlinkSync(where, 'latin1') });
-        else entries.set(path, this.#options.memory.known(path, stat) ?? { ...file, timeUs: timeUsOf(where, stat) });
+        const file = {
+          kind: 'file',
+          size: stat.size,
+          mode: stat.mode & 0o777,
+          hash: null,
+        } as const;
+        if (stat.isDirectory())
+          entries.set(path, { kind: 'folder', mode: stat.mode & FOLDER_MODE_BITS });
+        else if (stat.isSymbolicLink())
+          entries.set(path, { kind: 'link', target: readlinkSync(where, 'latin1') });
+        else
+          entries.set(
+            path,
+            this.#options.memory.known(path, stat) ?? { ...file, timeUs: timeUsOf(where, stat) },
+          );
       }
       return entries;
     });
@@ -162,16 +191,23 @@ export class FolderEndpoint implements Endpoint {
       const hashed: (Hashed | null)[] = [];
       for (const wanted of files) {
         const file = ifThere(() => open(wanted.path), NO_ACCESS);
-        hashed.push(file && (await closingAsync(file, () => slice.runInSlices(this.#hashSteps(wanted, file)))));
+        hashed.push(
+          file &&
+            (await closingAsync(file, () => slice.runInSlices(this.#hashSteps(wanted, file)))),
+        );
       }
       return hashed;
     });
   }
 
-  *#hashSteps({ path, size, timeUs, prefixBytes }: FileToHash, file: OpenFile): Generator<void, Hashed | null> {
+  *#hashSteps(
+    { path, size, timeUs, prefixBytes }: FileToHash,
+    file: OpenFile,
+  ): Generator<void, Hashed | null> {
     const { memory } = this.#options;
     const known = memory.known(path, file.stat);
-    const wasSeen = (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
+    const wasSeen =
+      (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
     const [sum, readMs] = [createHash('sha256'), Date.now()];
     let prefixHash = '';
     let done = 0;
@@ -204,7 +240,8 @@ export class FolderEndpoint implements Endpoint {
 
   async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
     const bytes = pieces.reduce((sum, { size }) => sum + size, 0);
-    if (bytes > BODY_BYTES_MAX) throw new MeshError('limit', `${bytes} bytes were asked for at once`);
+    if (bytes > BODY_BYTES_MAX)
+      throw new MeshError('limit', `${bytes} bytes were asked for at once`);
     return this.withFiles((open) => pieces.map((piece) => readPiece(open, piece)));
   }
 
@@ -224,29 +261,40 @@ export class FolderEndpoint implements Endpoint {
     });
   }
 
-  async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
-    return closingAsync(openSync(this.stagedPath(name), constants.O_WRONLY | constants.O_CREAT, 0o600), async (fd) => {
-      let [position, used] = [offset, 0];
-      const isFirst = offset === 0 && parts.some((part) => typeof part !== 'number');
-      const hashed = isFirst ? { sum: createHash('sha256'), size: 0 } : this.#sums.get(name);
-      const isHashed = hashed?.size === offset && fstatSync(fd).size === offset;
-      this.#sums.delete(name);
-      return await this.withFiles(async (open) => {
-        const slice = new TimeSlice();
-        for (const part of parts) {
-          const size = typeof part === 'number' ? part : part.size;
-          if (typeof part !== 'number' && size > READ_BYTES) return false;
-          const bytes = typeof part === 'number' ? body.subarray(used, (used += size)) : readPiece(open, part, scratch);
-          if (bytes?.length !== size) return false;
-          writeWithHoles(fd, bytes, position);
-          if (isHashed) hashed.sum.update(bytes);
-          position += size;
-          if (slice.isOver()) await slice.pause();
-        }
-        if (isHashed) this.#sums.set(name, { sum: hashed.sum, size: position });
-        return true;
-      });
-    });
+  async stage(
+    name: string,
+    offset: number,
+    parts: readonly (number | Piece)[],
+    body: Uint8Array,
+  ): Promise<boolean> {
+    return closingAsync(
+      openSync(this.stagedPath(name), constants.O_WRONLY | constants.O_CREAT, 0o600),
+      async (fd) => {
+        let [position, used] = [offset, 0];
+        const isFirst = offset === 0 && parts.some((part) => typeof part !== 'number');
+        const hashed = isFirst ? { sum: createHash('sha256'), size: 0 } : this.#sums.get(name);
+        const isHashed = hashed?.size === offset && fstatSync(fd).size === offset;
+        this.#sums.delete(name);
+        return await this.withFiles(async (open) => {
+          const slice = new TimeSlice();
+          for (const part of parts) {
+            const size = typeof part === 'number' ? part : part.size;
+            if (typeof part !== 'number' && size > READ_BYTES) return false;
+            const bytes =
+              typeof part === 'number'
+                ? body.subarray(used, (used += size))
+                : readPiece(open, part, scratch);
+            if (bytes?.length !== size) return false;
+            writeWithHoles(fd, bytes, position);
+            if (isHashed) hashed.sum.update(bytes);
+            position += size;
+            if (slice.isOver()) await slice.pause();
+          }
+          if (isHashed) this.#sums.set(name, { sum: hashed.sum, size: position });
+          return true;
+        });
+      },
+    );
   }
 
   async stagedBytes(name: string): Promise<number> {
@@ -276,7 +324,11 @@ export class FolderEndpoint implements Endpoint {
         folders.unlock();
         if (remover !== null) await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
         // What can't be removed stays, and so does its folder. The round tolerates that.
-        else ifThere(() => rmSync(pathIn(prefix, nameOf(path)), { recursive: true, force: true }), NO_ACCESS);
+        else
+          ifThere(
+            () => rmSync(pathIn(prefix, nameOf(path)), { recursive: true, force: true }),
+            NO_ACCESS,
+          );
       }
     });
   }
@@ -287,16 +339,33 @@ export class FolderEndpoint implements Endpoint {
     areClocksApart: boolean,
     id?: string,
   ): Promise<readonly Placed[]> {
-    return this.receipts.withReceipt(id, placings.length, () => this.#place(placings, body, areClocksApart));
+    return this.receipts.withReceipt(id, placings.length, () =>
+      this.#place(placings, body, areClocksApart),
+    );
   }
 
-  async #place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
+  async #place(
+    placings: readonly Placing[],
+    body: Uint8Array,
+    areClocksApart: boolean,
+  ): Promise<readonly Placed[]> {
     const latestUs = areClocksApart ? Date.now() * 1000 : Number.POSITIVE_INFINITY;
     const isQuiet = this.#options.isQuiet();
     return this.#withFolders(
       async (folders) => {
-        const own = { replacedFiles: this.#replacedFiles, inPlaceWriter: this.#inPlaceWriter, receipts: this.receipts };
-        const placer = new Placer({ ...this.#options, ...own, staged: this.stagedPath, folders, isQuiet, latestUs });
+        const own = {
+          replacedFiles: this.#replacedFiles,
+          inPlaceWriter: this.#inPlaceWriter,
+          receipts: this.receipts,
+        };
+        const placer = new Placer({
+          ...this.#options,
+          ...own,
+          staged: this.stagedPath,
+          folders,
+          isQuiet,
+          latestUs,
+        });
         const slice = new TimeSlice();
         const placed: Placed[] = [];
         let used = 0;
@@ -326,35 +395,50 @@ export class FolderEndpoint implements Endpoint {
    */
   async finish(isWhole = false): Promise<void> {
     this.receipts.complete();
-    if (!this.#inPlaceWriter.isSettled) await this.#withFolders((folders) => this.#inPlaceWriter.rollBackAll(folders));
-    if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.stagedPath('clock'));
+    if (!this.#inPlaceWriter.isSettled)
+      await this.#withFolders((folders) => this.#inPlaceWriter.rollBackAll(folders));
+    if (this.#newestPlacedMs > 0)
+      await waitForDiskClock(this.#newestPlacedMs, this.stagedPath('clock'));
     this.#newestPlacedMs = 0;
     if (this.#hasStaging) this.#clearStaging(isWhole);
-    if (!this.#replacedFiles.isEmpty) await this.#withFolders((folders) => this.#replacedFiles.cleanUp(folders));
+    if (!this.#replacedFiles.isEmpty)
+      await this.#withFolders((folders) => this.#replacedFiles.cleanUp(folders));
   }
 
   /** Checks the hash of a staged file with parts that its sender never saw (`isUnchecked`), and removes a wrong one. */
   async #verifyStaged({ content, entry }: Placing): Promise<boolean> {
     const name = String(content);
     const isSound =
-      entry?.kind === 'file' && (await this.stagedBytes(name)) > 0 && (await this.hashOfStaged(name)) === entry.hash;
+      entry?.kind === 'file' &&
+      (await this.stagedBytes(name)) > 0 &&
+      (await this.hashOfStaged(name)) === entry.hash;
     if (!isSound) rmSync(this.stagedPath(name), { force: true });
     return isSound;
   }
 
   #clearStaging(isWhole = false): void {
     this.#sums.clear();
-    const paths = (ifThere(() => readdirSync(this.#staging)) ?? []).map((name) => join(this.#staging, name));
+    const paths = (ifThere(() => readdirSync(this.#staging)) ?? []).map((name) =>
+      join(this.#staging, name),
+    );
     const stays = (path: string): boolean =>
-      !isWhole && basename(path).startsWith(RESUMABLE) && statSync(path).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
+      !isWhole &&
+      basename(path).startsWith(RESUMABLE) &&
+      statSync(path).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
     const going = paths.filter((path) => !stays(path));
     for (const path of going) rmSync(path, { force: true });
     this.#hasStaging = going.length < paths.length;
   }
 
-  async #withFolders<T>(use: (folders: TreeFolders) => Promise<T> | T, isAlone = false): Promise<T> {
+  async #withFolders<T>(
+    use: (folders: TreeFolders) => Promise<T> | T,
+    isAlone = false,
+  ): Promise<T> {
     const { root, owner, side } = this.#options;
-    return closingAsync(new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone), use);
+    return closingAsync(
+      new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone),
+      use,
+    );
   }
 }
 
@@ -371,12 +455,17 @@ export function isUnchanged({ fd, stat }: OpenFile): boolean {
 /** Opens a file of a tree that a job has made unreadable. */
 function openUnreadable(where: Buffer): ReturnType<typeof openRegular> {
   const stat = lstatSync(where, { throwIfNoEntry: false });
-  const file = stat?.isFile() === true ? withReadable(where, stat.mode, () => openRegular(where)) : null;
+  const file =
+    stat?.isFile() === true ? withReadable(where, stat.mode, () => openRegular(where)) : null;
   // Taking the permission away again has changed the file's ctime.
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }
 
-function readPiece(open: FileOpener, { path, offset, size }: Piece, into?: Buffer): Uint8Array | null {
+function readPiece(
+  open: FileOpener,
+  { path, offset, size }: Piece,
+  into?: Buffer,
+): Uint8Array | null {
   const file = ifThere(() => open(path), NO_ACCESS);
   if (file === null) return null;
   return closing(file, () => {

@@ -1,4 +1,13 @@
-import { closeSync, constants, fstatSync, ftruncateSync, futimesSync, openSync, rmSync, type Stats } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  ftruncateSync,
+  futimesSync,
+  openSync,
+  rmSync,
+  type Stats,
+} from 'node:fs';
 import { KIB } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { readAt, writeWhole } from '../../platform/descriptors.ts';
@@ -63,7 +72,13 @@ export class InPlaceWriter {
         if (differs) writeWithHoles(kept, old, at);
         return differs;
       });
-      const note = { ...files, ino: stat.ino, size: stat.size, timeUs: timeUsOf(where, stat), blocks };
+      const note = {
+        ...files,
+        ino: stat.ino,
+        size: stat.size,
+        timeUs: timeUsOf(where, stat),
+        blocks,
+      };
       this.#journal.set(path, note);
       let isUntouched = false;
       try {
@@ -99,7 +114,11 @@ export class InPlaceWriter {
 }
 
 /** Writes the new content. `end` is opened for appending, so a line that another process appends now is not lost. */
-function overwrite({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note: JournalEntry, size: number): void {
+function overwrite(
+  { fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>,
+  note: JournalEntry,
+  size: number,
+): void {
   const newAt = (at: number, bytes = BLOCK_BYTES): Buffer => readAt(fresh, at - note.offset, bytes);
   if (size < note.size) ftruncateSync(fd, size);
   for (const at of offsetsIn(note.size, size)) {
@@ -107,7 +126,8 @@ function overwrite({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, n
     if (zeroBytesIn(bytes) === bytes.length) ftruncateSync(fd, fstatSync(fd).size + bytes.length);
     else writeWhole(end, bytes);
   }
-  for (const at of note.blocks) writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
+  for (const at of note.blocks)
+    writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
   if (note.blocks.length === 0 || fstatSync(fd).size === size) return;
   // Another process has appended a line, maybe in the middle of the new content. Move it to the end.
   const [own, tail] = [newAt(note.size), readAt(fd, note.size, 2 * BLOCK_BYTES)];
@@ -133,7 +153,8 @@ function rollBack(where: Buffer, note: JournalEntry): void {
       offsetsIn(note.size, size).every((at) => isOurs(at, size));
     if (!isCut) return;
     if (size > note.size) ftruncateSync(fd, note.size);
-    for (const at of note.blocks) if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);
+    for (const at of note.blocks)
+      if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);
     // Half a microsecond more, since `node:fs` truncates timestamps.
     const seconds = (note.timeUs + 0.5) / 1_000_000;
     futimesSync(fd, seconds, seconds);
@@ -141,9 +162,14 @@ function rollBack(where: Buffer, note: JournalEntry): void {
 }
 
 const offsetsIn = (start: number, end: number): number[] =>
-  Array.from({ length: Math.max(0, Math.ceil((end - start) / BLOCK_BYTES)) }, (_, nth) => start + nth * BLOCK_BYTES);
+  Array.from(
+    { length: Math.max(0, Math.ceil((end - start) / BLOCK_BYTES)) },
+    (_, nth) => start + nth * BLOCK_BYTES,
+  );
 
-function withOpen<T>(use: (open: (path: string | Buffer, flags: string | number) => number) => T): T {
+function withOpen<T>(
+  use: (open: (path: string | Buffer, flags: string | number) => number) => T,
+): T {
   const fds: number[] = [];
   try {
     return use((path, flags) => {

@@ -23,14 +23,19 @@ const RECORD_MODE = 0o644;
 function statsAt(root: string, paths: readonly string[]): (BigIntStats | null)[] {
   const folders = new TreeFolders(textOfBytes(root), null, 'theirs');
   const statOf = (where: Buffer | null) => where && lstatSync(where, { bigint: true });
-  return closing(folders, () => paths.map((path) => ifThere(() => statOf(folders.find(path)), NO_ACCESS)));
+  return closing(folders, () =>
+    paths.map((path) => ifThere(() => statOf(folders.find(path)), NO_ACCESS)),
+  );
 }
 
 /** The times of a package's folder, or of its archive, as uv writes them. No link is followed. */
 function timesOf(root: string, source: string): string[] {
   const builtFrom = BUILT_FROM.map((name) => childPath(source, name));
   const [src, ...files] = statsAt(root, [childPath(source, 'src'), source, ...builtFrom]);
-  const changedNs = files.reduce((last, stat) => (stat?.isFile() && stat.ctimeNs > last ? stat.ctimeNs : last), 0n);
+  const changedNs = files.reduce(
+    (last, stat) => (stat?.isFile() && stat.ctimeNs > last ? stat.ctimeNs : last),
+    0n,
+  );
   return [changedNs, src?.birthtimeNs ?? 0n].map(
     (ns) => `{"secs_since_epoch":${ns / NS_PER_SECOND},"nanos_since_epoch":${ns % NS_PER_SECOND}}`,
   );
@@ -40,7 +45,8 @@ function timesOf(root: string, source: string): string[] {
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
     const text = readByteText(`${root}/${path}`);
-    const from = codeFolderOf(readByteText(`${root}/${folderOf(path)}/direct_url.json`) ?? '') ?? '';
+    const from =
+      codeFolderOf(readByteText(`${root}/${folderOf(path)}/direct_url.json`) ?? '') ?? '';
     const source = `${from}/`.startsWith(`${root}/`) ? from.slice(root.length + 1) : '';
     return text === null ? [] : [{ path, text, source, times: timesOf(root, source) }];
   });
@@ -52,14 +58,20 @@ const jsonPrefix = (root: string): string => JSON.stringify(root).slice(0, -1);
 export function readPnpmStates(root: string, files: readonly FileAt[]): UvRecord[] {
   return files.flatMap(({ path, entry: { timeUs } }) => {
     const text = readByteText(`${root}/${path}`);
-    return text === null ? [] : [{ path, text, source: '', times: [], ofPnpm: { root: jsonPrefix(root), timeUs } }];
+    return text === null
+      ? []
+      : [{ path, text, source: '', times: [], ofPnpm: { root: jsonPrefix(root), timeUs } }];
   });
 }
 
 function textForTree(root: string, { text, source, times, ofPnpm }: UvRecord): string {
   if (ofPnpm !== undefined) {
     const real = jsonPrefix(realpathSync(nativePath(root), 'latin1'));
-    return text.replaceAll(`${ofPnpm.root}/`, '\0/').replaceAll(`${ofPnpm.root}"`, '\0"').split('\0').join(real);
+    return text
+      .replaceAll(`${ofPnpm.root}/`, '\0/')
+      .replaceAll(`${ofPnpm.root}"`, '\0"')
+      .split('\0')
+      .join(real);
   }
   const [changed = '', made = ''] = timesOf(root, source);
   // The two times may be equal at the origin but differ in the tree, so each is replaced under its own key.
@@ -83,7 +95,13 @@ export async function writeUvRecords(
     const [content] = isAsLong ? await endpoint.read([{ path, offset: 0, size: old.size }]) : [];
     if (content && bytes.equals(content)) continue;
     const timeUs = ofPnpm?.timeUs ?? Date.now() * 1000;
-    const entry = { kind: 'file', size: bytes.length, mode: RECORD_MODE, timeUs, hash: hashOf(bytes) } as const;
+    const entry = {
+      kind: 'file',
+      size: bytes.length,
+      mode: RECORD_MODE,
+      timeUs,
+      hash: hashOf(bytes),
+    } as const;
     const placings = [{ path, entry, content: bytes.length }];
     await clearOn(endpoint, [path], () => 'remakeable');
     await placeOn(endpoint, { placings, body: bytes, areClocksApart: false }, () => null);

@@ -29,7 +29,13 @@ const ONLY_COPY = 'it would destroy an only copy';
 function mayGo({ path, seen, entry, content }: Placing, whyExpendable: WhyExpendable): boolean {
   if (seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry))) return true;
   // A file that gets neither content nor a hard link keeps its bytes, even if no scan has hashed them.
-  if (seen?.kind === 'file' && entry?.kind === 'file' && content === undefined && entry.twin === undefined) return true;
+  if (
+    seen?.kind === 'file' &&
+    entry?.kind === 'file' &&
+    content === undefined &&
+    entry.twin === undefined
+  )
+    return true;
   return whyExpendable(path, seen) !== null;
 }
 
@@ -48,7 +54,9 @@ export function placeOn(
   { placings, body, areClocksApart, id, intend }: PlaceCall,
   whyExpendable: WhyExpendable,
 ): Promise<readonly Placed[]> {
-  const refused = new Set(placings.filter((one) => one.seen !== undefined && !mayGo(one, whyExpendable)));
+  const refused = new Set(
+    placings.filter((one) => one.seen !== undefined && !mayGo(one, whyExpendable)),
+  );
   const allowed = placings.filter((one) => !refused.has(one));
   intend?.(allowed);
   if (refused.size === 0) return endpoint.place(placings, body, areClocksApart, id);
@@ -60,15 +68,25 @@ export function placeOn(
   let at = 0;
   return endpoint
     .place(allowed, Buffer.concat(parts), areClocksApart, id)
-    .then((results) => placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))));
+    .then((results) =>
+      placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))),
+    );
 }
 
 /** Removes those of these folders that are empty, the innermost first. */
 export async function removeIfEmpty(endpoint: Endpoint, folders: readonly string[]): Promise<void> {
   const placings = folders.toSorted().map((path) => ({ path, seen: FOLDER }));
-  await placeOn(endpoint, { placings: placings.toReversed(), body: NO_BYTES, areClocksApart: false }, () => null);
+  await placeOn(
+    endpoint,
+    { placings: placings.toReversed(), body: NO_BYTES, areClocksApart: false },
+    () => null,
+  );
 }
 
-export function clearOn(endpoint: Endpoint, paths: readonly string[], whyExpendable: WhyExpendable): Promise<void> {
+export function clearOn(
+  endpoint: Endpoint,
+  paths: readonly string[],
+  whyExpendable: WhyExpendable,
+): Promise<void> {
   return endpoint.clear(paths.filter((path) => mayGo({ path }, whyExpendable)));
 }

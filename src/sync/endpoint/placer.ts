@@ -26,7 +26,12 @@ import { KIB, systemCodeOf } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
-import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/sync/file-entry.ts';
+import {
+  type Entry,
+  type FileEntry,
+  FOLDER_MODE_BITS,
+  type FolderEntry,
+} from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, bufferOf } from '../files/byte-files.ts';
@@ -54,7 +59,10 @@ const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC',
 const TEXT_PROBE_BYTES = 8 * KIB;
 const OWN_CONTENT = { isOwnContent: true };
 
-export type ScanCache = Pick<Scanner<never, never>, 'known' | 'expectReads' | 'note' | 'noteFolder'>;
+export type ScanCache = Pick<
+  Scanner<never, never>,
+  'known' | 'expectReads' | 'note' | 'noteFolder'
+>;
 
 export interface PlacerOptions {
   readonly side: 'here' | 'there';
@@ -108,7 +116,10 @@ export class Placer {
   #place(placing: Placing, bytes: Uint8Array | null, unlocks: boolean): Placed {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
-    const twin = entry?.kind === 'file' && placing.content === undefined ? this.#stageHardLink(path, entry) : null;
+    const twin =
+      entry?.kind === 'file' && placing.content === undefined
+        ? this.#stageHardLink(path, entry)
+        : null;
     const prefix = folders.enter(folderOf(path));
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
@@ -117,7 +128,8 @@ export class Placer {
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
     const dest = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
     if (entry === undefined && dest.stat === undefined) return true;
-    if (entry?.kind === 'folder' && dest.stat?.isDirectory() === true) return this.#setMode(dest, entry);
+    if (entry?.kind === 'folder' && dest.stat?.isDirectory() === true)
+      return this.#setMode(dest, entry);
     if (!this.#isAsSeen(dest, entry)) return false;
     if (entry?.kind === 'file') return this.#placeFile(dest, entry, placing, bytes, twin);
     if (seen?.kind === 'folder' && entry === undefined) {
@@ -139,7 +151,8 @@ export class Placer {
     if (now === mode) return true;
     if (now !== null && seen?.kind === 'folder' && now !== seen.mode) return false;
     // A new folder here inherits setgid from its parent, as it would if a command had made it here.
-    const inherited = side === 'here' && now === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
+    const inherited =
+      side === 'here' && now === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
     if (side === 'here') memory.noteFolder(path, mode);
     return folders.setMode(path, mode | inherited);
   }
@@ -147,13 +160,17 @@ export class Placer {
   #isAsSeen({ path, where, stat, seen }: TargetPath, wanted: Entry | undefined): boolean {
     if (stat === undefined || seen === undefined) return stat === seen;
     if (seen.kind === 'folder') return stat.isDirectory();
-    if (seen.kind === 'link') return stat.isSymbolicLink() && readlinkSync(where, 'latin1') === seen.target;
+    if (seen.kind === 'link')
+      return stat.isSymbolicLink() && readlinkSync(where, 'latin1') === seen.target;
     if (!stat.isFile() || stat.size !== seen.size) return false;
     const known = this.#options.memory.known(path, stat);
     if (known?.kind === 'file' && known.timeUs === seen.timeUs) return true;
     // Placing another name of a hard link has changed the ctime of this one, and maybe its time.
     const timeUs = timeUsOf(where, stat);
-    return timeUs === seen.timeUs || (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs);
+    return (
+      timeUs === seen.timeUs ||
+      (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs)
+    );
   }
 
   /** Removes what lies at the path. @returns a function to call once its replacement is in place */
@@ -161,7 +178,8 @@ export class Placer {
     const { replacedFiles, isQuiet } = this.#options;
     if (stat?.isDirectory() === true) rmdirSync(where);
     else if (stat !== undefined && isQuiet) unlinkSync(where);
-    else if (stat !== undefined) return replacedFiles.move(path, where, stat, hashOfEntry(seen), isReplaced);
+    else if (stat !== undefined)
+      return replacedFiles.move(path, where, stat, hashOfEntry(seen), isReplaced);
     return () => undefined;
   }
 
@@ -184,7 +202,9 @@ export class Placer {
     if (this.#mayRewrite(dest, entry, content, bytes)) {
       const placed = ifThere(() => this.#rewrite(dest, entry, placing, bytes), NOT_IN_PLACE);
       if (placed === true && (entry.top ?? dest.path) !== dest.path) touchFolderOf(dest.where);
-      return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
+      return (
+        placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes)
+      );
     }
     if (bytes !== null && isQuiet) {
       this.#options.receipts.mark('doubt');
@@ -202,7 +222,10 @@ export class Placer {
     if (content === undefined && twin === null) {
       if (dest.seen?.kind !== 'file' || dest.seen.hash !== entry.hash) return false;
       // A new mode would also apply to the file's other hard links, one of which may be held back.
-      const isShared = this.#options.side === 'here' && (dest.stat?.nlink ?? 1) > 1 && dest.seen.mode !== entry.mode;
+      const isShared =
+        this.#options.side === 'here' &&
+        (dest.stat?.nlink ?? 1) > 1 &&
+        dest.seen.mode !== entry.mode;
       const isParted = isShared
         ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
         : entry.twin === undefined && this.#isLinkedTo(dest, dest.seen.twin);
@@ -212,14 +235,17 @@ export class Placer {
       ready = staged();
       copyWithHoles(dest.where, ready);
     }
-    const fd = bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
+    const fd =
+      bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
     const made = this.#finish(fd, dest, entry, bytes);
     if (made.size !== entry.size) return false;
     const written = this.#moveIn(ready, dest, entry, made);
     if (written === null) return false;
     const stat = lstatSync(dest.where);
     const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
-    return isUntouched ? this.#cacheHash(dest.path, entry, stat, { isOwnContent: twin === null }) : true;
+    return isUntouched
+      ? this.#cacheHash(dest.path, entry, stat, { isOwnContent: twin === null })
+      : true;
   }
 
   /**
@@ -227,9 +253,15 @@ export class Placer {
    * be a database, whose readers rely on locks that a round does not take, so it is replaced whole. So is a file with
    * another name: that may lie outside of the project, or be one that must not change.
    */
-  #mayRewrite(dest: TargetPath, entry: FileEntry, content: Placing['content'], bytes: Uint8Array | null): boolean {
+  #mayRewrite(
+    dest: TargetPath,
+    entry: FileEntry,
+    content: Placing['content'],
+    bytes: Uint8Array | null,
+  ): boolean {
     const { stat, where } = dest;
-    if (entry.isRewritten !== true || content === undefined || stat?.isFile() !== true) return false;
+    if (entry.isRewritten !== true || content === undefined || stat?.isFile() !== true)
+      return false;
     if (stat.nlink > 1 || entry.twin !== undefined || !this.#canSetTime(stat)) return false;
     const isNewText =
       bytes === null
@@ -247,7 +279,12 @@ export class Placer {
     const near = this.#options.replacedFiles.temporaryBeside(dest.path, dest.where);
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
-    const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), dest, entry, null);
+    const copied = this.#finish(
+      openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW),
+      dest,
+      entry,
+      null,
+    );
     // Somebody may have saved the file while the copy was made.
     const now = { ...dest, stat: freshStat(dest.where) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
@@ -261,7 +298,8 @@ export class Placer {
    */
   #swapInWitnessed(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { receipts } = this.#options;
-    if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, dest, entry));
+    if (!isTemporary(String(ready)))
+      return receipts.witnessed(String(ready), () => this.#swapIn(ready, dest, entry));
     receipts.mark('doubt');
     this.#swapIn(ready, dest, entry);
   }
@@ -276,7 +314,10 @@ export class Placer {
     const { side, replacedFiles, isQuiet } = this.#options;
     const { path, where, stat, seen } = dest;
     const mayBeDatabase = (): boolean => entry.isRewritten === true && !beginsAsText(where);
-    if (stat?.isFile() === true && (side === 'there' || entry.top !== undefined || mayBeDatabase())) {
+    if (
+      stat?.isFile() === true &&
+      (side === 'there' || entry.top !== undefined || mayBeDatabase())
+    ) {
       if (!isQuiet) replacedFiles.link(path, where, stat, hashOfEntry(seen));
       return renameSync(ready, where);
     }
@@ -287,7 +328,12 @@ export class Placer {
   }
 
   /** Writes into the file that is there: its whole content, or what it has gained at its end. */
-  #rewrite(dest: TargetPath, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
+  #rewrite(
+    dest: TargetPath,
+    entry: FileEntry,
+    { content, appends }: Placing,
+    bytes: Uint8Array | null,
+  ): Placed {
     const { inPlaceWriter, staged, receipts } = this.#options;
     const fresh = staged(typeof content === 'string' ? content : undefined);
     if (bytes !== null) writeFileWithHoles(fresh, bytes);
@@ -300,7 +346,10 @@ export class Placer {
       if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash)
         this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
     };
-    const [isAsSeen, begin] = [(now: Stats) => this.#isExpected(now, dest), () => receipts.mark('doubt')];
+    const [isAsSeen, begin] = [
+      (now: Stats) => this.#isExpected(now, dest),
+      () => receipts.mark('doubt'),
+    ];
     return inPlaceWriter.write(dest, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
   }
 
@@ -308,14 +357,17 @@ export class Placer {
     const open = withReadable(dest.where, dest.stat?.mode ?? 0, () => openRegular(dest.where));
     if (open === null) return false;
     const stamp = (): true =>
-      this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry), { before: open.stat });
+      this.#cacheHash(dest.path, entry, this.#setTimeAndMode(open.fd, entry), {
+        before: open.stat,
+      });
     return closing(open, () => this.#isExpected(open.stat, dest) && stamp());
   }
 
   /** Whether the open file is the expected one. Another account's job could hard-link a file it may not change. */
   #isExpected(now: Stats, { stat }: TargetPath): boolean {
     const { owner } = this.#options;
-    const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
+    const isUnchanged =
+      now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
     return isUnchanged && (owner === null || now.uid === owner.uid);
   }
 
@@ -341,12 +393,16 @@ export class Placer {
     if (entry.twin === undefined || where === null || stat?.isFile() !== true) return null;
     if (stat.ino === this.#inodeAt(path) || (owner !== null && stat.uid !== owner.uid)) return null;
     const isMeant =
-      hashOfEntry(memory.known(entry.twin, stat)) === entry.hash || timeUsOf(where, stat) === entry.timeUs;
+      hashOfEntry(memory.known(entry.twin, stat)) === entry.hash ||
+      timeUsOf(where, stat) === entry.timeUs;
     if (!isMeant) return null;
     const name = staged();
     const root = folders.enter('') ?? '';
     const isLinked = (to: string | Buffer): boolean =>
-      ifThere(() => linkSync(folders.find(entry.twin ?? '') ?? '', to), [...NO_LINKS, OTHER_DISK, 'EACCES']) !== null;
+      ifThere(
+        () => linkSync(folders.find(entry.twin ?? '') ?? '', to),
+        [...NO_LINKS, OTHER_DISK, 'EACCES'],
+      ) !== null;
     if (isLinked(name)) return name;
     // Staged files may lie on another disk. The root stays open while other folders are entered.
     const near = replacedFiles.temporaryBeside('', pathIn(root, ''));
@@ -356,12 +412,19 @@ export class Placer {
   }
 
   /** Writes the content, sets the file's owner, permissions and time, and closes it. */
-  #finish(fd: number, { where, stat }: TargetPath, entry: FileEntry, bytes: Uint8Array | null): Stats {
+  #finish(
+    fd: number,
+    { where, stat }: TargetPath,
+    entry: FileEntry,
+    bytes: Uint8Array | null,
+  ): Stats {
     return closing(fd, () => {
       if (bytes !== null) writeWithHoles(fd, bytes);
       const { side, owner: ofTree } = this.#options;
       const owner =
-        side === 'there' ? ofTree : this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
+        side === 'there'
+          ? ofTree
+          : this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
       return this.#setTimeAndMode(fd, entry);
     });
@@ -371,7 +434,10 @@ export class Placer {
   #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
     if (this.#options.side === 'there') return this.#options.owner;
     const folder = statSync(bufferOf(prefix));
-    return ownerFor(replaced ?? folder) ?? ((folder.mode & SET_GROUP_ID) === 0 ? null : { uid: -1, gid: folder.gid });
+    return (
+      ownerFor(replaced ?? folder) ??
+      ((folder.mode & SET_GROUP_ID) === 0 ? null : { uid: -1, gid: folder.gid })
+    );
   }
 
   #setTimeAndMode(fd: number, { mode, timeUs, top }: FileEntry): Stats {
@@ -417,4 +483,5 @@ function touchFolderOf(where: Buffer): void {
   ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), NO_ACCESS);
 }
 
-const hashOfEntry = (entry: Entry | null | undefined): string | null => (entry?.kind === 'file' ? entry.hash : null);
+const hashOfEntry = (entry: Entry | null | undefined): string | null =>
+  entry?.kind === 'file' ? entry.hash : null;

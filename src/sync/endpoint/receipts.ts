@@ -50,7 +50,8 @@ export class Receipts {
     try {
       const begin = (): void => writeFileSync(fd, `${RECEIPT.unplaced.repeat(count)}\n`);
       // Deletions must go on when the disk is full. A file of zeros takes no room, and says that all is in doubt.
-      if (ifThere(begin, ['ENOSPC', 'EDQUOT']) === null) for (const size of [0, count]) ftruncateSync(fd, size);
+      if (ifThere(begin, ['ENOSPC', 'EDQUOT']) === null)
+        for (const size of [0, count]) ftruncateSync(fd, size);
       else this.#open = { fd, count };
       return await call();
     } catch (error) {
@@ -89,7 +90,11 @@ export class Receipts {
       const now = stateOf(String(JSON.parse(path)));
       const isItself = now === 'gone' || now.split('/')[0] === before?.split('/')[0];
       const mark = !isItself ? RECEIPT.doubt : now === before ? RECEIPT.unplaced : RECEIPT.placed;
-      writeFileSync(join(this.#folder, id), `${marks.split('').with(Number(at), mark).join('')}\n\n`, { flag: 'r+' });
+      writeFileSync(
+        join(this.#folder, id),
+        `${marks.split('').with(Number(at), mark).join('')}\n\n`,
+        { flag: 'r+' },
+      );
     }
     this.#mayBeIncomplete = false;
   }

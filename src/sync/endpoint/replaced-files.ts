@@ -1,5 +1,14 @@
 import type { Stats } from 'node:fs';
-import { appendFileSync, closeSync, constants, linkSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  constants,
+  linkSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+} from 'node:fs';
 import { bytesOfText, MIB, systemCodeOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -50,7 +59,13 @@ export class ReplacedFiles {
   }
 
   /** Moves a file aside, noting that first so that a crash can't lose it. @returns what to call once it is replaced */
-  move(path: string, where: Buffer, stat: Stats, hash: string | null, isReplaced: boolean): () => void {
+  move(
+    path: string,
+    where: Buffer,
+    stat: Stats,
+    hash: string | null,
+    isReplaced: boolean,
+  ): () => void {
     const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: isReplaced };
     const aside = this.#putAside(path, where, note, (to) => {
       this.#notes.flush();
@@ -83,7 +98,10 @@ export class ReplacedFiles {
     // A file beside its old place may lie in a read-only folder.
     const unlockAbove = (aside: string): string => {
       const isBeside = aside.startsWith(`${this.#root}/`);
-      if (isBeside && ifThere(() => folders.find(aside.slice(this.#root.length + 1)), NO_ACCESS) !== null)
+      if (
+        isBeside &&
+        ifThere(() => folders.find(aside.slice(this.#root.length + 1)), NO_ACCESS) !== null
+      )
         folders.unlock();
       return aside;
     };
@@ -93,7 +111,9 @@ export class ReplacedFiles {
       return stat === null ? [] : [{ path, note, stat }];
     });
     const open = new Set(
-      system.filesBeingWritten(files.filter(({ note, stat }) => note.path !== null && stat.isFile())),
+      system.filesBeingWritten(
+        files.filter(({ note, stat }) => note.path !== null && stat.isFile()),
+      ),
     );
     for (const file of files) {
       if (open.has(file) && !file.note.isUnreplaced) continue;
@@ -102,7 +122,8 @@ export class ReplacedFiles {
       // If the file has another hard link, it still exists elsewhere, and so does any change to it.
       const isTouched = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
       // Compare the content, since restoring a backup changes times, too.
-      const content = isTouched && stat.size === size ? readBytes(file.path, APPENDED_TO_BYTES_MAX) : null;
+      const content =
+        isTouched && stat.size === size ? readBytes(file.path, APPENDED_TO_BYTES_MAX) : null;
       const isChanged = isTouched && (content === null || hashOf(content) !== hash);
       if (path !== null && (isChanged || isUnreplaced))
         this.#bringBack(file.path, { ...file.note, path }, isChanged, folders);
@@ -113,7 +134,12 @@ export class ReplacedFiles {
     else this.#notes.flush();
   }
 
-  #bringBack(aside: string, note: KeptFile & { path: string }, isChanged: boolean, folders: TreeFolders): void {
+  #bringBack(
+    aside: string,
+    note: KeptFile & { path: string },
+    isChanged: boolean,
+    folders: TreeFolders,
+  ): void {
     folders.make(folderOf(note.path), () => undefined);
     const where = folders.find(note.path);
     if (where === null) return;
@@ -122,7 +148,11 @@ export class ReplacedFiles {
     if (now === null) return renameSync(bufferOf(aside), where);
     if (!isChanged) return;
     const content = now.isFile() ? readBytes(aside, APPENDED_TO_BYTES_MAX) : null;
-    if (content !== null && content.length > note.size && hashOf(content.subarray(0, note.size)) === note.hash) {
+    if (
+      content !== null &&
+      content.length > note.size &&
+      hashOf(content.subarray(0, note.size)) === note.hash
+    ) {
       const fd = ifThere(
         () => openSync(where, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW),
         NO_ACCESS,
@@ -154,8 +184,12 @@ export class ReplacedFiles {
     };
     const own = `${bytesOfText(this.#folder)}/${name}`;
     // The project's root is preferred: there the file keeps no subfolder from being removed.
-    const [top, near] = [`${this.#root}/${name}`, `${this.#root}/${childPath(folderOf(path), name)}`];
-    const aside = tryAt(own, bufferOf(own), [OTHER_DISK]) ?? tryAt(top, bufferOf(top), [OTHER_DISK, 'EACCES']);
+    const [top, near] = [
+      `${this.#root}/${name}`,
+      `${this.#root}/${childPath(folderOf(path), name)}`,
+    ];
+    const aside =
+      tryAt(own, bufferOf(own), [OTHER_DISK]) ?? tryAt(top, bufferOf(top), [OTHER_DISK, 'EACCES']);
     return aside ?? tryAt(near, beside(where, name), []) ?? near;
   }
 

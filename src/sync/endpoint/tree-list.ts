@@ -30,7 +30,13 @@ export class TreeList {
    */
   requestHashOf(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
     const { rules, outputs, prepared, installed, repositories } = call;
-    const asked = [treeRulesSchema.safeParse(rules).data, outputs, prepared, installed, repositories];
+    const asked = [
+      treeRulesSchema.safeParse(rules).data,
+      outputs,
+      prepared,
+      installed,
+      repositories,
+    ];
     return hashOf(Buffer.from(JSON.stringify([this.version, this.calls, ...asked])));
   }
 
@@ -43,7 +49,8 @@ export class TreeList {
     const difference: [string, Entry | null][] = [];
     const old = this.withDifference([]);
     if (old === now) return difference;
-    for (const [path, entry] of now) if (!isShallowEqual(old.get(path), entry)) difference.push([path, entry]);
+    for (const [path, entry] of now)
+      if (!isShallowEqual(old.get(path), entry)) difference.push([path, entry]);
     for (const path of old.keys()) if (!now.has(path)) difference.push([path, null]);
     return difference;
   }

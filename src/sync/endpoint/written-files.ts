@@ -21,7 +21,11 @@ interface Visit {
 }
 
 /** Counts, for each path, all but folders that was written or moved there since `sinceMs`. */
-export async function countWritten(folders: TreeFolders, paths: readonly string[], sinceMs: number): Promise<Count[]> {
+export async function countWritten(
+  folders: TreeFolders,
+  paths: readonly string[],
+  sinceMs: number,
+): Promise<Count[]> {
   const slice = new TimeSlice();
   const isSince = (timeMs: number): boolean => timeMs >= sinceMs - TICK_MS;
   let visitsLeft = VISITED_PATHS_MAX;
@@ -37,7 +41,10 @@ export async function countWritten(folders: TreeFolders, paths: readonly string[
       const isChanged = isMoved || isSince(stat.ctimeMs);
       if (stat.isDirectory()) {
         const hasOldContents = !isSince(stat.mtimeMs);
-        (isChanged ? changedFolders : otherFolders).push({ path, isMoved: isMoved || (isChanged && hasOldContents) });
+        (isChanged ? changedFolders : otherFolders).push({
+          path,
+          isMoved: isMoved || (isChanged && hasOldContents),
+        });
       } else if (isChanged) {
         sum.files += 1;
         sum.bytes += stat.size;

@@ -16,14 +16,23 @@ export function copyBuildLine(trees: readonly string[], to: string, path: string
 
 /** Prefixes a shell line with the removal of these paths, so that it happens with the rights of commands. */
 export function afterRemoving(tree: string, paths: readonly string[], line: string): string {
-  return paths.length === 0 ? line : `rm -rf -- ${paths.map((path) => wordOf(tree, path)).join(' ')} && {\n${line}\n}`;
+  return paths.length === 0
+    ? line
+    : `rm -rf -- ${paths.map((path) => wordOf(tree, path)).join(' ')} && {\n${line}\n}`;
 }
 
 /** The shell line that copies what a step has made to another tree, and fails if the step's inputs differ there. */
-export function copyLine(from: string, to: string, { inputs, makes }: Pick<PrepareStep, 'inputs' | 'makes'>): string {
+export function copyLine(
+  from: string,
+  to: string,
+  { inputs, makes }: Pick<PrepareStep, 'inputs' | 'makes'>,
+): string {
   const both = (path: string): string => `${wordOf(from, path)} ${wordOf(to, path)}`;
   // What follows a `#` is a hash that is no part of the file's name, see `prepareSteps`.
   const files = inputs.filter((path) => !path.includes('#'));
-  const steps = [...files.map((path) => `same ${both(path)}`), ...makes.map((path) => `copy ${both(path)}`)];
+  const steps = [
+    ...files.map((path) => `same ${both(path)}`),
+    ...makes.map((path) => `copy ${both(path)}`),
+  ];
   return `${fillScript(FUNCTIONS)}\n${steps.join(' &&\n')}`;
 }

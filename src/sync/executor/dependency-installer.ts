@@ -30,7 +30,11 @@ import {
 import type { OpenedTree, SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import type { InstalledPackage, PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
+import type {
+  InstalledPackage,
+  PrepareStep,
+  TreeRequest,
+} from '../../protocol/sync/tree-session.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { jobEnvironment } from '../../commands/index.ts';
@@ -39,7 +43,16 @@ import { InstallReader } from './install-reader.ts';
 import type { ProjectPlace } from './project-path.ts';
 import { runPreparation } from './prepare-run.ts';
 import type { PrepareNote } from './prepare-stamps.ts';
-import { ENTRIES_MAX, entryOf, keyOf, packagesHash, NO_NOTE, NOTE, parseNote, stampOf } from './prepare-stamps.ts';
+import {
+  ENTRIES_MAX,
+  entryOf,
+  keyOf,
+  packagesHash,
+  NO_NOTE,
+  NOTE,
+  parseNote,
+  stampOf,
+} from './prepare-stamps.ts';
 
 const NOTICE_FOLDERS_MAX = 3;
 const LABEL_CHARS_MAX = 100;
@@ -48,15 +61,24 @@ const OUTCOME_CHARS_MAX = 200;
 /** Variables that keep install steps from prompting and from installing git hooks. */
 const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0' };
 
-export interface DependencyInstallerOptions extends Pick<ThisNode, 'runner' | 'login' | 'user' | 'audit' | 'log'> {
-  readonly files: Pick<ExecutorFiles, 'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'>;
-  readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> & Partial<Pick<NodeProbe, 'managers'>>;
+export interface DependencyInstallerOptions extends Pick<
+  ThisNode,
+  'runner' | 'login' | 'user' | 'audit' | 'log'
+> {
+  readonly files: Pick<
+    ExecutorFiles,
+    'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'
+  >;
+  readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> &
+    Partial<Pick<NodeProbe, 'managers'>>;
   readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow' | 'timeout_max_s'>;
 }
 
 export interface PrepareRequest {
   readonly by: NodeId;
-  readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & { readonly prepare: readonly PrepareStep[] };
+  readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & {
+    readonly prepare: readonly PrepareStep[];
+  };
   /** The project's files must be in place there. */
   readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
   /** The steps see the project as commands do. */
@@ -97,12 +119,19 @@ export class DependencyInstaller {
     const { prepare, builds = [] } = request.wish;
     if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0 });
     const runner = this.#options.runner();
-    if (runner === null) return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
+    if (runner === null)
+      return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
     request.onProgress('');
     return this.#queue.run(request.openedTree.tree, async () => {
       const startedMs = performance.now();
       const [running, reader] = [this.running, this.#reader];
-      const preparation = new Preparation({ ...this.#options, ...request, runner, running, reader });
+      const preparation = new Preparation({
+        ...this.#options,
+        ...request,
+        runner,
+        running,
+        reader,
+      });
       const notices = await preparation.runSteps();
       const changesSince = (): Promise<string | null> => preparation.changesSince();
       const [ms, { hasRun }] = [performance.now() - startedMs, preparation];
@@ -112,9 +141,17 @@ export class DependencyInstaller {
 }
 
 /** Says which path of the install steps leads out of the project; null if none does. */
-export function stepPathProblem({ prepare, builds = [] }: Pick<TreeRequest, 'prepare' | 'builds'>): string | null {
-  const paths = [...prepare.flatMap(({ folder, inputs, makes }) => [folder, ...inputs, ...makes]), ...builds];
-  const wrong = paths.find((path) => path.startsWith('/') || path.includes('\0') || path.split('/').includes('..'));
+export function stepPathProblem({
+  prepare,
+  builds = [],
+}: Pick<TreeRequest, 'prepare' | 'builds'>): string | null {
+  const paths = [
+    ...prepare.flatMap(({ folder, inputs, makes }) => [folder, ...inputs, ...makes]),
+    ...builds,
+  ];
+  const wrong = paths.find(
+    (path) => path.startsWith('/') || path.includes('\0') || path.split('/').includes('..'),
+  );
   return wrong === undefined ? null : `${shownPath(wrong)} is not in the project`;
 }
 
@@ -142,7 +179,12 @@ class Preparation {
     const { wish, exec, openedTree, probe } = context;
     const login = probe.managers?.loginFor(wish.job, context.login) ?? context.login;
     // NODE_ENV would change what is installed.
-    const { NODE_ENV: _, ...env } = jobEnvironment(login, wish, { job: wish.job, home: null }, exec);
+    const { NODE_ENV: _, ...env } = jobEnvironment(
+      login,
+      wish,
+      { job: wish.job, home: null },
+      exec,
+    );
     this.#context = context;
     this.#tree = openedTree.tree;
     this.#env = { ...env, ...UNATTENDED };
@@ -151,35 +193,51 @@ class Preparation {
   async runSteps(): Prepared<readonly string[]> {
     const { files, openedTree, wish, log } = this.#context;
     const note = parseNote(await files.readNote(openedTree.id, NOTE));
-    if (note === null) log.warn('a note of what was prepared is damaged: it is prepared again', { tree: this.#tree });
+    if (note === null)
+      log.warn('a note of what was prepared is damaged: it is prepared again', {
+        tree: this.#tree,
+      });
     this.#note = note ?? NO_NOTE;
     // Find a step that was cancelled, or ended with its daemon. A note copied from another tree names that tree.
     const cutOff = note?.begun?.tree === this.#tree ? note.begun : null;
     // The earlier daemon's runner may still be ending that step. Two installs at once would corrupt their output.
-    if (cutOff !== null && (await killTrees([{ job: cutOff.job, attempt: 1 }], new Map(), log)) > 0) {
-      const message = 'an earlier preparation of this folder is still running there and cannot be ended';
+    if (
+      cutOff !== null &&
+      (await killTrees([{ job: cutOff.job, attempt: 1 }], new Map(), log)) > 0
+    ) {
+      const message =
+        'an earlier preparation of this folder is still running there and cannot be ended';
       return err({ code: 'prepare_failed', message });
     }
     const notices: string[] = [];
     for (const step of wish.prepare) {
       const made = await this.#installStep(step, cutOff?.key === keyOf(step));
       if (!made.ok)
-        return err({ ...made.error, message: `${labelOf(step)} ${made.error.message}`.slice(0, REFUSAL_CHARS_MAX) });
+        return err({
+          ...made.error,
+          message: `${labelOf(step)} ${made.error.message}`.slice(0, REFUSAL_CHARS_MAX),
+        });
       notices.push(...made.value);
       const differences = differencesOf(step.here?.packages ?? [], this.#seen.get(step) ?? []);
       if (differences.length === 0) continue;
       const message = `${DIFFERENCES_START} ${labelOf(step)}, differ from those here: ${differencesText(differences)}`;
-      if (step.here?.must_match === true) return err({ code: 'needs_prepare', message, differs: true });
+      if (step.here?.must_match === true)
+        return err({ code: 'needs_prepare', message, differs: true });
       notices.push(message);
     }
-    for (const path of wish.builds ?? []) notices.push(...(await this.#copyBuild(path, cutOff?.key)));
+    for (const path of wish.builds ?? [])
+      notices.push(...(await this.#copyBuild(path, cutOff?.key)));
     return ok(notices);
   }
 
   async changesSince(): Promise<string | null> {
     const names: string[] = [];
     for (const [step, before] of this.#seen)
-      names.push(...differencesOf(before, await this.#readInstalled(step), isIdentical).map(({ name }) => name));
+      names.push(
+        ...differencesOf(before, await this.#readInstalled(step), isIdentical).map(
+          ({ name }) => name,
+        ),
+      );
     return names.length === 0 ? null : shortList(names);
   }
 
@@ -188,7 +246,13 @@ class Preparation {
     const { here, ...plain } = step;
     if (here === undefined) return [];
     const { reader, place } = this.#context;
-    const request = { root: this.#tree, shownRoot: place.root, isTree: true, step: plain, env: this.#env };
+    const request = {
+      root: this.#tree,
+      shownRoot: place.root,
+      isTree: true,
+      step: plain,
+      env: this.#env,
+    };
     const { packages } = await reader.read(request);
     this.#seen.set(step, packages);
     return packages;
@@ -202,10 +266,17 @@ class Preparation {
     const [{ here }, there] = [step, await this.#readInstalled(step)];
     if (here === undefined) return false;
     if (known.print === here.print)
-      return here.must_match && known.left !== packagesHash(there) && differencesOf(here.packages, there).length > 0;
+      return (
+        here.must_match &&
+        known.left !== packagesHash(there) &&
+        differencesOf(here.packages, there).length > 0
+      );
     if (differencesOf(here.packages, there, isIdentical).length > 0) return true;
     const now = { ...known, print: here.print, left: packagesHash(there) };
-    await this.#write({ ...this.#note, entries: this.#note.entries.map((entry) => (entry === known ? now : entry)) });
+    await this.#write({
+      ...this.#note,
+      entries: this.#note.entries.map((entry) => (entry === known ? now : entry)),
+    });
     return false;
   }
 
@@ -221,17 +292,29 @@ class Preparation {
   /** Runs a step or copies what it would make, unless nothing has changed since the last time. @returns notices */
   async #installStep(step: PrepareStep, wasCutOff: boolean): Prepared<readonly string[]> {
     const { files, openedTree, place, probe, exec, signal } = this.#context;
-    if (signal.aborted) return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
+    if (signal.aborted)
+      return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
     // The stamp is taken before the step runs, so that inputs that change meanwhile make it run again.
     const digests = await files.digest(openedTree.id, step.inputs);
     const installed = probe.managers?.chosenFor(this.#context.wish.job) ?? [];
-    const stamp = await stampOf(step, { root: place.root, path: this.#env['PATH'] ?? '', digests, probe, installed });
+    const stamp = await stampOf(step, {
+      root: place.root,
+      path: this.#env['PATH'] ?? '',
+      digests,
+      probe,
+      installed,
+    });
     const known = entryOf(this.#note, step);
     const isMade = known?.stamp === stamp && known.made.every(this.#exists);
     if (isMade && !(await this.#isOutdated(step, known))) return ok([]);
     const checked = checkExecPolicy({ kind: 'line', line: step.run }, exec);
-    if (!checked.ok) return err({ code: 'needs_prepare', message: `is not run here: ${checked.error.text}` });
-    if (step.tool !== '' && !isProvidedBy(installed, step.tool) && !(await probe.hasTool(step.tool)))
+    if (!checked.ok)
+      return err({ code: 'needs_prepare', message: `is not run here: ${checked.error.text}` });
+    if (
+      step.tool !== '' &&
+      !isProvidedBy(installed, step.tool) &&
+      !(await probe.hasTool(step.tool))
+    )
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
 
     let stale: readonly string[] = [];
@@ -256,8 +339,14 @@ class Preparation {
     if (!ran.ok) return err({ code: 'prepare_failed', message: ran.error });
     const missing = step.makes.filter((path) => !made.includes(path));
     const lack =
-      missing.length === 0 ? [] : [`${labelOf(step)} did not make ${shortList(missing)}, which this side has`];
-    return ok([`prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`, ...amended, ...lack]);
+      missing.length === 0
+        ? []
+        : [`${labelOf(step)} did not make ${shortList(missing)}, which this side has`];
+    return ok([
+      `prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`,
+      ...amended,
+      ...lack,
+    ]);
   }
 
   /** Finds the tree of another git work tree in which this step has run with the same stamp, to copy its result. */
@@ -271,21 +360,37 @@ class Preparation {
   }
 
   /** @returns a notice; null if the copy is of no use, so that the step has to run */
-  async #copy(step: PrepareStep, stamp: string, { tree, made }: CopySource): Promise<string | null> {
+  async #copy(
+    step: PrepareStep,
+    stamp: string,
+    { tree, made }: CopySource,
+  ): Promise<string | null> {
     const ran = await this.#run(step, copyLine(tree, this.#tree, { ...step, makes: made }));
     const isStillIdle = (await this.#idleSiblings()).some((sibling) => sibling.tree === tree);
     const isWhole = ran.ok && isStillIdle && made.every(this.#exists);
-    const isLike = isWhole && differencesOf(step.here?.packages ?? [], await this.#readInstalled(step)).length === 0;
+    const isLike =
+      isWhole &&
+      differencesOf(step.here?.packages ?? [], await this.#readInstalled(step)).length === 0;
     await this.#noteEnd(step, isLike ? { stamp, made } : null);
     if (isLike) return copiedText(made, ran.value);
-    const why = isWhole ? 'they differ from those of the origin' : ran.ok ? 'a command has begun there' : ran.error;
+    const why = isWhole
+      ? 'they differ from those of the origin'
+      : ran.ok
+        ? 'a command has begun there'
+        : ran.error;
     this.#context.log.info('dependencies are made, not copied', { from: tree, why });
     return null;
   }
 
   /** Copies a build folder, which its tool then brings up to date. @returns a notice if there was one to copy */
   async #copyBuild(path: string, cutOffKey: string | undefined): Promise<readonly string[]> {
-    const step = { folder: '', run: `copy of ${textOfBytes(path)}`, tool: '', inputs: [], makes: [path] };
+    const step = {
+      folder: '',
+      run: `copy of ${textOfBytes(path)}`,
+      tool: '',
+      inputs: [],
+      makes: [path],
+    };
     const isTorn = cutOffKey === keyOf(step);
     if (!isTorn && this.#exists(path)) return [];
     const trees = (await this.#idleSiblings()).map(({ tree }) => tree);
@@ -303,7 +408,8 @@ class Preparation {
 
   /** Runs a shell line for a step. @returns how long it took in ms, or how it failed */
   async #run(step: PrepareStep, line: string): Promise<Result<number, string>> {
-    const { audit, login, runner, running, log, wish, user, signal, onProgress, by, place } = this.#context;
+    const { audit, login, runner, running, log, wish, user, signal, onProgress, by, place } =
+      this.#context;
     const [key, job] = [keyOf(step), makeJobId(Date.now(), randomBytes(16))];
     const folder = textOfBytes(step.folder);
     const cwd = join(place.root, folder);
@@ -333,13 +439,25 @@ class Preparation {
   }
 
   /** Notes that no process of the step runs any more, and what it has made if it succeeded. */
-  async #noteEnd(step: PrepareStep, success: { stamp: string; made: string[] } | null): Promise<void> {
+  async #noteEnd(
+    step: PrepareStep,
+    success: { stamp: string; made: string[] } | null,
+  ): Promise<void> {
     // A cancelled step stays noted as begun: it may have been killed before it had removed half a copy.
     if (success === null && this.#context.signal.aborted) return;
-    const compared = step.here && { print: step.here.print, left: packagesHash(this.#seen.get(step) ?? []) };
+    const compared = step.here && {
+      print: step.here.print,
+      left: packagesHash(this.#seen.get(step) ?? []),
+    };
     const added =
-      success === null ? [] : [{ key: keyOf(step), tree: this.#context.place.root, ...success, ...compared }];
-    await this.#write({ v: 1, begun: null, entries: [...this.#note.entries, ...added].slice(-ENTRIES_MAX) });
+      success === null
+        ? []
+        : [{ key: keyOf(step), tree: this.#context.place.root, ...success, ...compared }];
+    await this.#write({
+      v: 1,
+      begun: null,
+      entries: [...this.#note.entries, ...added].slice(-ENTRIES_MAX),
+    });
   }
 
   #write(note: PrepareNote): Promise<void> {
@@ -347,7 +465,8 @@ class Preparation {
     return this.#context.files.writeNote(this.#context.openedTree.id, NOTE, JSON.stringify(note));
   }
 
-  readonly #exists = (path: string): boolean => lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;
+  readonly #exists = (path: string): boolean =>
+    lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;
 }
 
 interface CopySource {

@@ -1,4 +1,10 @@
-import { escapeControls, formatDuration, HeadAndTail, KIB, MS_PER_SECOND } from '../../util/index.ts';
+import {
+  escapeControls,
+  formatDuration,
+  HeadAndTail,
+  KIB,
+  MS_PER_SECOND,
+} from '../../util/index.ts';
 import type { Runner, RunRequest } from '../../processes/index.ts';
 import type { RunResult } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
@@ -46,14 +52,19 @@ export async function runPreparation(
   const timeoutMs = Math.min(STEP_MS_MAX, timeoutMaxS * MS_PER_SECOND || Infinity);
   const request = { ...STEP_RUN_OPTIONS, ...run, timeout_ms: timeoutMs, stdout_stream: streamId };
   const printed = readOutput(runner, streamId, onProgress);
-  const ended = new Promise<RunResult>((onEnded) => runner.run(request, { onStarted: () => undefined, onEnded }));
+  const ended = new Promise<RunResult>((onEnded) =>
+    runner.run(request, { onStarted: () => undefined, onEnded }),
+  );
   const cancel = (): void => runner.cancel(job, 1);
   signal.addEventListener('abort', cancel, { once: true });
   if (signal.aborted) cancel();
   try {
     const [result, output] = await Promise.all([ended, printed]);
     const isGood = result.outcome.kind === 'exited' && result.outcome.code === 0;
-    return { result, failure: isGood ? null : [failureText(result, timeoutMs), ...shownLines(output)].join('\n') };
+    return {
+      result,
+      failure: isGood ? null : [failureText(result, timeoutMs), ...shownLines(output)].join('\n'),
+    };
   } finally {
     signal.removeEventListener('abort', cancel);
     runner.acknowledge({ job, attempt: 1 });
@@ -79,7 +90,11 @@ function failureText({ outcome, duration_ms: durationMs }: RunResult, timeoutMs:
   }
 }
 
-function readOutput(runner: Runner, streamId: number, onProgress: (line: string) => void): Promise<HeadAndTail> {
+function readOutput(
+  runner: Runner,
+  streamId: number,
+  onProgress: (line: string) => void,
+): Promise<HeadAndTail> {
   const output = new HeadAndTail(HEAD_BYTES_MAX, TAIL_BYTES_MAX);
   let reportedMs = -Infinity;
   return new Promise((resolve) => {
@@ -120,5 +135,9 @@ function shownLines(output: HeadAndTail): string[] {
   const nonWarnings = all.filter((line) => !WARNING.test(line));
   const lines = nonWarnings.length > 0 ? nonWarnings : all;
   if (lines.length <= FIRST_LINES_MAX + LAST_LINES_MAX && output.droppedBytes === 0) return lines;
-  return [...lines.slice(0, FIRST_LINES_MAX), '…', ...lines.slice(FIRST_LINES_MAX).slice(-LAST_LINES_MAX)];
+  return [
+    ...lines.slice(0, FIRST_LINES_MAX),
+    '…',
+    ...lines.slice(FIRST_LINES_MAX).slice(-LAST_LINES_MAX),
+  ];
 }

@@ -6,7 +6,11 @@ import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { recipeOf } from '../rules/dependency-recipes.ts';
 import { whenThere } from '../../platform/if-there.ts';
-import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
+import {
+  type InstalledPackage,
+  PREPARE_INPUTS_MAX,
+  type PrepareStep,
+} from '../../protocol/sync/tree-session.ts';
 
 /** A note of this name beside each tree records which install steps ran in the tree, and on which inputs. */
 export const NOTE = 'prepare';
@@ -28,7 +32,11 @@ const noteSchema = z.strictObject({
   v: z.literal(1),
   /** A step that has begun in the folder `tree`, and the job that runs it. Nodes of the first release note no `key`. */
   begun: z
-    .strictObject({ job: z.string().refine(isJobId), tree: z.string(), key: z.string().max(64).optional() })
+    .strictObject({
+      job: z.string().refine(isJobId),
+      tree: z.string(),
+      key: z.string().max(64).optional(),
+    })
     .nullable(),
   entries: z.array(entrySchema).max(ENTRIES_MAX),
 });
@@ -41,12 +49,16 @@ export function parseNote(text: string | null): PrepareNote | null {
 
 export const keyOf = (step: PrepareStep): string => hash([step.folder, step.run]);
 
-export const entryOf = (note: PrepareNote | null, step: PrepareStep): z.infer<typeof entrySchema> | undefined =>
-  note?.entries.find(({ key }) => key === keyOf(step));
+export const entryOf = (
+  note: PrepareNote | null,
+  step: PrepareStep,
+): z.infer<typeof entrySchema> | undefined => note?.entries.find(({ key }) => key === keyOf(step));
 
 /** A hash of the installed packages. Generated files don't count, since some commands write them at every run. */
 export const packagesHash = (packages: readonly InstalledPackage[]): string =>
-  hash(packages.filter(({ kind }) => kind !== 'generated').map(({ name, version }) => [name, version]));
+  hash(
+    packages.filter(({ kind }) => kind !== 'generated').map(({ name, version }) => [name, version]),
+  );
 
 interface StampContext {
   /** The project's root, as commands see it. */
@@ -66,7 +78,8 @@ export async function stampOf(step: PrepareStep, context: StampContext): Promise
   const { os, arch, tools } = probe.facts();
   const recipe = recipeOf(step);
   const versionOf = async (tool: string): Promise<string> =>
-    tool && (installed.find((name) => isProvidedBy([name], tool)) || tools[tool] || toolFileOf(tool, path));
+    tool &&
+    (installed.find((name) => isProvidedBy([name], tool)) || tools[tool] || toolFileOf(tool, path));
   return hash([
     step.run,
     step.folder,

@@ -3,7 +3,13 @@ import { join } from 'node:path';
 import { outermost, type PathViews, type ShownPlace } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { err, isAtOrBelow, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
-import { belowHome, shownFolders, replaceRoot, whyNotShown, withHomeExpanded } from '../rules/own-path.ts';
+import {
+  belowHome,
+  shownFolders,
+  replaceRoot,
+  whyNotShown,
+  withHomeExpanded,
+} from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
@@ -73,8 +79,11 @@ async function shownInHome(
     const path = join(home, rest);
     // A mount follows symbolic links, so the checks below need the real path.
     const real = (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
-    const overlaps = [...shown, ...found].some((one) => isAtOrBelow(one.path, real) || isAtOrBelow(real, one.path));
-    if (!overlaps && whyNotShown(real, visible) === null) found.push({ folder, path, isInHome: true });
+    const overlaps = [...shown, ...found].some(
+      (one) => isAtOrBelow(one.path, real) || isAtOrBelow(real, one.path),
+    );
+    if (!overlaps && whyNotShown(real, visible) === null)
+      found.push({ folder, path, isInHome: true });
   }
   return found;
 }
@@ -98,7 +107,10 @@ export async function placeOf(
     command.kind === 'line' && home !== undefined
       ? { ...command, line: withHomeExpanded(command.line, home, paths) }
       : command;
-  const inView = isAllowed && home !== undefined ? [...shown, ...(await shownInHome(shown, home, machine))] : shown;
+  const inView =
+    isAllowed && home !== undefined
+      ? [...shown, ...(await shownInHome(shown, home, machine))]
+      : shown;
   const view = isAllowed ? await views.open(tree, inView) : null;
   if (view !== null && shunsView) views.release(view);
   else if (view !== null) {
@@ -138,7 +150,9 @@ export function cwdExpected(asked: PlaceRequest, tree: string, ofRoot: ProjectPl
   const { root, folder, typed, keepsBuilds } = asked;
   const below = textOfBytes(folder);
   const isShown = ofRoot.isOwnPath || (ofRoot.root === root && keepsBuilds !== true);
-  return isShown ? (typed ?? join(root, below)) : join(ifThere(() => realpathSync(tree)) ?? tree, below);
+  return isShown
+    ? (typed ?? join(root, below))
+    : join(ifThere(() => realpathSync(tree)) ?? tree, below);
 }
 
 /** On some distributions, the program at this path is a script that runs podman. */
@@ -146,7 +160,9 @@ const SYSTEM_DOCKER = '/usr/bin/docker';
 const SCRIPT_BYTES_MAX = 1024;
 
 /** The program, such as sudo, because of which a command must run without a view; null if there is none. */
-export async function viewBlockerOf(wish: ViewNeeds & Pick<TreeRequest, 'build_tree'>): Promise<string | null> {
+export async function viewBlockerOf(
+  wish: ViewNeeds & Pick<TreeRequest, 'build_tree'>,
+): Promise<string | null> {
   const { without_view: asked, containers, build_tree: buildTree } = wish;
   // A configured build folder surely needs its original path. That outweighs a script that may never reach its sudo.
   if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
@@ -159,7 +175,11 @@ export async function viewBlockerOf(wish: ViewNeeds & Pick<TreeRequest, 'build_t
  * Finds a folder within a tree, never through a link. Most empty folders are not sent, so a missing one is made.
  * @param folder has one character per byte, and '' is the tree itself @returns its path, or what is wrong with it
  */
-export function ensureFolder(tree: string, folder: string, owner: TreeOwner): Result<string, string> {
+export function ensureFolder(
+  tree: string,
+  folder: string,
+  owner: TreeOwner,
+): Result<string, string> {
   if (folder === '') return ok(tree);
   const parsed = parseTreePath(folder);
   if (!parsed.ok) return parsed;

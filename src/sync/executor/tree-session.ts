@@ -1,5 +1,13 @@
 import { basename } from 'node:path';
-import { attemptKey, err, HOUR_MS, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
+import {
+  attemptKey,
+  err,
+  HOUR_MS,
+  messageOf,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../util/index.ts';
 import type { PathViews } from '../../processes/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
@@ -139,7 +147,10 @@ export class TreeSession {
   }
 
   /** Call this after the origin's round. `starts_in`: `job.start` comes early. `last_look`: scan when the job ends. */
-  async filled(filled: TreeMessageOf<'ws.filled'>, channel: ServedChannel | undefined): Promise<void> {
+  async filled(
+    filled: TreeMessageOf<'ws.filled'>,
+    channel: ServedChannel | undefined,
+  ): Promise<void> {
     if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
     const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: look } = filled;
     [this.#filled, this.#wish] = [filled, { ...this.#wish, prepare }];
@@ -148,7 +159,8 @@ export class TreeSession {
     if (leased !== null && look !== undefined) {
       const { files } = this.#options;
       const isFar = isWorthCompressing(this.#link);
-      leased.sendLastLook = () => channel?.answerAhead(look.call, files.scanAhead(leased.openedTree.id, look, isFar));
+      leased.sendLastLook = () =>
+        channel?.answerAhead(look.call, files.scanAhead(leased.openedTree.id, look, isFar));
     }
     await channel?.whenRead(lastCall);
     this.#onFilled();
@@ -178,46 +190,93 @@ export class TreeSession {
     const isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
     const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
     const home = wish.t === 'ws.tree' ? wish.home : undefined;
-    const opened = await files.open({ origin: this.from, project, label, root, repository, job, attempt, isPrivate });
+    const opened = await files.open({
+      origin: this.from,
+      project,
+      label,
+      root,
+      repository,
+      job,
+      attempt,
+      isPrivate,
+    });
     if (!opened.ok) return opened.error;
     const openedTree = opened.value;
     const leased: LeasedTree = (this.#leased = { openedTree, place: null, old });
     // Which files the origin sends depends on whether the project appears at its own path. Until the round has ended,
     // the view shows only the project's top folders, since a round never replaces those.
     for (const part of parts ?? []) ensureFolder(openedTree.tree, part, user);
-    const early = (leased.place = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree));
+    const early = (leased.place = await this.#placeOf(
+      { root, folder: '', parts, home },
+      openedTree.tree,
+    ));
     // `build_tree` names a file of a configured build, or a link, that works only at the project's own path.
     if (wish.build_tree !== undefined && early.root !== root) {
       const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
       return { code: 'refused', message };
     }
-    const programs = await programsOf(wish.t === 'ws.tree' ? (wish.programs ?? []) : [], this.#options);
-    const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
+    const programs = await programsOf(
+      wish.t === 'ws.tree' ? (wish.programs ?? []) : [],
+      this.#options,
+    );
+    const keepsBuilds =
+      wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
     const viewBlocker = wish.t === 'ws.tree' ? await viewBlockerOf(wish) : null;
-    const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: viewBlocker !== null };
+    const asked = {
+      root,
+      folder,
+      typed,
+      parts,
+      home,
+      keepsBuilds,
+      shunsView: viewBlocker !== null,
+    };
     const expected = viewBlocker === null ? cwdExpected(asked, openedTree.tree, early) : undefined;
     if (this.#isClosed) return null;
-    const filled = await this.#fill(openedTree, { is_own_path: early.isOwnPath, programs, cwd: expected });
+    const filled = await this.#fill(openedTree, {
+      is_own_path: early.isOwnPath,
+      programs,
+      cwd: expected,
+    });
     if (!filled.ok) return filled.error;
     // A scan that came before the lease may have seen an earlier tree, which was removed in between.
     if (this.#filler === null && (await files.isUnscanned(openedTree.id)))
-      return { code: 'busy', message: 'its copy of the project was removed while files were compared' };
+      return {
+        code: 'busy',
+        message: 'its copy of the project was removed while files were compared',
+      };
     if (this.#isClosed) return null;
 
     const cwd = ensureFolder(openedTree.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
     // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree need not be kept.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
-    await files.begin(openedTree.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
+    await files.begin(
+      openedTree.id,
+      JSON.stringify({ asked, old } satisfies SessionNote),
+      awaitsRound,
+    );
     const place = (leased.place = await this.#placeOf(asked, openedTree.tree));
     early.release();
     if (this.#isClosed) return null;
     if ((this.#filled?.starts_in ?? place.cwd) !== place.cwd)
       return { code: 'busy', message: 'it shows the project at another path than it has said' };
     const onProgress = (line: string): void =>
-      this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(-LINE_CHARS_MAX) });
+      this.#noteProgress({
+        phase: 'preparing',
+        files: 0,
+        bytes: 0,
+        line: line.slice(-LINE_CHARS_MAX),
+      });
     const signal = this.#closed.signal;
-    const prepared = await preparer.prepare({ by: this.from, wish: this.#wish, openedTree, place, signal, onProgress });
+    const prepared = await preparer.prepare({
+      by: this.from,
+      wish: this.#wish,
+      openedTree,
+      place,
+      signal,
+      onProgress,
+    });
     if (!prepared.ok) return prepared.error;
     if (this.#isClosed) return null;
 
@@ -225,12 +284,21 @@ export class TreeSession {
     leased.changesSince = prepared.value.changesSince;
     log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
     post({ kind: 'ready', ...this.key, cwd: cwd.value, ttlMs: READY_MS });
-    const moved = viewBlocker !== null && early.isOwnPath ? [movedNotice(viewBlocker, root, place)] : [];
+    const moved =
+      viewBlocker !== null && early.isOwnPath ? [movedNotice(viewBlocker, root, place)] : [];
     const notices = [...moved, ...prepared.value.notices]
       .slice(0, NOTICES_MAX)
       .map((notice) => notice.slice(0, REASON_CHARS_MAX));
     const { ms, hasRun } = prepared.value;
-    this.#link.send({ t: 'ws.ready', job, attempt, cwd: place.cwd, notices, prepare_ms: ms, has_run: hasRun });
+    this.#link.send({
+      t: 'ws.ready',
+      job,
+      attempt,
+      cwd: place.cwd,
+      notices,
+      prepare_ms: ms,
+      has_run: hasRun,
+    });
     return null;
   }
 
@@ -240,7 +308,13 @@ export class TreeSession {
     const place = await reportIfBlocked(
       () => placeOf(asked, tree, this.#options),
       asked.root,
-      (line) => this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(0, LINE_CHARS_MAX) }),
+      (line) =>
+        this.#noteProgress({
+          phase: 'preparing',
+          files: 0,
+          bytes: 0,
+          line: line.slice(0, LINE_CHARS_MAX),
+        }),
     );
     this.#progress = before;
     return place;
@@ -250,7 +324,8 @@ export class TreeSession {
     { id, name }: OpenedTree,
     facts: Pick<TreeMessageOf<'ws.taken'>, 'is_own_path' | 'programs' | 'cwd'>,
   ): Promise<Result<null, TreeRefusal>> {
-    if (this.#filler !== null) return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
+    if (this.#filler !== null)
+      return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
     return new Promise((resolve) => {
       this.#onFilled = () => {
         const message = stepPathProblem(this.#wish);
@@ -280,15 +355,23 @@ export async function programsOf(
   asked: readonly string[],
   { exec, user }: Pick<SessionOptions, 'exec'> & { readonly user: object | null },
 ): Promise<Record<string, string>> {
-  const paths = exec.mode === 'shell' && user === null ? asked : asked.filter((path) => SYSTEM_PYTHON.test(path));
-  const real = await Promise.all(paths.map((path) => whenThere(userFiles.realpath(path), UNREADABLE)));
-  return Object.fromEntries(paths.flatMap((path, at) => (real[at] ? [[path, basename(real[at])]] : [])));
+  const paths =
+    exec.mode === 'shell' && user === null
+      ? asked
+      : asked.filter((path) => SYSTEM_PYTHON.test(path));
+  const real = await Promise.all(
+    paths.map((path) => whenThere(userFiles.realpath(path), UNREADABLE)),
+  );
+  return Object.fromEntries(
+    paths.flatMap((path, at) => (real[at] ? [[path, basename(real[at])]] : [])),
+  );
 }
 
 const movedNotice = (program: string, root: string, place: ProjectPlace): string =>
   `${program} does not work in the view that shows a project at its own path, so the command sees the project at ${place.root} instead of ${root}`;
 
 function oldJobOf({ returns, outputs, prepare, ignored, rules, is_git: isGit }: WsOpen): OldJob {
-  const bring = ignored === undefined ? null : { bytesMax: ignored.bytes_max, filesMax: ignored.files_max };
+  const bring =
+    ignored === undefined ? null : { bytesMax: ignored.bytes_max, filesMax: ignored.files_max };
   return { returns, outputs, prepared: prepare.flatMap(({ makes }) => makes), bring, rules, isGit };
 }

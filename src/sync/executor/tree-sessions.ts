@@ -1,7 +1,18 @@
 import { existsSync } from 'node:fs';
-import { type AttemptKey, attemptKey, attemptName, messageOf, type NodeId, unreachable } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptKey,
+  attemptName,
+  messageOf,
+  type NodeId,
+  unreachable,
+} from '../../util/index.ts';
 import type { LeaseKey } from '../rules/sync-events.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../protocol/sync/changes.ts';
+import {
+  CHANGE_PROBLEM_CHARS_MAX,
+  type ChangePack,
+  NO_CHANGE_PACK,
+} from '../../protocol/sync/changes.ts';
 import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
@@ -48,7 +59,10 @@ export class TreeSessions {
     this.#options = options;
   }
 
-  receive(from: NodeId, message: SessionRequest | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
+  receive(
+    from: NodeId,
+    message: SessionRequest | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>,
+  ): void {
     const { files, log } = this.#options;
     const link = this.#options.link(from);
     switch (message.t) {
@@ -80,7 +94,9 @@ export class TreeSessions {
     try {
       await this.#options.files.scanEarly(from, project);
     } catch (error) {
-      this.#options.log.warn('a tree could not be scanned ahead of its command', { error: messageOf(error) });
+      this.#options.log.warn('a tree could not be scanned ahead of its command', {
+        error: messageOf(error),
+      });
     } finally {
       this.#scanningEarly.delete(from);
     }
@@ -88,7 +104,8 @@ export class TreeSessions {
 
   linkDown(peer: NodeId): void {
     this.#channels.delete(peer);
-    for (const session of this.#sessions.values()) if (session.from === peer) this.#end(session, 'the link is down');
+    for (const session of this.#sessions.values())
+      if (session.from === peer) this.#end(session, 'the link is down');
   }
 
   /** Call this when a lease has ended without a start. It ends the session that has this lease, if there is one. */
@@ -100,7 +117,11 @@ export class TreeSessions {
   }
 
   /** Defers a message sent ahead of `ws.ready` until the tree is ready or has failed. @returns true if it did so */
-  tryDefer(from: NodeId, message: AttemptKey & { readonly t: string }, deliver: () => void): boolean {
+  tryDefer(
+    from: NodeId,
+    message: AttemptKey & { readonly t: string },
+    deliver: () => void,
+  ): boolean {
     const session = this.#sessions.get(attemptName(message));
     return session?.from === from && session.deferred?.set(message.t, deliver) !== undefined;
   }
@@ -154,7 +175,10 @@ export class TreeSessions {
     });
     for (const key of keys) {
       await this.#adopt(key).catch((error: unknown) => {
-        log.error('the workspace of a job cannot be taken up again', { ...key, error: messageOf(error) });
+        log.error('the workspace of a job cannot be taken up again', {
+          ...key,
+          error: messageOf(error),
+        });
       });
     }
   }
@@ -163,10 +187,12 @@ export class TreeSessions {
     const openedTree = await this.#options.files.reopen(key);
     const leased: LeasedTree | null = openedTree && { openedTree, place: null };
     this.#inUse.set(attemptName(key), leased);
-    if (leased === null) return this.#options.log.error('the workspace of a job is gone', { ...key });
+    if (leased === null)
+      return this.#options.log.error('the workspace of a job is gone', { ...key });
     const note = JSON.parse(openedTree?.note ?? 'null') as SessionNote | null;
     leased.old = note?.old;
-    if (note?.asked) leased.place = await placeOf(note.asked, leased.openedTree.tree, this.#options);
+    if (note?.asked)
+      leased.place = await placeOf(note.asked, leased.openedTree.tree, this.#options);
   }
 
   /** Packs a job's changes for an origin of protocol 1 or 2. Returns null for newer ones (rounds). Never throws. */
@@ -175,9 +201,16 @@ export class TreeSessions {
     if (leased === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
     if (leased?.old === undefined) return null;
     try {
-      return await this.#options.files.collectOld(leased.openedTree.id, leased.old, !endedByItself(outcome));
+      return await this.#options.files.collectOld(
+        leased.openedTree.id,
+        leased.old,
+        !endedByItself(outcome),
+      );
     } catch (error) {
-      this.#options.log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
+      this.#options.log.error('what a job changed could not be collected', {
+        ...key,
+        error: messageOf(error),
+      });
       const problem = `what it changed could not be collected: ${messageOf(error)}`;
       return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
     }
@@ -189,7 +222,10 @@ export class TreeSessions {
       const names = await this.#inUse.get(attemptName(key))?.changesSince?.();
       return names ? { changed_dependencies: names.slice(0, REASON_CHARS_MAX) } : {};
     } catch (error) {
-      this.#options.log.error('dependencies could not be looked at', { ...key, error: messageOf(error) });
+      this.#options.log.error('dependencies could not be looked at', {
+        ...key,
+        error: messageOf(error),
+      });
       return {};
     }
   }
@@ -199,18 +235,30 @@ export class TreeSessions {
     const { job, attempt, lease } = wish;
     const [key, name] = [{ job, attempt, lease }, attemptName(wish)];
     const { holdsLease, post } = this.#options;
-    const refuse = (code: 'refused' | 'busy' | 'expired', message: string, endsLease = true): void => {
+    const refuse = (
+      code: 'refused' | 'busy' | 'expired',
+      message: string,
+      endsLease = true,
+    ): void => {
       if (endsLease) post({ kind: 'unlease', ...key, wasted: code === 'refused' });
       link.send({ t: 'ws.failed', job, attempt, code, message });
     };
     // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for another slot.
-    if (!holdsLease(from, key)) return refuse('expired', 'the slot was not used in time and went back', false);
+    if (!holdsLease(from, key))
+      return refuse('expired', 'the slot was not used in time and went back', false);
     const earlier = this.#sessions.get(name)?.key.lease;
     // The same lease means that the request came twice: the earlier session goes on, and keeps its lease.
-    if (earlier) return refuse('busy', 'an earlier session of that attempt is not over yet', earlier !== lease);
-    if (this.#sessions.size >= SESSIONS_MAX) return refuse('busy', `${SESSIONS_MAX} sessions are open`);
+    if (earlier)
+      return refuse(
+        'busy',
+        'an earlier session of that attempt is not over yet',
+        earlier !== lease,
+      );
+    if (this.#sessions.size >= SESSIONS_MAX)
+      return refuse('busy', `${SESSIONS_MAX} sessions are open`);
     const outside = stepPathProblem(wish);
-    if (outside !== null) return refuse('refused', `a preparation names what it must not: ${outside}`);
+    if (outside !== null)
+      return refuse('refused', `a preparation names what it must not: ${outside}`);
     if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
       return refuse('refused', 'the stream of the request is in use');
     const session = new TreeSession(from, wish, link, this.#options);

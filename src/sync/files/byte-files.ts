@@ -1,5 +1,14 @@
 import type { Stats } from 'node:fs';
-import { constants, fstatSync, openSync, readdirSync, readFileSync, realpathSync, statSync, lstatSync } from 'node:fs';
+import {
+  constants,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  lstatSync,
+} from 'node:fs';
 import { hash } from 'node:crypto';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
@@ -23,7 +32,13 @@ export function listFolder(folder: string): FolderEntry[] | null {
   const entryOf = (name: string): FolderEntry[] => {
     const stat = orNull(() => lstatSync(bufferOf(`${folder}/${name}`)));
     if (stat === null) return [];
-    const kind = stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : stat.isSymbolicLink() ? 'link' : 'other';
+    const kind = stat.isDirectory()
+      ? 'folder'
+      : stat.isFile()
+        ? 'file'
+        : stat.isSymbolicLink()
+          ? 'link'
+          : 'other';
     return [{ name, kind }];
   };
   return names?.flatMap(entryOf) ?? null;
@@ -51,7 +66,9 @@ export function readByteText(file: string): string | null {
 /** Reads an ignore file, like git not through a link. Empty if it is missing, unreadable or too large to travel. */
 export function readIgnoreFile(file: string): string {
   const stats = lstatOrNull(file);
-  return stats?.isFile() === true && stats.size <= RULES_CHARS_MAX ? (readByteText(file) ?? '') : '';
+  return stats?.isFile() === true && stats.size <= RULES_CHARS_MAX
+    ? (readByteText(file) ?? '')
+    : '';
 }
 
 export function lstatOrNull(path: string): Stats | null {
@@ -64,7 +81,9 @@ export function statOrNull(path: string): Stats | null {
 }
 
 export function resolveLinks(path: string): string | null {
-  return orNull(() => realpathSync.native(bufferOf(path), { encoding: 'buffer' }).toString('latin1'));
+  return orNull(() =>
+    realpathSync.native(bufferOf(path), { encoding: 'buffer' }).toString('latin1'),
+  );
 }
 
 const orNull = <T>(read: () => T): T | null => ifThere(read, NO_ACCESS);

@@ -27,10 +27,15 @@ export class ChunkLists {
   }
 
   keep(hash: string, chunks: readonly Chunk[]): void {
-    const paths = (ifThere(() => readdirSync(this.#folder)) ?? []).map((name) => join(this.#folder, name));
+    const paths = (ifThere(() => readdirSync(this.#folder)) ?? []).map((name) =>
+      join(this.#folder, name),
+    );
     paths.sort((one, other) => statSync(other).mtimeMs - statSync(one).mtimeMs);
     for (const path of paths.slice(LISTS_MAX - 1)) rmSync(path);
-    ifThere(() => writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true }), ['ENOSPC', 'EDQUOT']);
+    ifThere(
+      () => writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true }),
+      ['ENOSPC', 'EDQUOT'],
+    );
   }
 
   drop(hash: string | null = null): void {

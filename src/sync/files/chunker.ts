@@ -86,7 +86,10 @@ export class Chunker {
       const chunkOf = (size: number): Chunk => ({ hash: hashOf(rest.subarray(0, size)), size });
       const last = this.#chunks.at(-1)?.hash ?? '';
       const likely = this.#following.get(last);
-      const isLikely = likely !== undefined && likely.size <= rest.length && chunkOf(likely.size).hash === likely.hash;
+      const isLikely =
+        likely !== undefined &&
+        likely.size <= rest.length &&
+        chunkOf(likely.size).hash === likely.hash;
       const chunk = isLikely ? likely : chunkOf(chunkEnd(rest, 0, rest.length));
       // A long run of zeros yields the same chunk again and again, so guess that this chunk repeats.
       if (chunk.hash === last) this.#following.set(last, chunk);

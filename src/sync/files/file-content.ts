@@ -1,5 +1,13 @@
 import { createHash, hash as digest } from 'node:crypto';
-import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, type Stats } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  constants,
+  fstatSync,
+  openSync,
+  readSync,
+  type Stats,
+} from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
@@ -11,13 +19,18 @@ export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);
 
-export const isDiskFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error));
+export const isDiskFull = (error: unknown): boolean =>
+  ['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error));
 
-export const hashOf = (bytes: Uint8Array): ObjectHash => digest('sha256', bytes, 'hex') as ObjectHash;
+export const hashOf = (bytes: Uint8Array): ObjectHash =>
+  digest('sha256', bytes, 'hex') as ObjectHash;
 
 /** Opens a regular file without following a link. @returns null if there is no regular file */
 export function openRegular(where: Buffer): { readonly fd: number; readonly stat: Stats } | null {
-  const fd = ifThere(() => openSync(where, READ_FLAGS), ['ENOENT', 'ELOOP', 'ENXIO', 'EMLINK', 'ENOTDIR']);
+  const fd = ifThere(
+    () => openSync(where, READ_FLAGS),
+    ['ENOENT', 'ELOOP', 'ENXIO', 'EMLINK', 'ENOTDIR'],
+  );
   if (fd === null) return null;
   const stat = fstatSync(fd);
   if (stat.isFile()) return { fd, stat };
@@ -47,7 +60,11 @@ export function* hashSteps(
 }
 
 /** Hashes a file in time slices, even if a job has made it unreadable. Null if there is no regular file. */
-export async function hashFileInSlices(where: Buffer, mode: number, slice: TimeSlice): Promise<ObjectHash | null> {
+export async function hashFileInSlices(
+  where: Buffer,
+  mode: number,
+  slice: TimeSlice,
+): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
   return closingAsync(open, async () => (await slice.runInSlices(hashSteps(open.fd))).hash);
@@ -75,5 +92,7 @@ export const secondsOf = (ms: number): number => (ms + 0.0005) / 1000;
 export function readRegular(where: Buffer, bytesMax: number): Buffer | null {
   const open = openRegular(where);
   if (open === null) return null;
-  return closing(open, () => (open.stat.size > bytesMax ? null : readAt(open.fd, 0, open.stat.size)));
+  return closing(open, () =>
+    open.stat.size > bytesMax ? null : readAt(open.fd, 0, open.stat.size),
+  );
 }

@@ -29,12 +29,14 @@ const changeMode = (path: string | Buffer, mode: number): boolean =>
  * @returns a function that restores the mode unless somebody has changed it meanwhile; null if nothing was unlocked
  */
 export function unlock(folder: string | Buffer, stat: Stats, needed: number): (() => void) | null {
-  if (!stat.isDirectory() || !isLocked(stat, needed) || !changeMode(folder, stat.mode | needed)) return null;
+  if (!stat.isDirectory() || !isLocked(stat, needed) || !changeMode(folder, stat.mode | needed))
+    return null;
   unlocked.add(stat);
   return () => {
     unlocked.delete(stat);
     const now = ifThere(() => lstatSync(folder), UNREADABLE);
-    if (now?.ino === stat.ino && (now.mode & 0o777) === ((stat.mode | needed) & 0o777)) changeMode(folder, stat.mode);
+    if (now?.ino === stat.ino && (now.mode & 0o777) === ((stat.mode | needed) & 0o777))
+      changeMode(folder, stat.mode);
   };
 }
 
@@ -45,7 +47,10 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
  */
 export async function unlockPermanently(top: string, slice: TimeSlice): Promise<void> {
   const first = lstatOrNull(top);
-  for (const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [top] : []; ahead.length > 0;) {
+  for (
+    const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [top] : [];
+    ahead.length > 0;
+  ) {
     const path = ahead.pop() ?? top;
     const stat = lstatOrNull(path);
     if (stat === null || stat.isSymbolicLink()) continue;

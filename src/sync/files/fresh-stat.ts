@@ -1,4 +1,13 @@
-import { accessSync, closeSync, constants, lstatSync, openSync, readdirSync, statfsSync, type Stats } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  lstatSync,
+  openSync,
+  readdirSync,
+  statfsSync,
+  type Stats,
+} from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -31,8 +40,12 @@ export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
  */
 export function freshStat(where: string | Buffer): Stats | undefined {
   const stat = lstatSync(where, IF_THERE);
-  if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnLocalDisk(where, stat)) return stat;
-  const read = ifThere(() => (stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where)), UNREADABLE);
+  if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnLocalDisk(where, stat))
+    return stat;
+  const read = ifThere(
+    () => (stat.isFile() ? refreshStat(Buffer.from(where), stat) : readdirSync(where)),
+    UNREADABLE,
+  );
   return read === null && isGone(where) ? undefined : lstatSync(where, IF_THERE);
 }
 

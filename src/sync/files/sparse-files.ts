@@ -13,7 +13,9 @@ const COPIED_BYTES = MIB;
 
 /** The first and the last byte rule out nearly every block of an ordinary file. */
 const areZeros = (bytes: Uint8Array, start: number, end: number): boolean =>
-  bytes[start] === 0 && bytes[end - 1] === 0 && ZEROS.compare(bytes, start, end, 0, end - start) === 0;
+  bytes[start] === 0 &&
+  bytes[end - 1] === 0 &&
+  ZEROS.compare(bytes, start, end, 0, end - start) === 0;
 
 /** How many of the bytes lie in whole blocks of zeros. */
 export function zeroBytesIn(bytes: Uint8Array): number {
@@ -46,10 +48,13 @@ export function copyWithHoles(from: string | Buffer, to: string | Buffer, flags 
   const { size, blocks, mode } = statSync(from);
   if (blocks * SECTOR_BYTES + BLOCK_BYTES > size) return copyFileSync(from, to, flags);
   closing(openSync(from, 'r'), (source) => {
-    closing(openSync(to, (flags & constants.COPYFILE_EXCL) === 0 ? 'w' : 'wx', mode & 0o777), (target) => {
-      const buffer = Buffer.allocUnsafeSlow(COPIED_BYTES);
-      for (let at = 0; at < size; at += COPIED_BYTES)
-        writeWithHoles(target, readAt(source, at, COPIED_BYTES, buffer), at);
-    });
+    closing(
+      openSync(to, (flags & constants.COPYFILE_EXCL) === 0 ? 'w' : 'wx', mode & 0o777),
+      (target) => {
+        const buffer = Buffer.allocUnsafeSlow(COPIED_BYTES);
+        for (let at = 0; at < size; at += COPIED_BYTES)
+          writeWithHoles(target, readAt(source, at, COPIED_BYTES, buffer), at);
+      },
+    );
   });
 }

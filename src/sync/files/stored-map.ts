@@ -94,5 +94,7 @@ function linesOf<V>(pairs: readonly Pair<V>[]): string {
 
 function pairsOf<V>(line: string): Pair<V>[] | null {
   const pairs: unknown = parseJson(line);
-  return Array.isArray(pairs) && pairs.every(Array.isArray) ? (pairs as unknown as Pair<V>[]) : null;
+  return Array.isArray(pairs) && pairs.every(Array.isArray)
+    ? (pairs as unknown as Pair<V>[])
+    : null;
 }

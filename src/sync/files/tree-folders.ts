@@ -156,7 +156,8 @@ export class TreeFolders {
       const start = top.path === '' ? 0 : top.path.length + 1;
       const slash = folder.indexOf('/', start);
       const end = slash === -1 ? folder.length : slash;
-      if (!this.#enterNext(top, folder.slice(start, end), folder.slice(0, end), discard)) return null;
+      if (!this.#enterNext(top, folder.slice(start, end), folder.slice(0, end), discard))
+        return null;
       top = this.#lastEntered();
     }
     return top.prefix;
@@ -194,7 +195,10 @@ export class TreeFolders {
   }
 
   #openFolder(path: string, where: Buffer): void {
-    const relock = path === '' || process.geteuid?.() === 0 ? null : unlock(where, lstatSync(where), OWNER_READS);
+    const relock =
+      path === '' || process.geteuid?.() === 0
+        ? null
+        : unlock(where, lstatSync(where), OWNER_READS);
     let fd: number;
     try {
       fd = openSync(where, FOLDER_FLAGS);
@@ -258,7 +262,9 @@ export class Remover {
   /** Moves the entries to the trash, without deleting them. @returns their names there */
   moveAway(prefix: string, names: readonly string[]): readonly string[] {
     return names.flatMap((name) =>
-      lstatSync(pathIn(prefix, name), { throwIfNoEntry: false }) === undefined ? [] : [this.#moveToTrash(prefix, name)],
+      lstatSync(pathIn(prefix, name), { throwIfNoEntry: false }) === undefined
+        ? []
+        : [this.#moveToTrash(prefix, name)],
     );
   }
 
@@ -278,7 +284,9 @@ export class Remover {
         const child = entry.name.toString('latin1');
         // A process that outlived its job may remove the entry first.
         ifThere(() =>
-          entry.isDirectory() ? waiting.push(this.#moveToTrash(prefix, child)) : unlinkSync(pathIn(prefix, child)),
+          entry.isDirectory()
+            ? waiting.push(this.#moveToTrash(prefix, child))
+            : unlinkSync(pathIn(prefix, child)),
         );
         yield;
       }
@@ -290,7 +298,8 @@ export class Remover {
 
   #moveToTrash(prefix: string, name: string): string {
     let target = String(this.#next++);
-    while (lstatSync(pathIn(this.#trash, target), { throwIfNoEntry: false })) target = String(this.#next++);
+    while (lstatSync(pathIn(this.#trash, target), { throwIfNoEntry: false }))
+      target = String(this.#next++);
     try {
       renameSync(pathIn(prefix, name), pathIn(this.#trash, target));
     } catch (error) {
@@ -308,7 +317,11 @@ export class Remover {
  * elsewhere keeps its owner: package managers link files from their caches, and that account must not change those.
  * @param namesSeen counts the names of each file that were found so far, by inode
  */
-export function chownAll(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = new Map<bigint, bigint>()): void {
+export function chownAll(
+  where: Buffer,
+  to: NonNullable<TreeOwner>,
+  namesSeen = new Map<bigint, bigint>(),
+): void {
   const stat = lstatSync(where, { bigint: true, throwIfNoEntry: false });
   if (stat === undefined) return;
   if (!stat.isDirectory()) {
@@ -319,7 +332,8 @@ export function chownAll(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = 
   }
   closing(openSync(where, FOLDER_FLAGS), (fd) => {
     const prefix = pathThroughFolder(fd, where);
-    for (const { name } of entriesIn(prefix)) chownAll(pathIn(prefix, name.toString('latin1')), to, namesSeen);
+    for (const { name } of entriesIn(prefix))
+      chownAll(pathIn(prefix, name.toString('latin1')), to, namesSeen);
     fchownSync(fd, to.uid, to.gid);
   });
 }

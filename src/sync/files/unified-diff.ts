@@ -14,7 +14,12 @@ const EDIT_LINES_MAX = 2000;
 const SEARCH_MS_MAX = 500;
 const CONTEXT_LINES = 3;
 const NO_NEWLINE = '\n\\ No newline at end of file\n';
-const ESCAPES: Readonly<Record<string, string>> = { '\t': '\\t', '\n': '\\n', '"': '\\"', '\\': '\\\\' };
+const ESCAPES: Readonly<Record<string, string>> = {
+  '\t': '\\t',
+  '\n': '\\n',
+  '"': '\\"',
+  '\\': '\\\\',
+};
 
 /**
  * The change of one path in git's format, for `git apply` and `patch -p1`; '' if the versions are known to be equal.
@@ -27,21 +32,29 @@ export function unifiedDiff(path: string, before: Version | null, after: Version
   }
   const [from, to] = [quoted(`a/${path}`), quoted(`b/${path}`)];
   const modes = modeLines(before, after);
-  const body = bodyOf(before === null ? '/dev/null' : from, after === null ? '/dev/null' : to, before, after);
+  const body = bodyOf(
+    before === null ? '/dev/null' : from,
+    after === null ? '/dev/null' : to,
+    before,
+    after,
+  );
   if (modes === '' && body === '') return '';
   return `diff --git ${from} ${to}\n${modes}${indexLine(before, after, body)}${body}`;
 }
 
 /** Only patch(1) needs this line: it tells links by the mode, and deletes an empty file only given git's empty hash. */
 function indexLine(before: Version | null, after: Version | null, body: string): string {
-  if (before?.kind === 'link' && after?.kind === 'link') return `index 1111111..2222222 ${modeOf(after)}\n`;
+  if (before?.kind === 'link' && after?.kind === 'link')
+    return `index 1111111..2222222 ${modeOf(after)}\n`;
   return after === null && body === '' ? 'index e69de29..0000000\n' : '';
 }
 
 function modeLines(before: Version | null, after: Version | null): string {
   if (before === null) return after === null ? '' : `new file mode ${modeOf(after)}\n`;
   if (after === null) return `deleted file mode ${modeOf(before)}\n`;
-  return modeOf(before) === modeOf(after) ? '' : `old mode ${modeOf(before)}\nnew mode ${modeOf(after)}\n`;
+  return modeOf(before) === modeOf(after)
+    ? ''
+    : `old mode ${modeOf(before)}\nnew mode ${modeOf(after)}\n`;
 }
 
 function modeOf(version: Version): string {
@@ -65,14 +78,18 @@ function bytesOf(version: Version | null): Buffer | null {
   return version.content === null ? null : Buffer.from(version.content);
 }
 
-const isText = (bytes: Buffer | null): bytes is Buffer => bytes !== null && !bytes.includes(0) && isUtf8(bytes);
+const isText = (bytes: Buffer | null): bytes is Buffer =>
+  bytes !== null && !bytes.includes(0) && isUtf8(bytes);
 
 function hunksOf(old: string, now: string): string {
   const limits = { context: CONTEXT_LINES, maxEditLength: EDIT_LINES_MAX, timeout: SEARCH_MS_MAX };
   const patch = structuredPatch('', '', old, now, '', '', limits);
   if (patch === undefined) return oneHunk(linesOf(old), linesOf(now));
   return patch.hunks
-    .map((hunk) => `${hunkHead(hunk.oldStart, hunk.oldLines, hunk.newStart, hunk.newLines)}${hunk.lines.join('\n')}\n`)
+    .map(
+      (hunk) =>
+        `${hunkHead(hunk.oldStart, hunk.oldLines, hunk.newStart, hunk.newLines)}${hunk.lines.join('\n')}\n`,
+    )
     .join('');
 }
 

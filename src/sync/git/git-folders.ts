@@ -17,7 +17,9 @@ export function gitDirsOf(top: string): GitDirs | null {
   const dotGit = childPath(top, '.git');
   const stats = statOrNull(dotGit);
   if (stats === null) return null;
-  const named = stats.isDirectory() ? '.git' : /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
+  const named = stats.isDirectory()
+    ? '.git'
+    : /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
   const own = named === undefined ? null : resolvedFrom(top, named);
   if (own === null || statOrNull(childPath(own, 'HEAD')) === null) return null;
   const common = readByteText(childPath(own, 'commondir'))?.trimEnd();
@@ -29,8 +31,13 @@ const resolvedFrom = (folder: string, path: string): string | null =>
   resolveLinks(isAbsolute(path) ? path : childPath(folder, path));
 
 /** Splits a path that leads into a `.git` folder into the repository's folder and the rest. */
-export function splitAtGit(path: string): { readonly repository: string; readonly inside: string } | null {
+export function splitAtGit(
+  path: string,
+): { readonly repository: string; readonly inside: string } | null {
   const at = path.startsWith('.git/') ? 0 : path.indexOf('/.git/') + 1;
   if (at === 0 && !path.startsWith('.git/')) return null;
-  return { repository: path.slice(0, Math.max(at - 1, 0)), inside: path.slice(at + '.git/'.length) };
+  return {
+    repository: path.slice(0, Math.max(at - 1, 0)),
+    inside: path.slice(at + '.git/'.length),
+  };
 }

@@ -1,5 +1,13 @@
 import { createHash, hash } from 'node:crypto';
-import { appendFileSync, chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chownSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/index.ts';
@@ -34,7 +42,10 @@ export interface GitIndex {
 }
 
 /** Fails with `form` if git has to rewrite the index first, because it is of version 4, split or sparse. */
-export function parseGitIndex(source: Buffer, format: ObjectFormat): Result<GitIndex, 'form' | 'damaged'> {
+export function parseGitIndex(
+  source: Buffer,
+  format: ObjectFormat,
+): Result<GitIndex, 'form' | 'damaged'> {
   const limit = source.length - OBJECT_BYTES[format];
   if (limit < HEADER_BYTES || source.toString('latin1', 0, 4) !== 'DIRC') return err('damaged');
   const version = source.readUInt32BE(4);
@@ -77,9 +88,14 @@ export function addIndex(state: Map<string, string>, { bytes, entries }: GitInde
   for (const { at, flagsAt, pathAt, pathEnd } of entries) {
     const bits = bytes.readUInt16BE(flagsAt);
     const more = bits & BIT.extended ? bytes.readUInt16BE(flagsAt + 2) : 0;
-    const flags = (bits & BIT.assumed ? 'a' : '') + (more & BIT.skipped ? 's' : '') + (more & BIT.intended ? 'i' : '');
+    const flags =
+      (bits & BIT.assumed ? 'a' : '') +
+      (more & BIT.skipped ? 's' : '') +
+      (more & BIT.intended ? 'i' : '');
     const mode = bytes.readUInt32BE(at + AT.mode).toString(8);
-    const entry = [mode, bytes.toString('hex', at + AT.id, flagsAt), (bits >> 12) & 3, flags].join(' ');
+    const entry = [mode, bytes.toString('hex', at + AT.id, flagsAt), (bits >> 12) & 3, flags].join(
+      ' ',
+    );
     const key = INDEX + bytes.toString('latin1', pathAt, pathEnd);
     state.set(key, state.has(key) ? `${state.get(key)},${entry}` : entry);
   }
@@ -101,9 +117,19 @@ export async function readGitIndex(
     const copy = join(folder, 'index');
     writeFileSync(copy, source);
     const { uid, gid } = statSync(bufferOf(own));
-    if (process.getuid?.() === 0 && uid !== 0) for (const path of [folder, copy]) chownSync(path, uid, gid);
-    const args = ['-c', 'index.sparse=false', '-c', 'core.splitIndex=false', 'update-index', '--no-split-index'];
-    const written = await git.run([...args, '--force-write-index', '--index-version', '2'], { GIT_INDEX_FILE: copy });
+    if (process.getuid?.() === 0 && uid !== 0)
+      for (const path of [folder, copy]) chownSync(path, uid, gid);
+    const args = [
+      '-c',
+      'index.sparse=false',
+      '-c',
+      'core.splitIndex=false',
+      'update-index',
+      '--no-split-index',
+    ];
+    const written = await git.run([...args, '--force-write-index', '--index-version', '2'], {
+      GIT_INDEX_FILE: copy,
+    });
     const again = written.ok ? parseGitIndex(readFileSync(copy), format) : written;
     return again.ok ? again : err(`its index can't be read: ${again.error}`);
   } finally {
@@ -116,9 +142,13 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   const source = Buffer.from(content.buffer, content.byteOffset, content.length);
   // An index ends with the hash of everything before it, or with zeros (index.skipHash), which count as SHA-1.
   const endsWithHash = (format: ObjectFormat): boolean =>
-    hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(source.subarray(-OBJECT_BYTES[format]));
-  const isSha1 = endsWithHash('sha1') || source.subarray(-OBJECT_BYTES.sha1).every((byte) => byte === 0);
-  const read = isSha1 || endsWithHash('sha256') ? parseGitIndex(source, isSha1 ? 'sha1' : 'sha256') : null;
+    hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(
+      source.subarray(-OBJECT_BYTES[format]),
+    );
+  const isSha1 =
+    endsWithHash('sha1') || source.subarray(-OBJECT_BYTES.sha1).every((byte) => byte === 0);
+  const read =
+    isSha1 || endsWithHash('sha256') ? parseGitIndex(source, isSha1 ? 'sha1' : 'sha256') : null;
   return read?.ok === true ? read.value.bytes : null;
 }
 
@@ -148,10 +178,16 @@ type OnRead = (file: string) => string;
  * Lists the paths that count as tracked. A path that a node added (`noteNodeEntries`) counts only while its file equals
  * the index entry, since that content is sent with the repository anyway.
  */
-export function trustedTrackedPaths(index: GitIndex, top: string, places: GitDirs, onRead: OnRead): string[] {
+export function trustedTrackedPaths(
+  index: GitIndex,
+  top: string,
+  places: GitDirs,
+  onRead: OnRead,
+): string[] {
   onRead(nodeEntriesFile(places));
   const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
-  const doubted = noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
+  const doubted =
+    noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
   if (doubted.length === 0) return all;
   const entries = new Map<string, string>();
   addIndex(entries, index);
@@ -159,8 +195,12 @@ export function trustedTrackedPaths(index: GitIndex, top: string, places: GitDir
     const [id = ''] = objectsOf(INDEX + path, entries.get(INDEX + path));
     const text = readByteText(onRead(`${top}/${path}`));
     const blob = createHash(id.length === SHA1_DIGITS ? 'sha1' : 'sha256');
-    return text !== null && blob.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id;
+    return (
+      text !== null && blob.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id
+    );
   };
-  const untracked = new Set(doubted.filter((path) => doubted.length > COMPARED_MAX || !isAsInIndex(path)));
+  const untracked = new Set(
+    doubted.filter((path) => doubted.length > COMPARED_MAX || !isAsInIndex(path)),
+  );
   return all.filter((path) => !untracked.has(path));
 }

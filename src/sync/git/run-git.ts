@@ -1,6 +1,14 @@
 import { spawn, type SpawnOptions } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
-import { err, escapeControls, messageOf, ok, type Result, systemCodeOf, type Variables } from '../../util/index.ts';
+import {
+  err,
+  escapeControls,
+  messageOf,
+  ok,
+  type Result,
+  systemCodeOf,
+  type Variables,
+} from '../../util/index.ts';
 import { signalGroup } from '../../platform/signals.ts';
 import { deadline } from '../../platform/pause.ts';
 
@@ -11,11 +19,17 @@ const STDERR_BYTES_MAX = 4096;
 const SHOWN_CHARS_MAX = 200;
 const NO_HOME = '/dev/null';
 
-const ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
+const ENVIRONMENT = {
+  GIT_OPTIONAL_LOCKS: '0',
+  GIT_TERMINAL_PROMPT: '0',
+  GIT_NO_LAZY_FETCH: '1',
+  LC_ALL: 'C',
+};
 /** Turns off fsmonitor and hooks. Add no setting that is synced: `git config --list` would report this override. */
 const NO_HOOKS = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 /** The git commands in use that write refs or an index, and therefore run hooks. */
-const HOOKED_COMMAND = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
+const HOOKED_COMMAND =
+  /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
 
 export type GitResult = Result<{ readonly stdout: Buffer }, string>;
 
@@ -88,7 +102,11 @@ function runGit(
 ): Promise<GitResult> {
   return new Promise((resolve) => {
     const stdin = input instanceof Uint8Array ? 'pipe' : (input ?? 'ignore');
-    const child = spawn('git', args, { ...options, detached: true, stdio: [stdin, output ?? 'pipe', 'pipe'] });
+    const child = spawn('git', args, {
+      ...options,
+      detached: true,
+      stdio: [stdin, output ?? 'pipe', 'pipe'],
+    });
     const parts: Buffer[] = [];
     let bytes = 0;
     let stderr = '';
@@ -113,7 +131,13 @@ function runGit(
       if (stderr.length < STDERR_BYTES_MAX) stderr += part.toString('utf8');
     });
     child.on('error', (error) =>
-      settle(err(systemCodeOf(error) === 'ENOENT' ? GIT_IS_MISSING : `git can't be started: ${messageOf(error)}`)),
+      settle(
+        err(
+          systemCodeOf(error) === 'ENOENT'
+            ? GIT_IS_MISSING
+            : `git can't be started: ${messageOf(error)}`,
+        ),
+      ),
     );
     child.on('close', (code, signal) => {
       if (code === 0) return settle(ok({ stdout: Buffer.concat(parts) }));

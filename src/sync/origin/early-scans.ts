@@ -20,7 +20,9 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
   if (project === undefined) return;
   const withTree = project.warm.map(({ node }) => node);
   const likely =
-    target.kind === 'node' ? namedAmong(withTree, target.node, options) : withTree.slice(-LIKELY_NODES_MAX);
+    target.kind === 'node'
+      ? namedAmong(withTree, target.node, options)
+      : withTree.slice(-LIKELY_NODES_MAX);
   for (const node of likely) {
     const link = options.link(node);
     if (link !== null && link.protocol >= 5) link.send({ t: 'ws.expect', project: project.key });
@@ -29,7 +31,11 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
 
 function namedAmong(nodes: readonly NodeId[], typed: string, { mesh }: EarlyScanOptions): NodeId[] {
   const { members } = mesh().trust;
-  const named = nodes.map((id) => ({ id, name: members.get(id)?.name ?? '', state: 'alive' as const }));
+  const named = nodes.map((id) => ({
+    id,
+    name: members.get(id)?.name ?? '',
+    state: 'alive' as const,
+  }));
   const found = lookupNode(typed, named);
   return found.ok ? [found.value.id] : [];
 }

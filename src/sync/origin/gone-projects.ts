@@ -51,7 +51,8 @@ export class TemporaryProjects {
     const { files, log } = this.#options;
     const { root, node } = params;
     if (params.is_over) return this.#end(root, node).then(() => ({}));
-    if (this.#open.size >= OPEN_MAX) throw new MeshError('limit', `${OPEN_MAX} trials are under way; nothing was run`);
+    if (this.#open.size >= OPEN_MAX)
+      throw new MeshError('limit', `${OPEN_MAX} trials are under way; nothing was run`);
     const found = await files.findProject(root, root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     if (found.value !== null) this.#open.set(root, found.value);
@@ -75,7 +76,10 @@ export class TemporaryProjects {
     if (project === undefined) return;
     this.#open.delete(root);
     const { key } = project;
-    for (const untilMs = nowMs() + JOBS_END_MS_MAX; projects.jobsOf(project) > 0 && nowMs() < untilMs;)
+    for (
+      const untilMs = nowMs() + JOBS_END_MS_MAX;
+      projects.jobsOf(project) > 0 && nowMs() < untilMs;
+    )
       await pause(POLL_MS);
     for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
     await files.forgetProject(project);
@@ -88,20 +92,26 @@ export class TemporaryProjects {
   #notify(node: NodeId, projects: readonly string[]): void {
     const send = (): void => {
       const link = this.#options.link(node);
-      if (link !== null && link.protocol > 1) link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
+      if (link !== null && link.protocol > 1)
+        link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
     };
     for (const afterMs of NOTIFY_AFTER_MS) setTimeout(send, afterMs).unref();
   }
 }
 
 /** Tells connected nodes which git work trees were removed here. They delete their copies that hold nothing unique. */
-export async function reportRemoved(registry: ProjectRegistry, node: Pick<ThisNode, 'link' | 'log'>): Promise<void> {
+export async function reportRemoved(
+  registry: ProjectRegistry,
+  node: Pick<ThisNode, 'link' | 'log'>,
+): Promise<void> {
   try {
     for (const tree of registry.workTrees) {
       // This check is optional, so it is left out for a disk that hangs.
-      const isInvolved = (path: string): boolean => isAtOrBelow(path, tree.root) || isAtOrBelow(tree.repository, path);
+      const isInvolved = (path: string): boolean =>
+        isAtOrBelow(path, tree.root) || isAtOrBelow(tree.repository, path);
       const isBlocked = blockedPaths().some(isInvolved);
-      if (isBlocked || !(await wasRemoved(tree, (place) => registry.notePlace(tree, place)))) continue;
+      if (isBlocked || !(await wasRemoved(tree, (place) => registry.notePlace(tree, place))))
+        continue;
       for (const { node: id } of tree.warm) {
         const link = node.link(id);
         if (link !== null && link.protocol > 1 && link.send({ t: 'ws.gone', projects: [tree.key] }))
@@ -126,14 +136,18 @@ export async function wasRemoved(
   const own = await statOf(root);
   if (own !== null) {
     const parent = await statOf(dirname(root));
-    if (parent !== null && (await userFiles.exists(join(root, '.git')))) note({ device: own.dev, parent: parent.ino });
+    if (parent !== null && (await userFiles.exists(join(root, '.git'))))
+      note({ device: own.dev, parent: parent.ino });
     return false;
   }
   let above = dirname(root);
   while (above !== '/' && !(await userFiles.exists(above))) above = dirname(above);
   const nearest = await statOf(above);
-  if (nearest === null || nearest.dev !== place?.device || !(await userFiles.exists(repository))) return false;
-  return (above === dirname(root) && nearest.ino === place.parent) || !(await isListed(root, repository));
+  if (nearest === null || nearest.dev !== place?.device || !(await userFiles.exists(repository)))
+    return false;
+  return (
+    (above === dirname(root) && nearest.ino === place.parent) || !(await isListed(root, repository))
+  );
 }
 
 async function isListed(root: string, repository: string): Promise<boolean> {

@@ -4,7 +4,10 @@
 // `must_match`, a difference makes the node refuse the job. `print` is a hash of the packages and patches here.
 import type { NodeId, Result, Variables } from '../../util/index.ts';
 import { bytesOfText, MIB, namesOf, ok, RecentMap } from '../../util/index.ts';
-import { isAgentCredential, looksSecret } from '../../commands/rules/environment/variable-tables.ts';
+import {
+  isAgentCredential,
+  looksSecret,
+} from '../../commands/rules/environment/variable-tables.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Survey } from '../thread/origin-interface.ts';
@@ -66,7 +69,12 @@ export class Installs {
   }
 
   /** Adds to each install step the packages that are installed here for it. @param env the submitter's environment */
-  async compare(job: InstallJob, planned: readonly PrepareStep[], node: NodeId, env: Variables): Promise<Comparison> {
+  async compare(
+    job: InstallJob,
+    planned: readonly PrepareStep[],
+    node: NodeId,
+    env: Variables,
+  ): Promise<Comparison> {
     const { project, settings, mustGo, item } = job;
     const outcomes = this.#outcomes.get(project.key) ?? new Map<NodeId, Outcome>();
     const last = outcomes.get(node);
@@ -76,40 +84,63 @@ export class Installs {
       return { steps: last.steps, notices: [], note: () => undefined };
     const read = await this.#read(project, planned, env);
     const isRecipe = settings.prepare.run === null;
-    const fits = Buffer.byteLength(JSON.stringify(read.map(({ packages }) => packages))) <= LISTS_BYTES_MAX;
+    const fits =
+      Buffer.byteLength(JSON.stringify(read.map(({ packages }) => packages))) <= LISTS_BYTES_MAX;
     const steps = read.map(({ step, run }) => ({ ...step, run: isRecipe ? run : step.run }));
-    const here = read.map(({ packages, print }) => ({ packages, print, must_match: isRecipe && !mustGo }));
+    const here = read.map(({ packages, print }) => ({
+      packages,
+      print,
+      must_match: isRecipe && !mustGo,
+    }));
     return {
       steps: fits ? steps.map((step, at) => ({ ...step, here: here[at] })) : steps,
-      notices: fits ? [] : ['too many packages are installed here to compare them with those there'],
+      notices: fits
+        ? []
+        : ['too many packages are installed here to compare them with those there'],
       note: (difference) => {
-        const outcome = { planned, steps, changed: changeStampOf(read), batch: item?.batch, difference, atMs: nowMs() };
+        const outcome = {
+          planned,
+          steps,
+          changed: changeStampOf(read),
+          batch: item?.batch,
+          difference,
+          atMs: nowMs(),
+        };
         this.#outcomes.set(project.key, outcomes.set(node, outcome));
       },
     };
   }
 
   /** How each node's install differs from the one here, if the node has reported that and nothing has changed since. */
-  async differences({ project, settings, mustGo }: InstallJob): Promise<ReadonlyMap<NodeId, string>> {
+  async differences({
+    project,
+    settings,
+    mustGo,
+  }: InstallJob): Promise<ReadonlyMap<NodeId, string>> {
     const found = new Map<NodeId, string>();
     if (mustGo || settings.prepare.run !== null) return found;
-    for (const [node, { planned, changed, difference, atMs }] of this.#outcomes.get(project.key) ?? []) {
+    for (const [node, { planned, changed, difference, atMs }] of this.#outcomes.get(project.key) ??
+      []) {
       if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
-      if (changeStampOf(await this.#read(project, planned, {})) === changed) found.set(node, difference);
+      if (changeStampOf(await this.#read(project, planned, {})) === changed)
+        found.set(node, difference);
     }
     return found;
   }
 
   #read({ root }: Project, steps: readonly PrepareStep[], env: Variables) {
-    const read = (step: PrepareStep) => this.#reader.read({ root, shownRoot: root, step, env, isTree: false });
+    const read = (step: PrepareStep) =>
+      this.#reader.read({ root, shownRoot: root, step, env, isTree: false });
     return Promise.all(steps.map(async (step) => ({ ...(await read(step)), step })));
   }
 }
 
-const changeStampOf = (read: readonly ScannedInstall[]): string => read.map(({ changed }) => changed).join();
+const changeStampOf = (read: readonly ScannedInstall[]): string =>
+  read.map(({ changed }) => changed).join();
 
 /** Variables from which package managers take passwords and private registries, although no file names them. */
-const MANAGER_VARIABLE = /^(?:npm|pnpm|yarn|bun|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
+const MANAGER_VARIABLE =
+  /^(?:npm|pnpm|yarn|bun|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
 const AUTH_FILES = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json', '.netrc'];
@@ -122,22 +153,34 @@ const AUTH_ERROR = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentia
 export async function withSecretsHint(
   failure: string,
   steps: readonly PrepareStep[],
-  { project: { root }, survey }: { readonly project: Project; readonly survey: Pick<Survey, 'withheld'> },
+  {
+    project: { root },
+    survey,
+  }: { readonly project: Project; readonly survey: Pick<Survey, 'withheld'> },
   { own, sent }: { readonly own: Variables; readonly sent: Variables },
 ): Promise<string> {
   const files = [
     ...steps.flatMap(({ inputs }) => inputs.map((input) => `${bytesOfText(root)}/${input}`)),
-    ...[root, own['HOME'] ?? root].flatMap((folder) => AUTH_FILES.map((name) => bytesOfText(`${folder}/${name}`))),
+    ...[root, own['HOME'] ?? root].flatMap((folder) =>
+      AUTH_FILES.map((name) => bytesOfText(`${folder}/${name}`)),
+    ),
   ];
   const mentioned = new Set<string>(failure.match(/\w+/g));
   for (const file of new Set(files)) {
-    const start = await whenThere(userFiles.readStart(Buffer.from(file, 'latin1'), SETTINGS_BYTES_MAX), UNREADABLE);
-    for (const [name] of start?.bytes.toString('latin1').matchAll(/(?<=\$\{?)\w+/g) ?? []) mentioned.add(name);
+    const start = await whenThere(
+      userFiles.readStart(Buffer.from(file, 'latin1'), SETTINGS_BYTES_MAX),
+      UNREADABLE,
+    );
+    for (const [name] of start?.bytes.toString('latin1').matchAll(/(?<=\$\{?)\w+/g) ?? [])
+      mentioned.add(name);
   }
-  const unsent = Object.entries(own).filter(([name]) => !Object.hasOwn(sent, name) && !isAgentCredential(name, own));
+  const unsent = Object.entries(own).filter(
+    ([name]) => !Object.hasOwn(sent, name) && !isAgentCredential(name, own),
+  );
   const isSecret = ([name, value]: [string, string]): boolean =>
     looksSecret(name, value) || REGISTRY_SETTING.test(name);
-  const isRead = ([name]: [string, string]): boolean => mentioned.has(name) || MANAGER_VARIABLE.test(name);
+  const isRead = ([name]: [string, string]): boolean =>
+    mentioned.has(name) || MANAGER_VARIABLE.test(name);
   const names = [
     ...unsent.filter((variable) => isSecret(variable) && isRead(variable)).map(([name]) => name),
     ...survey.withheld.filter((path) => AUTH_FILES.includes(nameOf(path))),
@@ -146,7 +189,9 @@ export async function withSecretsHint(
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
   const once = Object.hasOwn(own, shown[0] ?? '') ? `, \`--env ${shown[0]}\` with one command` : '';
   const lacked = `; ${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${once}`;
-  const ofHome = AUTH_ERROR.test(failure) ? '; settings in your home folder, such as ~/.npmrc, do not go along' : '';
+  const ofHome = AUTH_ERROR.test(failure)
+    ? '; settings in your home folder, such as ~/.npmrc, do not go along'
+    : '';
   return failure.replace(/$/m, () => (names.length === 0 ? '' : lacked) + ofHome);
 }
 
@@ -184,7 +229,11 @@ export async function planDependencyInstall(
   const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
   const [used, lists] = [await packageManagersOf(root, files), await installedLists(root, folders)];
   const facts = { folders, files, used, lists };
-  const steps = prepareSteps(facts, { run, inputs: inputs.map(bytesOfText), makes: makes.map(bytesOfText) });
+  const steps = prepareSteps(facts, {
+    run,
+    inputs: inputs.map(bytesOfText),
+    makes: makes.map(bytesOfText),
+  });
   return steps.ok ? ok(withoutTypedInstall(steps.value, typed, folder)) : steps;
 }
 
@@ -209,12 +258,21 @@ export function needsDependencyInstall(
 
 /** A hash of a node and its install commands. If the commands change, they are announced again. */
 export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
-  hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(0, LIST_HASH_CHARS);
+  hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(
+    0,
+    LIST_HASH_CHARS,
+  );
 
 /** Announces the install commands that a node will run, since they may come from a project that others wrote. */
-export function installNotice(nodeName: string, steps: readonly PrepareStep[], isOwnCommand: boolean): string {
+export function installNotice(
+  nodeName: string,
+  steps: readonly PrepareStep[],
+  isOwnCommand: boolean,
+): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
-  const why = isOwnCommand ? 'as [prepare] in .meshwork.toml says' : 'with the install scripts of the packages';
+  const why = isOwnCommand
+    ? 'as [prepare] in .meshwork.toml says'
+    : 'with the install scripts of the packages';
   return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;
 }
 
@@ -225,12 +283,17 @@ export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]
 }
 
 /** By dependency folder, a hash of the file in it that lists what is installed, if its recipe names such a `list`. */
-async function installedLists(root: string, folders: readonly string[]): Promise<ReadonlyMap<string, string>> {
+async function installedLists(
+  root: string,
+  folders: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
   const lists = new Map<string, string>();
   for (const folder of folders) {
     const name = recipesFor(folder).find(({ list }) => list !== undefined)?.list;
-    const content = name === undefined ? null : await readHead(root, `${folder}/${name}`, LIST_BYTES_MAX);
-    if (content?.isWhole === true) lists.set(folder, hashOf(content.bytes).slice(0, LIST_HASH_CHARS));
+    const content =
+      name === undefined ? null : await readHead(root, `${folder}/${name}`, LIST_BYTES_MAX);
+    if (content?.isWhole === true)
+      lists.set(folder, hashOf(content.bytes).slice(0, LIST_HASH_CHARS));
   }
   return lists;
 }
@@ -241,17 +304,28 @@ async function packageManagersOf(
   files: readonly string[],
 ): Promise<ReadonlyMap<string, DependencyRecipe>> {
   const used = new Map<string, DependencyRecipe>();
-  const locks = files.filter((file) => RIVALS.some((recipe) => recipe.locks.includes(nameOf(file))));
+  const locks = files.filter((file) =>
+    RIVALS.some((recipe) => recipe.locks.includes(nameOf(file))),
+  );
   for (const folder of [...new Set(locks.map(folderOf))].slice(0, MARKED_FOLDERS_MAX)) {
     const [lock = '', ...others] = locks.filter((file) => folderOf(file) === folder).map(nameOf);
     const marks = await Promise.all(
-      RIVALS.map(async ({ mark }) => mark !== undefined && userFiles.exists(pathIn(root, childPath(folder, mark)))),
+      RIVALS.map(
+        async ({ mark }) =>
+          mark !== undefined && userFiles.exists(pathIn(root, childPath(folder, mark))),
+      ),
     );
     // A header tells recipes with one lockfile name apart. It can't tell which of several lockfiles is in use.
-    const headed = RIVALS.filter(({ header, locks: own }) => header !== undefined && own.includes(lock));
+    const headed = RIVALS.filter(
+      ({ header, locks: own }) => header !== undefined && own.includes(lock),
+    );
     const start =
-      headed.length === 0 || others.length > 0 ? null : await readHead(root, childPath(folder, lock), HEADER_BYTES_MAX);
-    const recipe = RIVALS[marks.indexOf(true)] ?? headed.find(({ header = '' }) => start?.bytes.includes(header));
+      headed.length === 0 || others.length > 0
+        ? null
+        : await readHead(root, childPath(folder, lock), HEADER_BYTES_MAX);
+    const recipe =
+      RIVALS[marks.indexOf(true)] ??
+      headed.find(({ header = '' }) => start?.bytes.includes(header));
     if (recipe !== undefined) used.set(folder, recipe);
   }
   return used;
@@ -262,7 +336,8 @@ const readHead = (root: string, path: string, bytesMax: number) =>
   whenThere(userFiles.readStart(pathIn(root, path), bytesMax), UNREADABLE);
 
 /** @param path has one character per byte */
-const pathIn = (root: string, path: string): Buffer => Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
+const pathIn = (root: string, path: string): Buffer =>
+  Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
 
 /** Only cargo's build folder may be copied from another work tree, since cargo checks itself what is up to date. */
 const CARGO = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;

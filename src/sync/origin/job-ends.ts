@@ -2,7 +2,14 @@
 // `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed` while changes are still
 // there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job. A round fails
 // with `away` (node unreachable), `gone` (tree removed), `locked` (git is busy) or `rests` (rounds are paused).
-import { type AttemptKey, type JobId, MeshError, namesOf, type NodeId, cliCommand } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  MeshError,
+  namesOf,
+  type NodeId,
+  cliCommand,
+} from '../../util/index.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { pause } from '../../platform/pause.ts';
 import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';
@@ -26,7 +33,8 @@ const WITHHELD_NAMES_MAX = 4;
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
 
 /** `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest. */
-export interface JobEnd extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'>, Partial<Pick<JobEnded, 'changes'>> {
+export interface JobEnd
+  extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'>, Partial<Pick<JobEnded, 'changes'>> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */
   readonly isNodeDown?: boolean;
 }
@@ -70,28 +78,48 @@ export class JobEnds {
     const isWhole = endedByItself(outcome);
     const isOver = begun.stage === 'home' || begun.stage === 'owed';
     const stage = !returns ? 'home' : isWhole ? 'done' : 'cut';
-    if (!isOver) this.#jobs.update(key, { stage, whyCut: isWhole ? null : whyCut(outcome, isNodeDown) }, false);
+    if (!isOver)
+      this.#jobs.update(
+        key,
+        { stage, whyCut: isWhole ? null : whyCut(outcome, isNodeDown) },
+        false,
+      );
     const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
     // A failure is reported at once, since it may halt its batch.
     const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
     const lingersMs = mayLinger ? Math.min(LINGERS_MS, begun.sinceMs + LINGERS_MS - Date.now()) : 0;
-    const round = returns && !isOver ? await this.#roundFor(key.job, { terms, why, lingersMs }, CHANGES_WAIT_MS) : null;
+    const round =
+      returns && !isOver
+        ? await this.#roundFor(key.job, { terms, why, lingersMs }, CHANGES_WAIT_MS)
+        : null;
     const job = this.#jobs.get(key) ?? begun;
-    const known = { changes: job.changes, notices: [...notSentNotices(job, outcome), ...job.notices], missing: null };
+    const known = {
+      changes: job.changes,
+      notices: [...notSentNotices(job, outcome), ...job.notices],
+      missing: null,
+    };
     const { nodeName } = terms;
-    const held = (because: string): ReturnResult => ({ ...known, missing: heldNotice(job.job, nodeName, because) });
+    const held = (because: string): ReturnResult => ({
+      ...known,
+      missing: heldNotice(job.job, nodeName, because),
+    });
     if (round === null) return known;
     // Another round may have brought the changes since this one failed.
-    if (round.fault === null || job.stage === 'home') return round.missing === null ? known : held(round.missing);
+    if (round.fault === null || job.stage === 'home')
+      return round.missing === null ? known : held(round.missing);
     const { code, message } = round.fault;
     // Write the job's end to disk now, since the executor does not report it again after a restart.
     this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
-    if (code === 'gone') return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
+    if (code === 'gone')
+      return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
     const then = `once ${nodeName} is back, \`${cliCommand(`apply ${job.job}`)}\` applies it`;
     const away = `what it changed is still on ${nodeName}, which is unreachable; ${then}`;
     if (code === 'away') return { ...known, missing: away };
     if (code !== 'rests') return held(`it could not be brought here (${message})`);
-    return { ...known, notices: [...known.notices, `what it changed stays on ${nodeName} for now, since ${message}`] };
+    return {
+      ...known,
+      notices: [...known.notices, `what it changed stays on ${nodeName} for now, since ${message}`],
+    };
   }
 
   /** Brings home the changes that a running job has made so far, and files them under the id `part`. Never throws. */
@@ -113,7 +141,9 @@ export class JobEnds {
 
   /** Called when a job's outcome is unknown. @returns a notice for the user, if the job ran in a tree of that node */
   lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
-    const known = this.#jobs.attemptsOf(job).findLast((one) => one.terms.node === node && one.returns);
+    const known = this.#jobs
+      .attemptsOf(job)
+      .findLast((one) => one.terms.node === node && one.returns);
     return known === undefined ? [] : [lostNotice(job, known.terms.nodeName, mayGoOn)];
   }
 
@@ -123,7 +153,11 @@ export class JobEnds {
     if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
     this.#jobs.update(key, { stage: 'cut', whyCut: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
-    void this.#retryRound({ terms: job.terms, why: 'end' }, APPLY_TIMEOUT_MS, new AbortController().signal);
+    void this.#retryRound(
+      { terms: job.terms, why: 'end' },
+      APPLY_TIMEOUT_MS,
+      new AbortController().signal,
+    );
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);
     // A live job, such as a dev server, has all changes brought home, but its result does not wait for that round.
@@ -141,21 +175,27 @@ export class JobEnds {
     const still = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
     if (fault === null && missing === null) return { ...round, notices: [...notices, ...still] };
     if (fault?.code !== 'away')
-      throw new MeshError('io', `what job ${job} changed on ${nodeName} is not here: ${missing ?? fault?.message}`);
+      throw new MeshError(
+        'io',
+        `what job ${job} changed on ${nodeName} is not here: ${missing ?? fault?.message}`,
+      );
     const away = `what job ${job} changed is on ${nodeName}, which is unreachable; nothing was changed`;
     throw new MeshError('job_unreachable', away);
   }
 
   /** The notice that a job which ended by itself still has changes on its node; else null. */
   pendingNotice(job: JobId): string | null {
-    const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage === 'done' || stage === 'owed');
+    const due = this.#jobs
+      .attemptsOf(job)
+      .findLast(({ stage }) => stage === 'done' || stage === 'owed');
     if (due === undefined) return null;
     return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${cliCommand(`apply ${job}`)}\` brings it`;
   }
 
   /** Forgets jobs whose trees have expired by now, and frees the trees of second copies that were stopped. */
   sweep(beforeMs: number): void {
-    for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
+    for (const job of this.#jobs.all)
+      if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
     // If the round after a stopped copy failed, no other code asks for one, and its node would keep the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
       if (stage === 'cut' && terms.isSecondCopy && !this.#waiting.has(job))
@@ -189,7 +229,11 @@ export class JobEnds {
 /** Why the changes of a command that did not end by itself are held. The text completes "… is held, since". */
 export function whyCut({ kind }: Outcome, isNodeDown = false): string {
   if (isNodeDown) return 'a node went down before it was done';
-  return kind === 'timeout' ? 'it timed out' : kind === 'cancelled' ? 'it was cancelled' : 'how it ended is not known';
+  return kind === 'timeout'
+    ? 'it timed out'
+    : kind === 'cancelled'
+      ? 'it was cancelled'
+      : 'how it ended is not known';
 }
 
 export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
@@ -221,6 +265,8 @@ export function notSentNotices(
   const builds = `${namesOf(boundHere, boundHere.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} ${otherPlaceText(terms)}: it needs a build of its own`;
   return [
     ...(names.length === 0 ? [] : [hasFailed ? `the command failed, and ${secrets}` : secrets]),
-    ...(boundHere.length > 0 && (hasFailed || mayBeOld) && outcome.kind === 'exited' ? [builds] : []),
+    ...(boundHere.length > 0 && (hasFailed || mayBeOld) && outcome.kind === 'exited'
+      ? [builds]
+      : []),
   ];
 }

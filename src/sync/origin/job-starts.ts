@@ -22,7 +22,12 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
-import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thread/origin-interface.ts';
+import type {
+  RoundFault,
+  RoundOutcome,
+  RoundProgress,
+  TreeTerms,
+} from '../thread/origin-interface.ts';
 import { wantedAhead } from '../thread/origin-interface.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
@@ -32,12 +37,23 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, redirectedPaths, unsyncedNotices, withheldFrom } from './named-paths.ts';
-import { type Comparison, installFingerprint, missingBuilds, unpreparedNotice, withSecretsHint } from './installs.ts';
+import {
+  type Comparison,
+  installFingerprint,
+  missingBuilds,
+  unpreparedNotice,
+  withSecretsHint,
+} from './installs.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { progressText } from './progress-text.ts';
 import { rootsOf } from './project-parts.ts';
 import type { RoundQueue, Demand } from './round-queue.ts';
-import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
+import {
+  buildsNamedBy,
+  dependenciesTo,
+  type JobProject,
+  type ProjectService,
+} from './project-service.ts';
 import { reportRemoved } from './gone-projects.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
@@ -151,7 +167,12 @@ export class JobStarts {
   begin(
     job: JobId,
     attempt: number,
-    { node, name, lease, reservedAtMs }: Pick<Start, 'node' | 'name' | 'reservedAtMs'> & { readonly lease: LeaseId },
+    {
+      node,
+      name,
+      lease,
+      reservedAtMs,
+    }: Pick<Start, 'node' | 'name' | 'reservedAtMs'> & { readonly lease: LeaseId },
     spec: JobSpec,
     environment: ClientEnvironment = {},
   ): void {
@@ -218,7 +239,8 @@ export class JobStarts {
     const refusal = scanned?.ok === true ? await whyOutputsAreRefused(scanned.value) : null;
     if (start.over.signal.aborted) return;
     if (refusal !== null) return this.#fail(start, { code: 'refused', message: refusal });
-    if (scanned === null) return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
+    if (scanned === null)
+      return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
     if (!scanned.ok) return this.#fail(start, scanned.error);
     start.project = scanned.value;
     const { old } = this.#options;
@@ -226,9 +248,19 @@ export class JobStarts {
     start.stage = 'taken';
     const [{ compiles, home }, view] = [scanned.value.survey, scanned.value.view];
     const wish = this.#treeRequestOf(start, scanned.value);
-    const interpreters = new Set(scanned.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
+    const interpreters = new Set(
+      scanned.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []),
+    );
     const programs = [...interpreters].slice(0, PREPARE_STEPS_MAX);
-    link.send({ t: 'ws.tree', ...wish, home, is_private: isPrivate(spec, scanned.value), compiles, ...view, programs });
+    link.send({
+      t: 'ws.tree',
+      ...wish,
+      home,
+      is_private: isPrivate(spec, scanned.value),
+      compiles,
+      ...view,
+      programs,
+    });
     const answered = new Promise<TreeGrant | null>((resolve) => (start.onTaken = resolve));
     start.over.signal.addEventListener('abort', () => start.onTaken(null));
     const guess = this.#guessOf(start, scanned.value);
@@ -252,7 +284,10 @@ export class JobStarts {
    */
   #guessOf(start: Start, project: JobProject): TreeGrant | null {
     const { spec, link, node } = start;
-    const isPlain = !isPrivate(spec, project) && project.item === undefined && project.project.parts === undefined;
+    const isPlain =
+      !isPrivate(spec, project) &&
+      project.item === undefined &&
+      project.project.parts === undefined;
     if (!isPlain || isBeforeProtocol4(link)) return null;
     const usual = { tree: SHARED_TREE, is_own_path: link.ownPaths };
     const guess = this.#lastGrants.get(`${node} ${project.project.key}`) ?? usual;
@@ -269,7 +304,10 @@ export class JobStarts {
     const { stage, project, spec, name, node } = start;
     const isAwaited = stage === 'taken' && start.taken === null && project !== null;
     if (!isAwaited || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project))
-      return this.#fail(start, { code: 'refused', message: `${name} offered a tree that was not asked for` });
+      return this.#fail(start, {
+        code: 'refused',
+        message: `${name} offered a tree that was not asked for`,
+      });
     if (taken.tree === SHARED_TREE) this.#lastGrants.set(`${node} ${project.project.key}`, taken);
     start.taken = taken;
     start.onTaken(taken);
@@ -279,7 +317,10 @@ export class JobStarts {
     const { spec, link, name, over } = start;
     if (spec.sync?.live === true) {
       const remedy = `install the newest meshwork on ${name}, or leave out --live`;
-      return this.#fail(start, { code: 'refused', message: `--live needs a newer node: ${remedy}` });
+      return this.#fail(start, {
+        code: 'refused',
+        message: `--live needs a newer node: ${remedy}`,
+      });
     }
     start.stage = 'filling';
     const all = this.#termsOf(start, scanned, SHARED_TREE, link.ownPaths, null);
@@ -307,21 +348,32 @@ export class JobStarts {
   }
 
   /** Builds the terms, and sets and announces the install steps. If none will do, fails the start and gives null. */
-  #termsOf(start: Start, project: JobProject, tree: string, isOwnPath: boolean, to: Receiver | null): TreeTerms | null {
+  #termsOf(
+    start: Start,
+    project: JobProject,
+    tree: string,
+    isOwnPath: boolean,
+    to: Receiver | null,
+  ): TreeTerms | null {
     const { node, name, spec } = start;
     const { names, staying, prepare } = dependenciesTo(to, project);
     if (!prepare.ok) this.#fail(start, prepare.error);
     if (!prepare.ok) return null;
     // An older node learns only from the steps which folders it has to leave alone.
     const { old, projects, announce } = this.#options;
-    start.prepare = project.awaits(prepare.value) || old?.isOld(start.link) === true ? prepare.value : [];
-    for (const notice of projects.installNotes(project, node, name, start.prepare)) announce(start.key.job, notice);
+    start.prepare =
+      project.awaits(prepare.value) || old?.isOld(start.link) === true ? prepare.value : [];
+    for (const notice of projects.installNotes(project, node, name, start.prepare))
+      announce(start.key.job, notice);
     const isLeftOut = spec.shell === true && start.prepare.length === 0;
     if (isLeftOut && projects.installNotes(project, node, name, prepare.value).length > 0)
       announce(start.key.job, unpreparedNotice(name, prepare.value));
     const [{ scan }, isOtherPlatform] = [project, !this.#options.hasThisPlatform(node)];
     const isWithheld = isOtherPlatform && scan.ship.ignored.length > 0;
-    if (isWithheld) start.notices = [`${name} has another platform, so it does not get what \`[ship] ignored\` names`];
+    if (isWithheld)
+      start.notices = [
+        `${name} has another platform, so it does not get what \`[ship] ignored\` names`,
+      ];
     return {
       node,
       tree,
@@ -330,15 +382,24 @@ export class JobStarts {
       isSamePlace: isOwnPath && !isOtherPlatform,
       isOtherPlatform,
       budget: project.budget,
-      prepared: [...prepare.value.flatMap(({ makes }) => makes), ...(names.length === 0 ? [] : staying)],
+      prepared: [
+        ...prepare.value.flatMap(({ makes }) => makes),
+        ...(names.length === 0 ? [] : staying),
+      ],
       installed: names,
       isSecondCopy: isSecondCopy(spec),
-      tripMs: project.isLive || isBeforeProtocol4(start.link) ? undefined : start.startedAtMs - start.reservedAtMs,
+      tripMs:
+        project.isLive || isBeforeProtocol4(start.link)
+          ? undefined
+          : start.startedAtMs - start.reservedAtMs,
       batch: spec.batch,
     };
   }
 
-  #treeRequestOf({ key, spec, prepare }: Start, { project, survey, folder, sync, typed }: JobProject): TreeRequest {
+  #treeRequestOf(
+    { key, spec, prepare }: Start,
+    { project, survey, folder, sync, typed }: JobProject,
+  ): TreeRequest {
     const { shownAs } = this.#options;
     const git = survey.sharedGit ?? null;
     const builds = git === null || sync.clean ? [] : missingBuilds(typed, folder, survey);
@@ -348,12 +409,18 @@ export class JobStarts {
       label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
       root: shownAs(key.job, project.root),
       // The executor learns which projects share a repository, but not its path.
-      ...(git === null ? {} : { repository: hashOf(Buffer.from(git.folder)).slice(0, REPOSITORY_KEY_CHARS) }),
+      ...(git === null
+        ? {}
+        : { repository: hashOf(Buffer.from(git.folder)).slice(0, REPOSITORY_KEY_CHARS) }),
       folder,
       typed: shownAs(key.job, spec.cwd),
-      ...(project.parts === undefined ? {} : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
+      ...(project.parts === undefined
+        ? {}
+        : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
       // A file that works only at the project's own path. One in a build folder does not count: it can stay here.
-      ...(survey.buildTree === null || survey.isBuildTreeBound ? {} : { build_tree: survey.buildTree }),
+      ...(survey.buildTree === null || survey.isBuildTreeBound
+        ? {}
+        : { build_tree: survey.buildTree }),
       prepare: [...prepare],
       ...(builds.length === 0 ? {} : { builds }),
       env: spec.env,
@@ -375,16 +442,28 @@ export class JobStarts {
     const { rounds, projects } = this.#options;
     const { key, over } = start;
     start.notices = [];
-    const terms = this.#termsOf(start, project, taken.tree, taken.is_own_path, this.#receiverOf(start.node, taken));
+    const terms = this.#termsOf(
+      start,
+      project,
+      taken.tree,
+      taken.is_own_path,
+      this.#receiverOf(start.node, taken),
+    );
     if (terms === null) return;
     start.notices = [...start.notices, ...(await this.#syncOtherNodes(terms, project.item))];
     if (start.prepare.length > 0)
-      start.comparison = await projects.installs.compare(project, start.prepare, start.node, start.environment);
+      start.comparison = await projects.installs.compare(
+        project,
+        start.prepare,
+        start.node,
+        start.environment,
+      );
     start.notices = [...start.notices, ...(start.comparison?.notices ?? [])];
     const starting: Demand['starting'] = {
       job: key.job,
       onProgress: (progress) => this.#progress(start, 'syncing', progress),
-      onFilled: (outcome) => void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome)),
+      onFilled: (outcome) =>
+        void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome)),
       isGuessRight,
     };
     const { fault } = await reportIfBlocked(
@@ -401,7 +480,9 @@ export class JobStarts {
   async #syncOtherNodes(own: TreeTerms, item: Demand['item']): Promise<string[]> {
     const { rounds, jobs } = this.#options;
     const isBeside = ({ scan, node, tree }: TreeTerms): boolean =>
-      scan.project.key === own.scan.project.key && tree === SHARED_TREE && (node !== own.node || tree !== own.tree);
+      scan.project.key === own.scan.project.key &&
+      tree === SHARED_TREE &&
+      (node !== own.node || tree !== own.tree);
     const others = jobs.all.filter(({ terms, stage }) => isBeside(terms) && stage !== 'home');
     const trees = [...new Map(others.map(({ terms }) => [terms.node, terms])).values()];
     const notices = trees.map(async (terms) => {
@@ -421,8 +502,16 @@ export class JobStarts {
     if (start.stage !== 'filling' || preventsStart(fault)) return;
     const { project, folder, sync, settings, outputs, isLive } = scanned;
     const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
-    const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];
-    start.notices = [...start.notices, ...old, ...outcome.startNotices, ...(isAlone ? outcome.notices : [])];
+    const old =
+      fault === null
+        ? []
+        : [`the files on ${name} are older than those here, since ${fault.message}`];
+    start.notices = [
+      ...start.notices,
+      ...old,
+      ...outcome.startNotices,
+      ...(isAlone ? outcome.notices : []),
+    ];
     start.sent = outcome.sent;
     const { job, attempt } = key;
     const record: TreeJob = {
@@ -448,11 +537,22 @@ export class JobStarts {
     try {
       this.#options.jobs.add(record, spec.durable);
     } catch (error) {
-      return this.#fail(start, { code: 'refused', message: `on this machine, ${messageOf(error)}` });
+      return this.#fail(start, {
+        code: 'refused',
+        message: `on this machine, ${messageOf(error)}`,
+      });
     }
     start.stage = 'ready';
-    const ahead = isBeforeProtocol4(start.link) ? {} : this.#aheadFields(start, scanned, record, isAlone);
-    start.link.send({ t: 'ws.filled', job, attempt, prepare: [...(start.comparison?.steps ?? [])], ...ahead });
+    const ahead = isBeforeProtocol4(start.link)
+      ? {}
+      : this.#aheadFields(start, scanned, record, isAlone);
+    start.link.send({
+      t: 'ws.filled',
+      job,
+      attempt,
+      prepare: [...(start.comparison?.steps ?? [])],
+      ...ahead,
+    });
     this.#options.onStarted();
     if (ahead.starts_in === undefined) return;
     this.#startedEarly.set(job, true);
@@ -463,11 +563,17 @@ export class JobStarts {
    * The fields of `ws.filled` that save waits. The tree counts as filled after the call `after_call`. With `starts_in`,
    * `job.start` follows without waiting for `ws.ready`. With `last_look`, the node scans unasked when the job ends.
    */
-  #aheadFields(start: Start, project: JobProject, job: TreeJob, isAlone: boolean): Partial<TreeMessageOf<'ws.filled'>> {
+  #aheadFields(
+    start: Start,
+    project: JobProject,
+    job: TreeJob,
+    isAlone: boolean,
+  ): Partial<TreeMessageOf<'ws.filled'>> {
     const { terms, outputs, returns } = job;
     const channel = this.#options.rounds.channelOf(start.link);
     const { prepare, builds } = this.#treeRequestOf(start, project);
-    const isSlow = prepare.length > 0 || builds !== undefined || start.sent.files > EARLY_START_FILES_MAX;
+    const isSlow =
+      prepare.length > 0 || builds !== undefined || start.sent.files > EARLY_START_FILES_MAX;
     // Jobs that run side by side share their rounds.
     const hasOwnRound = returns && isAlone && terms.batch === undefined;
     const look = { outputs, wanted: wantedAhead(terms) };
@@ -479,18 +585,35 @@ export class JobStarts {
   }
 
   /** Reports progress, at a limited rate. @param news is null for a mere sign of life from the executor */
-  #progress(start: Start, phase: 'syncing' | 'preparing', news: RoundProgress | string | null): void {
+  #progress(
+    start: Start,
+    phase: 'syncing' | 'preparing',
+    news: RoundProgress | string | null,
+  ): void {
     const { reported, startedAtMs } = start;
     const atMs = nowMs();
     if (phase === 'syncing' && atMs - reported.atMs < PROGRESS_MS_MIN) return;
     const detail =
-      news === null ? reported.detail : typeof news === 'string' ? news : progressText(news, atMs - startedAtMs);
-    start.reported = { detail, atMs, sinceMs: detail === reported.detail ? reported.sinceMs : atMs };
+      news === null
+        ? reported.detail
+        : typeof news === 'string'
+          ? news
+          : progressText(news, atMs - startedAtMs);
+    start.reported = {
+      detail,
+      atMs,
+      sinceMs: detail === reported.detail ? reported.sinceMs : atMs,
+    };
     if (start.stage !== 'filling' && atMs - start.reported.sinceMs > PREPARE_STALL_MS_MAX) {
       const message = `nothing has moved there for ${formatDuration(PREPARE_STALL_MS_MAX)}`;
       return this.#fail(start, { code: 'busy', message });
     }
-    this.#options.post({ kind: 'sync_progress', ...start.key, phase, detail: detail || 'compares files' });
+    this.#options.post({
+      kind: 'sync_progress',
+      ...start.key,
+      phase,
+      detail: detail || 'compares files',
+    });
   }
 
   /** Runs a round that restores the sources a preparation changed. All jobs that shared the preparation wait for it. */
@@ -511,22 +634,36 @@ export class JobStarts {
   }
 
   /** The tree is ready: the scheduler may start the command. */
-  #onReady(start: Start, { cwd, notices }: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices'>): void {
+  #onReady(
+    start: Start,
+    { cwd, notices }: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices'>,
+  ): void {
     const { key, node, spec } = start;
     const { registry, log, notify, post } = this.#options;
     if (start.stage !== 'ready' || start.project === null) return;
     const { project, survey, containers } = start.project;
     this.#starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - start.startedAtMs) });
-    const recurring = this.#recurring.dueFor(key.job, spec.command, project.key, survey.recurring, nowMs());
+    const recurring = this.#recurring.dueFor(
+      key.job,
+      spec.command,
+      project.key,
+      survey.recurring,
+      nowMs(),
+    );
     const unsynced = unsyncedNotices(start.project);
-    notify(key.job, [...survey.notices, ...recurring, ...unsynced, ...start.notices, ...notices], start.sent);
+    notify(
+      key.job,
+      [...survey.notices, ...recurring, ...unsynced, ...start.notices, ...notices],
+      start.sent,
+    );
     start.comparison?.note(null);
     post({ kind: 'synced', ...key, cwd });
     // The registry is written last: it only speeds up the next job, and this command should not wait for the disk.
     const git = survey.sharedGit ?? null;
     registry.noteSent(project, node, git?.isLinked === true ? git.folder : undefined);
-    if (start.prepare.length > 0) registry.notePrepared(project, installFingerprint(node, start.prepare));
+    if (start.prepare.length > 0)
+      registry.notePrepared(project, installFingerprint(node, start.prepare));
     if (containers !== null) registry.noteContainers(project, node, containers);
     void reportRemoved(registry, this.#options);
   }
@@ -538,7 +675,8 @@ export class JobStarts {
     void this.#failOnError(start, async () => {
       const variables = { own: environment, sent: spec.env };
       const whole = await withSecretsHint(message, prepare, project, variables);
-      if (nowMs() - start.startedAtMs > COSTLY_FAILURE_MS) start.comparison?.note(whole.split('\n')[0] ?? '');
+      if (nowMs() - start.startedAtMs > COSTLY_FAILURE_MS)
+        start.comparison?.note(whole.split('\n')[0] ?? '');
       this.#fail(start, { code, message: whole });
     });
   }
@@ -555,18 +693,29 @@ export class JobStarts {
   #fail(start: Start, { code, message }: RoundFault): void {
     if (this.#starts.get(start.key.job) !== start) return;
     this.#giveUp(start);
-    this.#options.log.info('files were not sent', { job: start.key.job, node: start.node, code, why: message });
+    this.#options.log.info('files were not sent', {
+      job: start.key.job,
+      node: start.node,
+      code,
+      why: message,
+    });
     // A package manager's output is shown in full. The schema of `ws.failed` already limits its size.
     const short = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
     const reason = code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : short;
-    this.#options.post({ kind: 'sync_failed', ...start.key, reason, final: !TRANSIENT_CODES.has(code) });
+    this.#options.post({
+      kind: 'sync_failed',
+      ...start.key,
+      reason,
+      final: !TRANSIENT_CODES.has(code),
+    });
   }
 
   async #failOnError(start: Start, step: () => Promise<void>): Promise<void> {
     try {
       await step();
     } catch (error) {
-      if (!(error instanceof MeshError)) this.#options.log.error('files cannot be sent', { error: messageOf(error) });
+      if (!(error instanceof MeshError))
+        this.#options.log.error('files cannot be sent', { error: messageOf(error) });
       this.#fail(start, { code: 'busy', message: messageOf(error) });
     }
   }
@@ -584,6 +733,15 @@ const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
 
 /** A batch gives a slow job that may be repeated a second copy, which avoids the node of the first. */
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
-const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
+const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean =>
+  sync.clean || !sync.returns || isSecondCopy(spec);
 
-const TRANSIENT_CODES = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);
+const TRANSIENT_CODES = new Set<RoundFault['code']>([
+  'busy',
+  'io',
+  'expired',
+  'unknown',
+  'away',
+  'gone',
+  'unstable',
+]);

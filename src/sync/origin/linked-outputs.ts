@@ -9,7 +9,11 @@ import type { JobProject } from './project-service.ts';
 const WILDCARD = /[*?[{\\]/;
 
 /** Why the outputs that a job names itself can't come home; null if nothing speaks against it. */
-export async function whyOutputsAreRefused({ project, outputs, settings }: JobProject): Promise<string | null> {
+export async function whyOutputsAreRefused({
+  project,
+  outputs,
+  settings,
+}: JobProject): Promise<string | null> {
   for (const glob of outputs.slice(settings.outputs.length)) {
     const link = glob.startsWith('!') ? null : await linkLeadingOut(project.root, glob);
     if (link === null) continue;

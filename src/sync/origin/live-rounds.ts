@@ -80,7 +80,8 @@ export class LiveRounds {
       if (!busy.has(name)) rounds.needingClosingRound.delete(name);
       void this.#tick(terms, ticked, busy.has(name) ? 'tick' : 'closing');
     }
-    if (wanted.size === 0 && jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'home')) this.#sleep();
+    if (wanted.size === 0 && jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'home'))
+      this.#sleep();
   }
 
   async #tick(terms: TreeTerms, ticked: TickSchedule, why: 'tick' | 'closing'): Promise<void> {
@@ -88,8 +89,11 @@ export class LiveRounds {
     ticked.dueAtMs = Number.POSITIVE_INFINITY;
     const { fault, changes, sent } = await this.#options.rounds.run({ terms, why });
     const wasIdle = fault === null && isUnchanged(changes) && sent.files === 0;
-    if (wasIdle) ticked.durationsMs = [...ticked.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
-    const usualMs = ticked.durationsMs.length < DURATIONS_KEPT ? 0 : Math.min(...ticked.durationsMs);
-    ticked.dueAtMs = nowMs() + Math.min(Math.max(TICK_MS - POLL_MS, PAUSE_PER_DURATION * usualMs), PAUSE_MS_MAX);
+    if (wasIdle)
+      ticked.durationsMs = [...ticked.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
+    const usualMs =
+      ticked.durationsMs.length < DURATIONS_KEPT ? 0 : Math.min(...ticked.durationsMs);
+    ticked.dueAtMs =
+      nowMs() + Math.min(Math.max(TICK_MS - POLL_MS, PAUSE_PER_DURATION * usualMs), PAUSE_MS_MAX);
   }
 }

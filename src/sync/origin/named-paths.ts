@@ -1,7 +1,14 @@
 // A round holds back a job's changes to "protected" files (which tools here obey), and deletions of most sources,
 // unless the user's command names them, as `rm -r src` does. This file finds them in a parsed command (`TypedParts`).
 import { join, relative, resolve, sep } from 'node:path';
-import { bytesOfText, escapeControls, isAtOrBelow, cliCommand, quoteWord, textOfBytes } from '../../util/index.ts';
+import {
+  bytesOfText,
+  escapeControls,
+  isAtOrBelow,
+  cliCommand,
+  quoteWord,
+  textOfBytes,
+} from '../../util/index.ts';
 import { directoryAt, type TypedParts } from '../../commands/rules/command-walk.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { Redirected } from '../rules/round/merge-kinds.ts';
@@ -37,9 +44,15 @@ interface ConsentedPaths {
  * Finds the paths that a command names. Naming one consents to its change, except for paths such as `.vscode`.
  * @param commands the number of commands whose words are in `typed`: more than one for a group
  */
-export function consentedPaths(typed: TypedParts, root: string, folderBytes: string, commands = 1): ConsentedPaths {
+export function consentedPaths(
+  typed: TypedParts,
+  root: string,
+  folderBytes: string,
+  commands = 1,
+): ConsentedPaths {
   const { touched, removals } = pathsInWords(typed, root, folderBytes);
-  const few = (paths: readonly string[]): string[] => [...new Set(paths)].slice(0, CONSENTED_MAX * commands);
+  const few = (paths: readonly string[]): string[] =>
+    [...new Set(paths)].slice(0, CONSENTED_MAX * commands);
   return {
     named: few(touched.filter((path) => isProtected(path) || fromDotName(path) !== null)),
     removed: few(removals.map(({ path }) => path)),
@@ -49,15 +62,19 @@ export function consentedPaths(typed: TypedParts, root: string, folderBytes: str
 
 /** Finds the paths to which a command redirects output. Merges take from it whether equal lines count once or twice. */
 export function redirectedPaths(typed: TypedParts, root: string, folderBytes: string): Redirected {
-  const pathsIn = (invocations: TypedParts['invocations'], otherWords: TypedParts['otherWords']): Set<string> =>
-    new Set(pathsInWords({ invocations, otherWords }, root, folderBytes).touched);
+  const pathsIn = (
+    invocations: TypedParts['invocations'],
+    otherWords: TypedParts['otherWords'],
+  ): Set<string> => new Set(pathsInWords({ invocations, otherWords }, root, folderBytes).touched);
   const appends = typed.otherWords.filter(({ place }) => APPENDING.has(place));
   const others = typed.otherWords.filter(({ place }) => !APPENDING.has(place));
   const overwrites = others.filter(({ place }) => OVERWRITING.has(place));
   // Another part of the command, such as `cp` or `rm`, may have made the file anew.
   const usedOtherwise = pathsIn(typed.invocations, others);
   return {
-    appended: [...pathsIn([], appends)].filter((path) => !usedOtherwise.has(path)).slice(0, REDIRECTED_MAX),
+    appended: [...pathsIn([], appends)]
+      .filter((path) => !usedOtherwise.has(path))
+      .slice(0, REDIRECTED_MAX),
     overwritten: [...pathsIn([], overwrites)].slice(0, REDIRECTED_MAX),
   };
 }
@@ -94,11 +111,15 @@ function secretsCommand(decision: 'send' | 'skip', names: readonly string[]): st
 function pathsInWords({ invocations, otherWords }: TypedParts, root: string, folder: string) {
   const cwd = resolve(root, textOfBytes(folder));
   const pathOf = (directory: string | null, name: string): TreePath[] => {
-    const path = parseChangedPath(bytesOfText(relative(root, resolve(cwd, directoryAt(directory, name)))));
+    const path = parseChangedPath(
+      bytesOfText(relative(root, resolve(cwd, directoryAt(directory, name)))),
+    );
     return path.ok ? [path.value] : [];
   };
   const removals = invocations.flatMap(({ name, args, directory }) => {
-    const named = REMOVERS.has(name) ? args.filter(({ text, dynamic }) => !dynamic && !text.startsWith('-')) : [];
+    const named = REMOVERS.has(name)
+      ? args.filter(({ text, dynamic }) => !dynamic && !text.startsWith('-'))
+      : [];
     const isWhole = name === 'rm' && args.some(({ text }) => RECURSIVE.test(text));
     return named.flatMap(({ text }) => pathOf(directory, text)).map((path) => ({ path, isWhole }));
   });
@@ -139,7 +160,10 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
   const changed = files.find((file) => file.access === 'mode' && hasNoMode(placeOf(file)));
   if (changed === undefined) return null;
   const rule = "the modes of the project's own folder and of .git do not travel";
-  return { code: 'files', text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}` };
+  return {
+    code: 'files',
+    text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}`,
+  };
 }
 
 export function unsyncedNotices(asked: UnsyncedQuery): string[] {

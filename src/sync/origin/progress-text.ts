@@ -7,7 +7,10 @@ const MEGABYTE = 1_000_000;
 const ESTIMATE_MS_MIN = 1000;
 
 /** Makes a line such as `2,310 of 7,500 files, 18 of 58 MB, 3 s left`. */
-export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProgress, spentMs: number): string {
+export function progressText(
+  { files, bytes, filesInAll, bytesInAll }: RoundProgress,
+  spentMs: number,
+): string {
   const parts = [
     `${formatCount(files)} of ${formatCount(filesInAll)} files`,
     `${megabytes(bytes)} of ${megabytes(bytesInAll)} MB`,
@@ -19,4 +22,6 @@ export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProg
 }
 
 const megabytes = (bytes: number): string =>
-  formatCount(bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE));
+  formatCount(
+    bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE),
+  );

@@ -13,7 +13,8 @@ export const rootsOf = ({ root, parts }: Project): readonly string[] =>
 
 const ownFolder = ({ parts }: Project): string => parts?.[0]?.folder ?? '';
 
-export const fromOwnFolder = (project: Project, path: string): string => relative(ownFolder(project), path);
+export const fromOwnFolder = (project: Project, path: string): string =>
+  relative(ownFolder(project), path);
 
 /** The settings of the command's own folder, made relative to the root. @throws MeshError `bad_config` */
 export async function settingsOf(project: Project): Promise<ProjectSettings> {
@@ -28,7 +29,10 @@ export async function settingsOf(project: Project): Promise<ProjectSettings> {
     ...settings,
     outputs: outputs.map((glob) => glob.replace(/^!?/, (not) => `${not}${literalGlob(folder)}/`)),
     prepare: {
-      run: prepare.run === null || prepare.run === false ? prepare.run : [`cd ${quoteWord(folder)}`, ...prepare.run],
+      run:
+        prepare.run === null || prepare.run === false
+          ? prepare.run
+          : [`cd ${quoteWord(folder)}`, ...prepare.run],
       inputs: prepare.inputs.map(below),
       makes: prepare.makes.map(below),
     },
@@ -53,11 +57,17 @@ export function patternOf(project: Project, pattern: string): string {
 }
 
 /** The decisions about secrets of all the project's folders. @throws MeshError `bad_config` */
-export function decisionsOf(project: Project, secrets: SecretDecisions): Readonly<Record<string, SecretDecision>> {
+export function decisionsOf(
+  project: Project,
+  secrets: SecretDecisions,
+): Readonly<Record<string, SecretDecision>> {
   const { root, parts } = project;
   if (parts === undefined) return secrets.of(root);
   const decidedIn = (folder: string) =>
-    Object.entries(secrets.of(join(root, folder))).map(([path, is]) => [`${bytesOfText(folder)}/${path}`, is]);
+    Object.entries(secrets.of(join(root, folder))).map(([path, is]) => [
+      `${bytesOfText(folder)}/${path}`,
+      is,
+    ]);
   return Object.fromEntries(parts.flatMap(({ folder }) => decidedIn(folder)));
 }
 

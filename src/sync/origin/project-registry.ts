@@ -1,7 +1,14 @@
 // What the scheduler remembers about each project: which nodes have a tree of it (are "warm"), which node has its
 // newest products or container images, and which nodes have installed its dependencies (`prepared`).
 import { z } from 'zod';
-import { isAtOrBelow, type Logger, messageOf, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
+import {
+  isAtOrBelow,
+  type Logger,
+  messageOf,
+  namesOf,
+  type NodeId,
+  RecentMap,
+} from '../../util/index.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
@@ -23,7 +30,9 @@ const factsSchema = z.strictObject({
   /** Where a linked work tree was last seen: its device, and the inode of the folder above it. */
   place: z.strictObject({ device: z.number(), parent: z.number() }).optional(),
   /** The nodes that have a tree of the project, the latest last. Only earlier releases wrote `manifest`. */
-  warm: z.array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() })).max(NODES_MAX),
+  warm: z
+    .array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() }))
+    .max(NODES_MAX),
   /** The node with the newest ignored products of the project; null if they are here, or if there are none. */
   products_at: z
     .strictObject({
@@ -81,12 +90,14 @@ export class ProjectRegistry {
 
   notePlace({ key }: ProjectRef, place: WorkTree['place']): void {
     const facts = this.#projects.get(key);
-    if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place)) this.#save({ ...facts, place });
+    if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place))
+      this.#save({ ...facts, place });
   }
 
   treeRemoved({ key }: ProjectRef, node: NodeId): void {
     const facts = this.#projects.get(key);
-    if (facts !== undefined) this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
+    if (facts !== undefined)
+      this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
   }
 
   forget({ key }: ProjectRef): void {
@@ -100,9 +111,14 @@ export class ProjectRegistry {
   }
 
   /** Notes that a container command runs on that node. Only one that builds images replaces a node noted earlier. */
-  noteContainers(project: ProjectRef, node: NodeId, { makesImages }: { readonly makesImages: boolean }): void {
+  noteContainers(
+    project: ProjectRef,
+    node: NodeId,
+    { makesImages }: { readonly makesImages: boolean },
+  ): void {
     const known = this.imagesAt(project);
-    if (known === null || (makesImages && known !== node)) this.#save({ ...this.#factsOf(project), images_at: node });
+    if (known === null || (makesImages && known !== node))
+      this.#save({ ...this.#factsOf(project), images_at: node });
   }
 
   hasPrepared({ key }: ProjectRef, fingerprint: string): boolean {
@@ -128,7 +144,12 @@ export class ProjectRegistry {
   /** Notes that these products, and no others, stay on the tree's node. */
   noteProducts({ scan: { project }, node, nodeName }: TreeTerms, paths: readonly string[]): void {
     const known = this.productsAt(project);
-    if (paths.length === 0 ? known?.node !== node : paths.join() === this.productsOn(project, node).join()) return;
+    if (
+      paths.length === 0
+        ? known?.node !== node
+        : paths.join() === this.productsOn(project, node).join()
+    )
+      return;
     const what = `${namesOf(paths, paths.length, PRODUCTS_NAMED_MAX)} on ${nodeName}`;
     this.setProductsAt(project, paths.length === 0 ? null : { node, what, paths: [...paths] });
   }

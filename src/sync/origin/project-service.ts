@@ -26,13 +26,26 @@ import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts'
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { TypedParts } from '../../commands/rules/command-walk.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
-import type { PlacementRequest, StaysHere, WorkspaceTerms } from '../../commands/rules/placement-request.ts';
-import { hasRequirements, isUserPlaced, SENT_ANYWHERE } from '../../commands/rules/placement-request.ts';
+import type {
+  PlacementRequest,
+  StaysHere,
+  WorkspaceTerms,
+} from '../../commands/rules/placement-request.ts';
+import {
+  hasRequirements,
+  isUserPlaced,
+  SENT_ANYWHERE,
+} from '../../commands/rules/placement-request.ts';
 import { PLACEHOLDER, pathsOf } from '../../commands/rules/word-paths.ts';
 import { mentionsPath } from '../rules/own-path.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import type { PrepareRefusal } from '../rules/prepare-steps.ts';
-import { BEST_RECEIVER, type SendingPlan, sendingPlanOf, type Receiver } from '../rules/sent-dependencies.ts';
+import {
+  BEST_RECEIVER,
+  type SendingPlan,
+  sendingPlanOf,
+  type Receiver,
+} from '../rules/sent-dependencies.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
@@ -73,7 +86,8 @@ export interface ProjectServiceOptions extends ThisNode {
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
 
-type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> & Pick<PlacementRequest, 'mustLeave'>;
+type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
+  Pick<PlacementRequest, 'mustLeave'>;
 
 interface Scanned {
   readonly survey: Survey;
@@ -158,7 +172,11 @@ export class ProjectService {
     const reasonToStay = await outside(rootsOf(project));
     const isNamed = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
     if (reasonToStay !== null && !isNamed) {
-      return { ...SENT_ANYWHERE, staysHere: reasonToStay, productsAt: this.#options.registry.productsAt(project) };
+      return {
+        ...SENT_ANYWHERE,
+        staysHere: reasonToStay,
+        productsAt: this.#options.registry.productsAt(project),
+      };
     }
     const folder = await folderBelow(project, spec.cwd);
     const settings = await settingsOf(project);
@@ -184,8 +202,16 @@ export class ProjectService {
     if (!scanned.ok) return cannotBeSent(scanned.error);
     // A job that must leave also gets the large ignored folders it would miss. Otherwise the budget applies both ways.
     const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
-    this.#jobs.set(job, needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value);
-    const terms = this.#termsOf(scanned.value, spec, classified.purpose, await this.installs.differences(asked));
+    this.#jobs.set(
+      job,
+      needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value,
+    );
+    const terms = this.#termsOf(
+      scanned.value,
+      spec,
+      classified.purpose,
+      await this.installs.differences(asked),
+    );
     return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
   }
 
@@ -195,10 +221,15 @@ export class ProjectService {
     if (known === undefined) return null;
     const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
     // Another job may have changed a lockfile since the scan, and lockfiles decide what a node installs.
-    const appliedMs = known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
+    const appliedMs =
+      known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
     const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
     if (known.scannedAtMs > afterMs) return ok(known);
-    const scanned = await this.#scanProject({ ...known, settings: await settingsOf(known.project) }, spec, afterMs);
+    const scanned = await this.#scanProject(
+      { ...known, settings: await settingsOf(known.project) },
+      spec,
+      afterMs,
+    );
     if (scanned.ok) {
       this.#jobs.set(job, scanned.value);
       return scanned;
@@ -208,8 +239,17 @@ export class ProjectService {
   }
 
   /** The notice that a node will run these steps; none if it has prepared the project by the same commands before. */
-  installNotes({ project, settings }: JobProject, node: NodeId, name: string, steps: readonly PrepareStep[]): string[] {
-    if (steps.length === 0 || this.#options.registry.hasPrepared(project, installFingerprint(node, steps))) return [];
+  installNotes(
+    { project, settings }: JobProject,
+    node: NodeId,
+    name: string,
+    steps: readonly PrepareStep[],
+  ): string[] {
+    if (
+      steps.length === 0 ||
+      this.#options.registry.hasPrepared(project, installFingerprint(node, steps))
+    )
+      return [];
     return [installNotice(name, steps, settings.prepare.run !== null)];
   }
 
@@ -227,7 +267,9 @@ export class ProjectService {
   }
 
   #withLackedBuilds({ survey, folder }: JobProject, report: ExplainReport): ExplainReport {
-    const builds = survey.builds.map((build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.');
+    const builds = survey.builds.map(
+      (build) => relative(`/${textOfBytes(folder)}`, `/${build}`) || '.',
+    );
     const lacksThem = (node: NodeId): boolean =>
       builds.length > 0 && node !== this.#options.self() && !this.#isAlike(node);
     const candidates = report.candidates.map((one) =>
@@ -247,7 +289,13 @@ export class ProjectService {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
       if (!found.ok || found.value === null) return null;
       const scan = this.scanRequest(found.value, await settingsOf(found.value));
-      const request: SurveyRequest = { scan, isBusy: false, budget: null, warm: [], wantsStamp: true };
+      const request: SurveyRequest = {
+        scan,
+        isBusy: false,
+        budget: null,
+        warm: [],
+        wantsStamp: true,
+      };
       const scanned = await this.#options.files.survey(request);
       return scanned.ok ? (scanned.value.stamp ?? null) : null;
     } catch (error) {
@@ -271,7 +319,11 @@ export class ProjectService {
   }
 
   /** The project's root, and the job's directory relative to it. Returns null if no files are sent. */
-  placeOf(job: JobId): { readonly root: string; readonly folder: string; readonly settings: readonly string[] } | null {
+  placeOf(job: JobId): {
+    readonly root: string;
+    readonly folder: string;
+    readonly settings: readonly string[];
+  } | null {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
     const [root = known.project.root] = rootsOf(known.project);
@@ -293,9 +345,13 @@ export class ProjectService {
   }
 
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
-  staleNotice(spec: JobSpec, classified: ClassifiedCommand & Pick<Classification, 'tools'>): string | null {
+  staleNotice(
+    spec: JobSpec,
+    classified: ClassifiedCommand & Pick<Classification, 'tools'>,
+  ): string | null {
     const { class: jobClass, tools } = classified;
-    const { root = '', products_at: products = null } = this.#options.registry.withProductsElsewhere(spec.cwd) ?? {};
+    const { root = '', products_at: products = null } =
+      this.#options.registry.withProductsElsewhere(spec.cwd) ?? {};
     if (products === null || this.mayLeave(spec, classified)) return null;
     // Commands that publish use the products without naming them.
     const isPublished = jobClass === 'bound' && tools.some((tool) => tool !== 'git');
@@ -318,10 +374,23 @@ export class ProjectService {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
     const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
-    const joined = { ...ship, include: ship.include.concat(typedInclude), exclude: ship.exclude.concat(typedExclude) };
+    const joined = {
+      ...ship,
+      include: ship.include.concat(typedInclude),
+      exclude: ship.exclude.concat(typedExclude),
+    };
     const secrets = decisionsOf(project, this.#options.secrets);
     const handedOver = typed?.handed_over?.map((glob) => patternOf(project, glob)) ?? [];
-    return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude, handedOver };
+    return {
+      project,
+      ship: joined,
+      secrets,
+      filesMax,
+      bytesMax,
+      typedInclude,
+      typedExclude,
+      handedOver,
+    };
   }
 
   /** The limit for ignored files: unlimited if the user named a node, and null (none are synced) with `--clean`. */
@@ -349,12 +418,22 @@ export class ProjectService {
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
-    const plan = await planDependencyInstall(project.root, scanned.value.survey, settings, of.typed, folder);
-    if (!plan.ok && !dependenciesTo(BEST_RECEIVER, { ...of, ...scanned.value, plan }).prepare.ok) return plan;
+    const plan = await planDependencyInstall(
+      project.root,
+      scanned.value.survey,
+      settings,
+      of.typed,
+      folder,
+    );
+    if (!plan.ok && !dependenciesTo(BEST_RECEIVER, { ...of, ...scanned.value, plan }).prepare.ok)
+      return plan;
     const at = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
     const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(at, glob))];
     if (outputs.length > OUTPUT_GLOBS_MAX) {
-      throw new MeshError('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`);
+      throw new MeshError(
+        'limit',
+        `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`,
+      );
     }
     return ok({ ...of, ...scanned.value, scan, warm, plan, outputs });
   }
@@ -376,19 +455,27 @@ export class ProjectService {
       const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
       return lacked.length === 0 ? null : oversizeText(project, lacked);
     };
-    const costOf = (node: NodeId): SendCosts['alike'] => costsOf(node)[this.#isAlike(node) ? 'alike' : 'unlike'];
-    const isOnlyHere = [survey.cold.unlike, ...warm.map(costOf)].every((lack) => oversizeOf(lack) !== null);
-    const large = isOnlyHere ? ({ code: 'products', text: oversizeOf(survey.cold.alike) ?? '' } as const) : null;
+    const costOf = (node: NodeId): SendCosts['alike'] =>
+      costsOf(node)[this.#isAlike(node) ? 'alike' : 'unlike'];
+    const isOnlyHere = [survey.cold.unlike, ...warm.map(costOf)].every(
+      (lack) => oversizeOf(lack) !== null,
+    );
+    const large = isOnlyHere
+      ? ({ code: 'products', text: oversizeOf(survey.cold.alike) ?? '' } as const)
+      : null;
     // A job that accepts any platform also accepts a build made there.
     const [build] = requires.os !== 'any' ? buildsNamedBy(scanned) : [];
     const unbuilt = (node: NodeId): string | null =>
       build === undefined || this.#isAlike(node)
         ? null
         : `lacks ${build}, which the command names and which was built for this machine`;
-    const isBuildWanted = purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
+    const isBuildWanted =
+      purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
     const installedBytesTo = (node: NodeId): number => {
       const lacked = [...costsOf(node).installedBytes].filter(([, bytes]) => bytes > 0);
-      const staying = new Set(lacked.length === 0 ? [] : dependenciesTo(receiverOf(node), scanned).staying);
+      const staying = new Set(
+        lacked.length === 0 ? [] : dependenciesTo(receiverOf(node), scanned).staying,
+      );
       return lacked.reduce((sum, [top, bytes]) => sum + (staying.has(top) ? 0 : bytes), 0);
     };
     return {
@@ -396,22 +483,32 @@ export class ProjectService {
       needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
       refused: null,
       refusedBy: (node) => {
-        const prepare = scanned.plan.ok ? scanned.plan : dependenciesTo(receiverOf(node), scanned).prepare;
+        const prepare = scanned.plan.ok
+          ? scanned.plan
+          : dependenciesTo(receiverOf(node), scanned).prepare;
         return prepare.ok ? null : { code: prepare.error.code, text: prepare.error.message };
       },
       bytesTo: (node) => costOf(node).bytes + installedBytesTo(node),
       whyAvoided: (node) =>
-        costsOf(node).rests ?? oversizeOf(costOf(node)) ?? unbuilt(node) ?? differences.get(node) ?? null,
+        costsOf(node).rests ??
+        oversizeOf(costOf(node)) ??
+        unbuilt(node) ??
+        differences.get(node) ??
+        null,
       productsAt,
       imagesAt: registry.imagesAt(project),
-      runsAnywhere: purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
+      runsAnywhere:
+        purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
       checksRunAnywhere: settings.route.os === 'any',
       buildsInVain: (node) => isBuildWanted && !this.#isAlike(node),
     };
   }
 
   /** Whether the job could run on another node. The target `bash` is automatic routing, as by `--auto`. */
-  mayLeave({ target, requires }: JobSpec, { class: jobClass, mustLeave }: ClassifiedCommand): boolean {
+  mayLeave(
+    { target, requires }: JobSpec,
+    { class: jobClass, mustLeave }: ClassifiedCommand,
+  ): boolean {
     if (this.#options.mesh().trust.members.size <= 1) return false;
     if (mustLeave !== undefined) return true;
     const [id, name] = [this.#options.self(), this.#options.name];
@@ -432,7 +529,13 @@ export class ProjectService {
 /** Which of a job's dependencies go to a node as they are installed, and the steps that make the others there. */
 export function dependenciesTo(
   receiver: Receiver | null,
-  { survey, settings, sync, plan, versions }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'plan' | 'versions'>,
+  {
+    survey,
+    settings,
+    sync,
+    plan,
+    versions,
+  }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'plan' | 'versions'>,
 ): SendingPlan & { readonly prepare: JobProject['plan'] } {
   // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it must install all.
   const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
@@ -445,7 +548,9 @@ export function dependenciesTo(
     const message = [...reasons.slice(0, 1), plan.error.message].join('. ');
     return { ...passage, prepare: err({ ...plan.error, message }) };
   }
-  const steps = plan.ok ? plan.value.filter(({ makes }) => makes.some((path) => staying.includes(path))) : [];
+  const steps = plan.ok
+    ? plan.value.filter(({ makes }) => makes.some((path) => staying.includes(path)))
+    : [];
   return { ...passage, prepare: ok(steps) };
 }
 
@@ -462,12 +567,17 @@ function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
 async function folderBelow(project: Project, cwd: string): Promise<string> {
   const real = await userFiles.realpath(cwd).catch((error: unknown) => {
     // U+FFFD stands for bytes that a decoder could not read.
-    const why = cwd.includes('\uFFFD') ? 'its name is not UTF-8: meshwork passes paths on as text' : messageOf(error);
+    const why = cwd.includes('\uFFFD')
+      ? 'its name is not UTF-8: meshwork passes paths on as text'
+      : messageOf(error);
     throw new MeshError('cwd_missing', `${cwd} cannot be found (${why}); nothing was run`, error);
   });
   const below = relative(project.root, real);
   if (below === '..' || below.startsWith('../')) {
-    throw new MeshError('no_project', `${cwd} does not lie in ${project.root}, which --sync names; nothing was run`);
+    throw new MeshError(
+      'no_project',
+      `${cwd} does not lie in ${project.root}, which --sync names; nothing was run`,
+    );
   }
   return bytesOfText(below);
 }
@@ -480,12 +590,16 @@ export const namedPaths = ({ invocations }: TypedParts, root: string, cwd: strin
 
 /** The build folders here that a command names or runs in. */
 export function buildsNamedBy({ project: { root }, typed, folder, survey }: JobProject): string[] {
-  const named = survey.builds.length === 0 ? [] : namedPaths(typed, root, join(root, textOfBytes(folder)));
+  const named =
+    survey.builds.length === 0 ? [] : namedPaths(typed, root, join(root, textOfBytes(folder)));
   return survey.builds.filter((build) => named.some((path) => isInProduct(path, [build])));
 }
 
 /** Makes a glob of `--out` relative to the project's root. @throws MeshError `bad_argument` if it leads out of that */
-function globBelow(at: { readonly root: string; readonly cwd: string; readonly folder: string }, glob: string): string {
+function globBelow(
+  at: { readonly root: string; readonly cwd: string; readonly folder: string },
+  glob: string,
+): string {
   const isNot = glob.startsWith('!');
   const given = isNot ? glob.slice(1) : glob;
   const below = (top: string): string | null =>
@@ -493,11 +607,15 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
   // The prefix (cwd or root) is stripped before the glob is parsed, since it may contain special glob characters.
   const ofCwd = below(at.cwd);
   const ofRoot = ofCwd === null ? below(at.root) : null;
-  const joined = ofRoot === null ? posix.join(literalGlob(at.folder), ofCwd ?? given) : posix.normalize(ofRoot);
+  const joined =
+    ofRoot === null ? posix.join(literalGlob(at.folder), ofCwd ?? given) : posix.normalize(ofRoot);
   // No pattern can match the root itself, so all of its files are meant.
   const path = /^\.\/?$/.test(joined) ? '**' : joined;
   if (path === '..' || path.startsWith('../') || /^\/+$/.test(path)) {
-    throw new MeshError('bad_argument', `the output ${glob} lies outside of the project; nothing was run`);
+    throw new MeshError(
+      'bad_argument',
+      `the output ${glob} lies outside of the project; nothing was run`,
+    );
   }
   const whole = `${isNot ? '!' : ''}${path}`;
   if (whole.length > GLOB_CHARS_MAX) {
@@ -508,9 +626,15 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
 }
 
 /** Reports undecided secrets, or links out of the project. Either keeps the job here unless the user named a node. */
-function whyStaysHere({ undecided: secrets, outward, dependencies }: Survey, project: Project): StaysHere | null {
+function whyStaysHere(
+  { undecided: secrets, outward, dependencies }: Survey,
+  project: Project,
+): StaysHere | null {
   if (secrets.length > 0)
-    return { code: 'secrets', text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))) };
+    return {
+      code: 'secrets',
+      text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))),
+    };
   return outward.length > 0 ? { code: 'sync', text: outwardText(outward, dependencies) } : null;
 }
 
@@ -531,7 +655,10 @@ function whyNeedsOwnPath(
   return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
 }
 
-function oversizeText(project: Project, lacked: readonly { readonly path: string; readonly bytes: number }[]): string {
+function oversizeText(
+  project: Project,
+  lacked: readonly { readonly path: string; readonly bytes: number }[],
+): string {
   const names = lacked.map(({ path, bytes }) => {
     const name = fromOwnFolder(project, path);
     return bytes === 0 ? name : `${name} (${formatSize(bytes)})`;
@@ -545,7 +672,9 @@ function oversizeText(project: Project, lacked: readonly { readonly path: string
 function outwardText(links: readonly string[], dependencies: Survey['dependencies']): string {
   const shown = namesOf(links, links.length, NAMES_SHOWN_MAX);
   const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];
-  const remedy = links.every((link) => dependencies.some(({ folder }) => link.startsWith(`${folder}/`)))
+  const remedy = links.every((link) =>
+    dependencies.some(({ folder }) => link.startsWith(`${folder}/`)),
+  )
     ? '`--sync FOLDER` sends the folder of such a package along'
     : `if commands do without, .meshworkignore or --exclude leaves ${pronoun} out`;
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
@@ -565,7 +694,9 @@ type ScanResult = Result<Scanned, ScanRefusal>;
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
   readonly #queue = new KeyedQueue();
-  readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<ScanResult> }>(PROJECTS_MAX);
+  readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<ScanResult> }>(
+    PROJECTS_MAX,
+  );
 
   constructor(files: Pick<ProjectFiles, 'survey'>) {
     this.#files = files;
@@ -579,7 +710,9 @@ export class ScanQueue {
     const run = async (): Promise<ScanResult> => {
       const scannedAtMs = (next.atMs = nowMs());
       const result = await this.#files.survey(request);
-      return result.ok ? ok({ survey: result.value, scannedAtMs, scanTookMs: nowMs() - scannedAtMs }) : result;
+      return result.ok
+        ? ok({ survey: result.value, scannedAtMs, scanTookMs: nowMs() - scannedAtMs })
+        : result;
     };
     const next = { atMs: Number.POSITIVE_INFINITY, done: this.#queue.run(key, run) };
     this.#last.set(key, next);

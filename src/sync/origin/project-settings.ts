@@ -4,7 +4,13 @@ import { err, MeshError, ok, type Result } from '../../util/index.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { patternFaults } from '../../settings/rules/command-pattern.ts';
-import { GLOB_CHARS_MAX, LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
+import {
+  GLOB_CHARS_MAX,
+  LOCK_NAME,
+  LOCK_NAME_TEXT,
+  LOCKS_MAX,
+  OUTPUT_GLOBS_MAX,
+} from '../../protocol/limits.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import {
   describeFault,
@@ -22,7 +28,8 @@ const RUN_CHARS_MAX = 8000;
 const RUN_LINES_MAX = 32;
 
 /** Whether a glob contains `..`. No path relative to the project's root can match it. */
-export const hasDotDot = (glob: string): boolean => glob.replace(/^!/, '').split('/').includes('..');
+export const hasDotDot = (glob: string): boolean =>
+  glob.replace(/^!/, '').split('/').includes('..');
 
 /** Holds for each setting the words that complete "must be …" in a message about a wrong value. */
 const accepts = z.registry<{ readonly text: string }>();
@@ -35,7 +42,9 @@ const inside = z
   .string()
   .min(1)
   .max(TREE_PATH_BYTES_MAX)
-  .refine((text) => !text.includes('\0') && !text.startsWith('/') && !text.split('/').includes('..'));
+  .refine(
+    (text) => !text.includes('\0') && !text.startsWith('/') && !text.split('/').includes('..'),
+  );
 const glob = z
   .string()
   .min(1)
@@ -46,13 +55,17 @@ const paths = z
   .array(inside)
   .max(PREPARE_INPUTS_MAX)
   .default([])
-  .register(accepts, { text: `a list of at most ${PREPARE_INPUTS_MAX} paths relative to this file, without ".."` });
+  .register(accepts, {
+    text: `a list of at most ${PREPARE_INPUTS_MAX} paths relative to this file, without ".."`,
+  });
 const globListSchema = (countMax: number) =>
   z
     .array(glob)
     .max(countMax)
     .default([])
-    .register(accepts, { text: `a list of at most ${countMax} globs relative to this file, without ".."` });
+    .register(accepts, {
+      text: `a list of at most ${countMax} globs relative to this file, without ".."`,
+    });
 
 const run = z
   .union([
@@ -86,7 +99,9 @@ const locks = z
 
 const sections = {
   prepare: { run, inputs: paths, makes: paths },
-  route: { os: z.enum(['same', 'any']).default('same').register(accepts, { text: '"same" or "any"' }) },
+  route: {
+    os: z.enum(['same', 'any']).default('same').register(accepts, { text: '"same" or "any"' }),
+  },
   split: {
     auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),
     list: splitLine('a shell line that prints one unit on each line'),
@@ -145,7 +160,9 @@ const refusalFor = (what: string): MeshError =>
  * @returns the fault instead, if the settings have one and no locks: such a job can run, and is told
  * @throws MeshError `bad_config` if settings with a fault may have locks
  */
-export async function readProjectLocks(root: string): Promise<Result<ProjectSettings['locks'], string>> {
+export async function readProjectLocks(
+  root: string,
+): Promise<Result<ProjectSettings['locks'], string>> {
   const settings = await checkProjectSettings(root);
   if (settings.ok) return ok(settings.value.locks);
   if (await maySet(join(root, PROJECT_SETTINGS_NAME), 'locks')) throw refusalFor(settings.error);
@@ -162,12 +179,18 @@ export async function checkProjectSettings(root: string): Promise<Result<Project
   if (JSON.stringify(values).includes('\uFFFD'))
     return fault(`${file} is not saved as UTF-8: it has letters that can't be read`);
   const parsed = projectSettingsSchema.safeParse(values);
-  if (!parsed.success) return fault(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
+  if (!parsed.success)
+    return fault(`${file}: ${describeFault(parsed.error.issues, values, KNOWN)}`);
   const { prepare, split } = parsed.data;
-  if ((split.list ?? split.run ?? split.junit ?? split.command) !== null && (split.list === null || split.run === null))
+  if (
+    (split.list ?? split.run ?? split.junit ?? split.command) !== null &&
+    (split.list === null || split.run === null)
+  )
     return fault(`${file}: a runner in [split] needs both split.list and split.run`);
   if (prepare.run === null && prepare.makes.length > 0) {
-    return fault(`${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`);
+    return fault(
+      `${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`,
+    );
   }
   return ok(parsed.data);
 }

@@ -7,10 +7,18 @@ const KEPT_MAX = 256;
 
 /** Limits how often a project's recurring notices are shown, or a batch would repeat each for every job. */
 export class RepeatedNotices {
-  readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
+  readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(
+    KEPT_MAX,
+  );
 
   /** Returns the notices that are due, and marks them as shown. A git command gets all: they may explain its output. */
-  dueFor(job: JobId, command: Command, project: string, notices: readonly string[], atMs: number): string[] {
+  dueFor(
+    job: JobId,
+    command: Command,
+    project: string,
+    notices: readonly string[],
+    atMs: number,
+  ): string[] {
     const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
     return notices.filter((text) => {
       const name = `${project}\0${text}`;

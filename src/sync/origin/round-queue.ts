@@ -4,7 +4,15 @@
 // full round it is `home`, or `owed` while changes are still there. The fault `rests` means that rounds are paused, as
 // during a rebase. A job that `isLive`, such as a dev server, needs full rounds while it runs. The `budget` limits the
 // ignored files that travel. The `installed` dependencies are sent, and the node makes the `prepared` ones itself.
-import { attemptName, bytesOfText, type JobId, MeshError, messageOf, namesOf, RecentMap } from '../../util/index.ts';
+import {
+  attemptName,
+  bytesOfText,
+  type JobId,
+  MeshError,
+  messageOf,
+  namesOf,
+  RecentMap,
+} from '../../util/index.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import type {
   AuditRequest,
@@ -119,7 +127,10 @@ export class RoundQueue {
   }
 
   /** Has the sync thread compare a project with its shared tree on a node, between two rounds. */
-  audit(of: Pick<TreeTerms, 'scan' | 'node' | 'nodeName'>, link: TreeLink): ReturnType<ProjectFiles['audit']> {
+  audit(
+    of: Pick<TreeTerms, 'scan' | 'node' | 'nodeName'>,
+    link: TreeLink,
+  ): ReturnType<ProjectFiles['audit']> {
     const { files, config, home } = this.#options;
     const terms = { ...of, tree: SHARED_TREE };
     const request: AuditRequest = {
@@ -149,10 +160,15 @@ export class RoundQueue {
   async #drainQueue(project: Project): Promise<void> {
     if (this.#busyProjects.has(project.key)) return;
     this.#busyProjects.add(project.key);
-    for (let demands = this.#takeDue(project); demands.length > 0; demands = this.#takeDue(project)) {
+    for (
+      let demands = this.#takeDue(project);
+      demands.length > 0;
+      demands = this.#takeDue(project)
+    ) {
       const wanted = demands.filter(({ signal }) => signal?.aborted !== true);
       const outcome = await this.#round(wanted).catch((error: unknown) => {
-        if (!(error instanceof MeshError)) this.#options.log.error('a round failed', { error: messageOf(error) });
+        if (!(error instanceof MeshError))
+          this.#options.log.error('a round failed', { error: messageOf(error) });
         return emptyOutcome({ code: 'io', message: messageOf(error) });
       });
       for (const { resolve } of demands) resolve(outcome);
@@ -168,7 +184,10 @@ export class RoundQueue {
     // A batch submits a new item only when one returns, so ended items must not linger if its queue would run dry.
     const mayLinger = this.#jobCounts(project).waiting > all.length;
     const first = all.find(({ isLingering }) => !isLingering || !mayLinger);
-    const due = first === undefined ? [] : all.filter(({ terms }) => treeIdOf(terms) === treeIdOf(first.terms));
+    const due =
+      first === undefined
+        ? []
+        : all.filter(({ terms }) => treeIdOf(terms) === treeIdOf(first.terms));
     for (const demand of due) this.#waiting.delete(demand);
     return due;
   }
@@ -176,7 +195,9 @@ export class RoundQueue {
   /** How many jobs of the project have not started in a tree, and how many run in one. */
   #jobCounts(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, projects } = this.#options;
-    const started = jobs.all.filter(({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'owed');
+    const started = jobs.all.filter(
+      ({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'owed',
+    );
     const running = started.filter(({ stage }) => stage === 'running').length;
     return { waiting: Math.max(0, projects.jobsOf(project) - started.length), running };
   }
@@ -185,13 +206,22 @@ export class RoundQueue {
   #tryReuseRound(demand: QueuedDemand): boolean {
     const { terms, why, item, starting, signal } = demand;
     const last = item === undefined ? undefined : this.#reusable.get(treeIdOf(terms));
-    if (item === undefined || last?.item?.batch !== item.batch || (why === 'start' && last.why !== 'start'))
+    if (
+      item === undefined ||
+      last?.item?.batch !== item.batch ||
+      (why === 'start' && last.why !== 'start')
+    )
       return false;
     if (last.beganMs <= Math.max(item.submittedMs, nowMs() - REUSE_MS)) return false;
     // The changes of a job that was cut off must be held back before another job works on them.
     if (this.jobsIn(terms).some(({ stage }) => stage === 'cut' || stage === 'lost')) return false;
     const { atMs, startNotices, boundHere } = last.outcome;
-    const outcome = { ...emptyOutcome(null), atMs: Math.max(atMs, Date.now() - 1), startNotices, boundHere };
+    const outcome = {
+      ...emptyOutcome(null),
+      atMs: Math.max(atMs, Date.now() - 1),
+      startNotices,
+      boundHere,
+    };
     this.#waiting.delete(demand);
     if (signal?.aborted !== true) starting?.onFilled(outcome);
     demand.resolve(outcome);
@@ -203,52 +233,82 @@ export class RoundQueue {
     if (terms === undefined) return emptyOutcome({ code: 'away', message: 'it was given up' });
     const link = this.#options.link(terms.node);
     if (link === null) return emptyOutcome({ code: 'away', message: 'the link is down' });
-    if (isOldExecutor(link)) return emptyOutcome({ code: 'refused', message: downgradedText(terms.nodeName) });
+    if (isOldExecutor(link))
+      return emptyOutcome({ code: 'refused', message: downgradedText(terms.nodeName) });
     const isNeeded = demands.some(({ why }) => why === 'start' || why === 'prepared');
     const channel = this.channelOf(link);
-    if (!isNeeded && channel.isSilent) return emptyOutcome({ code: 'away', message: 'it does not answer' });
+    if (!isNeeded && channel.isSilent)
+      return emptyOutcome({ code: 'away', message: 'it does not answer' });
     const jobs = this.jobsIn(terms);
     const timeoutMs = isNeeded ? TIMEOUT_MS : SHORT_TIMEOUT_MS;
     const [only] = jobs.length === 1 ? jobs : [];
-    const scanAhead = only?.stage === 'done' ? channel.takeExpected(attemptName(only), timeoutMs) : null;
-    const request = { ...this.#requestOf(terms, demands, jobs, link), hasScanAhead: scanAhead !== null };
+    const scanAhead =
+      only?.stage === 'done' ? channel.takeExpected(attemptName(only), timeoutMs) : null;
+    const request = {
+      ...this.#requestOf(terms, demands, jobs, link),
+      hasScanAhead: scanAhead !== null,
+    };
     const ask: CallTree = async (call, progress) => {
       if (demands.every(({ signal }) => signal?.aborted === true))
         throw new MeshError('job_unreachable', 'it was given up');
       if (progress !== null) for (const { starting } of demands) starting?.onProgress(progress);
-      const answer = await (scanAhead !== null && call.length === 0 ? scanAhead() : channel.call(call, timeoutMs));
+      const answer = await (scanAhead !== null && call.length === 0
+        ? scanAhead()
+        : channel.call(call, timeoutMs));
       for (const { starting } of demands)
-        if ((await starting?.isGuessRight?.()) === false) throw new MeshError('job_unreachable', 'it was given up');
+        if ((await starting?.isGuessRight?.()) === false)
+          throw new MeshError('job_unreachable', 'it was given up');
       return answer;
     };
     const beganMs = nowMs();
-    const outcome = this.#withUnreported(request, demands, await this.#options.files.round(request, ask));
+    const outcome = this.#withUnreported(
+      request,
+      demands,
+      await this.#options.files.round(request, ask),
+    );
     this.#noteReusable(request, demands, beganMs, outcome);
     this.#notifyRunning(request, jobs, outcome);
     this.#recordOutcome(terms, request, jobs, outcome);
-    for (const { starting, signal } of demands) if (signal?.aborted !== true) starting?.onFilled(outcome);
+    for (const { starting, signal } of demands)
+      if (signal?.aborted !== true) starting?.onFilled(outcome);
     return outcome;
   }
 
-  #withUnreported(request: RoundRequest, demands: readonly Demand[], outcome: RoundOutcome): RoundOutcome {
+  #withUnreported(
+    request: RoundRequest,
+    demands: readonly Demand[],
+    outcome: RoundOutcome,
+  ): RoundOutcome {
     const name = treeIdOf(request);
     const unreported = this.#unreported.get(name) ?? [];
     if (request.starting.length > 0 && outcome.fault === null) {
       this.#unreported.delete(name);
       return { ...outcome, startNotices: [...unreported, ...outcome.startNotices] };
     }
-    if (request.jobs.length === 0 && outcome.notices.length > 0 && demands.every(({ why }) => why !== 'end'))
+    if (
+      request.jobs.length === 0 &&
+      outcome.notices.length > 0 &&
+      demands.every(({ why }) => why !== 'end')
+    )
       this.#unreported.set(name, [...unreported, ...outcome.notices].slice(0, NOTICES_MAX));
     return outcome;
   }
 
   /** Remembers the last round before a start. A later round that sent nothing extends its validity. */
-  #noteReusable(request: RoundRequest, demands: readonly Demand[], beganMs: number, outcome: RoundOutcome): void {
+  #noteReusable(
+    request: RoundRequest,
+    demands: readonly Demand[],
+    beganMs: number,
+    outcome: RoundOutcome,
+  ): void {
     const name = treeIdOf(request);
     const last = this.#reusable.get(name);
-    const served = demands.findLast(({ why }) => why === 'start') ?? demands.findLast(({ why }) => why === 'beside');
+    const served =
+      demands.findLast(({ why }) => why === 'start') ??
+      demands.findLast(({ why }) => why === 'beside');
     if (outcome.fault !== null || request.kind === 'overwrite') this.#reusable.delete(name);
-    else if (served !== undefined) this.#reusable.set(name, { why: served.why, item: served.item, beganMs, outcome });
+    else if (served !== undefined)
+      this.#reusable.set(name, { why: served.why, item: served.item, beganMs, outcome });
     else if (last !== undefined && !request.isPeriodic && outcome.sent.files === 0)
       this.#reusable.set(name, { ...last, beganMs });
   }
@@ -260,7 +320,12 @@ export class RoundQueue {
     return channel;
   }
 
-  #requestOf(terms: TreeTerms, demands: readonly Demand[], jobs: readonly TreeJob[], link: TreeLink): RoundRequest {
+  #requestOf(
+    terms: TreeTerms,
+    demands: readonly Demand[],
+    jobs: readonly TreeJob[],
+    link: TreeLink,
+  ): RoundRequest {
     const { config, home, secrets, registry } = this.#options;
     const { node, tree, scan } = terms;
     const has = (wanted: Demand['why']): boolean => demands.some(({ why }) => why === wanted);
@@ -270,8 +335,11 @@ export class RoundQueue {
     const isOverwritten = tree !== SHARED_TREE && (has('start') || has('discard'));
     const isOutward = isPeriodic && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
     const { waiting, running } = this.#jobCounts(scan.project);
-    const isBatch = waiting + running > 0 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
-    const budgets = all.flatMap(({ budget }) => budget ?? []).sort((one, other) => other.bytesMax - one.bytesMax);
+    const isBatch =
+      waiting + running > 0 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
+    const budgets = all
+      .flatMap(({ budget }) => budget ?? [])
+      .sort((one, other) => other.bytesMax - one.bytesMax);
     return {
       ...terms,
       scan: { ...joinedScan(scan, all), secrets: decisionsOf(scan.project, secrets) },
@@ -280,7 +348,10 @@ export class RoundQueue {
       kind: isOverwritten ? 'overwrite' : isOutward ? 'outward' : 'full',
       isPeriodic,
       isThorough:
-        has('closing') || has('prepared') || isOverwritten || (ended.length > 0 && !(isBatch && tree === SHARED_TREE)),
+        has('closing') ||
+        has('prepared') ||
+        isOverwritten ||
+        (ended.length > 0 && !(isBatch && tree === SHARED_TREE)),
       isRetry: has('end') && ended.length === 0,
       jobs: isOverwritten ? [] : jobs.map(roundJobOf),
       followsInstall: has('prepared'),
@@ -288,7 +359,9 @@ export class RoundQueue {
       batch: (ended[0] ?? jobs[0] ?? demands.find(({ why }) => why === 'closing'))?.terms.batch,
       budget: budgets[0] ?? null,
       prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
-      installed: terms.installed?.filter((name) => all.every(({ installed }) => installed?.includes(name))),
+      installed: terms.installed?.filter((name) =>
+        all.every(({ installed }) => installed?.includes(name)),
+      ),
       newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,
@@ -299,7 +372,8 @@ export class RoundQueue {
   /** Tells running jobs the round's notices, and when rounds pause or resume. A server has no result to carry them. */
   #notifyRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const [tree, why] = [treeIdOf(request), whyPaused(request, outcome)];
-    const paused = why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
+    const paused =
+      why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
     const lines = paused === null || paused === this.#paused.get(tree) ? [] : [paused];
     if (paused !== null) this.#paused.set(tree, paused);
     else if (outcome.fault === null && this.#paused.delete(tree))
@@ -314,11 +388,17 @@ export class RoundQueue {
   }
 
   /** Adds the round's changes and notices to each job of the tree, and advances the stage of those that have ended. */
-  #recordOutcome(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
+  #recordOutcome(
+    terms: TreeTerms,
+    request: RoundRequest,
+    jobs: readonly TreeJob[],
+    outcome: RoundOutcome,
+  ): void {
     const { jobs: store, registry, projects } = this.#options;
     const { changes, fault } = outcome;
     const why = whyPaused(request, outcome);
-    const pauseNotices = why === null ? [] : [`for a while no files went to or from ${terms.nodeName}: ${why}`];
+    const pauseNotices =
+      why === null ? [] : [`for a while no files went to or from ${terms.nodeName}: ${why}`];
     const notices = [
       ...outcome.notices,
       ...pauseNotices.filter((one) => jobs.some((job) => !job.notices.includes(one))),
@@ -331,7 +411,9 @@ export class RoundQueue {
       const isOver = isFull && job.stage !== 'running' && !outcome.running.includes(job.job);
       const own = isOver ? changes : { ...changes, left_there: [] };
       const unmatched = isOver ? unmatchedNotices(job, outcome) : [];
-      const allNotices = [...new Set([...job.notices, ...notices, ...unmatched])].slice(-NOTICES_MAX);
+      const allNotices = [...new Set([...job.notices, ...notices, ...unmatched])].slice(
+        -NOTICES_MAX,
+      );
       const stage = isOver ? ({ stage: outcome.hasPending ? 'owed' : 'home' } as const) : {};
       const change = { changes: joinedChanges(job.changes, own), notices: allNotices, ...stage };
       if (hasNews || isOver) store.update(job, change, hasNews || outcome.hasPending);
@@ -340,7 +422,9 @@ export class RoundQueue {
     const name = treeIdOf(terms);
     if (request.isThorough) this.needingClosingRound.delete(name);
     else if (jobs.length > 0) this.needingClosingRound.set(name, terms);
-    const completed = outcome.hasPending ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
+    const completed = outcome.hasPending
+      ? []
+      : store.inTree(terms).filter(({ stage }) => stage === 'owed');
     for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
     // Automatic routing sends later jobs to the node that has products which were too large to come home.
@@ -353,7 +437,19 @@ const whyPaused = ({ isPeriodic }: RoundRequest, { fault }: RoundOutcome): strin
   isPeriodic && (fault?.code === 'rests' || fault?.code === 'no_project') ? fault.message : null;
 
 function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
-  const { job, isLive, whyCut, sinceMs, named, removed, cleared, redirected, outputs, asked, isPreparing } = all;
+  const {
+    job,
+    isLive,
+    whyCut,
+    sinceMs,
+    named,
+    removed,
+    cleared,
+    redirected,
+    outputs,
+    asked,
+    isPreparing,
+  } = all;
   const shown = stage === 'home' || stage === 'owed' ? 'done' : stage;
   return {
     job,
@@ -376,10 +472,15 @@ function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   const scans = all.map((terms) => terms.scan);
   const typedInclude = [...new Set(scans.flatMap((one) => one.typedInclude ?? []))];
   const isWanted = (glob: string): boolean =>
-    scan.typedExclude?.includes(glob) === true && scans.some((one) => one.typedExclude?.includes(glob) !== true);
+    scan.typedExclude?.includes(glob) === true &&
+    scans.some((one) => one.typedExclude?.includes(glob) !== true);
   const kept = (globs: readonly string[] = []): string[] => globs.filter((glob) => !isWanted(glob));
   const more = typedInclude.filter((glob) => !scan.ship.include.includes(glob));
-  const ship = { ...scan.ship, include: [...scan.ship.include, ...more], exclude: kept(scan.ship.exclude) };
+  const ship = {
+    ...scan.ship,
+    include: [...scan.ship.include, ...more],
+    exclude: kept(scan.ship.exclude),
+  };
   return { ...scan, ship, typedInclude, typedExclude: kept(scan.typedExclude) };
 }
 

@@ -9,7 +9,10 @@ const ROOTS_MAX = 1024;
 const FILES_MAX = 1024;
 
 const decisionSchema = z.enum(['send', 'skip']);
-const fileSchema = z.record(z.string(), z.record(z.string().max(TREE_PATH_BYTES_MAX), decisionSchema));
+const fileSchema = z.record(
+  z.string(),
+  z.record(z.string().max(TREE_PATH_BYTES_MAX), decisionSchema),
+);
 
 /** The key under which a decision about an environment variable is stored, beside those about paths. */
 export const variableKey = (name: string): string => `$${name}`;
@@ -55,12 +58,17 @@ export class SecretDecisions {
     const next = { ...all, [root]: decided };
     if (Object.keys(decided).length === 0) delete next[root];
     if (Object.keys(next).length > ROOTS_MAX) {
-      throw new MeshError('limit', `more than ${ROOTS_MAX} projects in ${this.#path}: nothing was changed`);
+      throw new MeshError(
+        'limit',
+        `more than ${ROOTS_MAX} projects in ${this.#path}: nothing was changed`,
+      );
     }
     try {
       writeJsonFile(this.#path, next, { indent: 1, makesFolder: true });
     } catch (error) {
-      const why = fileFault(error, this.#path)?.message ?? `${this.#path} cannot be written (${messageOf(error)})`;
+      const why =
+        fileFault(error, this.#path)?.message ??
+        `${this.#path} cannot be written (${messageOf(error)})`;
       throw new MeshError('io', `${why}; nothing was changed`, error);
     }
   }
@@ -70,6 +78,10 @@ export class SecretDecisions {
     if (read.ok) return read.value ?? {};
     const { cause } = read.error;
     const what = `${this.#path} cannot be read (${messageOf(cause).slice(0, 200)})`;
-    throw new MeshError('bad_config', `${what}: correct or remove it; nothing was sent or run`, cause);
+    throw new MeshError(
+      'bad_config',
+      `${what}: correct or remove it; nothing was sent or run`,
+      cause,
+    );
   }
 }

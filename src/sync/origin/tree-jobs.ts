@@ -1,6 +1,12 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type AttemptKey, attemptName, type JobId, type Logger, messageOf } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  type JobId,
+  type Logger,
+  messageOf,
+} from '../../util/index.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
@@ -31,7 +37,8 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
 
 export type TreeName = Pick<TreeTerms, 'scan' | 'node' | 'tree'>;
 
-export const treeIdOf = ({ scan, node, tree }: TreeName): string => `${scan.project.key} ${node} ${tree}`;
+export const treeIdOf = ({ scan, node, tree }: TreeName): string =>
+  `${scan.project.key} ${node} ${tree}`;
 
 /** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, until all its changes are home. */
 export class TreeJobs {
@@ -89,7 +96,10 @@ export class TreeJobs {
     try {
       if (isWritten) writeJsonFile(this.#pathOf(key), job);
     } catch (error) {
-      this.#log.warn('what is known of a job in a tree cannot be written', { job: key.job, error: messageOf(error) });
+      this.#log.warn('what is known of a job in a tree cannot be written', {
+        job: key.job,
+        error: messageOf(error),
+      });
     }
   }
 
@@ -104,10 +114,14 @@ export class TreeJobs {
   #loadOrLog(path: string): void {
     try {
       const job = JSON.parse(readFileSync(path, 'utf8')) as TreeJob;
-      if (path !== this.#pathOf(job) || job.terms.node === undefined) throw new Error('it describes another job');
+      if (path !== this.#pathOf(job) || job.terms.node === undefined)
+        throw new Error('it describes another job');
       this.#jobs.set(attemptName(job), job);
     } catch (error) {
-      this.#log.error('what is known of a job in a tree cannot be read', { path, error: messageOf(error) });
+      this.#log.error('what is known of a job in a tree cannot be read', {
+        path,
+        error: messageOf(error),
+      });
     }
   }
 }

@@ -9,11 +9,22 @@ import { isCacheName } from '../rules/tool-caches.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { PackageCache, ScannedPackage } from '../thread/executor-interface.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
-import { type FolderEntry, listFolder, lstatOrNull, bufferOf, readBytes } from '../files/byte-files.ts';
+import {
+  type FolderEntry,
+  listFolder,
+  lstatOrNull,
+  bufferOf,
+  readBytes,
+} from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
 import { closing, readAt } from '../../platform/descriptors.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
-import { type PackageContext, linkedPackage, fingerprintOf, withAllNeeded } from './package-source.ts';
+import {
+  type PackageContext,
+  linkedPackage,
+  fingerprintOf,
+  withAllNeeded,
+} from './package-source.ts';
 
 /** After this many files, a scan skips the packages whose own folder has not changed. */
 const CHECKED_FILES_MAX = 20_000;
@@ -68,7 +79,12 @@ export class NodeModules {
       if (isFolder && STORES.has(name)) {
         for (const { name: key, kind } of listFolder(`${root}/${path}`) ?? [])
           if (kind === 'folder') await this.#readInner(`${path}/${key}`);
-      } else if (SCRATCH.test(name) || isCacheName(name) || (name.startsWith('.') && entry.kind === 'file')) continue;
+      } else if (
+        SCRATCH.test(name) ||
+        isCacheName(name) ||
+        (name.startsWith('.') && entry.kind === 'file')
+      )
+        continue;
       else if (entry.kind === 'link') this.#readLink(path, name);
       else if (isFolder && name.startsWith('@') && scope === '') await this.read(path, `${name}/`);
       else {
@@ -82,25 +98,42 @@ export class NodeModules {
   packages(folder: string): InstalledPackage[] {
     const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
     const optional = withAllNeeded(
-      [...read.filter(({ isOfPlatform }) => isOfPlatform).map(({ found }) => found.name), ...this.#strays(folder)],
+      [
+        ...read.filter(({ isOfPlatform }) => isOfPlatform).map(({ found }) => found.name),
+        ...this.#strays(folder),
+      ],
       read.map(({ found, needs }) => [found.name, needs]),
     );
     const all = new Map<string, InstalledPackage>();
-    const found = read.map((one) => one.found).sort((one, other) => (one.hash < other.hash ? -1 : 1));
+    const found = read
+      .map((one) => one.found)
+      .sort((one, other) => (one.hash < other.hash ? -1 : 1));
     for (const one of [...found, ...this.#links]) {
       const key = `${one.name}\0${one.version}`;
       const hashes = [...new Set([...(all.get(key)?.hash.split(' ') ?? []), one.hash])];
       const isOptional = one.kind === undefined && optional.has(one.name);
-      all.set(key, { ...one, hash: hashes.join(' '), ...(isOptional ? { is_optional: true } : {}) });
+      all.set(key, {
+        ...one,
+        hash: hashes.join(' '),
+        ...(isOptional ? { is_optional: true } : {}),
+      });
     }
     return [...all.values()];
   }
 
   /** Reads a package, or something generated, unless its files are as they were at the last scan. */
-  async readPackage(path: string, name: string, kind: FolderEntry['kind']): Promise<ScannedPackage> {
+  async readPackage(
+    path: string,
+    name: string,
+    kind: FolderEntry['kind'],
+  ): Promise<ScannedPackage> {
     const place = `${this.#context.root}/${path}`;
     const [known, changedMs] = [this.#before.get(path), lstatOrNull(place)?.ctimeMs ?? 0];
-    if (this.#checkedFiles > CHECKED_FILES_MAX && known?.changedMs === changedMs && known.found.kind === undefined)
+    if (
+      this.#checkedFiles > CHECKED_FILES_MAX &&
+      known?.changedMs === changedMs &&
+      known.found.kind === undefined
+    )
       return known;
     const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
     this.#checkedFiles += files.length;
@@ -111,15 +144,26 @@ export class NodeModules {
     const manifest = isPackage ? readManifest(`${place}/package.json`) : null;
     const facts = { changedMs, times, isOfPlatform: false, needs: [], wants: [] };
     if (manifest === null) {
-      const found = { name: `node_modules/${name}`, version: '', kind: 'generated', ...contents } as const;
+      const found = {
+        name: `node_modules/${name}`,
+        version: '',
+        kind: 'generated',
+        ...contents,
+      } as const;
       return { ...facts, found: { ...found, files: files.length } };
     }
     const { version, scripts, dependencies, optionalDependencies } = manifest;
     const hasScript =
-      files.includes('/binding.gyp') || ['preinstall', 'install', 'postinstall'].some((event) => event in scripts);
+      files.includes('/binding.gyp') ||
+      ['preinstall', 'install', 'postinstall'].some((event) => event in scripts);
     return {
       ...facts,
-      found: { name, version, ...contents, ...(hasScript ? { script: 'unknown', files: files.length } : {}) },
+      found: {
+        name,
+        version,
+        ...contents,
+        ...(hasScript ? { script: 'unknown', files: files.length } : {}),
+      },
       isOfPlatform: ['os', 'cpu', 'libc'].some((field) => field in manifest),
       needs: Object.keys({ ...dependencies, ...optionalDependencies }),
       wants: Object.keys(optionalDependencies),
@@ -128,15 +172,21 @@ export class NodeModules {
 
   async #readInner(path: string): Promise<void> {
     const inner = `${path}/node_modules`;
-    if (lstatOrNull(`${this.#context.root}/${inner}`)?.isDirectory() === true) await this.read(inner);
+    if (lstatOrNull(`${this.#context.root}/${inner}`)?.isDirectory() === true)
+      await this.read(inner);
   }
 
   /** Records a linked package. A link into the project's own `node_modules` is only layout, and is skipped. */
   #readLink(path: string, name: string): void {
     const { root, shownRoot } = this.#context;
-    const text = ifThere(() => readlinkSync(bufferOf(`${root}/${path}`), 'latin1'), [...NO_ACCESS, 'EINVAL']) ?? '';
+    const text =
+      ifThere(
+        () => readlinkSync(bufferOf(`${root}/${path}`), 'latin1'),
+        [...NO_ACCESS, 'EINVAL'],
+      ) ?? '';
     const target = posix.resolve(shownRoot, path, '..', text);
-    const isLayout = isAtOrBelow(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
+    const isLayout =
+      isAtOrBelow(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
     if (!isLayout) this.#links.push(linkedPackage(name, target, this.#context));
   }
 
@@ -157,14 +207,22 @@ export class NodeModules {
 function filesIn(place: string, folder: string): string[] {
   return (listFolder(place + folder) ?? []).flatMap(({ name, kind }) => {
     if (isCacheName(name) || name === 'node_modules' || name.startsWith('._')) return [];
-    return kind === 'folder' ? filesIn(place, `${folder}/${name}`) : kind === 'file' ? [`${folder}/${name}`] : [];
+    return kind === 'folder'
+      ? filesIn(place, `${folder}/${name}`)
+      : kind === 'file'
+        ? [`${folder}/${name}`]
+        : [];
   });
 }
 
 type Contents = Pick<InstalledPackage, 'hash' | 'is_native'>;
 
 /** Hashes a package's files except native binaries, and reports whether it has such binaries. */
-async function contentsOf(place: string, files: readonly string[], slice: TimeSlice): Promise<Contents> {
+async function contentsOf(
+  place: string,
+  files: readonly string[],
+  slice: TimeSlice,
+): Promise<Contents> {
   const hash = createHash('sha256');
   let isNative = false;
   for (const file of files) {

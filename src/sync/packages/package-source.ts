@@ -18,7 +18,11 @@ export const fingerprintOf = (value: unknown): string =>
   hash('sha256', JSON.stringify(value), 'base64url').slice(0, FINGERPRINT_CHARS);
 
 /** Describes a package that links to a folder. A target outside of the project can't be compared, and is left empty. */
-export function linkedPackage(name: string, target: string, { shownRoot, folder }: PackageContext): InstalledPackage {
+export function linkedPackage(
+  name: string,
+  target: string,
+  { shownRoot, folder }: PackageContext,
+): InstalledPackage {
   const path = `./${posix.relative(posix.join(shownRoot, folder), target)}`;
   return { name, kind: 'link', version: isAtOrBelow(shownRoot, target) ? path : '', hash: '' };
 }
@@ -30,6 +34,7 @@ export function withAllNeeded(
 ): ReadonlySet<string> {
   const all = new Set(names);
   // Iterating a Set also visits what is added meanwhile.
-  for (const name of all) for (const [own, needed] of needs) if (own === name) needed.forEach((one) => all.add(one));
+  for (const name of all)
+    for (const [own, needed] of needs) if (own === name) needed.forEach((one) => all.add(one));
   return all;
 }

@@ -6,15 +6,22 @@ import { MIB } from '../../util/index.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { listFolder, readBytes } from '../files/byte-files.ts';
-import { type PackageContext, linkedPackage, fingerprintOf, withAllNeeded } from './package-source.ts';
+import {
+  type PackageContext,
+  linkedPackage,
+  fingerprintOf,
+  withAllNeeded,
+} from './package-source.ts';
 
 const TEXT_BYTES_MAX = 32 * MIB;
 /** Whether a new virtual environment has these packages depends on tool and Python version, so they are left out. */
 const SEEDS = new Set(['pip', 'setuptools', 'wheel']);
 /** The variables of environment markers (PEP 508) that differ between machines. */
-const MARKER = /\b(?:sys_platform|platform_\w+|os_name|python_(?:full_)?version|implementation_\w+)\b/;
+const MARKER =
+  /\b(?:sys_platform|platform_\w+|os_name|python_(?:full_)?version|implementation_\w+)\b/;
 /** The name and pinned version in a line of requirements, of METADATA, of pyproject.toml or of a lockfile. */
-const REQUIREMENT = /^\s*(?:Requires-Dist: |\{ name = "|")?(\w[\w.-]*)(?:(?:\s*==\s*|", version = ")([\w.]+))?/;
+const REQUIREMENT =
+  /^\s*(?:Requires-Dist: |\{ name = "|")?(\w[\w.-]*)(?:(?:\s*==\s*|", version = ")([\w.]+))?/;
 
 /** Names are compared as PEP 503 says. */
 const normalName = (name: string): string => name.toLowerCase().replaceAll(/[-_.]+/g, '-');
@@ -37,7 +44,11 @@ function idOf(info: string): { readonly name: string; readonly version: string }
 }
 
 /** The packages of a virtual environment, by their `.dist-info`. @param inputs the files that say what to install */
-export function pythonPackages(venv: string, inputs: readonly string[], context: PackageContext): InstalledPackage[] {
+export function pythonPackages(
+  venv: string,
+  inputs: readonly string[],
+  context: PackageContext,
+): InstalledPackage[] {
   const read = distInfosOf(venv, context).map((info) => ({
     found: packageOf(info, context),
     requires: textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [],
@@ -73,7 +84,11 @@ function packageOf(info: string, context: PackageContext): InstalledPackage {
   return { name, version, hash: fingerprintOf(modules.sort()) };
 }
 
-const needSchema = z.object({ name: z.string(), version: z.string().optional(), marker: z.string().optional() });
+const needSchema = z.object({
+  name: z.string(),
+  version: z.string().optional(),
+  marker: z.string().optional(),
+});
 const choicesSchema = z.record(z.string().regex(/^\w[\w.-]*$/), z.array(needSchema)).default({});
 const lockSchema = z.object({
   manifest: z.object({ members: z.array(z.string()).default([]) }).default({ members: [] }),
@@ -97,12 +112,22 @@ export function uvOptions(environments: readonly string[], context: PackageConte
   const isMet = (needs: readonly z.infer<typeof needSchema>[]): boolean =>
     needs.some(has) && needs.every((need) => need.marker !== undefined || has(need));
   const top = lock.package.filter(({ source }) => (source.editable ?? source.virtual) === '.');
-  const members = lock.package.filter((one) => lock.manifest.members.includes(one.name) && !top.includes(one));
-  const isAll = members.some(has) && members.every((one) => has(one) || one.source.virtual !== undefined);
-  const choices = (kind: 'optional-dependencies' | 'dev-dependencies'): { all: string[]; met: string[] } => {
+  const members = lock.package.filter(
+    (one) => lock.manifest.members.includes(one.name) && !top.includes(one),
+  );
+  const isAll =
+    members.some(has) && members.every((one) => has(one) || one.source.virtual !== undefined);
+  const choices = (
+    kind: 'optional-dependencies' | 'dev-dependencies',
+  ): { all: string[]; met: string[] } => {
     const lists = [...top, ...(isAll ? members : [])].flatMap((one) => Object.entries(one[kind]));
     const all = [...new Set(lists.map(([name]) => name))];
-    return { all, met: all.filter((name) => isMet(lists.flatMap(([own, needs]) => (own === name ? needs : [])))) };
+    return {
+      all,
+      met: all.filter((name) =>
+        isMet(lists.flatMap(([own, needs]) => (own === name ? needs : []))),
+      ),
+    };
   };
   const groups = choices('dev-dependencies');
   const areDefault = groups.all.every((name) => name === 'dev' && groups.met.includes(name));
@@ -117,7 +142,9 @@ export function uvOptions(environments: readonly string[], context: PackageConte
 function lockIn(file: string): z.infer<typeof lockSchema> | null {
   try {
     // Drop the long lists of files to download, since parsing them would take most of the time.
-    return lockSchema.safeParse(parse(textOf(file).replaceAll(/^ {4}\{ url = .*\n/gm, ''))).data ?? null;
+    return (
+      lockSchema.safeParse(parse(textOf(file).replaceAll(/^ {4}\{ url = .*\n/gm, ''))).data ?? null
+    );
   } catch (error) {
     if (error instanceof TomlError) return null;
     throw error;

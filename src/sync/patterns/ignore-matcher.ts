@@ -39,7 +39,8 @@ export class Patterns {
   ): Patterns | null {
     if (texts.every((text) => text === '')) return above;
     const own = [folder, foldsCase, ...texts].join('\0');
-    if (before !== null && before.#madeOf?.above === above && before.#madeOf.own === own) return before;
+    if (before !== null && before.#madeOf?.above === above && before.#madeOf.own === own)
+      return before;
     const patterns = new Patterns();
     patterns.#madeOf = { above, own };
     patterns.#foldsCase = foldsCase;
@@ -126,7 +127,10 @@ class RuleFile {
     const start = LITERAL.exec(text)?.[0] ?? '';
     if (start === text) {
       this.#hasTied ||= isTied;
-      (foldersOnly ? this.#literalFolders : this.#literal).set(isTied ? `/${text}` : text, { order, isNegative });
+      (foldersOnly ? this.#literalFolders : this.#literal).set(isTied ? `/${text}` : text, {
+        order,
+        isNegative,
+      });
       return [];
     }
     const end = PLAIN_END.exec(text.slice(-PLAIN_END_CHARS_MAX))?.[0] ?? '';
@@ -143,7 +147,12 @@ class RuleFile {
     for (const rule of this.#wild) {
       if (rule.order < (last?.order ?? 0)) break;
       const subject = rule.isTied ? below : name;
-      if ((rule.foldersOnly && !isFolder) || !name.endsWith(rule.end) || !subject.startsWith(rule.start)) continue;
+      if (
+        (rule.foldersOnly && !isFolder) ||
+        !name.endsWith(rule.end) ||
+        !subject.startsWith(rule.start)
+      )
+        continue;
       const names = rule.isTied ? (tiedNames ??= below.split('/')) : [name];
       for (const pattern of rule.patterns) if (matchesPath(pattern, names)) return rule;
     }
@@ -191,10 +200,16 @@ const lastOf = (one: Rule | undefined, other: Rule | undefined): Rule | undefine
 // In git, `a**/b` also matches `ab`, so this returns `ab` and `a*/**/b` for it, and other patterns as they are.
 function gitPatterns(text: string, textBeforeWildcard: string): readonly string[] {
   const rest = text.slice(textBeforeWildcard.length);
-  const stars = textBeforeWildcard === '' || textBeforeWildcard.endsWith('/') ? null : /^\*\*+(?=\/|$)/.exec(rest);
+  const stars =
+    textBeforeWildcard === '' || textBeforeWildcard.endsWith('/')
+      ? null
+      : /^\*\*+(?=\/|$)/.exec(rest);
   if (stars === null) return [text];
   const after = rest.slice(stars[0].length);
-  return [`${textBeforeWildcard}${after === '' ? '*' : after.slice(1)}`, `${textBeforeWildcard}*/**${after}`];
+  return [
+    `${textBeforeWildcard}${after === '' ? '*' : after.slice(1)}`,
+    `${textBeforeWildcard}*/**${after}`,
+  ];
 }
 
 /** The patterns of an ignore file as git reads them: no comments, empty lines, CR or unescaped trailing spaces. */

@@ -16,7 +16,9 @@ export class OutputGlobs {
   readonly #globs: readonly Glob[];
 
   constructor(globs: readonly string[]) {
-    this.#globs = globs.flatMap((glob) => expandBraces(bytesOfText(glob)).flatMap((one) => parseGlob(glob, one)));
+    this.#globs = globs.flatMap((glob) =>
+      expandBraces(bytesOfText(glob)).flatMap((one) => parseGlob(glob, one)),
+    );
   }
 
   get isEmpty(): boolean {
@@ -68,5 +70,7 @@ function expandFirstBraces(glob: string): string[] {
   const match = /\{([^{}]*,[^{}]*)\}/.exec(glob);
   if (match === null) return [glob];
   const [whole, body = ''] = match;
-  return body.split(',').map((choice) => glob.slice(0, match.index) + choice + glob.slice(match.index + whole.length));
+  return body
+    .split(',')
+    .map((choice) => glob.slice(0, match.index) + choice + glob.slice(match.index + whole.length));
 }

@@ -74,7 +74,10 @@ export function pathPattern(text: string, withAllBelow = false): PathPattern {
 }
 
 /** Parses the class whose `[` is at `start`. @returns `end`: where its `]` is; null if the class is malformed */
-function classAt(text: string, start: number): { readonly token: CharacterClass; readonly end: number } | null {
+function classAt(
+  text: string,
+  start: number,
+): { readonly token: CharacterClass; readonly end: number } | null {
   const isNegative = /[!^]/.test(text.charAt(start + 1));
   const first = isNegative ? start + 2 : start + 1;
   let ranges = '';
@@ -144,11 +147,15 @@ function matchesAll<Step, Star>(
   return step === steps.length;
 }
 
-function matchesCharacter(token: Exclude<Token, typeof ANY_CHARACTERS>, character: string): boolean {
+function matchesCharacter(
+  token: Exclude<Token, typeof ANY_CHARACTERS>,
+  character: string,
+): boolean {
   if (typeof token === 'string') return token === character;
   if (token === ANY_CHARACTER) return true;
   for (let at = 0; at < token.ranges.length; at += 2) {
-    if (character >= token.ranges.charAt(at) && character <= token.ranges.charAt(at + 1)) return !token.isNegative;
+    if (character >= token.ranges.charAt(at) && character <= token.ranges.charAt(at + 1))
+      return !token.isNegative;
   }
   return token.isNegative;
 }

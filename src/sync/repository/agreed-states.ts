@@ -39,7 +39,8 @@ export class AgreedStates {
     if (known !== undefined) return known;
     const [state, start] = [new Map<string, string>(), `${repository}\0`];
     for (const [key, value] of this.#stored.all) {
-      if (key.startsWith(start) && typeof value === 'string') state.set(key.slice(start.length), value);
+      if (key.startsWith(start) && typeof value === 'string')
+        state.set(key.slice(start.length), value);
     }
     this.#states.set(repository, state);
     return state;
@@ -50,7 +51,8 @@ export class AgreedStates {
     const delta = deltaOf(this.stateOf(repository), state);
     const old = this.#agreements.get(repository);
     // A crash may leave only some keys written. So clear the fingerprints first, or they would vouch for a mixed state.
-    if (delta.length > 0 && old !== undefined) this.#note(repository, { ...old, here: null, there: null });
+    if (delta.length > 0 && old !== undefined)
+      this.#note(repository, { ...old, here: null, there: null });
     for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);
     this.#note(repository, agreement);
     this.#states.set(repository, state);

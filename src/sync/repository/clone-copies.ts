@@ -10,7 +10,9 @@ const COPY_FILE = 'meshwork-copy';
 const FOLDERS_BESIDE_STATE = ['hooks', 'worktrees', 'modules', 'lfs'];
 
 function digestOfClone({ places }: Repository, mark: string): string {
-  const names = FOLDERS_BESIDE_STATE.map((folder) => listNames(`${places.own}/${folder}`).toSorted());
+  const names = FOLDERS_BESIDE_STATE.map((folder) =>
+    listNames(`${places.own}/${folder}`).toSorted(),
+  );
   return digestOf(JSON.stringify([mark, names]));
 }
 

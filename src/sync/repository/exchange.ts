@@ -115,7 +115,9 @@ export class Exchange {
     const mark = there?.mark.slice(this.#isDamaged ? DAMAGED.length : 0) ?? '';
     this.#fingerprints = { here, there: there && { ...there, mark } };
     this.isSettled =
-      context.mode === 'overwrite' || there === undefined || mark === context.agreed.all.get(folder)?.there;
+      context.mode === 'overwrite' ||
+      there === undefined ||
+      mark === context.agreed.all.get(folder)?.there;
   }
 
   async open(): Promise<void> {
@@ -131,7 +133,8 @@ export class Exchange {
         if (!(error instanceof GitFailure)) throw error;
         return this.#node.remove();
       });
-    } else if (there.busy === null && (here !== undefined || agreed.all.has(this.folder))) await this.#readThere();
+    } else if (there.busy === null && (here !== undefined || agreed.all.has(this.folder)))
+      await this.#readThere();
   }
 
   get isClone(): boolean {
@@ -140,7 +143,11 @@ export class Exchange {
 
   isOnOtherBranch(sourcesChangedThere: boolean): boolean {
     const states = this.#states();
-    return states !== null && this.#context.mode !== 'overwrite' && areOnOtherBranches(states, sourcesChangedThere);
+    return (
+      states !== null &&
+      this.#context.mode !== 'overwrite' &&
+      areOnOtherBranches(states, sourcesChangedThere)
+    );
   }
 
   /** Returns the given paths that are or were in the index at either endpoint, or that lie in a submodule. */
@@ -172,13 +179,26 @@ export class Exchange {
     const after = await entriesOf(this.#repository, commitOf(states.there));
     const changed = paths
       .filter((path) => before.get(INDEX + path) !== after.get(INDEX + path))
-      .map((path) => [path, stagesOf(after.get(INDEX + path)).find(({ mode }) => mode !== SUBMODULE_MODE)] as const);
-    const contents = await this.#repository.contentsOf(changed.flatMap(([, entry]) => entry?.id ?? []));
+      .map(
+        (path) =>
+          [
+            path,
+            stagesOf(after.get(INDEX + path)).find(({ mode }) => mode !== SUBMODULE_MODE),
+          ] as const,
+      );
+    const contents = await this.#repository.contentsOf(
+      changed.flatMap(([, entry]) => entry?.id ?? []),
+    );
     const fileOf = (mode: string, id: string): CommittedFile => ({
       mode: parseInt(mode, 8),
       content: Buffer.from(contents.get(id) ?? '', 'latin1'),
     });
-    return new Map(changed.map(([path, entry]) => [path, entry === undefined ? null : fileOf(entry.mode, entry.id)]));
+    return new Map(
+      changed.map(([path, entry]) => [
+        path,
+        entry === undefined ? null : fileOf(entry.mode, entry.id),
+      ]),
+    );
   }
 
   /** Returns the state there, with its objects brought here, or null if it is not known. */
@@ -193,7 +213,8 @@ export class Exchange {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
     // The root folder always exists in the tree, so its new repository can be made while the files are sent.
-    const isNew = this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
+    const isNew =
+      this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
     if (isNew && this.#here !== null && this.#node.isPipelined)
       void Promise.allSettled([(this.#making = this.#node.make(this.#here))]);
     if (this.#wasReplacedThere) this.#followNewClone();
@@ -203,8 +224,10 @@ export class Exchange {
     await this.#fetch();
     if (isHeld) await this.#hold(this.#here, this.#there);
     // The files of these commits are about to leave the tree, so the commits must be in their branch first.
-    else if (this.#isOnOtherBranch && this.#canComeHome) await this.#bringHome(this.#here, this.#there);
-    else if (this.#fingerprints.here?.busy === null) await this.#bringNewStashes(this.#here, this.#there);
+    else if (this.#isOnOtherBranch && this.#canComeHome)
+      await this.#bringHome(this.#here, this.#there);
+    else if (this.#fingerprints.here?.busy === null)
+      await this.#bringNewStashes(this.#here, this.#there);
   }
 
   /** Runs after files are placed: makes a missing repository, applies the node's changes here, and sends the result. */
@@ -214,7 +237,10 @@ export class Exchange {
       return repositories.remove(this.folder);
     if (this.#here === null) await this.#makeHere();
     else if (this.#wasDeletedThere && this.#followDeletion()) return;
-    else if (this.#there === null && (this.#fingerprints.there === undefined || mode === 'overwrite'))
+    else if (
+      this.#there === null &&
+      (this.#fingerprints.there === undefined || mode === 'overwrite')
+    )
       await this.#makeThere(this.#here);
     if (this.#here === null || this.#there === null) return;
     if (!this.isSettled) {
@@ -226,7 +252,10 @@ export class Exchange {
 
   /** False if git is busy here, or if its state there changed after the scan and no longer fits the scanned files. */
   get #canComeHome(): boolean {
-    return (this.#fingerprints.here?.busy ?? null) === null && this.#there?.mark === this.#fingerprints.there?.mark;
+    return (
+      (this.#fingerprints.here?.busy ?? null) === null &&
+      this.#there?.mark === this.#fingerprints.there?.mark
+    );
   }
 
   get #repository(): Repository {
@@ -261,13 +290,17 @@ export class Exchange {
     if (this.#isDamaged) await this.#repairThere();
     const { agreed, mode, nodeName, notifyOnce } = this.#context;
     const old = agreed.all.get(this.folder);
-    const known = old === undefined ? null : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
+    const known =
+      old === undefined
+        ? null
+        : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
     if (known !== null && known.mark !== '' && known.mark === this.#fingerprints.there?.mark) {
       [this.#there, this.#agreed] = [known, known.state];
       return false;
     }
     const there = await this.#node.read(known, mode === 'overwrite');
-    const isReplaced = known !== null && (known.identity !== there.identity || known.format !== there.format);
+    const isReplaced =
+      known !== null && (known.identity !== there.identity || known.format !== there.format);
     this.#there = there;
     this.#agreed = isReplaced ? NO_STATE : (known?.state ?? NO_STATE);
     if (mode === 'overwrite') return there.isLinked;
@@ -276,7 +309,8 @@ export class Exchange {
     if (isReplaced && this.#here !== null && !this.#isCopy)
       notifyOnce(`${replaced}: the one here keeps all its commits`);
     // If an earlier command deleted the clone, only its `.git` is left here.
-    const isLeftOver = (): boolean => known === null && listNames(this.#repository.top).length === 1;
+    const isLeftOver = (): boolean =>
+      known === null && listNames(this.#repository.top).length === 1;
     this.#wasReplacedThere = this.isClone && this.#here !== null && (isReplaced || isLeftOver());
     this.#reportRefused(there.refused);
     if (this.#agreed.size === 0) this.isSettled = this.#here !== null && isEmpty(there.state);
@@ -288,28 +322,43 @@ export class Exchange {
   #reportRefused(keys: readonly string[]): void {
     const { nodeName, notifyOnce } = this.#context;
     const notify = (words: string, names: readonly string[]): void => {
-      if (names.length > 0) notifyOnce(`${words}: ${names.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`);
+      if (names.length > 0)
+        notifyOnce(`${words}: ${names.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`);
     };
     const after = (start: string): string[] =>
       keys.flatMap((key) => (key.startsWith(start) ? key.slice(start.length) : []));
     const hooks = after(HOOK).map((path) => childPath(this.folder, `.git/${path}`));
     const others = keys.filter((key) => !key.startsWith(HOOK) && !key.startsWith(REFUSED));
-    notify(`hooks of git never come back from ${nodeName}: if you need it, install this here yourself`, hooks);
+    notify(
+      `hooks of git never come back from ${nodeName}: if you need it, install this here yourself`,
+      hooks,
+    );
     const settings = after(REFUSED);
-    notify(`only harmless settings of git come back: if you need it, change this in ${this.#name}/config`, settings);
+    notify(
+      `only harmless settings of git come back: if you need it, change this in ${this.#name}/config`,
+      settings,
+    );
     notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
   /** Stores a state as agreed. @param markHere the fingerprint here, if the repository here has that state, too */
   #agree({ mark, identity, format, state }: NodeSnapshot, markHere = ''): void {
     this.#agreed = state;
-    this.#context.agreed.set(this.folder, { here: markHere || null, there: mark || null, identity, format }, state);
+    this.#context.agreed.set(
+      this.folder,
+      { here: markHere || null, there: mark || null, identity, format },
+      state,
+    );
   }
 
   /** A repository that was deleted here is deleted there, too, unless it has changed there: then it comes home anew. */
   async #removeThere(): Promise<void> {
     const { agreed, repositories } = this.#context;
-    if (this.#here === null && repositories.hasDotGit(this.folder) && this.#context.mode !== 'overwrite') {
+    if (
+      this.#here === null &&
+      repositories.hasDotGit(this.folder) &&
+      this.#context.mode !== 'overwrite'
+    ) {
       this.#there = null;
       return;
     }
@@ -341,7 +390,9 @@ export class Exchange {
     const { nodeName, notify } = this.#context;
     const { top, places, files } = this.#repository;
     const isSubmodule =
-      this.folder !== '' && places.own === places.shared && lstatOrNull(`${top}/.git`)?.isFile() === true;
+      this.folder !== '' &&
+      places.own === places.shared &&
+      lstatOrNull(`${top}/.git`)?.isFile() === true;
     const goes = isSubmodule && !this.#isHeld && listNames(top).length === 1;
     if (goes) files.remove(`${top}/.git`);
     notify(
@@ -364,12 +415,19 @@ export class Exchange {
     if (this.#isHeld) notifyOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
     // A `.git` would make the folder a project of its own, which would send the files that are withheld now.
     const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
-    if (exposes) notifyOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
+    if (exposes)
+      notifyOnce(
+        `the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`,
+      );
     const mayCome = !this.#isHeld && !exposes;
-    const hasPlace = mayCome && repositories.pathOfFolder(this.folder) !== null && !repositories.hasDotGit(this.folder);
+    const hasPlace =
+      mayCome &&
+      repositories.pathOfFolder(this.folder) !== null &&
+      !repositories.hasDotGit(this.folder);
     const isLinked = hasPlace && (await this.#readThere());
     const remedy = 'run "git worktree add" to have one here, too';
-    if (isLinked) notifyOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
+    if (isLinked)
+      notifyOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
     if (!hasPlace || isLinked) [this.#there, this.isSettled] = [null, true];
     const there = this.#there;
     const made = there === null ? null : await repositories.make(this.folder, there.format);
@@ -395,35 +453,52 @@ export class Exchange {
     const ends = textOf(await this.#node.fetch(this.#repository, states));
     if (ends !== textOf(linesOf(here.state.get(SHALLOW)).toSorted())) {
       const moved = await this.#moveHere(here, [[SHALLOW, ends === '' ? null : ends]]);
-      if (moved === null) throw new GitFailure('git was at work when its history was to be deepened');
+      if (moved === null)
+        throw new GitFailure('git was at work when its history was to be deepened');
     }
     this.#hasObjects = true;
   }
 
   /** Notes the paths that the node added to the index, so that being tracked does not make a withheld file travel. */
   #noteNewEntries({ agreed, here, there }: GitStates): void {
-    const added = deltaOf(agreed, there).filter(([key, value]) => isIndex(key) && value !== null && !here.has(key));
+    const added = deltaOf(agreed, there).filter(
+      ([key, value]) => isIndex(key) && value !== null && !here.has(key),
+    );
     if (added.length === 0) return;
     const { nodeName, notify, withheld } = this.#context;
     const { top, places } = this.#repository;
     const paths = added.map(([key]) => key.slice(INDEX.length));
     const tops = new Set([...withheld().keys()].map(foldedPath));
     const isHere = (path: string): boolean => lstatOrNull(`${top}/${path}`) !== null;
-    const staying = paths.filter((path) => isWithin(foldedPath(childPath(this.folder, path)), tops) && isHere(path));
-    noteNodeEntries(places, [...staying, ...paths.filter((path) => classifySecret(path, true) !== 'plain')]);
-    const names = staying.slice(0, REFUSED_SHOWN_MAX).map((path) => shownPath(childPath(this.folder, path)));
-    const remedy = '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version';
+    const staying = paths.filter(
+      (path) => isWithin(foldedPath(childPath(this.folder, path)), tops) && isHere(path),
+    );
+    noteNodeEntries(places, [
+      ...staying,
+      ...paths.filter((path) => classifySecret(path, true) !== 'plain'),
+    ]);
+    const names = staying
+      .slice(0, REFUSED_SHOWN_MAX)
+      .map((path) => shownPath(childPath(this.folder, path)));
+    const remedy =
+      '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version';
     if (names.length > 0)
-      notify(`${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`);
+      notify(
+        `${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`,
+      );
   }
 
   /** The state there without the changes that only the user may make. The tree gets the values that are here again. */
   #withoutRefused(here: GitState, there: GitState): GitState {
     const refused = deltaOf(this.#agreed, there).filter(([key, value]) => {
       if (key !== EXCLUDE) return changesRemote(here, key, value);
-      return (here.get(key) ?? null) !== value && !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '');
+      return (
+        (here.get(key) ?? null) !== value &&
+        !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '')
+      );
     });
-    const shown = (key: string): string => (key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED));
+    const shown = (key: string): string =>
+      key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED);
     this.#reportRefused(refused.map(([key]) => shown(key)));
     const back: GitDelta = refused.map(([key]) => [key, this.#agreed.get(key) ?? null]);
     return withDelta(there, back);
@@ -443,7 +518,11 @@ export class Exchange {
     return moved;
   }
 
-  async #shelve(before: GitState, after: GitState, waits: 'held' | 'another branch'): Promise<void> {
+  async #shelve(
+    before: GitState,
+    after: GitState,
+    waits: 'held' | 'another branch',
+  ): Promise<void> {
     const change = changeOf(this.folder, before, after);
     if (!isWorthKeeping(change)) return;
     await pinChange(this.#repository, change);
@@ -454,8 +533,14 @@ export class Exchange {
   async #hold(here: Snapshot, there: NodeSnapshot): Promise<void> {
     const old = this.#agreed.size > 0 ? this.#agreed : checkoutOf(here.state);
     // Values that are already the same here need not be held. That happens after a round whose last answer was lost.
-    const alike = deltaOf(old, there.state).filter(([key, value]) => (here.state.get(key) ?? null) === value);
-    await this.#shelve(withDelta(old, alike), this.#withoutRefused(here.state, there.state), 'held');
+    const alike = deltaOf(old, there.state).filter(
+      ([key, value]) => (here.state.get(key) ?? null) === value,
+    );
+    await this.#shelve(
+      withDelta(old, alike),
+      this.#withoutRefused(here.state, there.state),
+      'held',
+    );
     this.#agree(there);
     this.isSettled = true;
   }
@@ -472,15 +557,25 @@ export class Exchange {
       this.#agree({ ...there, mark: '', state: withDelta(this.#agreed, [['stash', withNew]]) });
   }
 
-  async #bringHome(read: Snapshot, there: NodeSnapshot, triesLeft = RECONCILINGS_MAX): Promise<void> {
+  async #bringHome(
+    read: Snapshot,
+    there: NodeSnapshot,
+    triesLeft = RECONCILINGS_MAX,
+  ): Promise<void> {
     const { nodeName, notify, shelve } = this.#context;
     const repository = this.#repository;
     const here = await repository.read();
     // Stop if HEAD has changed here, since the files were placed for the branch that was checked out before.
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
-    const states = { agreed: this.#agreed, here: here.state, there: this.#withoutRefused(here.state, there.state) };
+    const states = {
+      agreed: this.#agreed,
+      here: here.state,
+      there: this.#withoutRefused(here.state, there.state),
+    };
     const { delta, notices } = await reconcile(repository, states, nodeName, this.#isOnOtherBranch);
-    const start = withDelta(here.state, [['stash', withoutStashes(here.state, this.#broughtStashes)]]);
+    const start = withDelta(here.state, [
+      ['stash', withoutStashes(here.state, this.#broughtStashes)],
+    ]);
     const planned = changeOf(this.folder, start, withDelta(here.state, delta));
     const hasUndo = !this.#isCopy;
     if (hasUndo && isWorthKeeping(planned)) await pinChange(repository, planned);
@@ -498,7 +593,8 @@ export class Exchange {
       if (branch !== null && moved.state.get(branch) !== here.state.get(branch))
         notices.push(`${nodeName} was on another branch: its commits are in ${shortName(branch)}`);
     }
-    for (const notice of notices) notify(this.folder === '' ? notice : `${shownPath(this.folder)}: ${notice}`);
+    for (const notice of notices)
+      notify(this.folder === '' ? notice : `${shownPath(this.folder)}: ${notice}`);
     this.#agree(there);
     this.isSettled = true;
   }
@@ -507,7 +603,9 @@ export class Exchange {
     const overwrites = this.#context.mode === 'overwrite';
     const endsRebase = overwrites && this.#fingerprints.there?.busy === 'rebase';
     const isAlike = !endsRebase && deltaOf(there.state, here.state).length === 0;
-    const moved = isAlike ? there : await this.#node.move(this.#repository, there, here.state, overwrites);
+    const moved = isAlike
+      ? there
+      : await this.#node.move(this.#repository, there, here.state, overwrites);
     if (moved !== null) this.#agree(moved, here.mark);
   }
 }

@@ -5,7 +5,10 @@ export class GitFailure extends Error {}
 
 /** Describes a failure of git or of the disk. It rethrows all other errors, which are bugs of this program. */
 export function describeFailure(error: unknown): string {
-  if (error instanceof GitFailure || (error instanceof Error && 'syscall' in error && systemCodeOf(error) !== ''))
+  if (
+    error instanceof GitFailure ||
+    (error instanceof Error && 'syscall' in error && systemCodeOf(error) !== '')
+  )
     return messageOf(error);
   throw error;
 }

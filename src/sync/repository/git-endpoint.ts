@@ -4,7 +4,16 @@
 // pieces of a large request or answer, `move` applies a delta, and `store` takes a pack file as it is.
 
 import { randomUUID } from 'node:crypto';
-import { constants, copyFileSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  constants,
+  copyFileSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { RecentMap } from '../../util/index.ts';
 import {
   type GitAnswer,
@@ -22,9 +31,22 @@ import { filePathProblem } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, bufferOf } from '../files/byte-files.ts';
 import { describeFailure, GitFailure } from './failure.ts';
 import { endRebase, applyDelta, refreshIndex } from './move-refs.ts';
-import { type GitEndpointOptions, Repositories, type Repository, type Snapshot } from './repository.ts';
+import {
+  type GitEndpointOptions,
+  Repositories,
+  type Repository,
+  type Snapshot,
+} from './repository.ts';
 import { isDiskSetting, writeGitConfig } from '../../protocol/sync/git-config.ts';
-import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, stashIdsOf, withDelta } from '../rules/git-state.ts';
+import {
+  CONFIG,
+  deltaOf,
+  type GitDelta,
+  isRef,
+  NO_STATE,
+  stashIdsOf,
+  withDelta,
+} from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { digestOf, readPiece } from './git-files.ts';
 import { readPack, writePack } from './packs.ts';
@@ -69,7 +91,8 @@ export class GitEndpoint {
   /** Call this only for a tree in which no job runs: a lock there was left by a git that was killed. */
   removeDeadLocks(folders: readonly string[]): void {
     for (const repository of this.repositories.among(folders)) {
-      for (const lock of repository.scan().locks()) if (lstatOrNull(lock) !== null) repository.files.remove(lock);
+      for (const lock of repository.scan().locks())
+        if (lstatOrNull(lock) !== null) repository.files.remove(lock);
     }
   }
 
@@ -86,7 +109,8 @@ export class GitEndpoint {
   /** Refreshes the index, so that commands like `git diff-index` don't report files that a round placed as modified. */
   async refresh(folders: readonly string[]): Promise<void> {
     // A failure can be ignored: the next `git status` does the same, and the round reports why git fails.
-    for (const repository of this.repositories.among(folders)) await refreshIndex(repository).catch(describeFailure);
+    for (const repository of this.repositories.among(folders))
+      await refreshIndex(repository).catch(describeFailure);
   }
 
   /**
@@ -96,7 +120,8 @@ export class GitEndpoint {
   async serve(args: unknown, body: Uint8Array): Promise<Served> {
     const { request, at, id, after } = gitCallSchema.parse(args);
     try {
-      if (after !== undefined && after !== this.#lastSucceeded) throw new GitFailure('the step before has failed');
+      if (after !== undefined && after !== this.#lastSucceeded)
+        throw new GitFailure('the step before has failed');
       const served = await this.#serve(request, at, body);
       this.#lastSucceeded = id;
       return served;
@@ -106,27 +131,43 @@ export class GitEndpoint {
   }
 
   async #serve(request: GitRequest, at: number, body: Uint8Array): Promise<Served> {
-    const [asked, answer] = [this.repositories.scratchFile('asked'), this.repositories.scratchFile('answer')];
+    const [asked, answer] = [
+      this.repositories.scratchFile('asked'),
+      this.repositories.scratchFile('answer'),
+    ];
     if (request.kind === 'get') return answerFrom(answer, request.from);
-    if (at > 0 && statSync(asked).size !== at) throw new GitFailure('a piece of the request is missing');
+    if (at > 0 && statSync(asked).size !== at)
+      throw new GitFailure('a piece of the request is missing');
     writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
     if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
-    const value = await this.#do(request, asked, answer).finally(() => rmSync(asked, { force: true }));
+    const value = await this.#do(request, asked, answer).finally(() =>
+      rmSync(asked, { force: true }),
+    );
     if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
     return answerFrom(answer, 0);
   }
 
-  async #do(request: Exclude<GitRequest, { kind: 'put' | 'get' }>, asked: string, answer: string): Promise<unknown> {
+  async #do(
+    request: Exclude<GitRequest, { kind: 'put' | 'get' }>,
+    asked: string,
+    answer: string,
+  ): Promise<unknown> {
     const json = (): unknown => JSON.parse(readFileSync(asked, 'utf8'));
-    if (request.kind === 'make') return this.#make(request.repository, request.format, gitDeltaSchema.parse(json()));
+    if (request.kind === 'make')
+      return this.#make(request.repository, request.format, gitDeltaSchema.parse(json()));
     if (request.kind === 'remove') return this.repositories.remove(request.repository);
     const repository = this.repositories.get(request.repository);
     if (request.kind === 'read') return this.#read(repository, request.known);
     if (request.kind === 'move' && request.endsRebase) endRebase(repository);
-    if (request.kind === 'move') return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
-    if (request.kind === 'has') return [...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()];
-    if (request.kind === 'pack') return writePack(repository, packOrderSchema.parse(json()), answer);
-    return request.kind === 'unpack' ? readPack(repository, asked) : storePackFile(repository, asked, request.name);
+    if (request.kind === 'move')
+      return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
+    if (request.kind === 'has')
+      return [...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()];
+    if (request.kind === 'pack')
+      return writePack(repository, packOrderSchema.parse(json()), answer);
+    return request.kind === 'unpack'
+      ? readPack(repository, asked)
+      : storePackFile(repository, asked, request.name);
   }
 
   async #make(folder: string, format: ObjectFormat, delta: GitDelta): Promise<boolean> {
@@ -170,7 +211,9 @@ export class GitEndpoint {
     const unlike = deltaOf(wanted, this.#remember(repository, moved).state);
     // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has changed it since.
     const isOfJob = (key: string, value: string | null): boolean =>
-      key === 'stash' ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join() : isRef(key) || key === 'HEAD';
+      key === 'stash'
+        ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join()
+        : isRef(key) || key === 'HEAD';
     const missed = unlike.filter(([key, value]) => asked.has(key) && !isOfJob(key, value));
     return { mark: missed.length === unlike.length ? moved.mark : '', missed };
   }

@@ -39,14 +39,19 @@ export const digestOf = (content: string | Uint8Array): string => hash('sha1', c
 export const stampOf = (stats: Stats | null): string =>
   stats === null ? '' : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
 
-export async function withFile<T>(file: string | Buffer, flags: string, use: (fd: number) => Promise<T>): Promise<T> {
+export async function withFile<T>(
+  file: string | Buffer,
+  flags: string,
+  use: (fd: number) => Promise<T>,
+): Promise<T> {
   return closingAsync(openSync(file, flags, 0o600), use);
 }
 
 /** Reads the piece at offset `at` of a file whose size is `bytes`. A piece is as much as one call can carry. */
 export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
   const piece = Buffer.alloc(Math.max(Math.min(GIT_PIECE_BYTES, bytes - at), 0));
-  if (readSync(fd, piece, 0, piece.length, at) < piece.length) throw new GitFailure('a pack changed while it was read');
+  if (readSync(fd, piece, 0, piece.length, at) < piece.length)
+    throw new GitFailure('a pack changed while it was read');
   return piece;
 }
 
@@ -107,10 +112,15 @@ export class GitFiles {
    */
   lock(path: string, content: string): (() => void) | null {
     const [lock, draft] = [`${path}.lock`, `${path}.meshwork-${randomUUID()}.lock`];
-    const forget = noteLeftovers([{ path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) }, { path: draft }]);
+    const forget = noteLeftovers([
+      { path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) },
+      { path: draft },
+    ]);
     try {
       this.create(draft, content);
-      const isLinked = ifThere(() => linkSync(bufferOf(draft), bufferOf(lock)), ['EEXIST', ...NO_HARD_LINKS]) !== null;
+      const isLinked =
+        ifThere(() => linkSync(bufferOf(draft), bufferOf(lock)), ['EEXIST', ...NO_HARD_LINKS]) !==
+        null;
       if (isLinked || this.create(lock, content)) return forget;
     } finally {
       this.remove(draft);
@@ -122,13 +132,15 @@ export class GitFiles {
   /** Replaces a file by way of its lock, as git does. A content of null removes it. */
   write(path: string, content: string | null): void {
     if (content === null) return this.remove(path);
-    if (!this.writeIf(path, content, () => true)) throw new GitFailure(`${shownPath(path)}.lock exists`);
+    if (!this.writeIf(path, content, () => true))
+      throw new GitFailure(`${shownPath(path)}.lock exists`);
   }
 
   /** Like `write`, for a file that others change, too. @throws GitFailure unless it still holds `read` */
   replace(path: string, read: string, content: string | null): void {
     const isAsRead = (): boolean => (this.read(path, Infinity)?.toString('latin1') ?? '') === read;
-    if (!this.writeIf(path, content, isAsRead)) throw new GitFailure(`${shownPath(path)} is locked, or has changed`);
+    if (!this.writeIf(path, content, isAsRead))
+      throw new GitFailure(`${shownPath(path)} is locked, or has changed`);
   }
 
   /**
@@ -152,7 +164,8 @@ export class GitFiles {
   }
 
   remove(path: string): void {
-    if (resolveLinks(folderOf(path)) === folderOf(path)) rmSync(bufferOf(path), { force: true, recursive: true });
+    if (resolveLinks(folderOf(path)) === folderOf(path))
+      rmSync(bufferOf(path), { force: true, recursive: true });
   }
 
   makeFolder(path: string): void {
@@ -160,7 +173,8 @@ export class GitFiles {
       this.makeFolder(folderOf(path));
       mkdirSync(bufferOf(path));
       this.giveToOwner(path);
-    } else if (resolveLinks(path) !== path) throw new GitFailure(`${shownPath(path)} is reached through a link`);
+    } else if (resolveLinks(path) !== path)
+      throw new GitFailure(`${shownPath(path)} is reached through a link`);
   }
 
   /** Gives a file to the repository's owner, if this process is root and works in another user's repository. */
@@ -217,7 +231,8 @@ export function removeLeftovers(): void {
     try {
       const text = readFileSync(note, 'utf8');
       // If a note was cut off, its files were never made.
-      for (const file of text.endsWith('}]\n') ? (JSON.parse(text) as Leftover[]) : []) removeIfOurs(file);
+      for (const file of text.endsWith('}]\n') ? (JSON.parse(text) as Leftover[]) : [])
+        removeIfOurs(file);
       rmSync(note);
     } catch (error) {
       process.stderr.write(`a lock of git could not be removed: ${describeFailure(error)}\n`);
@@ -229,5 +244,6 @@ function removeIfOurs({ path, sha1, along }: Leftover): void {
   const content = sha1 === undefined ? null : readBytes(path, LOCK_BYTES_MAX);
   if (sha1 !== undefined && (content === null || hash('sha1', content) !== sha1)) return;
   for (const one of along !== undefined && lstatOrNull(along)?.size === 0 ? [along, path] : [path])
-    if (resolveLinks(folderOf(one)) === folderOf(one)) rmSync(bufferOf(one), { force: true, recursive: true });
+    if (resolveLinks(folderOf(one)) === folderOf(one))
+      rmSync(bufferOf(one), { force: true, recursive: true });
 }

@@ -8,7 +8,10 @@ import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 
 /** Reaches `GitEndpoint.serve` there, and throws if the link is lost. */
-export type GitCall = (args: unknown, body?: Uint8Array) => Promise<{ value: unknown; body: Uint8Array }>;
+export type GitCall = (
+  args: unknown,
+  body?: Uint8Array,
+) => Promise<{ value: unknown; body: Uint8Array }>;
 
 /** This is enough for an index of two million files. */
 const JSON_BYTES_MAX = 256 * 1024 * 1024;
@@ -39,7 +42,9 @@ export class GitLink {
 
   async ask<V>(request: GitRequest, sent: unknown, answer: z.ZodType<V>): Promise<V> {
     const pieces: Uint8Array[] = [];
-    await this.#exchange(request, bodyOf(sent), JSON_BYTES_MAX, (piece) => pieces.push(Buffer.from(piece)));
+    await this.#exchange(request, bodyOf(sent), JSON_BYTES_MAX, (piece) =>
+      pieces.push(Buffer.from(piece)),
+    );
     return this.#parse(answer, parseJson(Buffer.concat(pieces).toString('utf8')));
   }
 
@@ -50,20 +55,31 @@ export class GitLink {
 
   fetchPack(request: GitRequest, sent: unknown, file: string): Promise<void> {
     return withFile(file, 'w', async (fd) => {
-      await this.#exchange(request, bodyOf(sent), this.#packBytesLeft, (piece) => writeFileSync(fd, piece));
+      await this.#exchange(request, bodyOf(sent), this.#packBytesLeft, (piece) =>
+        writeFileSync(fd, piece),
+      );
       this.#packBytesLeft -= fstatSync(fd).size;
     });
   }
 
   /** Sends bytes or an open file with the request, and waits until at most `openMax` calls lack their answers. */
-  async #send(request: GitRequest, body: Buffer | number, openMax: number): Promise<{ answer: Promise<Answer> }> {
+  async #send(
+    request: GitRequest,
+    body: Buffer | number,
+    openMax: number,
+  ): Promise<{ answer: Promise<Answer> }> {
     const size = typeof body === 'number' ? fstatSync(body).size : body.length;
     for (let at = 0; ; at += GIT_PIECE_BYTES) {
       const piece =
-        typeof body === 'number' ? readPiece(body, at, size) : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
+        typeof body === 'number'
+          ? readPiece(body, at, size)
+          : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
       const [id, isLast] = [randomUUID(), size - at <= GIT_PIECE_BYTES];
       const after = this.#unanswered.at(-1)?.id;
-      const answer = this.#callOnce({ request: isLast ? request : { kind: 'put' }, at, id, after }, piece);
+      const answer = this.#callOnce(
+        { request: isLast ? request : { kind: 'put' }, at, id, after },
+        piece,
+      );
       this.#unanswered.push({ id, answer });
       // `#waitForAllBut` throws a failure later. Until then the rejection must not count as unhandled.
       void Promise.allSettled([answer]);
@@ -74,7 +90,8 @@ export class GitLink {
 
   async #waitForAllBut(count: number): Promise<void> {
     try {
-      while (this.#unanswered.length > (this.isPipelined ? count : 0)) await this.#unanswered.shift()?.answer;
+      while (this.#unanswered.length > (this.isPipelined ? count : 0))
+        await this.#unanswered.shift()?.answer;
     } catch (error) {
       await Promise.allSettled(this.#unanswered.splice(0).map(({ answer }) => answer));
       throw error;
@@ -82,13 +99,23 @@ export class GitLink {
   }
 
   /** Sends the request, and hands the pieces of the answer's body to `take`. */
-  async #exchange(request: GitRequest, body: Buffer, bytesMax: number, take: (piece: Uint8Array) => void) {
+  async #exchange(
+    request: GitRequest,
+    body: Buffer,
+    bytesMax: number,
+    take: (piece: Uint8Array) => void,
+  ) {
     const { bytes, piece: first } = await (await this.#send(request, body, 0)).answer;
     if (bytes > bytesMax)
-      throw new GitFailure(`${this.#nodeName} would send ${bytes} bytes, and at most ${bytesMax} may come`);
+      throw new GitFailure(
+        `${this.#nodeName} would send ${bytes} bytes, and at most ${bytesMax} may come`,
+      );
     for (let from = 0; from < bytes; from += GIT_PIECE_BYTES) {
       const piece =
-        from === 0 ? first : (await this.#callOnce({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0))).piece;
+        from === 0
+          ? first
+          : (await this.#callOnce({ request: { kind: 'get', from }, at: 0 }, new Uint8Array(0)))
+              .piece;
       if (piece.length !== Math.min(GIT_PIECE_BYTES, bytes - from)) this.#refuse();
       take(piece);
     }
@@ -99,7 +126,8 @@ export class GitLink {
       throw new LinkLost('the link is lost', { cause });
     });
     const answer = this.#parse(gitAnswerSchema, reply.value);
-    if ('failed' in answer) throw new GitFailure(`on ${this.#nodeName}, ${escapeControls(answer.failed)}`);
+    if ('failed' in answer)
+      throw new GitFailure(`on ${this.#nodeName}, ${escapeControls(answer.failed)}`);
     return { bytes: answer.bytes, piece: reply.body };
   }
 

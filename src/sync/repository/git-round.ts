@@ -24,7 +24,10 @@ const BACKOFF_MS = 60_000;
 /** A notice that stays true is repeated after this time. */
 const REPEAT_MS = 60 * 60_000;
 
-export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'> {
+export interface GitRoundOptions extends Pick<
+  ExchangeContext,
+  'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'
+> {
   readonly here: GitEndpoint;
   readonly there: GitCall;
   /** Whether the node accepts a call before it has answered the previous one. */
@@ -34,14 +37,19 @@ export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mod
   /** The fingerprint of each repository, and whether git is busy in it. Both scans must cover the same folders. */
   readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
   /** Of the repositories that take part, those in ignored folders, and the mode that holds for them. */
-  readonly clones?: { readonly folders: ReadonlySet<string>; readonly mode: ExchangeContext['mode'] };
+  readonly clones?: {
+    readonly folders: ReadonlySet<string>;
+    readonly mode: ExchangeContext['mode'];
+  };
   /** Repositories that take no part, and keep their agreed state. */
   readonly resting?: ReadonlySet<string>;
   /** The stored agreed states of all repositories, in the format of `AgreedStates`. Empty before the first round. */
   readonly agreed: StoredMap<GitAgreed>;
 }
 
-export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [...new AgreedStates(agreed).all.keys()];
+export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [
+  ...new AgreedStates(agreed).all.keys(),
+];
 
 /** Git's part of one round. A repository for which git fails is skipped with a notice. Only a lost link throws. */
 export class GitRound {
@@ -56,7 +64,10 @@ export class GitRound {
     for (const repository of repositories.among(Object.keys(options.fingerprints.here))) {
       // Removes a ref that earlier releases made. If git is busy and this fails, the next round tries again.
       if (!withoutOldShelfRef.has(repository))
-        await removeShelfRef(repository).then(() => withoutOldShelfRef.add(repository), describeFailure);
+        await removeShelfRef(repository).then(
+          () => withoutOldShelfRef.add(repository),
+          describeFailure,
+        );
     }
     const round = new GitRound(options);
     await round.#forEachRepo((exchange) => exchange.open());
@@ -67,21 +78,41 @@ export class GitRound {
     this.#options = options;
     const { repositories, lastEventMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
-    const link = new GitLink(options.there, options.nodeName, options.bytesMax, options.isPipelined);
-    const context = { ...options, repositories, link, agreed, notifyOnce: this.#notifyOnce.bind(this) };
+    const link = new GitLink(
+      options.there,
+      options.nodeName,
+      options.bytesMax,
+      options.isPipelined,
+    );
+    const context = {
+      ...options,
+      repositories,
+      link,
+      agreed,
+      notifyOnce: this.#notifyOnce.bind(this),
+    };
     const fingerprintsHere = new Map(Object.entries(options.fingerprints.here));
     const fingerprintsThere = new Map(Object.entries(options.fingerprints.there));
-    const folders = new Set([...fingerprintsHere.keys(), ...fingerprintsThere.keys(), ...agreed.all.keys()]);
+    const folders = new Set([
+      ...fingerprintsHere.keys(),
+      ...fingerprintsThere.keys(),
+      ...agreed.all.keys(),
+    ]);
     // A submodule comes before the repository around it.
     for (const folder of [...folders].toSorted().toReversed()) {
-      const [here, there, old] = [fingerprintsHere.get(folder), fingerprintsThere.get(folder), agreed.all.get(folder)];
+      const [here, there, old] = [
+        fingerprintsHere.get(folder),
+        fingerprintsThere.get(folder),
+        agreed.all.get(folder),
+      ];
       if (options.resting?.has(folder) === true) continue;
       const isClone = options.clones?.folders.has(folder) === true;
       const mode = isClone ? (options.clones?.mode ?? options.mode) : options.mode;
       // The job may be deleting this clone, or cloning it anew. Only a full round can tell what has become of it.
       if (isClone && mode === 'outward' && there?.mark !== old?.there) continue;
       const endsRebase = mode === 'overwrite' && there?.busy === 'rebase';
-      if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase) continue;
+      if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase)
+        continue;
       const exchange = new Exchange({ ...context, mode, isClone }, folder, { here, there });
       this.#exchanges.push(exchange);
       const name = [options.nodeName, mode, folder, here?.mark, there?.mark].join('\0');
@@ -92,7 +123,10 @@ export class GitRound {
 
   /** Whether the root's repository is on different branches here and there, so that the node's edits must wait. */
   isOnOtherBranch(sourcesChangedThere: boolean): boolean {
-    return this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ?? false;
+    return (
+      this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ??
+      false
+    );
   }
 
   /** Returns the given paths that the root's repository tracks; none if git's state changed at neither endpoint. */
@@ -107,7 +141,8 @@ export class GitRound {
   get waitsForRebase(): boolean {
     const { fingerprints, mode } = this.#options;
     const waits = ({ folder, hasCommits, hasLeftBranch }: Exchange): boolean =>
-      fingerprints.here[folder]?.busy === 'rebase' && (hasCommits || (mode === 'outward' && hasLeftBranch));
+      fingerprints.here[folder]?.busy === 'rebase' &&
+      (hasCommits || (mode === 'outward' && hasLeftBranch));
     return [...this.#running.keys()].some(waits);
   }
 
@@ -137,23 +172,34 @@ export class GitRound {
     const { here, fingerprints, mode, nodeName } = this.#options;
     const found = new Set<string>();
     if (changes.size === 0 || mode !== 'full') return found;
-    const fetched = new Map<string, GitState | null>(this.#exchanges.map(({ folder }) => [folder, null]));
-    await this.#forEachRepo(async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()));
+    const fetched = new Map<string, GitState | null>(
+      this.#exchanges.map(({ folder }) => [folder, null]),
+    );
+    await this.#forEachRepo(
+      async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()),
+    );
     for (const folder of Object.keys(fingerprints.here)) {
       const start = folder === '' ? '' : `${folder}/`;
-      const inside = [...changes].filter(([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder');
+      const inside = [...changes].filter(
+        ([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder',
+      );
       if (inside.length === 0 || fetched.get(folder) === null) continue;
-      const back = cameHome.flatMap((change) => (change.repository === folder ? beforeOf(change) : [])).toReversed();
+      const back = cameHome
+        .flatMap((change) => (change.repository === folder ? beforeOf(change) : []))
+        .toReversed();
       try {
         const repository = here.repositories.get(folder);
         const { state } = await repository.read();
         // A repository without an exchange has the same state at both endpoints.
         const states = { own: withDelta(state, back), there: fetched.get(folder) ?? state };
         const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
-        for (const path of await matchingUserCommits(repository, states, named)) found.add(childPath(folder, path));
+        for (const path of await matchingUserCommits(repository, states, named))
+          found.add(childPath(folder, path));
       } catch (error) {
         const why = describeFailure(error);
-        this.#notifyOnce(`the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`);
+        this.#notifyOnce(
+          `the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`,
+        );
       }
     }
     const isFolder = (path: string): boolean => (changes.get(path)?.kind ?? 'folder') === 'folder';
@@ -175,7 +221,10 @@ export class GitRound {
     readonly isOnOtherBranch: boolean;
   }): Promise<void> {
     return this.#forEachRepo((exchange) =>
-      exchange.beforePlacing(exchange.isClone ? areProductsHeld : isHeld, isOnOtherBranch && exchange.folder === ''),
+      exchange.beforePlacing(
+        exchange.isClone ? areProductsHeld : isHeld,
+        isOnOtherBranch && exchange.folder === '',
+      ),
     );
   }
 
@@ -196,7 +245,9 @@ export class GitRound {
     const unsettled = this.#exchanges.filter(({ isSettled }) => !isSettled);
     const busy = unsettled.map(({ folder }) => this.#options.fingerprints.here[folder]?.busy);
     if (busy.includes('locked')) return 'git is at work here (index.lock)';
-    return busy.includes('rebase') ? 'a rebase, a bisect or the like is under way here' : 'git was at work or failed';
+    return busy.includes('rebase')
+      ? 'a rebase, a bisect or the like is under way here'
+      : 'git was at work or failed';
   }
 
   async #forEachRepo(step: (exchange: Exchange) => Promise<void>): Promise<void> {
@@ -210,7 +261,9 @@ export class GitRound {
         this.#running.delete(exchange);
         lastEventMs.set(lastEventMs.has(name) ? `${name}\0again` : name, Date.now());
         const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
-        this.#notifyOnce(`${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`);
+        this.#notifyOnce(
+          `${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`,
+        );
       }
     }
   }

@@ -47,9 +47,11 @@ export function changeOf(repository: string, before: GitState, after: GitState):
   return { repository, head: [before.get('HEAD') ?? '', after.get('HEAD') ?? ''], keys };
 }
 
-export const isWorthKeeping = ({ keys }: GitChange): boolean => keys.some(([key]) => !isIncidental(key));
+export const isWorthKeeping = ({ keys }: GitChange): boolean =>
+  keys.some(([key]) => !isIncidental(key));
 
-export const beforeOf = ({ keys }: GitChange): GitDelta => keys.map(([key, before]) => [key, before]);
+export const beforeOf = ({ keys }: GitChange): GitDelta =>
+  keys.map(([key, before]) => [key, before]);
 const afterOf = ({ keys }: GitChange): GitDelta => keys.map(([key, , after]) => [key, after]);
 
 /** Protects the objects of both versions from `git gc`. */
@@ -60,7 +62,8 @@ export const shownGit = (repository: string): string => shownPath(childPath(repo
 
 export function namesOfGitChange({ repository, keys }: GitChange): string[] {
   const names = namesOfKeys(keys.map(([key]) => key));
-  if (names.length > NAMES_MAX) names.splice(NAMES_MAX - 1, Infinity, `${names.length - NAMES_MAX + 1} more`);
+  if (names.length > NAMES_MAX)
+    names.splice(NAMES_MAX - 1, Infinity, `${names.length - NAMES_MAX + 1} more`);
   return names.map((name) => `${shownGit(repository)} (${name})`);
 }
 
@@ -75,29 +78,47 @@ export async function prepareGitChange(
   notify: (notice: string) => void,
 ): Promise<Result<PreparedGitChange, string>> {
   const name = shownGit(change.repository);
-  const inDirection = <T>(one: T, other: T): [T, T] => (direction === 'apply' ? [one, other] : [other, one]);
+  const inDirection = <T>(one: T, other: T): [T, T] =>
+    direction === 'apply' ? [one, other] : [other, one];
   try {
     const repository = here.repositories.get(change.repository);
     if (repository.scan().busy !== null)
-      return err(`git is at work in ${name}, or a rebase or bisect is under way: try again when it has ended`);
+      return err(
+        `git is at work in ${name}, or a rebase or bisect is under way: try again when it has ended`,
+      );
     const now = await repository.read();
     const head = now.state.get('HEAD') ?? '';
-    if (change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES)) && !change.head.includes(head)) {
+    if (
+      change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES)) &&
+      !change.head.includes(head)
+    ) {
       const [made, current] = [shortName(change.head[1]), shortName(head)];
-      return err(`these changes were made on ${made}, but ${name} is on ${current}: check out that one first`);
+      return err(
+        `these changes were made on ${made}, but ${name} is on ${current}: check out that one first`,
+      );
     }
     const [from, to] = inDirection(beforeOf(change), afterOf(change));
     await checkObjects(repository, to);
     const stays = direction === 'undo' ? await whyCommitStays(repository, change, now.state) : null;
     if (stays !== null) return err(stays);
-    const states = { agreed: withDelta(now.state, from), here: now.state, there: withDelta(now.state, to) };
+    const states = {
+      agreed: withDelta(now.state, from),
+      here: now.state,
+      there: withDelta(now.state, to),
+    };
     const { delta, notices } = await reconcile(repository, states, 'shelf', false);
     const carryOut = async (): Promise<GitChange | null> => {
-      await pinChange(repository, changeOf(change.repository, now.state, withDelta(now.state, delta)));
+      await pinChange(
+        repository,
+        changeOf(change.repository, now.state, withDelta(now.state, delta)),
+      );
       const moved = await applyDelta(repository, now, delta, direction);
       if (moved === null) return null;
       for (const notice of notices) notify(notice);
-      return changeOf(change.repository, ...inDirection(now.state, withAppliedDelta(now.state, delta, moved.state)));
+      return changeOf(
+        change.repository,
+        ...inDirection(now.state, withAppliedDelta(now.state, delta, moved.state)),
+      );
     };
     const failed = (error: unknown): null => {
       notify(`${name} was not changed: ${describeFailure(error)}`);
@@ -110,12 +131,30 @@ export async function prepareGitChange(
 }
 
 /** Why `undo` can't remove a commit: its branch has moved on, and undoing the index alone would stage the reverse. */
-async function whyCommitStays(repository: Repository, { keys }: GitChange, now: GitState): Promise<string | null> {
+async function whyCommitStays(
+  repository: Repository,
+  { keys }: GitChange,
+  now: GitState,
+): Promise<string | null> {
   const reaches = async (tip: string, commit: string): Promise<boolean> =>
-    (await repository.run(['rev-list', '--max-count=1', '--ignore-missing', commit, `^${tip}`, '--'])) === '';
+    (await repository.run([
+      'rev-list',
+      '--max-count=1',
+      '--ignore-missing',
+      commit,
+      `^${tip}`,
+      '--',
+    ])) === '';
   for (const [key, before, after] of keys) {
     const [old, made, tip] = [before, after, now.get(key)].map((value) => objectsOf(key, value)[0]);
-    if (!key.startsWith(BRANCHES) || made === undefined || tip === undefined || tip === made || tip === old) continue;
+    if (
+      !key.startsWith(BRANCHES) ||
+      made === undefined ||
+      tip === undefined ||
+      tip === made ||
+      tip === old
+    )
+      continue;
     if (old !== undefined && (await reaches(old, made))) continue;
     const id = shortId(made);
     const why = (await reaches(tip, made))
@@ -138,29 +177,45 @@ async function checkObjects(repository: Repository, values: GitDelta): Promise<v
 export async function describeGitChange(here: GitEndpoint, change: GitChange): Promise<string> {
   const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
   const shownRefs = refs.slice(0, LINES_MAX);
-  const ids = shownRefs.flatMap(([key, before, after]) => [...objectsOf(key, before), ...objectsOf(key, after)]);
-  const contents = await here.repositories.find(change.repository)?.contentsOf(ids).catch(describeFailure);
+  const ids = shownRefs.flatMap(([key, before, after]) => [
+    ...objectsOf(key, before),
+    ...objectsOf(key, after),
+  ]);
+  const contents = await here.repositories
+    .find(change.repository)
+    ?.contentsOf(ids)
+    .catch(describeFailure);
   const shown = (text: string): string => escapeControls(textOfBytes(text));
   const valueOf = (value: string | null): string => {
-    if (value === null || value.startsWith(SYMBOLIC)) return value === null ? 'none' : shortName(value);
-    const subject = typeof contents === 'object' ? /\n\n([^\n]*)/.exec(contents.get(value) ?? '')?.[1] : undefined;
+    if (value === null || value.startsWith(SYMBOLIC))
+      return value === null ? 'none' : shortName(value);
+    const subject =
+      typeof contents === 'object'
+        ? /\n\n([^\n]*)/.exec(contents.get(value) ?? '')?.[1]
+        : undefined;
     return shortId(value) + (subject === undefined ? '' : ` (${shownPath(subject)})`);
   };
   const nameOf = (key: string): string =>
     /^refs\/(?:heads|tags)\//.test(key) ? namesOfKeys([key]).join('') : shown(key);
-  const lines = refs.map(([key, before, after]) => `${nameOf(key)}: ${valueOf(before)} -> ${valueOf(after)}`);
+  const lines = refs.map(
+    ([key, before, after]) => `${nameOf(key)}: ${valueOf(before)} -> ${valueOf(after)}`,
+  );
   const others: string[] = [];
   for (const [key, before, after] of change.keys) {
-    if (key === 'stash') lines.push(...stashLines('new', after, before), ...stashLines('dropped', before, after));
+    if (key === 'stash')
+      lines.push(...stashLines('new', after, before), ...stashLines('dropped', before, after));
     else if (key.startsWith(CONFIG))
-      lines.push(`setting ${shown(key.slice(CONFIG.length))}: ${shown(before ?? 'none')} -> ${shown(after ?? 'none')}`);
+      lines.push(
+        `setting ${shown(key.slice(CONFIG.length))}: ${shown(before ?? 'none')} -> ${shown(after ?? 'none')}`,
+      );
     else if (!isRef(key) && key !== 'HEAD') others.push(key);
   }
   const entries = others.filter(isIndex).length;
   const rest = namesOfKeys(others).map((name) =>
     name === 'index' ? `index: ${countOf(entries, 'entry', 'entries')}` : `${name}: changed`,
   );
-  if (lines.length > LINES_MAX) lines.splice(LINES_MAX, Infinity, `${lines.length - LINES_MAX} more`);
+  if (lines.length > LINES_MAX)
+    lines.splice(LINES_MAX, Infinity, `${lines.length - LINES_MAX} more`);
   return [...lines, ...rest].map((line) => `${shownGit(change.repository)}: ${line}\n`).join('');
 }
 

@@ -39,7 +39,8 @@ const REFRESH = ['update-index', '-q', '--unmerged', '--ignore-submodules', '--r
 /** For a new index, git reads all files of the project. */
 const REFRESH_TIMEOUT_MS = 10 * 60_000;
 
-const isSymbolic = (value: string | null | undefined): boolean => value?.startsWith(SYMBOLIC) === true;
+const isSymbolic = (value: string | null | undefined): boolean =>
+  value?.startsWith(SYMBOLIC) === true;
 
 /**
  * Applies a delta while holding `index.lock`, if what it rests on is still as in `from`. The new index is built in a
@@ -57,7 +58,10 @@ export async function applyDelta(
   const entries = delta.filter(([key]) => isIndex(key));
   const settings = delta.filter(([key]) => key.startsWith(CONFIG));
   const to = withDelta(from.state, delta);
-  if (settings.length + delta.filter(([key, value]) => isRef(key) && isSymbolic(value)).length > SINGLE_CHANGES_MAX)
+  if (
+    settings.length + delta.filter(([key, value]) => isRef(key) && isSymbolic(value)).length >
+    SINGLE_CHANGES_MAX
+  )
     throw new GitFailure(`more than ${SINGLE_CHANGES_MAX} settings and symbolic refs have changed`);
   return repository.files.withTemporary(repository.places.own, async (copy) => {
     if (entries.length > 0) await changeIndex(repository, entries, zeroOf(from), copy);
@@ -104,13 +108,19 @@ export function endRebase({ files, places }: Repository): void {
 
 /** If this fails, the index is still right, and the next `git status` reads the files. */
 async function refreshCopy(repository: Repository, copy: string): Promise<void> {
-  await repository.tryRun(REFRESH, { env: { GIT_INDEX_FILE: copy }, timeoutMs: REFRESH_TIMEOUT_MS });
+  await repository.tryRun(REFRESH, {
+    env: { GIT_INDEX_FILE: copy },
+    timeoutMs: REFRESH_TIMEOUT_MS,
+  });
 }
 
 const indexOf = ({ places }: Repository): string => `${places.own}/index`;
 const zeroOf = ({ format }: Snapshot): string => '00'.repeat(OBJECT_BYTES[format]);
 
-async function underLock<T>({ files, places }: Repository, work: () => T | Promise<T>): Promise<T | null> {
+async function underLock<T>(
+  { files, places }: Repository,
+  work: () => T | Promise<T>,
+): Promise<T | null> {
   const forget = files.lock(`${places.own}/index`, `meshwork holds this lock (${randomUUID()})\n`);
   if (forget === null) return null;
   try {
@@ -133,13 +143,23 @@ function copyIndex(repository: Repository, copy: string): boolean {
   return true;
 }
 
-async function changeIndex(repository: Repository, entries: GitDelta, zero: string, copy: string): Promise<void> {
-  const paths = entries.map(([key, value]) => ({ path: key.slice(INDEX.length), stages: stagesOf(value) }));
+async function changeIndex(
+  repository: Repository,
+  entries: GitDelta,
+  zero: string,
+  copy: string,
+): Promise<void> {
+  const paths = entries.map(([key, value]) => ({
+    path: key.slice(INDEX.length),
+    stages: stagesOf(value),
+  }));
   const env = { GIT_INDEX_FILE: copy };
   const isFresh = !copyIndex(repository, copy);
   // Git shifts all later entries for each one that it adds or removes, so only what can't be replaced is removed.
   const lines = paths.flatMap(({ path, stages }) => [
-    ...(isFresh || (stages[0]?.stage === '0' && !stages[0].flags.includes('i')) ? [] : [`0 ${zero}\t${path}\0`]),
+    ...(isFresh || (stages[0]?.stage === '0' && !stages[0].flags.includes('i'))
+      ? []
+      : [`0 ${zero}\t${path}\0`]),
     ...stages
       .filter(({ flags }) => !flags.includes('i'))
       .map(({ mode, id, stage }) => `${mode} ${id} ${stage}\t${path}\0`),
@@ -150,52 +170,81 @@ async function changeIndex(repository: Repository, entries: GitDelta, zero: stri
   // A flag that git refuses is missing in the state that is read afterwards.
   const setFlag = async (args: readonly string[], some: readonly string[]): Promise<unknown> =>
     some.length > 0 && repository.tryRun(args, { input: `${some.join('\0')}\0`, env });
-  const intended = flagged('i').filter((path) => lstatOrNull(`${repository.top}/${path}`)?.isDirectory() === false);
+  const intended = flagged('i').filter(
+    (path) => lstatOrNull(`${repository.top}/${path}`)?.isDirectory() === false,
+  );
   await setFlag(['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'], intended);
   await setFlag(['update-index', '--assume-unchanged', '-z', '--stdin'], flagged('a'));
   await setFlag(['update-index', '--skip-worktree', '-z', '--stdin'], flagged('s'));
   await refreshCopy(repository, copy);
 }
 
-async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta, who: string): Promise<void> {
+async function moveRefs(
+  repository: Repository,
+  from: Snapshot,
+  delta: GitDelta,
+  who: string,
+): Promise<void> {
   const { files, places, hasReftables } = repository;
   const refs = delta.filter(([key]) => isRef(key));
-  const oldOf = (ref: string): string => (isSymbolic(from.state.get(ref)) ? '' : (from.state.get(ref) ?? zeroOf(from)));
-  const deleted = refs.filter(([, value]) => value === null).map(([ref]) => `delete ${ref}\0${oldOf(ref)}\0`);
+  const oldOf = (ref: string): string =>
+    isSymbolic(from.state.get(ref)) ? '' : (from.state.get(ref) ?? zeroOf(from));
+  const deleted = refs
+    .filter(([, value]) => value === null)
+    .map(([ref]) => `delete ${ref}\0${oldOf(ref)}\0`);
   const direct = refs.filter(([, value]) => value !== null && !isSymbolic(value));
   const mayPack = !repository.isHere && !hasReftables && direct.length > LOOSE_REFS_MAX;
   const isPacked =
     mayPack &&
     ![...from.state.keys()].some(isRef) &&
-    files.create(`${places.shared}/packed-refs`, direct.map(([ref, id]) => `${id} ${ref}\n`).join(''));
-  const updated = isPacked ? [] : direct.map(([ref, id]) => `update ${ref}\0${id}\0${oldOf(ref)}\0`);
+    files.create(
+      `${places.shared}/packed-refs`,
+      direct.map(([ref, id]) => `${id} ${ref}\n`).join(''),
+    );
+  const updated = isPacked
+    ? []
+    : direct.map(([ref, id]) => `update ${ref}\0${id}\0${oldOf(ref)}\0`);
   const update = ['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-z', '--stdin'];
   // Git writes a ref's new value into its lock, and locks HEAD along with its branch.
   const locks = direct.map(([ref, id]) => {
-    const along = from.state.get('HEAD') === SYMBOLIC + ref ? { along: `${places.own}/HEAD.lock` } : {};
+    const along =
+      from.state.get('HEAD') === SYMBOLIC + ref ? { along: `${places.own}/HEAD.lock` } : {};
     return { path: `${places.shared}/${ref}.lock`, sha1: digestOf(`${id}\n`), ...along };
   });
   const forget = noteLeftovers(locks);
   // Deletions run first, since git can't create the ref `a/b` while the ref `a` exists.
-  for (const input of [deleted.join(''), updated.join('')]) if (input !== '') await repository.run(update, { input });
+  for (const input of [deleted.join(''), updated.join('')])
+    if (input !== '') await repository.run(update, { input });
   forget();
   const stash = delta.find(([key]) => key === 'stash');
   if (stash !== undefined)
-    await changeStashes(repository, { read: from.state.get('stash') ?? null, wanted: stash[1] }, who);
+    await changeStashes(
+      repository,
+      { read: from.state.get('stash') ?? null, wanted: stash[1] },
+      who,
+    );
   for (const [ref, value] of refs)
-    if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
+    if (value !== null && isSymbolic(value))
+      await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
 }
 
 async function moveHead(repository: Repository, left: string, head: string): Promise<void> {
   if (left === head) return;
   const nameOf = (value: string): string => value.replace(SYMBOLIC + BRANCHES, '');
   // `git checkout -` reads this line in the log of HEAD.
-  const why = isUtf8(left) ? `checkout: moving from ${nameOf(left)} to ${nameOf(head)}` : 'checkout';
+  const why = isUtf8(left)
+    ? `checkout: moving from ${nameOf(left)} to ${nameOf(head)}`
+    : 'checkout';
   const command = isSymbolic(head) ? ['symbolic-ref'] : ['update-ref', '--no-deref'];
   await repository.run([...command, '-m', why, 'HEAD', head.replace(SYMBOLIC, '')]);
 }
 
-async function writeFiles(repository: Repository, from: GitState, to: GitState, delta: GitDelta): Promise<void> {
+async function writeFiles(
+  repository: Repository,
+  from: GitState,
+  to: GitState,
+  delta: GitDelta,
+): Promise<void> {
   const { files, places, isHere } = repository;
   const keys = new Set(delta.map(([key]) => (key === 'excludes' ? EXCLUDE : key)));
   const contentIn = (state: GitState, name: string): string | null => {
@@ -207,7 +256,11 @@ async function writeFiles(repository: Repository, from: GitState, to: GitState, 
     const content = contentIn(to, name);
     // Git refuses an ORIG_HEAD whose object is missing. It then stays as it is.
     if (repository.hasReftables && ROOT_REFS.includes(name))
-      await repository.tryRun(['update-ref', '--no-deref', ...(content ? [name, firstWord(content)] : ['-d', name])]);
+      await repository.tryRun([
+        'update-ref',
+        '--no-deref',
+        ...(content ? [name, firstWord(content)] : ['-d', name]),
+      ]);
     else files.write(`${places.own}/${name}`, content);
   }
   // The lock of this work tree's index does not keep the others from these files.
@@ -219,13 +272,24 @@ async function writeFiles(repository: Repository, from: GitState, to: GitState, 
  * Writes one setting, except in two cases. Git refuses if it has several values of which only the last is synced. And a
  * URL with a password stays here, since no state contains that password, so `undo` could not restore it.
  */
-async function writeSetting(repository: Repository, key: string, old: string | undefined, value: string | null) {
+async function writeSetting(
+  repository: Repository,
+  key: string,
+  old: string | undefined,
+  value: string | null,
+) {
   if (!isUtf8(key + (value ?? ''))) return;
-  const written = repository.isHere && key.endsWith('.url') ? repository.settingsFiles.ownValue(key) : undefined;
+  const written =
+    repository.isHere && key.endsWith('.url') ? repository.settingsFiles.ownValue(key) : undefined;
   if (written !== undefined && written !== old) return;
   const ofWorkTree = `${repository.places.own}/config.worktree`;
-  const isOfWorkTree = repository.settingsFiles.of(ofWorkTree)?.value.some((setting) => setting.key === key) === true;
-  const config = ['config', '--file', isOfWorkTree ? ofWorkTree : `${repository.places.shared}/config`];
+  const isOfWorkTree =
+    repository.settingsFiles.of(ofWorkTree)?.value.some((setting) => setting.key === key) === true;
+  const config = [
+    'config',
+    '--file',
+    isOfWorkTree ? ofWorkTree : `${repository.places.shared}/config`,
+  ];
   const [first, ...others] = value?.split('\0') ?? [];
   const isList = others.length > 0 || old?.includes('\0') === true;
   const unset = [isList ? '--unset-all' : '--unset', key];

@@ -15,11 +15,23 @@ import {
   tipsOf,
   withDelta,
 } from '../rules/git-state.ts';
-import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
+import {
+  moveAnswerSchema,
+  OBJECT_BYTES,
+  objectIdsSchema,
+  readAnswerSchema,
+} from '../../protocol/sync/git-calls.ts';
 import { bufferOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './git-link.ts';
-import { type Needs, needsOf, packFiles, packLooseObjects, receivePack, writePack } from './packs.ts';
+import {
+  type Needs,
+  needsOf,
+  packFiles,
+  packLooseObjects,
+  receivePack,
+  writePack,
+} from './packs.ts';
 import type { Repositories, Repository, Snapshot } from './repository.ts';
 
 /** With more blobs than this, first ask which ones the receiver has: after a checkout, most are in another branch. */
@@ -30,7 +42,10 @@ export interface NodeSnapshot extends Snapshot {
   readonly identity: string;
 }
 
-type NodeReading = NodeSnapshot & { readonly isLinked: boolean; readonly refused: readonly string[] };
+type NodeReading = NodeSnapshot & {
+  readonly isLinked: boolean;
+  readonly refused: readonly string[];
+};
 
 /** Checks all data from the node before returning it. */
 export class NodeRepository {
@@ -53,9 +68,20 @@ export class NodeRepository {
    * @param acceptsAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
    */
   async read(agreed: NodeSnapshot | null, acceptsAll: boolean): Promise<NodeReading> {
-    const request = { kind: 'read', repository: this.#folder, known: agreed?.mark ?? null } as const;
-    const { isWhole, delta: sent, ...answer } = await this.#link.ask(request, null, readAnswerSchema);
-    const base = agreed?.identity === answer.identity && agreed.format === answer.format ? agreed.state : NO_STATE;
+    const request = {
+      kind: 'read',
+      repository: this.#folder,
+      known: agreed?.mark ?? null,
+    } as const;
+    const {
+      isWhole,
+      delta: sent,
+      ...answer
+    } = await this.#link.ask(request, null, readAnswerSchema);
+    const base =
+      agreed?.identity === answer.identity && agreed.format === answer.format
+        ? agreed.state
+        : NO_STATE;
     const whole = withDelta(isWhole || agreed === null ? NO_STATE : agreed.state, sent);
     const refused: string[] = [];
     const delta = deltaOf(base, whole).filter(([key, value]) => {
@@ -65,14 +91,19 @@ export class NodeRepository {
       return false;
     });
     const state = withDelta(base, delta);
-    if (!state.has('HEAD') && !acceptsAll) throw new GitFailure('its HEAD there names no branch and no commit');
+    if (!state.has('HEAD') && !acceptsAll)
+      throw new GitFailure('its HEAD there names no branch and no commit');
     return { ...answer, state, refused };
   }
 
   /** Makes the repository, and reads it in the same round trip. Returns null if the folder is missing there. */
   async make({ format, state }: Snapshot): Promise<NodeSnapshot | null> {
     const settings = [...state].filter(([key]) => key.startsWith(CONFIG));
-    const made = this.#link.ask({ kind: 'make', repository: this.#folder, format }, settings, z.boolean());
+    const made = this.#link.ask(
+      { kind: 'make', repository: this.#folder, format },
+      settings,
+      z.boolean(),
+    );
     if (!this.isPipelined && !(await made)) return null;
     const read = this.read(null, false);
     await Promise.allSettled([made, read]);
@@ -90,7 +121,11 @@ export class NodeRepository {
     const bring = (wanted: string[], known: string[]): Promise<string[]> =>
       this.#here.withScratchFile(async (file) => {
         if (wanted.length > 0)
-          await this.#link.fetchPack({ kind: 'pack', repository: this.#folder }, { wanted, known }, file);
+          await this.#link.fetchPack(
+            { kind: 'pack', repository: this.#folder },
+            { wanted, known },
+            file,
+          );
         return receivePack(into, wanted.length > 0 ? file : null, needs);
       });
     if (all.length === 0 || needs.known.length === 0) return bring(all, []);
@@ -107,15 +142,27 @@ export class NodeRepository {
   }
 
   /** Sends objects and state. Returns the resulting state there; null if git was busy or the state had changed. */
-  async move(from: Repository, there: NodeSnapshot, to: GitState, overwrites: boolean): Promise<NodeSnapshot | null> {
+  async move(
+    from: Repository,
+    there: NodeSnapshot,
+    to: GitState,
+    overwrites: boolean,
+  ): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
     if (isEmpty(there.state)) await this.sendAllObjects(from);
     else await this.#sendObjects(from, needsOf(there.state, to, delta), overwrites);
-    const request = { kind: 'move', repository: this.#folder, from: there.mark, endsRebase: overwrites } as const;
+    const request = {
+      kind: 'move',
+      repository: this.#folder,
+      from: there.mark,
+      endsRebase: overwrites,
+    } as const;
     const answer = await this.#link.ask(request, delta, moveAnswerSchema);
     if (answer === null) return null;
     const [asked, digits] = [new Set(delta.map(([key]) => key)), 2 * OBJECT_BYTES[there.format]];
-    const kept = answer.missed.filter(([key, value]) => asked.has(key) && isAcceptable(key, value, digits));
+    const kept = answer.missed.filter(
+      ([key, value]) => asked.has(key) && isAcceptable(key, value, digits),
+    );
     return { ...there, mark: answer.mark, state: withDelta(to, kept) };
   }
 
@@ -124,25 +171,37 @@ export class NodeRepository {
     const repository = this.#folder;
     // Loose objects go first, since `git gc` writes a pack before it deletes them.
     await this.#here.withScratchFile(async (file) => {
-      if (await packLooseObjects(from, file)) await this.#link.sendFile({ kind: 'unpack', repository }, file);
+      if (await packLooseObjects(from, file))
+        await this.#link.sendFile({ kind: 'unpack', repository }, file);
     });
     for (const [name, path] of packFiles(from))
       await this.#link.sendFile({ kind: 'store', repository, name }, bufferOf(path));
   }
 
-  async #sendObjects(from: Repository, { blobs, tips, known }: Needs, overwrites: boolean): Promise<void> {
+  async #sendObjects(
+    from: Repository,
+    { blobs, tips, known }: Needs,
+    overwrites: boolean,
+  ): Promise<void> {
     const repository = this.#folder;
     // The commits of a tree that is overwritten are not known here, so they don't tell which history it has.
     const isUnknown = overwrites && tips.length > 0 && known.length > 0;
     const list = ['rev-list', `--max-count=${COMMITS_ASKED_MAX}`, '--ignore-missing', '--stdin'];
     const commits = isUnknown ? linesOf(await from.run(list, { input: tips })) : [];
     const asked = [...commits, ...(blobs.length > BLOBS_UNASKED_MAX ? blobs : [])];
-    const had = asked.length === 0 ? [] : await this.#link.ask({ kind: 'has', repository }, asked, objectIdsSchema);
+    const had =
+      asked.length === 0
+        ? []
+        : await this.#link.ask({ kind: 'has', repository }, asked, objectIdsSchema);
     const present = new Set(had);
     const wanted = [...tips, ...blobs].filter((id) => !present.has(id));
     if (wanted.length === 0) return;
     await this.#here.withScratchFile(async (file) => {
-      await writePack(from, { wanted, known: [...known, ...commits.filter((id) => present.has(id))] }, file);
+      await writePack(
+        from,
+        { wanted, known: [...known, ...commits.filter((id) => present.has(id))] },
+        file,
+      );
       await this.#link.sendFile({ kind: 'unpack', repository }, file);
     });
   }

@@ -2,7 +2,15 @@
 // is needless if the new content comes from a commit or stash that the user already had. This file finds such changes.
 // A state maps keys (`HEAD`, refs, `INDEX + path`) to their values, and `own` is the user's state from before the jobs.
 import { MIB } from '../../util/index.ts';
-import { branchOf, commitOf, type GitState, INDEX, objectsOf, stagesOf, tipsOf } from '../rules/git-state.ts';
+import {
+  branchOf,
+  commitOf,
+  type GitState,
+  INDEX,
+  objectsOf,
+  stagesOf,
+  tipsOf,
+} from '../rules/git-state.ts';
 import type { MaybeEntry } from '../rules/round/path-states.ts';
 import { hashOf } from '../files/file-content.ts';
 import { entriesOf } from './reconcile-refs.ts';
@@ -36,9 +44,17 @@ export async function matchingUserCommits(
     const compared: { path: string; id: string; hash: string | null }[] = [];
     for (const [path, entry] of changes) {
       const [file] = stagesOf(files.get(INDEX + path));
-      if (entry === undefined && file === undefined && bases.includes(commit) && leftTheIndex(path)) found.add(path);
-      if (entry === undefined || file === undefined || found.has(path) || file.mode !== modeOf(entry)) continue;
-      if (entry.kind === 'link') compared.push({ path, id: file.id, hash: hashOfText(entry.target) });
+      if (entry === undefined && file === undefined && bases.includes(commit) && leftTheIndex(path))
+        found.add(path);
+      if (
+        entry === undefined ||
+        file === undefined ||
+        found.has(path) ||
+        file.mode !== modeOf(entry)
+      )
+        continue;
+      if (entry.kind === 'link')
+        compared.push({ path, id: file.id, hash: hashOfText(entry.target) });
       else if (entry.kind === 'file' && entry.size <= COMPARED_BYTES_MAX)
         compared.push({ path, id: file.id, hash: entry.hash });
     }
@@ -67,7 +83,9 @@ async function basesOf(repository: Repository, own: GitState, there: GitState): 
     // `rev-list` prints nothing for a git tree object, which would look like a commit that `own` reaches.
     if (type !== 'commit') continue;
     const input = [id, ...known];
-    const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], { input });
+    const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], {
+      input,
+    });
     bases.push(...(listed === '' ? [id] : (listed.match(/(?<=^-)[0-9a-f]+$/gm) ?? [])));
   }
   return bases.slice(0, BASE_COMMITS_MAX);

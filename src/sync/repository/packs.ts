@@ -33,7 +33,8 @@ const ALTERNATES_MAX = 32;
 /** With these options git reuses existing deltas, and searches for no new ones. */
 const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
 /** These `git fsck` errors do no harm, and old commits of well-known projects have them. */
-const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
+const HARMLESS =
+  `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
   missingNameBeforeEmail missingSpaceBeforeDate missingSpaceBeforeEmail`.split(/\s+/);
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
 const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
@@ -52,10 +53,16 @@ export interface Needs {
 
 /** Finds what a repository in the state `has` needs for the values of `delta`. */
 export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
-  const shallow = { has: new Set(linesOf(has.get(SHALLOW))), gets: new Set(linesOf(gets.get(SHALLOW))) };
+  const shallow = {
+    has: new Set(linesOf(has.get(SHALLOW))),
+    gets: new Set(linesOf(gets.get(SHALLOW))),
+  };
   // When a shallow history is deepened, the new commits are ancestors of known ones, so nothing counts as known.
-  const isDeepened = delta.some(([key]) => key === SHALLOW) && [...shallow.has].some((id) => !shallow.gets.has(id));
-  const all = isDeepened ? deltaOf(NO_STATE, gets) : delta.filter(([key, value]) => has.get(key) !== value);
+  const isDeepened =
+    delta.some(([key]) => key === SHALLOW) && [...shallow.has].some((id) => !shallow.gets.has(id));
+  const all = isDeepened
+    ? deltaOf(NO_STATE, gets)
+    : delta.filter(([key, value]) => has.get(key) !== value);
   const known = new Set(isDeepened ? [] : tipsOf(has));
   const [blobs, tips] = [new Set<string>(), new Set<string>()];
   for (const [key, value] of all) {
@@ -67,17 +74,27 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
 }
 
 /** Builds git's revision list for what `wanted` reaches and `known` does not, without objects that are missing. */
-const revisions = (present: ReadonlyMap<string, string>, wanted: string[], known: string[]): string[] => [
+const revisions = (
+  present: ReadonlyMap<string, string>,
+  wanted: string[],
+  known: string[],
+): string[] => [
   ...wanted.filter((id) => present.has(id)),
   ...known.filter((id) => present.has(id)).map((id) => `^${id}`),
 ];
 
 /** Writes the requested pack to `file`. Objects that this repository lacks, as in a partial clone, are left out. */
-export async function writePack(repository: Repository, { wanted, known }: PackOrder, file: string): Promise<void> {
+export async function writePack(
+  repository: Repository,
+  { wanted, known }: PackOrder,
+  file: string,
+): Promise<void> {
   const types = await repository.typesOf([...wanted, ...known]);
   const input = revisions(types, wanted, known);
   const args = [...PACK, '--revs', ...(repository.isPartial ? ['--missing=allow-any'] : [])];
-  await withFile(file, 'w', (output) => repository.run(args, { input, output, timeoutMs: PACK_TIMEOUT_MS }));
+  await withFile(file, 'w', (output) =>
+    repository.run(args, { input, output, timeoutMs: PACK_TIMEOUT_MS }),
+  );
 }
 
 /** Lists the repository's own object folder and those that it borrows (`git clone --shared` or `--reference`). */
@@ -101,7 +118,9 @@ export async function packLooseObjects(repository: Repository, file: string): Pr
       .filter((id) => /^[0-9a-f]{40,64}$/.test(id)),
   );
   if (input.length === 0) return false;
-  await withFile(file, 'w', (output) => repository.run(PACK, { input, output, timeoutMs: PACK_TIMEOUT_MS }));
+  await withFile(file, 'w', (output) =>
+    repository.run(PACK, { input, output, timeoutMs: PACK_TIMEOUT_MS }),
+  );
   return true;
 }
 
@@ -122,15 +141,26 @@ export function packFiles(repository: Repository): Map<string, string> {
 }
 
 /** Imports a pack. On the origin git checks each object; on an executor it does not, since that trusts its origin. */
-export async function readPack(repository: Repository, file: string, env: Record<string, string> = {}): Promise<void> {
+export async function readPack(
+  repository: Repository,
+  file: string,
+  env: Record<string, string> = {},
+): Promise<void> {
   await withFile(file, 'r', async (input) => {
     const header = Buffer.alloc(PACK_HEADER_BYTES);
     readSync(input, header, 0, PACK_HEADER_BYTES, 0);
     const objects = header.readUInt32BE(PACK_HEADER_BYTES - 4);
     if (objects === 0) return;
     const { isHere, isPartial } = repository;
-    const check = isHere ? [isPartial ? '--fsck-objects' : STRICT] : isPartial ? ['--promisor'] : [];
-    const args = objects < PACKED_OBJECTS_MIN && !isPartial ? ['unpack-objects', '-q'] : ['index-pack', '--stdin'];
+    const check = isHere
+      ? [isPartial ? '--fsck-objects' : STRICT]
+      : isPartial
+        ? ['--promisor']
+        : [];
+    const args =
+      objects < PACKED_OBJECTS_MIN && !isPartial
+        ? ['unpack-objects', '-q']
+        : ['index-pack', '--stdin'];
     await repository.run([...args, ...check], { input, env, timeoutMs: PACK_TIMEOUT_MS });
   });
 }
@@ -140,7 +170,11 @@ export async function readPack(repository: Repository, file: string, env: Record
  * @param file is null if no object was lacking
  * @returns the shallow commits, at which the history here now ends
  */
-export async function receivePack(repository: Repository, file: string | null, needs: Needs): Promise<string[]> {
+export async function receivePack(
+  repository: Repository,
+  file: string | null,
+  needs: Needs,
+): Promise<string[]> {
   const { files, places } = repository;
   const { has: mine, gets: theirs } = needs.shallow;
   const either = [...new Set([...mine, ...theirs])].toSorted();
@@ -151,17 +185,32 @@ export async function receivePack(repository: Repository, file: string | null, n
       return { GIT_SHALLOW_FILE: shallowFile };
     };
     if (file !== null) await readPack(repository, file, endingAt(either));
-    const isKept = (id: string): boolean => mine.has(id) && (theirs.has(id) || needs.known.length > 0);
+    const isKept = (id: string): boolean =>
+      mine.has(id) && (theirs.has(id) || needs.known.length > 0);
     const doubtful = either.filter((id) => !isKept(id));
     const cut = await withMissingParents(repository, doubtful);
     const shallow = either.filter((id) => isKept(id) || cut.has(id));
     const freed = [...mine].filter((id) => !shallow.includes(id));
-    const types = await repository.typesOf([...needs.blobs, ...needs.tips, ...needs.known, ...freed]);
+    const types = await repository.typesOf([
+      ...needs.blobs,
+      ...needs.tips,
+      ...needs.known,
+      ...freed,
+    ]);
     checkTypes(needs, types, repository.isPartial);
     const input = revisions(types, [...needs.tips, ...freed], needs.known);
-    const args = ['rev-list', '--objects', '--quiet', ...(repository.isPartial ? ['--missing=allow-promisor'] : [])];
+    const args = [
+      'rev-list',
+      '--objects',
+      '--quiet',
+      ...(repository.isPartial ? ['--missing=allow-promisor'] : []),
+    ];
     if (input.some((line) => !line.startsWith('^')))
-      await repository.run([...args, '--stdin'], { input, env: endingAt(shallow), timeoutMs: PACK_TIMEOUT_MS });
+      await repository.run([...args, '--stdin'], {
+        input,
+        env: endingAt(shallow),
+        timeoutMs: PACK_TIMEOUT_MS,
+      });
     return shallow;
   });
 }
@@ -172,14 +221,24 @@ async function withMissingParents(repository: Repository, commits: string[]): Pr
     (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
   const contents = [...(await repository.contentsOf(commits))];
   const types = await repository.typesOf(contents.flatMap(([, text]) => parentsOf(text)));
-  return new Set(contents.filter(([, text]) => parentsOf(text).some((id) => !types.has(id))).map(([id]) => id));
+  return new Set(
+    contents.filter(([, text]) => parentsOf(text).some((id) => !types.has(id))).map(([id]) => id),
+  );
 }
 
-function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, string>, isPartial: boolean): void {
+function checkTypes(
+  { delta, blobs, tips }: Needs,
+  types: ReadonlyMap<string, string>,
+  isPartial: boolean,
+): void {
   const asked = new Set([...blobs, ...tips]);
   for (const [key, value] of delta) {
     // Keys such as ORIG_HEAD are incidental. A partial clone may lack the blobs of skip-worktree entries (flag `s`).
-    if (isIncidental(key) || (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)) continue;
+    if (
+      isIncidental(key) ||
+      (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)
+    )
+      continue;
     const type = isIndex(key) ? 'blob' : NAMES_ANY_TYPE.test(key) ? null : 'commit';
     const wrong = objectsOf(key, value).find((id) =>
       types.has(id) ? type !== null && types.get(id) !== type : asked.has(id),
@@ -194,9 +253,13 @@ function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, st
  * Git expires such entries after 30 days. Only with reftables does a reflog need a ref; it points to a git tree object.
  */
 export async function pin(repository: Repository, values: GitDelta): Promise<void> {
-  const types = [...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value))))];
+  const types = [
+    ...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value)))),
+  ];
   if (types.length === 0) return;
-  const blobs = types.filter(([, type]) => type === 'blob').map(([id]) => `100644 blob ${id}\t${id}`);
+  const blobs = types
+    .filter(([, type]) => type === 'blob')
+    .map(([id]) => `100644 blob ${id}\t${id}`);
   const tree = (await repository.run(['mktree'], { input: blobs })).trim();
   const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
   if (repository.hasReftables) {
@@ -205,7 +268,9 @@ export async function pin(repository: Repository, values: GitDelta): Promise<voi
     return;
   }
   const [zero, seconds] = ['0'.repeat(tree.length), Math.floor(Date.now() / 1000)];
-  const added = ids.map((id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`);
+  const added = ids.map(
+    (id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`,
+  );
   await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(added))));
 }
 
@@ -214,7 +279,12 @@ export async function removeShelfRef(repository: Repository): Promise<void> {
   const { files, places } = repository;
   if (repository.hasReftables) return;
   files.remove(`${places.shared}/${SHELF_REF}`);
-  if (files.read(`${places.shared}/packed-refs`, PACKED_REFS_BYTES_MAX)?.includes(` ${SHELF_REF}\n`) !== true) return;
+  if (
+    files
+      .read(`${places.shared}/packed-refs`, PACKED_REFS_BYTES_MAX)
+      ?.includes(` ${SHELF_REF}\n`) !== true
+  )
+    return;
   await repository.inTurn(async () => {
     // Git deletes the log along with the ref.
     const log = readShelfLog(repository);

@@ -49,15 +49,25 @@ export async function reconcile(
 export async function entriesOf(repository: Repository, commit: string | null): Promise<GitState> {
   const listed = commit === null ? '' : await repository.run(['ls-tree', '-r', '-z', commit]);
   const found = listed.matchAll(/(\d+) \w+ (\w+)\t([^\0]+)\0/g);
-  return new Map(Array.from(found, ([, mode = '', id = '', path = '']) => [INDEX + path, plainEntry(mode, id)]));
+  return new Map(
+    Array.from(found, ([, mode = '', id = '', path = '']) => [INDEX + path, plainEntry(mode, id)]),
+  );
 }
 
 /** Merges a path's three index entries: the agreed one, the one here and the one there. Returns null for a conflict. */
-async function mergeEntries(repository: Repository, values: readonly (string | null)[]): Promise<string | null> {
+async function mergeEntries(
+  repository: Repository,
+  values: readonly (string | null)[],
+): Promise<string | null> {
   const stages = values.flatMap(stagesOf);
   const [old, ours, theirs] = stages;
   if (old === undefined || ours === undefined || theirs === undefined) return null;
-  if (stages.some(({ mode, stage, flags }) => !mode.startsWith('100') || stage !== '0' || flags !== '')) return null;
+  if (
+    stages.some(
+      ({ mode, stage, flags }) => !mode.startsWith('100') || stage !== '0' || flags !== '',
+    )
+  )
+    return null;
   const mode = ours.mode === old.mode ? theirs.mode : ours.mode;
   if (ours.id === old.id || ours.id === theirs.id) return plainEntry(mode, theirs.id);
   if (theirs.id === old.id) return plainEntry(mode, ours.id);
@@ -71,15 +81,24 @@ async function mergeEntries(repository: Repository, values: readonly (string | n
 }
 
 /** Merges texts the same way as a round merges files, so that the merged file still equals what is staged. */
-async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Promise<Uint8Array | null> {
+async function mergeTexts(
+  repository: Repository,
+  texts: readonly Buffer[],
+): Promise<Uint8Array | null> {
   const [ours, old, theirs] = texts;
-  if (ours === undefined || old === undefined || theirs === undefined || !texts.every(isText)) return null;
+  if (ours === undefined || old === undefined || theirs === undefined || !texts.every(isText))
+    return null;
   const haveAppended = texts.every((text) => text.subarray(0, old.length).equals(old));
   const ends = haveAppended ? mergeEnds(old.length, ours, theirs) : null;
   if (ends !== null) return ends;
   return repository.files.withTemporary(repository.places.own, async (folder) => {
     for (const [at, text] of texts.entries()) repository.files.create(`${folder}/${at}`, text);
-    const merged = await repository.tryRun(['merge-file', '-p', '-q', ...texts.map((_, at) => `${folder}/${at}`)]);
+    const merged = await repository.tryRun([
+      'merge-file',
+      '-p',
+      '-q',
+      ...texts.map((_, at) => `${folder}/${at}`),
+    ]);
     return merged.ok ? merged.value.stdout : null;
   });
 }
@@ -92,13 +111,29 @@ interface Replays {
 }
 
 /** Returns the new tip of a branch that both sides have moved, or null if the node's commits don't fit. */
-async function replay(replays: Replays, agreed: string | null, ours: string, theirs: string): Promise<string | null> {
+async function replay(
+  replays: Replays,
+  agreed: string | null,
+  ours: string,
+  theirs: string,
+): Promise<string | null> {
   const { repository, notices, newIds } = replays;
-  const list = async (...args: string[]) => linesOf(await repository.run(['rev-list', ...args, '--']));
+  const list = async (...args: string[]) =>
+    linesOf(await repository.run(['rev-list', ...args, '--']));
   // Commits that were dropped or rewritten here are still below the node's, and must not come back with them.
-  const dropped = new Set(agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`));
-  const listed = await list('--reverse', '--topo-order', '--left-right', '--parents', `${ours}...${theirs}`);
-  const onlyTheirs = listed.filter((line) => line.startsWith('>')).map((line) => line.slice(1).split(' '));
+  const dropped = new Set(
+    agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`),
+  );
+  const listed = await list(
+    '--reverse',
+    '--topo-order',
+    '--left-right',
+    '--parents',
+    `${ours}...${theirs}`,
+  );
+  const onlyTheirs = listed
+    .filter((line) => line.startsWith('>'))
+    .map((line) => line.slice(1).split(' '));
   const commits = onlyTheirs.filter(([id = '']) => !dropped.has(id));
   if (commits.length === 0) return ours;
   if (commits.length === listed.length) return theirs;
@@ -122,7 +157,10 @@ async function replay(replays: Replays, agreed: string | null, ours: string, the
 }
 
 /** Points the node's tags at the replayed commits. A signed tag stays, since its signature covers the old commit. */
-async function withTagsMoved({ repository, notices, newIds }: Replays, delta: GitDelta): Promise<GitDelta> {
+async function withTagsMoved(
+  { repository, notices, newIds }: Replays,
+  delta: GitDelta,
+): Promise<GitDelta> {
   if (newIds.size === 0) return delta;
   const moved = new Map(delta);
   const tags = delta.flatMap(([key, value]) =>
@@ -136,17 +174,27 @@ async function withTagsMoved({ repository, notices, newIds }: Replays, delta: Gi
     if (commit === undefined) continue;
     if (old !== id && /^-----BEGIN /m.test(text)) {
       const remedy = `make it anew on ${shortId(commit)}`;
-      notices.push(`the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: ${remedy}`);
+      notices.push(
+        `the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: ${remedy}`,
+      );
       continue;
     }
-    moved.set(key, old === id ? commit : await repository.writeObject('tag', text.replace(old, commit)));
+    moved.set(
+      key,
+      old === id ? commit : await repository.writeObject('tag', text.replace(old, commit)),
+    );
     notices.push(`the tag ${shortName(key)} is now on ${shortId(commit)}`);
   }
   return [...moved];
 }
 
 /** Makes a commit like the one with this text, but with another parent, and with these changes of its files. */
-function commitLike(repository: Repository, text: string, parent: string, lines: readonly string[]): Promise<string> {
+function commitLike(
+  repository: Repository,
+  text: string,
+  parent: string,
+  lines: readonly string[],
+): Promise<string> {
   return repository.files.withTemporary(repository.places.own, async (index) => {
     const env = { GIT_INDEX_FILE: index };
     await repository.run(['read-tree', '--no-sparse-checkout', parent], { env });
@@ -161,7 +209,12 @@ function commitLike(repository: Repository, text: string, parent: string, lines:
 type Changes = string[] | 'done' | null;
 
 /** Finds the changes that apply `commit` on top of `tip`, as a cherry-pick would. */
-async function changesOnTop(repository: Repository, parent: string, tip: string, commit: string): Promise<Changes> {
+async function changesOnTop(
+  repository: Repository,
+  parent: string,
+  tip: string,
+  commit: string,
+): Promise<Changes> {
   const [ours, theirs] = await Promise.all([
     differences(repository, parent, tip),
     differences(repository, parent, commit),
@@ -174,7 +227,8 @@ async function changesOnTop(repository: Repository, parent: string, tip: string,
     if (to !== null && clashes(path)) return null;
     const merged = mine === undefined ? to : await mergeEntries(repository, [from, mine, to]);
     if (merged === null && mine !== undefined) return null;
-    if (merged !== mine) lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
+    if (merged !== mine)
+      lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
   }
   return lines.length === 0 && theirs.size > 0 ? 'done' : lines;
 }
@@ -182,10 +236,15 @@ async function changesOnTop(repository: Repository, parent: string, tip: string,
 /** A path's entry in two commits; null where it is missing. */
 type Difference = Record<'from' | 'to', string | null>;
 
-async function differences(repository: Repository, from: string, to: string): Promise<Map<string, Difference>> {
+async function differences(
+  repository: Repository,
+  from: string,
+  to: string,
+): Promise<Map<string, Difference>> {
   const args = ['diff-tree', '-r', '-z', '--no-renames', '--ignore-submodules=none', from, to];
   const found = (await repository.run(args)).matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
-  const entryOf = (mode = '', id = ''): string | null => (Number(mode) === 0 ? null : plainEntry(mode, id));
+  const entryOf = (mode = '', id = ''): string | null =>
+    Number(mode) === 0 ? null : plainEntry(mode, id);
   const changed = new Map<string, Difference>();
   for (const [, was, mode, old, id, path = ''] of found)
     changed.set(path, { from: entryOf(was, old), to: entryOf(mode, id) });

@@ -7,12 +7,38 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { bytesOfText, isUtf8, KeyedQueue, textOfBytes } from '../../util/index.ts';
 import type { GitSetting } from '../../protocol/sync/git-config.ts';
-import { allowedValues, isDiskSetting, parseGitConfigList, refusedKeys } from '../../protocol/sync/git-config.ts';
-import { CONFIG, EXCLUDE, FILE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
+import {
+  allowedValues,
+  isDiskSetting,
+  parseGitConfigList,
+  refusedKeys,
+} from '../../protocol/sync/git-config.ts';
+import {
+  CONFIG,
+  EXCLUDE,
+  FILE,
+  type GitState,
+  linesOf,
+  REFUSED,
+  SYMBOLIC,
+  textOf,
+} from '../rules/git-state.ts';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import { listNames, lstatOrNull, bufferOf, readByteText, resolveLinks } from '../files/byte-files.ts';
-import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } from '../git/run-git.ts';
+import {
+  listNames,
+  lstatOrNull,
+  bufferOf,
+  readByteText,
+  resolveLinks,
+} from '../files/byte-files.ts';
+import {
+  createGit,
+  foreignOwner,
+  type Git,
+  type GitResult,
+  type GitStreams,
+} from '../git/run-git.ts';
 import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import { type GitDirs, gitDirsOf } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
@@ -21,14 +47,25 @@ import { isRefThatTravels, type Scan, SettingsFiles, StateReader } from './state
 import { foldersAbove } from '../rules/round/path-states.ts';
 
 /** The settings that are fixed when a repository is made. */
-const FORMAT: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
+const FORMAT: ReadonlySet<string> = new Set([
+  'core.bare',
+  'core.repositoryformatversion',
+  'extensions.objectformat',
+]);
 /** Git sets these by itself, so the user is not told that they don't come home from a tree. */
-const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
+const SET_BY_GIT =
+  /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
 const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
 const BRANCH_NAME_FILES = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
 const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
 /** With these options, `rev-list --objects` names just those of the given objects that the repository has. */
-const ONLY_PRESENT = ['--no-walk', '--filter=tree:0', '--missing=allow-any', '--ignore-missing', '--no-object-names'];
+const ONLY_PRESENT = [
+  '--no-walk',
+  '--filter=tree:0',
+  '--missing=allow-any',
+  '--ignore-missing',
+  '--no-object-names',
+];
 /** Git fetches nothing, lets no replaced object hide a real one, and asks no name server for an address in its logs. */
 const ENVIRONMENT = {
   GIT_ALLOW_PROTOCOL: 'none',
@@ -40,7 +77,11 @@ const ENVIRONMENT = {
 
 /** Of the files in a GitState, these are refs in a repository with reftables. */
 export const ROOT_REFS = ['ORIG_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'MERGE_AUTOSTASH'];
-const LIST_REFS = ['for-each-ref', '--include-root-refs', '--format=%(refname) %(objectname) %(symref)'];
+const LIST_REFS = [
+  'for-each-ref',
+  '--include-root-refs',
+  '--format=%(refname) %(objectname) %(symref)',
+];
 const LIST_STASHES = [
   'log',
   '-g',
@@ -79,7 +120,12 @@ export class Repository {
   #listed: Parsed<readonly GitSetting[]> | null = null;
   #last: Snapshot | null = null;
 
-  constructor(top: string, places: GitDirs, env: Readonly<Record<string, string>>, isHere: boolean) {
+  constructor(
+    top: string,
+    places: GitDirs,
+    env: Readonly<Record<string, string>>,
+    isHere: boolean,
+  ) {
     this.top = top;
     this.places = places;
     this.isHere = isHere;
@@ -101,12 +147,18 @@ export class Repository {
     if (this.#last?.mark === scan.mark) return this.#last;
     this.#checkFormat();
     const state = scan.baseState();
-    if (this.hasReftables) for (const [key, value] of await this.#readReftables()) state.set(key, value);
-    const settings = this.isHere ? await this.#listSettings(scan, state.get('HEAD') ?? '') : scan.settings.value;
+    if (this.hasReftables)
+      for (const [key, value] of await this.#readReftables()) state.set(key, value);
+    const settings = this.isHere
+      ? await this.#listSettings(scan, state.get('HEAD') ?? '')
+      : scan.settings.value;
     for (const [key, values] of allowedValues(settings))
       if (!FORMAT.has(key) && !isDiskSetting(key)) state.set(CONFIG + key, values.join('\0'));
-    for (const key of this.isHere ? [] : refusedKeys(settings)) if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
-    const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
+    for (const key of this.isHere ? [] : refusedKeys(settings))
+      if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
+    const excludes = this.isHere
+      ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '')
+      : null;
     if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
     if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
@@ -130,20 +182,28 @@ export class Repository {
     return ran.value.stdout.toString('latin1');
   }
 
-  tryRun(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
+  tryRun(
+    args: readonly string[],
+    { input, env = {}, ...streams }: RunOptions = {},
+  ): Promise<GitResult> {
     const all = [...this.#safetyOptions(), ...args];
     const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
-    if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
+    if (odd !== undefined)
+      throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
     const text = Array.isArray(input) ? textOf(input) : input;
     const bytes = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
     // If this repository is damaged, git must not fall back on one in a parent folder.
     const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.top), ...env };
-    const more = Object.fromEntries(Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]));
+    const more = Object.fromEntries(
+      Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]),
+    );
     return this.#git.run(all.map(textOfBytes), more, { ...streams, input: bytes });
   }
 
   async writeObject(type: 'blob' | 'commit' | 'tag', input: string | Uint8Array): Promise<string> {
-    return (await this.run(['hash-object', '-w', '-t', type, '--no-filters', '--stdin'], { input })).trim();
+    return (
+      await this.run(['hash-object', '-w', '-t', type, '--no-filters', '--stdin'], { input })
+    ).trim();
   }
 
   /** Returns the type of each given object that the repository has. */
@@ -153,14 +213,20 @@ export class Repository {
     // In a partial clone, `cat-file` ends at the first object that it may not fetch.
     const list = ['rev-list', '--objects', ...ONLY_PRESENT, '--stdin'];
     const input = this.isPartial ? await this.run(list, { input: all }) : all;
-    const output = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], { input });
+    const output = await this.run(
+      ['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'],
+      { input },
+    );
     const pairs = linesOf(output).map((line) => line.split(' '));
-    return new Map(pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])));
+    return new Map(
+      pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])),
+    );
   }
 
   async contentsOf(ids: string[]): Promise<Map<string, string>> {
     const contents = new Map<string, string>();
-    const output = ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });
+    const output =
+      ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });
     for (let at = 0; at < output.length;) {
       const start = output.indexOf('\n', at) + 1;
       const [id = '', , size] = output.slice(at, start - 1).split(' ');
@@ -181,11 +247,15 @@ export class Repository {
   /** Lists the branches that the other work trees of this repository have checked out. */
   async branchesOfOthers(): Promise<string[]> {
     const { own, shared } = this.places;
-    const isBare = this.settingsFiles.own().value.some(({ key, value }) => key === 'core.bare' && value === 'true');
+    const isBare = this.settingsFiles
+      .own()
+      .value.some(({ key, value }) => key === 'core.bare' && value === 'true');
     const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
     const folders = (isBare ? linked : [shared, ...linked]).filter((folder) => folder !== own);
     const files = folders.flatMap((folder) => BRANCH_NAME_FILES.map((name) => `${folder}/${name}`));
-    const named = files.flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
+    const named = files.flatMap((file) =>
+      linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')),
+    );
     for (const folder of this.hasReftables ? folders : []) {
       const head = await this.tryRun(['symbolic-ref', '-q', 'HEAD'], { env: { GIT_DIR: folder } });
       if (head.ok) named.push(...linesOf(head.value.stdout.toString('latin1')));
@@ -198,8 +268,12 @@ export class Repository {
    * one through `.gitattributes`, or change the script that a filter runs.
    */
   #safetyOptions(): string[] {
-    const settings = this.isHere ? [...this.settingsFiles.all().value, ...(this.#listed?.value ?? [])] : [];
-    const filters = new Set(settings.flatMap(({ key }) => /^(filter\..*)\.[^.]*$/s.exec(key)?.[1] ?? []));
+    const settings = this.isHere
+      ? [...this.settingsFiles.all().value, ...(this.#listed?.value ?? [])]
+      : [];
+    const filters = new Set(
+      settings.flatMap(({ key }) => /^(filter\..*)\.[^.]*$/s.exec(key)?.[1] ?? []),
+    );
     const off = [...filters].flatMap((name) => {
       if (name.includes('=')) throw new GitFailure(`${shownPath(name)} can't be switched off`);
       return FILTER_OFF.map((value) => `${name}.${value}`);
@@ -210,7 +284,8 @@ export class Repository {
   /** Asks git for the effective settings, the user's global ones too. Included files can depend on the branch. */
   async #listSettings({ settings }: Scan, head: string): Promise<readonly GitSetting[]> {
     const digest =
-      settings.digest + (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
+      settings.digest +
+      (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
     if (this.#listed?.digest !== digest) {
       const listed = await this.run(['config', '--list', '-z', '--includes']);
       this.#listed = { digest, value: parseGitConfigList(listed) };
@@ -221,20 +296,29 @@ export class Repository {
   /** Asks git for HEAD, the refs, the stashes and ROOT_REFS, which reftables don't keep in files of their own. */
   async #readReftables(): Promise<GitState> {
     const state = new Map<string, string>();
-    for (const [ref = '', id = '', target = ''] of linesOf(await this.run(LIST_REFS)).map((line) => line.split(' '))) {
+    for (const [ref = '', id = '', target = ''] of linesOf(await this.run(LIST_REFS)).map((line) =>
+      line.split(' '),
+    )) {
       if (ROOT_REFS.includes(ref)) state.set(FILE + ref, `${id}\n`);
-      else if (ref === 'HEAD' || isRefThatTravels(ref)) state.set(ref, target === '' ? id : SYMBOLIC + target);
+      else if (ref === 'HEAD' || isRefThatTravels(ref))
+        state.set(ref, target === '' ? id : SYMBOLIC + target);
     }
     // The list lacks a HEAD whose branch has no commit yet.
-    if (!state.has('HEAD')) state.set('HEAD', SYMBOLIC + linesOf(await this.run(['symbolic-ref', 'HEAD'])).join());
-    const stashes = state.delete('refs/stash') ? linesOf(await this.run([...LIST_STASHES, '--'])).toReversed() : [];
-    const lines = stashes.map((line) => line.replace(/> \S+@\{(\d+ \S+)\}\t/, '> $1\t').replace(/\t$/, ''));
+    if (!state.has('HEAD'))
+      state.set('HEAD', SYMBOLIC + linesOf(await this.run(['symbolic-ref', 'HEAD'])).join());
+    const stashes = state.delete('refs/stash')
+      ? linesOf(await this.run([...LIST_STASHES, '--'])).toReversed()
+      : [];
+    const lines = stashes.map((line) =>
+      line.replace(/> \S+@\{(\d+ \S+)\}\t/, '> $1\t').replace(/\t$/, ''),
+    );
     return lines.length === 0 ? state : state.set('stash', lines.join('\n'));
   }
 
   async #convertIndex(scan: Scan): Promise<GitIndex> {
     // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
-    if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
+    if (this.files.read(`${this.places.own}/index`, Infinity) === null)
+      throw new GitFailure("its index can't be read");
     const run: Git['run'] = (args, env = {}) => this.tryRun(args, { env });
     const read = await readGitIndex(this.places.own, { run }, scan.format);
     if (!read.ok) throw new GitFailure(read.error);
@@ -245,10 +329,16 @@ export class Repository {
     const { own, shared } = this.places;
     const storage = this.settingsFiles.ownValue('extensions.refstorage') ?? 'files';
     const workTree = this.settingsFiles.ownValue('core.worktree');
-    if (!isUtf8(this.top + own + shared)) throw new GitFailure('the name of its folder is not UTF-8');
-    if (storage !== 'files' && !this.hasReftables) throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
+    if (!isUtf8(this.top + own + shared))
+      throw new GitFailure('the name of its folder is not UTF-8');
+    if (storage !== 'files' && !this.hasReftables)
+      throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
     // git-config(1): core.worktree is about the main work tree only.
-    if (workTree !== undefined && own === shared && resolveLinks(posix.resolve(own, workTree)) !== this.top) {
+    if (
+      workTree !== undefined &&
+      own === shared &&
+      resolveLinks(posix.resolve(own, workTree)) !== this.top
+    ) {
       throw new GitFailure('its work tree is another folder (core.worktree)');
     }
   }
@@ -289,11 +379,17 @@ export class Repositories {
     const top = this.pathOfFolder(folder);
     const places = top === null ? null : gitDirsOf(top);
     const known = this.#known.get(folder);
-    if (known?.top === top && known.places.own === places?.own && known.places.shared === places.shared) return known;
+    if (
+      known?.top === top &&
+      known.places.own === places?.own &&
+      known.places.shared === places.shared
+    )
+      return known;
     this.#known.delete(folder);
     if (top === null || places === null) return null;
     const isHere = this.#options.side === 'here';
-    if (!isHere && ![places.own, places.shared].every((place) => place.startsWith(`${this.root}/`))) return null;
+    if (!isHere && ![places.own, places.shared].every((place) => place.startsWith(`${this.root}/`)))
+      return null;
     const repository = new Repository(top, places, this.#options.env, isHere);
     this.#known.set(folder, repository);
     return repository;
@@ -327,7 +423,8 @@ export class Repositories {
     const top = this.pathOfFolder(folder);
     if (top === null) return null;
     if (!isUtf8(top)) throw new GitFailure('the name of its folder is not UTF-8');
-    if (this.hasDotGit(folder)) throw new GitFailure('a .git that is no usable repository is in the way');
+    if (this.hasDotGit(folder))
+      throw new GitFailure('a .git that is no usable repository is in the way');
     const args = ['init', '-q', ...(this.#options.side === 'there' ? ['--template='] : [])];
     const form = { GIT_DEFAULT_HASH: format, GIT_DEFAULT_REF_FORMAT: 'files' };
     const made = await createGit(textOfBytes(top), this.#options.env).run(args, form);

@@ -24,7 +24,11 @@ export interface StashChange {
  * @param who is named in the reflog
  * @throws GitFailure if the list stays locked, or keeps changing
  */
-export async function changeStashes(repository: Repository, change: StashChange, who: string): Promise<void> {
+export async function changeStashes(
+  repository: Repository,
+  change: StashChange,
+  who: string,
+): Promise<void> {
   const tryChange = repository.hasReftables ? tryInReftables : tryInFiles;
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     if (await tryChange(repository, change, who)) return;
@@ -41,33 +45,62 @@ const joined = ({ read, wanted }: StashChange, now: string | null): string[] =>
  * Writes the log itself, since git drops a stash only by its number, which each push changes. Whoever changes the list
  * holds the lock of its ref, so a log that is still as it was read under that lock can be replaced.
  */
-async function tryInFiles(repository: Repository, change: StashChange, who: string): Promise<boolean> {
+async function tryInFiles(
+  repository: Repository,
+  change: StashChange,
+  who: string,
+): Promise<boolean> {
   const { files, places } = repository;
   const refFile = `${places.shared}/${STASH_REF}`;
   const logFile = `${places.shared}/${STASH_LOG}`;
   const readFiles = (): string =>
-    [refFile, logFile].map((file) => files.read(file, GIT_INDEX_BYTES_MAX)?.toString('latin1')).join('\0');
+    [refFile, logFile]
+      .map((file) => files.read(file, GIT_INDEX_BYTES_MAX)?.toString('latin1'))
+      .join('\0');
   const before = readFiles();
   const now = repository.scan().baseState().get('stash') ?? null;
   const lines = joined(change, now);
   const top = lines.at(-1);
   if (top === undefined) return clear(repository, linesOf(now), who);
   const id = firstWord(top);
-  const log = lines.map((line, at) => `${firstWord(lines[at - 1] ?? '0'.repeat(id.length))} ${line}\n`).join('');
-  return files.writeIf(refFile, `${id}\n`, () => readFiles() === before && files.writeIf(logFile, log, () => true));
+  const log = lines
+    .map((line, at) => `${firstWord(lines[at - 1] ?? '0'.repeat(id.length))} ${line}\n`)
+    .join('');
+  return files.writeIf(
+    refFile,
+    `${id}\n`,
+    () => readFiles() === before && files.writeIf(logFile, log, () => true),
+  );
 }
 
 /** Deletes the list, unless another stash is on top by now. Git does that, since the ref may be among the packed ones. */
-async function clear(repository: Repository, now: readonly string[], who: string): Promise<boolean> {
+async function clear(
+  repository: Repository,
+  now: readonly string[],
+  who: string,
+): Promise<boolean> {
   const top = now.at(-1);
   if (top === undefined) return true;
-  const args = ['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-d', STASH_REF, firstWord(top)];
+  const args = [
+    'update-ref',
+    '-m',
+    `meshwork: ${who}`,
+    '--no-deref',
+    '-d',
+    STASH_REF,
+    firstWord(top),
+  ];
   return (await repository.tryRun(args)).ok;
 }
 
 /** Reftables have no file for the list, so git's commands change it. They add before they drop, so no stash is lost. */
-async function tryInReftables(repository: Repository, change: StashChange, who: string): Promise<boolean> {
-  const readList = async (): Promise<string | null> => (await repository.read()).state.get('stash') ?? null;
+async function tryInReftables(
+  repository: Repository,
+  change: StashChange,
+  who: string,
+): Promise<boolean> {
+  const readList = async (): Promise<string | null> =>
+    (await repository.read()).state.get('stash') ?? null;
   const now = await readList();
   const old = linesOf(now);
   const lines = joined(change, now);
@@ -92,7 +125,11 @@ async function tryInReftables(repository: Repository, change: StashChange, who: 
 async function push(repository: Repository, line: string): Promise<void> {
   const [, id = '', name = '', email = '', date = '', why = ''] =
     /^(\S+) ([^<]*)<([^>]*)> (\d+ \S+)\t?(.*)$/s.exec(line) ?? [];
-  const env = { GIT_COMMITTER_NAME: name.trim() || '?', GIT_COMMITTER_EMAIL: email, GIT_COMMITTER_DATE: `@${date}` };
+  const env = {
+    GIT_COMMITTER_NAME: name.trim() || '?',
+    GIT_COMMITTER_EMAIL: email,
+    GIT_COMMITTER_DATE: `@${date}`,
+  };
   const message = (isUtf8(why) && why) || 'WIP';
   await repository.run(['update-ref', '--create-reflog', '-m', message, STASH_REF, id], { env });
 }

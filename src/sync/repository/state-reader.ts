@@ -14,13 +14,21 @@ import {
   SHARED_FILES,
   SYMBOLIC,
 } from '../rules/git-state.ts';
-import { type GitFingerprints, OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
+import {
+  type GitFingerprints,
+  OBJECT_BYTES,
+  type ObjectFormat,
+} from '../../protocol/sync/git-calls.ts';
 import { folderOf, nameOf, STASH_LOG } from '../../protocol/sync/tree-path.ts';
 import { listFolder, listNames, lstatOrNull, bufferOf, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import { type GitDirs, TABLES_LIST } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, StatCache, type Parsed } from './git-files.ts';
-import { GIT_CONFIG_BYTES_MAX, type GitSetting, parseGitConfig } from '../../protocol/sync/git-config.ts';
+import {
+  GIT_CONFIG_BYTES_MAX,
+  type GitSetting,
+  parseGitConfig,
+} from '../../protocol/sync/git-config.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 
 /** Entries of a git folder that show an unfinished rebase, cherry-pick, revert or bisect. */
@@ -31,7 +39,8 @@ export const DAMAGED = 'damaged ';
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
 /** These refs are not synced, since they belong to one work tree, to one machine or to the shelf. */
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
-export const isRefThatTravels = (ref: string): boolean => isRef(ref) && !REFS_THAT_STAY.test(ref) && isRefName(ref);
+export const isRefThatTravels = (ref: string): boolean =>
+  isRef(ref) && !REFS_THAT_STAY.test(ref) && isRefName(ref);
 const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/[^\n]+)$/;
 /** A pack whose index is larger than this is not searched, and is assumed to have every object. */
 const SEARCHED_BYTES_MAX = 16 * MIB;
@@ -77,12 +86,14 @@ export class StateReader {
     const { own, shared } = this.#places;
     const names = new Set(listNames(own));
     const settings = this.#isHere ? this.#settings.all() : this.#settings.own();
-    const format = this.#settings.ownValue('extensions.objectformat') === 'sha256' ? 'sha256' : 'sha1';
+    const format =
+      this.#settings.ownValue('extensions.objectformat') === 'sha256' ? 'sha256' : 'sha1';
     const texts = new Map<string, Parsed<string> | null>();
     for (const name of WORK_TREE_FILES)
       if (names.has(name.split('/')[0] ?? '')) texts.set(FILE + name, this.text(`${own}/${name}`));
     for (const name of SHARED_FILES) texts.set(FILE + name, this.text(`${shared}/${name}`));
-    for (const path of this.#isHere ? [] : hooksIn(shared)) texts.set(HOOK + path, { value: '', digest: '' });
+    for (const path of this.#isHere ? [] : hooksIn(shared))
+      texts.set(HOOK + path, { value: '', digest: '' });
     const head = this.#head();
     const stash = this.text(`${shared}/${STASH_LOG}`, GIT_INDEX_BYTES_MAX);
     // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes them.
@@ -90,16 +101,27 @@ export class StateReader {
     const loose = folders.map(({ value }) => value);
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
     const index = this.#indexes.of(`${own}/index`, () => this.#index(format));
-    const excludes = this.#isHere ? this.#settings.excludesFiles(settings.value).map((file) => this.text(file)) : [];
+    const excludes = this.#isHere
+      ? this.#settings.excludesFiles(settings.value).map((file) => this.text(file))
+      : [];
     // Reftables are never changed, so the list of their names stands for all refs.
-    const tables = names.has('reftable') ? [own, shared].map((folder) => this.text(`${folder}/${TABLES_LIST}`)) : [];
-    const digests = [settings, stash, packed, index, ...tables, ...folders, ...excludes].map((seen) => seen?.digest);
+    const tables = names.has('reftable')
+      ? [own, shared].map((folder) => this.text(`${folder}/${TABLES_LIST}`))
+      : [];
+    const digests = [settings, stash, packed, index, ...tables, ...folders, ...excludes].map(
+      (seen) => seen?.digest,
+    );
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
     const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', loose);
     return {
       mark:
-        (commit !== null && this.#isMissing(commit) ? DAMAGED : '') + digestOf([head, ...digests, ...named].join(' ')),
-      busy: IN_PROGRESS_FILES.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
+        (commit !== null && this.#isMissing(commit) ? DAMAGED : '') +
+        digestOf([head, ...digests, ...named].join(' ')),
+      busy: IN_PROGRESS_FILES.some((name) => names.has(name))
+        ? 'rebase'
+        : names.has('index.lock')
+          ? 'locked'
+          : null,
       format,
       settings,
       index,
@@ -110,7 +132,9 @@ export class StateReader {
       },
       locks: () => [
         ...['index', 'HEAD', TABLES_LIST, ...WORK_TREE_FILES].map((name) => `${own}/${name}.lock`),
-        ...['config', 'packed-refs', STASH_LOG, ...SHARED_FILES].map((name) => `${shared}/${name}.lock`),
+        ...['config', 'packed-refs', STASH_LOG, ...SHARED_FILES].map(
+          (name) => `${shared}/${name}.lock`,
+        ),
         ...loose.flatMap(({ locks }) => locks),
       ],
     };
@@ -130,25 +154,35 @@ export class StateReader {
   /** In very old repositories, HEAD is a symbolic link to a ref. */
   #head(): string {
     const { own, shared } = this.#places;
-    const target = lstatOrNull(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
-    if (target?.startsWith(`${shared}/refs/`) === true) return SYMBOLIC + target.slice(shared.length + 1);
+    const target =
+      lstatOrNull(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
+    if (target?.startsWith(`${shared}/refs/`) === true)
+      return SYMBOLIC + target.slice(shared.length + 1);
     return this.#line(`${own}/HEAD`);
   }
 
   /** The digest leaves out inodes and times, which `git status` rewrites. */
   #index(format: ObjectFormat): Parsed<GitIndex | null> {
-    const source = this.#files.read(`${this.#places.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
+    const source =
+      this.#files.read(`${this.#places.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
     const read = parseGitIndex(source, format);
     if (!read.ok) return { value: null, digest: digestOf(source) };
-    return { value: read.value, digest: digestOf(read.value.bytes.subarray(-OBJECT_BYTES[format])) };
+    return {
+      value: read.value,
+      digest: digestOf(read.value.bytes.subarray(-OBJECT_BYTES[format])),
+    };
   }
 
   /** Git renames refs into place, so a folder's stats can guard its cache. But branches are also written by hand. */
   #refsBelow(folder: string): Parsed<RefFolder>[] {
     const read = (): Parsed<RefFolder> => this.#refFolder(folder);
     const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);
-    const found = isOfBranches ? read() : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
-    return found === null ? [] : [found, ...found.value.folders.flatMap((inner) => this.#refsBelow(inner))];
+    const found = isOfBranches
+      ? read()
+      : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
+    return found === null
+      ? []
+      : [found, ...found.value.folders.flatMap((inner) => this.#refsBelow(inner))];
   }
 
   #refFolder(folder: string): Parsed<RefFolder> {
@@ -170,12 +204,15 @@ export class StateReader {
     const objects = `${this.#places.shared}/objects`;
     // Check for a loose object first, since `git gc` writes a pack before it deletes the loose objects.
     const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
-    if ([loose, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null)) return false;
+    if ([loose, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null))
+      return false;
     const mayList = (index: string): boolean =>
       lstatOrNull(index.replace(/idx$/, 'pack')) !== null &&
       this.#files.read(index, SEARCHED_BYTES_MAX)?.includes(id, 'hex') !== false;
     const search = (): boolean =>
-      listNames(`${objects}/pack`).some((name) => name.endsWith('.idx') && mayList(`${objects}/pack/${name}`));
+      listNames(`${objects}/pack`).some(
+        (name) => name.endsWith('.idx') && mayList(`${objects}/pack/${name}`),
+      );
     return this.#isPacked.of(`${objects}/pack`, search, id) !== true;
   }
 }
@@ -183,7 +220,9 @@ export class StateReader {
 /** Lists the hooks by their paths in the git folder. A link in the place of their folder is not followed. */
 function hooksIn(gitFolder: string): string[] {
   if (lstatOrNull(`${gitFolder}/hooks`)?.isSymbolicLink() === true) return ['hooks'];
-  return listNames(`${gitFolder}/hooks`).flatMap((name) => (name.endsWith('.sample') ? [] : `hooks/${name}`));
+  return listNames(`${gitFolder}/hooks`).flatMap((name) =>
+    name.endsWith('.sample') ? [] : `hooks/${name}`,
+  );
 }
 
 /** Null on a branch without commits. Every scan calls this function, so it searches `packed` without parsing it. */
@@ -198,11 +237,16 @@ function commitOfHead(head: string, packed: string, loose: readonly RefFolder[])
   return REF_VALUE.test(value) && !value.startsWith(SYMBOLIC) ? value : null;
 }
 
-function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): Map<string, string> {
+function refsOf(
+  packed: string,
+  loose: readonly RefFolder[],
+  stashLog: string,
+): Map<string, string> {
   const state = new Map<string, string>();
   for (const [, id = '', ref = ''] of packed.matchAll(/^([0-9a-f]+) (refs\/[^\n]+)$/gm))
     if (isRefThatTravels(ref)) state.set(ref, id);
-  for (const [ref, value] of loose.flatMap(({ refs }) => refs)) if (REF_VALUE.test(value)) state.set(ref, value);
+  for (const [ref, value] of loose.flatMap(({ refs }) => refs))
+    if (REF_VALUE.test(value)) state.set(ref, value);
   const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
   if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));
   return state;
@@ -211,7 +255,10 @@ function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): 
 function withExcludesApart(state: Map<string, string>): Map<string, string> {
   const text = state.get(EXCLUDE) ?? '';
   const end = text.indexOf(END_OF_EXCLUDES);
-  if (end !== -1) state.set('excludes', text.slice(0, end)).set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
+  if (end !== -1)
+    state
+      .set('excludes', text.slice(0, end))
+      .set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
   return state;
 }
 
@@ -221,7 +268,8 @@ const LINKS_IN_A_ROW_MAX = 16;
 const INCLUDE = /^include(?:if\..*)?\.path$/s;
 const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
 /** If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole project. */
-const USUAL_HOOKS = `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg
+const USUAL_HOOKS =
+  `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg
   commit-msg post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite
   post-index-change`.split(/\s+/);
 
@@ -237,7 +285,12 @@ export class SettingsFiles {
   readonly #userFolder: string;
   readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
 
-  constructor(top: string, places: GitDirs, files: GitFiles, env: Readonly<Record<string, string>>) {
+  constructor(
+    top: string,
+    places: GitDirs,
+    files: GitFiles,
+    env: Readonly<Record<string, string>>,
+  ) {
     this.#top = top;
     this.#places = places;
     this.#files = files;
@@ -261,7 +314,8 @@ export class SettingsFiles {
 
   of(file: string): Parsed<GitSetting[]> | null {
     return this.#parsed.of(file, () => {
-      const text = this.#files.read(file, GIT_CONFIG_BYTES_MAX * FILES_MAX)?.toString('latin1') ?? '';
+      const text =
+        this.#files.read(file, GIT_CONFIG_BYTES_MAX * FILES_MAX)?.toString('latin1') ?? '';
       return { value: parseGitConfig(text), digest: digestOf(text) };
     });
   }
@@ -269,7 +323,10 @@ export class SettingsFiles {
   /** Lists the files that `core.excludesFile` may name. The last one counts. */
   excludesFiles(settings: readonly GitSetting[]): string[] {
     const named = settings.filter(({ key }) => key === 'core.excludesfile');
-    return [`${this.#userFolder}/ignore`, ...named.map(({ value }) => this.#resolve(this.#top, value))];
+    return [
+      `${this.#userFolder}/ignore`,
+      ...named.map(({ value }) => this.#resolve(this.#top, value)),
+    ];
   }
 
   /** Lists the paths that git runs or reads settings from, and the targets of any links among them. */
@@ -281,14 +338,20 @@ export class SettingsFiles {
     const fromTop = (path: string): string => this.#resolve(this.#top, path);
     const folders = [`${shared}/hooks`, ...valuesOf(/^core\.hookspath$/).map(fromTop)];
     const hooks = folders.flatMap((folder) => {
-      if (resolveLinks(folder) === this.#top) return USUAL_HOOKS.map((name) => `${this.#top}/${name}`);
+      if (resolveLinks(folder) === this.#top)
+        return USUAL_HOOKS.map((name) => `${this.#top}/${name}`);
       const links = (listFolder(folder) ?? []).filter(({ kind }) => kind === 'link');
       return [folder, ...links.map(({ name }) => `${folder}/${name}`)];
     });
     const programs = valuesOf(NAMES_PROGRAM)
       .filter((value) => !/^(?:true|false|yes|no|on|off|0|1)$/i.test(value))
-      .flatMap((value) => [value, ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word))]);
-    return [own, shared, ...files, ...hooks, ...programs.map(fromTop)].flatMap((path) => withTargets(path, 0));
+      .flatMap((value) => [
+        value,
+        ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word)),
+      ]);
+    return [own, shared, ...files, ...hooks, ...programs.map(fromTop)].flatMap((path) =>
+      withTargets(path, 0),
+    );
   }
 
   #ownFiles(): string[] {
@@ -322,8 +385,14 @@ function withTargets(path: string, depth: number): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
   const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);
   const isLast = target === null || depth >= LINKS_IN_A_ROW_MAX;
-  return [path, real, ...(isLast ? [] : withTargets(posix.resolve(folderOf(real), target), depth + 1))];
+  return [
+    path,
+    real,
+    ...(isLast ? [] : withTargets(posix.resolve(folderOf(real), target), depth + 1)),
+  ];
 }
 
 const realFolder = (folder: string): string =>
-  folder === '' ? '' : (resolveLinks(folder) ?? `${realFolder(folderOf(folder))}/${nameOf(folder)}`);
+  folder === ''
+    ? ''
+    : (resolveLinks(folder) ?? `${realFolder(folderOf(folder))}/${nameOf(folder)}`);

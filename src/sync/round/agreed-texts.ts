@@ -18,12 +18,18 @@ export async function fillInHashes(
   paths: Iterable<string>,
 ): Promise<void> {
   const files = filesOf(entries, paths).filter(({ entry }) => entry.hash === null);
-  const hashed = await endpoint.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
-  for (const [at, { path, entry }] of files.entries()) entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });
+  const hashed = await endpoint.hash(
+    files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })),
+  );
+  for (const [at, { path, entry }] of files.entries())
+    entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });
 }
 
 /** Stores the contents of files here that are about to be replaced. @returns the paths that changed since the scan */
-export async function backUpHere({ endpoint, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
+export async function backUpHere(
+  { endpoint, contents }: ProjectStore,
+  files: readonly FileAt[],
+): Promise<string[]> {
   const changed: string[] = [];
   let unwrittenBytes = 0;
   await endpoint.withFiles((open) => {
@@ -37,7 +43,8 @@ export async function backUpHere({ endpoint, contents }: ProjectStore, files: re
       closing(file, () => {
         const bytes = size > TEXT_BYTES_MAX ? null : readAt(file.fd, 0, size);
         const isAsSeen = (): boolean => file.stat.size === size && isUnchanged(file);
-        const isKept = bytes === null ? contents.keepFile(hash, file.where, isAsSeen) : hashOf(bytes) === hash;
+        const isKept =
+          bytes === null ? contents.keepFile(hash, file.where, isAsSeen) : hashOf(bytes) === hash;
         if (!isKept) changed.push(path);
         else if (bytes !== null) contents.keepVerified(hash, bytes);
         unwrittenBytes += bytes?.length ?? 0;

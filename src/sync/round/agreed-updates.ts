@@ -1,7 +1,11 @@
 // Keeps a tree's record of what was agreed (`trees/agreed-record.ts`) up to date. What the tree was told is remembered
 // in memory only. So after a restart here, or a lost call, the next update has all of it, and otherwise what changed.
 import { randomUUID } from 'node:crypto';
-import { type AgreedRepository, type AgreedUpdate, contentOf } from '../../protocol/sync/agreed-update.ts';
+import {
+  type AgreedRepository,
+  type AgreedUpdate,
+  contentOf,
+} from '../../protocol/sync/agreed-update.ts';
 import { ONLY_COPIES_PROTOCOL } from '../../protocol/sync/only-copies.ts';
 import type { TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
@@ -28,7 +32,13 @@ interface Told {
   readonly gitRevision: number;
 }
 
-const NOTHING_TOLD: Told = { version: null, files: new Map(), remakeable: null, filesRevision: -1, gitRevision: -1 };
+const NOTHING_TOLD: Told = {
+  version: null,
+  files: new Map(),
+  remakeable: null,
+  filesRevision: -1,
+  gitRevision: -1,
+};
 const toldByPair = new WeakMap<Pair, Told>();
 
 /**
@@ -44,7 +54,11 @@ export async function newsOfCopies(
   if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
   const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
   return {
-    agreed: await agreedUpdateOf(parts, situation, [...remakeableIn(parts, situation), ...unwanted].toSorted()),
+    agreed: await agreedUpdateOf(
+      parts,
+      situation,
+      [...remakeableIn(parts, situation), ...unwanted].toSorted(),
+    ),
   };
 }
 
@@ -56,7 +70,8 @@ async function agreedUpdateOf(
 ): Promise<AgreedUpdate | undefined> {
   const { pair } = parts;
   const last = toldByPair.get(pair);
-  const told = last?.version === situation.scans.there.agreedVersion ? (last ?? NOTHING_TOLD) : NOTHING_TOLD;
+  const told =
+    last?.version === situation.scans.there.agreedVersion ? (last ?? NOTHING_TOLD) : NOTHING_TOLD;
   const remakeableText = remakeable.join('\0');
   const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
   const hasOtherRoots = remakeableText !== told.remakeable;
@@ -80,8 +95,13 @@ async function agreedUpdateOf(
 
 /** The tree's dependencies, caches and builds of another place. Caches that its node knows by name are not listed. */
 function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
-  const leftOut = remakeableLeftOut(scans.there, request.prepared).filter((path) => !isSelfChecking(path));
-  const sent = pathsWhere(scans.there.entries, ({ top }, path) => top === path && scans.here.isInstalled(path));
+  const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
+    (path) => !isSelfChecking(path),
+  );
+  const sent = pathsWhere(
+    scans.there.entries,
+    ({ top }, path) => top === path && scans.here.isInstalled(path),
+  );
   return [...leftOut, ...sent, ...states.unportable];
 }
 
@@ -107,14 +127,19 @@ function agreedContents({ agreed }: Pair, remakeable: ReadonlySet<string>): Map<
 function differenceOf(before: Told['files'], now: Told['files']): [string, string | null][] {
   const difference: [string, string | null][] = [];
   if (before === now) return difference;
-  for (const [path, content] of now) if (before.get(path) !== content) difference.push([path, content]);
+  for (const [path, content] of now)
+    if (before.get(path) !== content) difference.push([path, content]);
   for (const path of before.keys()) if (!now.has(path)) difference.push([path, null]);
   return difference;
 }
 
 function agreedRepositoriesOf({ git }: Pair): AgreedRepository[] {
   const states = new AgreedStates(git);
-  return [...states.all].map(([folder, { there }]) => ({ folder, mark: there, tips: tipsOf(states.stateOf(folder)) }));
+  return [...states.all].map(([folder, { there }]) => ({
+    folder,
+    mark: there,
+    tips: tipsOf(states.stateOf(folder)),
+  }));
 }
 
 /** Reads what lies here now at the paths that `--out` has named, whether or not this round could place them. */
@@ -123,7 +148,9 @@ async function fetchedOutputs(
   { scans, jobs }: Situation,
   remakeable: ReadonlySet<string>,
 ): Promise<[string, string][]> {
-  const globs = new OutputGlobs(jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)));
+  const globs = new OutputGlobs(
+    jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
+  );
   if (globs.isEmpty) return [];
   const named = pathsWhere(scans.there.entries, (entry, path) => {
     if (entry.kind === 'folder' || remakeable.has(entry.top ?? '')) return false;

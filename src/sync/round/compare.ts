@@ -33,7 +33,10 @@ export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
 /** Each pair's last `scopeOf` result without differences, and its inputs, so an idle round need not compare paths. */
-const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: RoundScope }>();
+const scopes = new WeakMap<
+  Pair,
+  { readonly inputs: readonly unknown[]; readonly scope: RoundScope }
+>();
 
 export interface RoundParts {
   readonly request: RoundRequest;
@@ -64,7 +67,11 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
   // The globs of `--out` count once a job has ended. The fault `rests` pauses rounds; `starting` jobs await this one.
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
   let isNewFolder = false;
-  for (const untilMs = Date.now() + (isPeriodic ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
+  for (
+    const untilMs = Date.now() + (isPeriodic ? 0 : GIT_WAIT_MS_MAX);
+    ;
+    await pause(GIT_POLL_MS)
+  ) {
     await store.endpoint.finish();
     const scannedMs = Date.now();
     const before = store.git.fingerprints(store.repositories ?? []);
@@ -93,14 +100,19 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       depth: isThorough ? 'thorough' : depth,
       identity,
       // While jobs run, files that are still open or only grow would come whole in every round.
-      wanted: jobs.some(({ stage }) => stage === 'done' || stage === 'cut') ? wantedAhead(request) : undefined,
+      wanted: jobs.some(({ stage }) => stage === 'done' || stage === 'cut')
+        ? wantedAhead(request)
+        : undefined,
     } as const;
     const sentAhead = await scanSentAhead(parts, call, scannedMs);
     const seen = sentAhead ?? (await scanThere(parts, call));
     const travels = (folder: string): boolean => acceptsRepository(store, here, folder);
-    const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
+    const allowed = Object.entries(seen.marks).filter(
+      ([folder]) => repositories.includes(folder) || travels(folder),
+    );
     const there = { ...seen, marks: Object.fromEntries(allowed) };
-    const isApart = there.nowMs < askedMs - CLOCK_SKEW_MS_MAX || there.nowMs > Date.now() + CLOCK_SKEW_MS_MAX;
+    const isApart =
+      there.nowMs < askedMs - CLOCK_SKEW_MS_MAX || there.nowMs > Date.now() + CLOCK_SKEW_MS_MAX;
     const fingerprintsHere = store.git.fingerprints(here.repositories);
     const scans = {
       here: forComparison(request, withoutUnsyncedDependencies(parts, here, there)),
@@ -111,7 +123,8 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       isNewFolder,
       skewMs: isApart && sentAhead === null ? there.nowMs - askedMs : 0,
     };
-    const busy = (marks: GitFingerprints, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
+    const busy = (marks: GitFingerprints, how: string): boolean =>
+      Object.values(marks).some((one) => one.busy === how);
     const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
     if (rests !== pair.facts.rests) pair.update({ rests });
     if (rests !== null) throw new RoundError('rests', rests);
@@ -123,22 +136,31 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     if (Date.now() < untilMs) continue;
     // Files are exchanged even if git stays locked here, since a git hook may be waiting for this very round.
     if (!isBusyThere && !isPeriodic) return scans;
-    throw new RoundError('locked', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
+    throw new RoundError(
+      'locked',
+      `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`,
+    );
   }
 }
 
 /** Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which does not know them. */
-function forComparison<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, snapshot: Scan): Scan {
+function forComparison<Scan extends { readonly entries: Entries }>(
+  { isMirror }: RoundRequest,
+  snapshot: Scan,
+): Scan {
   if (isMirror !== true) return snapshot;
   const entries = new Map(snapshot.entries);
-  for (const [path, entry] of entries) if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
+  for (const [path, entry] of entries)
+    if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
   return { ...snapshot, entries };
 }
 
 /** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
 function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
   if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
-  return folder === '' || (!here.leavesOut(folder, true) && here.ignoredRootOf(folder, true) === null);
+  return (
+    folder === '' || (!here.leavesOut(folder, true) && here.ignoredRootOf(folder, true) === null)
+  );
 }
 
 const rebaseText = (node: string): string =>
@@ -159,7 +181,8 @@ export interface Compared extends RoundScope {
 /** Finds the paths that may take part in a round after these scans. It reads no file, and stores nothing. */
 export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): RoundScope {
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
-  const budget = scans.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
+  const budget =
+    scans.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
   const mine = { ...endpointOf(scans.here), entries: withPrivateSecrets(scans.here) };
   const rules = { isSamePlace: request.isSamePlace, budget };
   const inputs = [
@@ -175,7 +198,9 @@ export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): Round
   const isAsBefore = last !== undefined && inputs.every((one, at) => one === last.inputs[at]);
   // A clone that a job has made needs its folder here, even if it has no file yet.
   const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];
-  const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, { ...scans.there, repositories }, rules);
+  const scope = isAsBefore
+    ? last.scope
+    : scopeOf(pair.agreed.all, mine, { ...scans.there, repositories }, rules);
   if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
   else scopes.delete(pair);
   return scope;
@@ -183,10 +208,12 @@ export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): Round
 
 export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
   const { request, store, pair, tree } = parts;
-  const lacksAgreedState = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
+  const lacksAgreedState =
+    request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
   if (lacksAgreedState) resetAgreedState(parts, scans);
   const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
-  const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
+  const isInDoubt = (path: string): boolean =>
+    request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
     // A node that dies while it writes a file may leave it empty. That is no version worth keeping.
     const entry = fileOf(scans.there.entries.get(path));
@@ -221,7 +248,12 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     else changed.delete(path);
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
   }
-  const hashed = { here: here.entries, there: there.entries, grewHere: here.grew, grewThere: there.grew };
+  const hashed = {
+    here: here.entries,
+    there: there.entries,
+    grewHere: here.grew,
+    grewThere: there.grew,
+  };
   return { ...scope, ...hashed, changed, lacksAgreedState, unsteady, isInDoubt };
 }
 
@@ -229,7 +261,11 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
  * Finds the sources that a dependency install may have changed or deleted there. Such changes never come home. If
  * commands may have changed the tree, too, only paths in the folders that the install makes are counted.
  */
-function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: RoundScope): string[] {
+function changedByInstall(
+  { request, pair }: RoundParts,
+  scans: Scans,
+  scope: RoundScope,
+): string[] {
   // A job `isPreparing` until its command begins. `pending` paths are changes of earlier jobs, yet to come home.
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
@@ -242,8 +278,16 @@ function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: Ro
   const isOfEarlierJob = (path: string): boolean =>
     pair.facts.mayHoldMore && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
-    .filter((path) => agreed.has(path) && ignoredRootOf(path) === null && !isSame(there.get(path), agreed.get(path)))
-    .filter((path) => ((isAlone && !isOfEarlierJob(path)) || isWithin(path, made)) && !isWithin(path, pending));
+    .filter(
+      (path) =>
+        agreed.has(path) &&
+        ignoredRootOf(path) === null &&
+        !isSame(there.get(path), agreed.get(path)),
+    )
+    .filter(
+      (path) =>
+        ((isAlone && !isOfEarlierJob(path)) || isWithin(path, made)) && !isWithin(path, pending),
+    );
 }
 
 const endpointOf = (snapshot: ScanHere) => ({
@@ -263,13 +307,17 @@ function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans)
   pair.clear();
   pair.update({ begun });
   // The node may have installed these dependencies itself, so they don't count as changes of a job.
-  const isInstalled = (path: string): boolean => here.isInstalled(there.entries.get(path)?.top ?? '');
+  const isInstalled = (path: string): boolean =>
+    here.isInstalled(there.entries.get(path)?.top ?? '');
   // `newer` paths changed there since all last came home; `newerThere` are ignored folders known to be newest there.
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
   for (const path of products) pair.pending.set(path, true);
   for (const [path, entry] of there.entries) {
-    pair.agreed.set(path, newer.has(path) || isWithin(path, products) ? (placed.get(path) ?? null) : entry);
+    pair.agreed.set(
+      path,
+      newer.has(path) || isWithin(path, products) ? (placed.get(path) ?? null) : entry,
+    );
   }
   pair.flush();
 }
@@ -291,23 +339,33 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
  */
 function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
   let sizes: ReadonlySet<number> | null = null;
-  const gone = new Set([...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))));
+  const gone = new Set(
+    [...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))),
+  );
   return [...changed].filter((path) => {
     const entry = fileOf(here.get(path));
     if (entry === undefined) return false;
     if (entry.hash !== null) return isLog(path) && hasGrown(entry, agreed.get(path));
     // A file that is open for writing has no cached hash, and only its content shows whether it has changed.
     if (seemsTheSame(entry, agreed.get(path))) return true;
-    const isOnlySent = entry.size > BATCH_BYTES && !isLog(path) && isSame(there.get(path), agreed.get(path));
+    const isOnlySent =
+      entry.size > BATCH_BYTES && !isLog(path) && isSame(there.get(path), agreed.get(path));
     if (!isOnlySent && (agreed.has(path) || there.has(path))) return true;
     if (gone.size > 0 && gone.has(stampOf(entry))) return true;
-    return entry.size > BATCH_BYTES && (sizes ??= new Set(Array.from(there.values(), sizeOf))).has(entry.size);
+    return (
+      entry.size > BATCH_BYTES &&
+      (sizes ??= new Set(Array.from(there.values(), sizeOf))).has(entry.size)
+    );
   });
 }
 
 /** Picks the files to hash there. An outward round skips those that it would not bring home anyway. */
-function toHashThere({ agreed, here, there, changed }: RoundScope, { kind, jobs }: RoundRequest): string[] {
-  const mayBeOpen = kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
+function toHashThere(
+  { agreed, here, there, changed }: RoundScope,
+  { kind, jobs }: RoundRequest,
+): string[] {
+  const mayBeOpen =
+    kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
   return [...changed].filter((path) => {
     const [entry, old] = [fileOf(there.get(path)), agreed.get(path)];
     if (entry === undefined) return false;
@@ -317,9 +375,15 @@ function toHashThere({ agreed, here, there, changed }: RoundScope, { kind, jobs 
   });
 }
 
-const hasGrown = (entry: Entry, old: Entry | undefined): boolean => old?.kind === 'file' && sizeOf(entry) > old.size;
+const hasGrown = (entry: Entry, old: Entry | undefined): boolean =>
+  old?.kind === 'file' && sizeOf(entry) > old.size;
 
-async function hashOn(endpoint: Endpoint, scope: RoundScope, seen: Entries, paths: readonly string[]) {
+async function hashOn(
+  endpoint: Endpoint,
+  scope: RoundScope,
+  seen: Entries,
+  paths: readonly string[],
+) {
   const files = paths.flatMap((path) => {
     const entry = fileOf(seen.get(path));
     return entry === undefined ? [] : [{ path, entry, old: fileOf(scope.agreed.get(path)) }];
@@ -336,7 +400,8 @@ async function hashOn(endpoint: Endpoint, scope: RoundScope, seen: Entries, path
     const mayGrow = hasGrown(entry, old) && !hasDependencyName(scope.ignoredRootOf(path) ?? '');
     if (found !== null && mayGrow && found.prefixHash === old?.hash) grew.add(path);
     const isGrowing = grew.has(path) || (isLog(path) && old === undefined);
-    if (found !== null && (found.isSteady || isGrowing)) known.set(path, { ...entry, hash: found.hash });
+    if (found !== null && (found.isSteady || isGrowing))
+      known.set(path, { ...entry, hash: found.hash });
     else unsteady.add(path);
   }
   // If a hard link's twin does not travel, the other endpoint gets the link as a plain file.
@@ -344,7 +409,8 @@ async function hashOn(endpoint: Endpoint, scope: RoundScope, seen: Entries, path
     const entry = fileOf(known.get(path) ?? seen.get(path));
     const twin = entry?.twin;
     if (entry === undefined || twin === undefined || scope.changed.has(twin)) continue;
-    if (!isSame(seen.get(twin), scope.agreed.get(twin))) known.set(path, { ...entry, twin: undefined });
+    if (!isSame(seen.get(twin), scope.agreed.get(twin)))
+      known.set(path, { ...entry, twin: undefined });
   }
   const entries: Entries = known.size === 0 ? seen : new Map([...seen, ...known]);
   return { entries, unsteady, grew };

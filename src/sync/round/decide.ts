@@ -5,7 +5,12 @@
 // the stored state of project and tree, whose `pending` paths are changes that have yet to come home. An entry's `top`
 // is its ignored root, and its `twin` a hard link to the same file.
 import { bytesOfText, KIB, normalisedText } from '../../util/index.ts';
-import { countOfEqualLines, mergeKindOf, vanishedTexts, type Writing } from '../rules/round/merge-kinds.ts';
+import {
+  countOfEqualLines,
+  mergeKindOf,
+  vanishedTexts,
+  type Writing,
+} from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, blockedWhileOpen } from '../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';
 import { newestUnsyncedProduct } from '../rules/round/carried-products.ts';
@@ -27,12 +32,28 @@ import {
   timeOf,
   withWholeUnits,
 } from '../rules/round/path-states.ts';
-import { AHEAD_US_MAX, raisePastCaches, raiseSources, type TimeRules } from '../rules/round/file-times.ts';
+import {
+  AHEAD_US_MAX,
+  raisePastCaches,
+  raiseSources,
+  type TimeRules,
+} from '../rules/round/file-times.ts';
 import type { HeldChanges, HoldRules } from '../rules/round/held-changes.ts';
-import { changedThere, heldChanges, needsWarning, targetsOfProtectedLinks } from '../rules/round/held-changes.ts';
+import {
+  changedThere,
+  heldChanges,
+  needsWarning,
+  targetsOfProtectedLinks,
+} from '../rules/round/held-changes.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
 import type { ExclusionReason, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { childPath, folderOf, isProtected, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
+import {
+  childPath,
+  folderOf,
+  isProtected,
+  isWithin,
+  nameOf,
+} from '../../protocol/sync/tree-path.ts';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';
@@ -88,24 +109,37 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   };
   const isBuilding = staying.there > parts.pair.facts.fullSinceMs * 1000;
   const hasGrown = (path: string): boolean =>
-    states.grewThere.has(path) || (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
+    states.grewThere.has(path) ||
+    (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
   const stuck = [
-    ...(parts.request.kind === 'outward' ? notOutward(states, reconciled, isBuilding, hasGrown) : []),
+    ...(parts.request.kind === 'outward'
+      ? notOutward(states, reconciled, isBuilding, hasGrown)
+      : []),
     ...(parts.request.kind === 'outward' ? possibleBases(states, reconciled) : []),
     ...blockedWhileOpen(states, reconciled, units, open, hasGrown),
   ];
   const findPostponed = (): Set<string> =>
     postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady], open.there);
   const losers = shelvedLosers(reconciled, units);
-  const shelved = [...waiting.waits.keys(), ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : []))];
+  const shelved = [
+    ...waiting.waits.keys(),
+    ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : [])),
+  ];
   const wanted = filesToFetch(parts, states, plan, shelved, findPostponed(), new Set(open.there));
   for (const path of await fetcher.fetch(wanted)) states.unsteady.add(path);
   const postponed = findPostponed();
   for (const path of postponed) plan.delete(path);
   const waits = new Map([...waiting.waits].filter(([path]) => !postponed.has(path)));
   const postponedProducts = [...postponed].filter((path) => roleOf(states, path) === 'product');
-  staying.there = Math.max(staying.there, largestOf(postponedProducts.map((path) => timeOf(states.there.get(path)))));
-  const renewed = raiseTimes(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
+  staying.there = Math.max(
+    staying.there,
+    largestOf(postponedProducts.map((path) => timeOf(states.there.get(path)))),
+  );
+  const renewed = raiseTimes(parts, situation, plan, {
+    staying,
+    limitUs,
+    withdrawn: new Set(waits.keys()),
+  });
   return { ...waiting, waits, plan, postponed, open, losers, merged, units, renewed, fetcher };
 }
 
@@ -128,16 +162,28 @@ async function heldChangesOf(
   if (held.length === 0) return waiting;
   // A commit that an earlier job brought home does not count as the user's, or it could approve a dangerous file.
   const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
-  const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > firstStartMs(jobs));
-  const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
+  const sets = parts.store.shelf.all.filter(
+    ([, { atMs }]) => runsThings || atMs > firstStartMs(jobs),
+  );
+  const cameHome = sets.flatMap(([, set]) =>
+    set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])),
+  );
   const heldEntries = new Map(held.map(([path]) => [path, states.there.get(path)]));
-  return heldChanges(states, { ...rules, committed: await git.matchingUserCommits(heldEntries, cameHome) });
+  return heldChanges(states, {
+    ...rules,
+    committed: await git.matchingUserCommits(heldEntries, cameHome),
+  });
 }
 
 /** Finds git-lfs files that have content here, but that the node turned into pointers or deleted (not just moved). */
-async function lostByLfs({ store }: RoundParts, states: Compared, fetcher: Fetcher): Promise<Set<string>> {
+async function lostByLfs(
+  { store }: RoundParts,
+  states: Compared,
+  fetcher: Fetcher,
+): Promise<Set<string>> {
   const { here, there } = states;
-  const isLikePointer = (entry: MaybeEntry): boolean => entry?.kind === 'file' && mayBeLfsPointer(entry.size);
+  const isLikePointer = (entry: MaybeEntry): boolean =>
+    entry?.kind === 'file' && mayBeLfsPointer(entry.size);
   const theirs = changedThere(states);
   const isInLfs = lfsMatcher(bytesOfText(store.project.root));
   const suspects = theirs
@@ -147,7 +193,9 @@ async function lostByLfs({ store }: RoundParts, states: Compared, fetcher: Fetch
   await fetcher.fetch(filesOf(there, suspects));
   const arrived = new Set(theirs.map((path) => fileOf(there.get(path))?.hash));
   const isLost = (path: string): boolean =>
-    there.has(path) ? isLfsPointer(fetcher.bytesOf(path)) : !arrived.has(fileOf(states.agreed.get(path))?.hash ?? '');
+    there.has(path)
+      ? isLfsPointer(fetcher.bytesOf(path))
+      : !arrived.has(fileOf(states.agreed.get(path))?.hash ?? '');
   return new Set(suspects.filter(isLost));
 }
 
@@ -161,8 +209,14 @@ export async function holdRulesOf(
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
   // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
-  const repositories = ['', ...here.foldersWithGit, ...here.treeRules.repositories.map(({ folder }) => folder)];
-  const unlisted = await store.endpoint.entriesAt([...here.excluded.keys()].filter((path) => isProtected(path)));
+  const repositories = [
+    '',
+    ...here.foldersWithGit,
+    ...here.treeRules.repositories.map(({ folder }) => folder),
+  ];
+  const unlisted = await store.endpoint.entriesAt(
+    [...here.excluded.keys()].filter((path) => isProtected(path)),
+  );
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
   return {
     verdict,
@@ -170,17 +224,27 @@ export async function holdRulesOf(
     isInDoubt: states.isInDoubt,
     root,
     units: new Map(),
-    pending: new Set([...pair.pending.all.keys(), ...(mayHoldMore ? [...states.changed].filter(wasOverlooked) : [])]),
-    pathsThatRun: new Set([...(await store.git.pathsThatRun(repositories)), ...targetsOfProtectedLinks(entries, root)]),
+    pending: new Set([
+      ...pair.pending.all.keys(),
+      ...(mayHoldMore ? [...states.changed].filter(wasOverlooked) : []),
+    ]),
+    pathsThatRun: new Set([
+      ...(await store.git.pathsThatRun(repositories)),
+      ...targetsOfProtectedLinks(entries, root),
+    ]),
     named: new Set(jobs.flatMap(({ named }) => named)),
     removed: new Set(jobs.flatMap(({ removed }) => removed)),
-    deletedBefore: deletions.reduce((sum, { atMs, count }) => sum + (atMs > sinceMs ? count : 0), 0),
+    deletedBefore: deletions.reduce(
+      (sum, { atMs, count }) => sum + (atMs > sinceMs ? count : 0),
+      0,
+    ),
     isOfJobs: (path) => (store.provenance.get(path)?.atMs ?? 0) > sinceMs,
   };
 }
 
 /** When the oldest of these jobs began; Infinity if there are none. */
-export const firstStartMs = (jobs: readonly RoundJob[]): number => Math.min(...jobs.map(({ sinceMs }) => sinceMs));
+export const firstStartMs = (jobs: readonly RoundJob[]): number =>
+  Math.min(...jobs.map(({ sinceMs }) => sinceMs));
 
 /** How the file that is here now came from a node; undefined if it was made or edited on this machine. */
 export function provenanceOf(
@@ -193,7 +257,10 @@ export function provenanceOf(
 }
 
 /** Picks who wins a conflict. A local edit always does, and so does a second copy. Else (null) the later one wins. */
-function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => EndpointName | null {
+function winnerOf(
+  { request, store }: RoundParts,
+  states: Compared,
+): (path: string) => EndpointName | null {
   return (path) => {
     const made = provenanceOf(store, states, path);
     if (made === undefined || made.isSecondCopy === true) return 'here';
@@ -211,9 +278,15 @@ async function reconcileAndMerge(
 ) {
   const { request, store } = parts;
   const { states } = situation;
-  const rules = { units, waits, winnerAt: winnerOf(parts, states), merged: new Map<string, FileEntry>() };
+  const rules = {
+    units,
+    waits,
+    winnerAt: winnerOf(parts, states),
+    merged: new Map<string, FileEntry>(),
+  };
   const unmerged = { ...reconcile(states, rules), merged: rules.merged };
-  if (request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState) return unmerged;
+  if (request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState)
+    return unmerged;
   const mayMerge = (path: string): boolean =>
     !units.has(path) &&
     !waits.has(path) &&
@@ -223,14 +296,19 @@ async function reconcileAndMerge(
   const conflicting = unmerged.losers
     .map(({ path }) => path)
     .filter((path) => mayMerge(path) && mergeKindOf(states, path, writingAt(path)) !== null);
-  const onBothSides = [...states.changed].filter((path) => states.here.has(path) && states.there.has(path));
+  const onBothSides = [...states.changed].filter(
+    (path) => states.here.has(path) && states.there.has(path),
+  );
   const alike = await appendedAlike(parts, states, onBothSides.filter(mayMerge), writingAt);
-  const twice = alike.filter((path) => countOfEqualLines(states, path, writingAt(path)) === 'twice');
+  const twice = alike.filter(
+    (path) => countOfEqualLines(states, path, writingAt(path)) === 'twice',
+  );
   const files = filesOf(states.there, [...conflicting, ...twice]);
   await fetcher.fetch(files);
   for (const { path } of files) {
     const there = fetcher.bytesOf(path);
-    const both = there === null ? 'changed' : await mergeFile(store, states, path, there, writingAt(path));
+    const both =
+      there === null ? 'changed' : await mergeFile(store, states, path, there, writingAt(path));
     if (both === 'changed') states.unsteady.add(path);
     if (both === 'changed' || both === null) continue;
     rules.merged.set(path, both.entry);
@@ -249,7 +327,8 @@ async function reconcileAndMerge(
 function writingOf(store: ProjectStore, { states, jobs }: Situation, path: string): Writing {
   const isFromJob = provenanceOf(store, states, path) !== undefined;
   for (const there of ['overwritten', 'appended'] as const)
-    if (jobs.some(({ redirected }) => redirected?.[there].includes(path))) return { there, isFromJob };
+    if (jobs.some(({ redirected }) => redirected?.[there].includes(path)))
+      return { there, isFromJob };
   return { there: 'unknown', isFromJob };
 }
 
@@ -271,11 +350,14 @@ async function openFiles(
     !hasSameContent(entry, states.here.get(path)) && (!isOutward || isLog(path));
   const isAskedThere = (_: MaybeEntry, path: string): boolean => {
     const entry = states.there.get(path);
-    if ((entry === undefined && !units.has(path)) || hasSameContent(states.here.get(path), entry)) return false;
+    if ((entry === undefined && !units.has(path)) || hasSameContent(states.here.get(path), entry))
+      return false;
     return !isOutward || isSame(entry, states.agreed.get(path));
   };
   const toAsk = (side: EndpointName, isAsked: typeof isAskedHere): string[] =>
-    [...withWholeUnits(pathsWhere(plan, isAsked), units)].filter((path) => states[side].get(path)?.kind === 'file');
+    [...withWholeUnits(pathsWhere(plan, isAsked), units)].filter(
+      (path) => states[side].get(path)?.kind === 'file',
+    );
   const isRunning = jobs.some(({ stage }) => stage === 'running') || scans.there.running.length > 0;
   const mayRun = isRunning || request.isThorough || pair.pending.all.size > 0;
   const [here, there] = await Promise.all([
@@ -289,7 +371,8 @@ async function openFiles(
 function shelvedLosers({ plan, losers }: Reconciled, units: AtomicUnits): Loser[] {
   return losers.filter(
     ({ path, entry }) =>
-      units.get(path)?.kind !== 'build' || (plan.has(path) && !hasSameContent(entry, plan.get(path))),
+      units.get(path)?.kind !== 'build' ||
+      (plan.has(path) && !hasSameContent(entry, plan.get(path))),
   );
 }
 
@@ -305,9 +388,17 @@ function filesToFetch(
   const wanted = new Map<string, Wanted>(filesOf(there, shelved).map((file) => [file.path, file]));
   // Appending would also change a hard link to the file, which may be a path that needs the user's consent.
   const hasOtherName = (path: string): boolean =>
-    fileOf(here.get(path))?.twin !== undefined || [...here.values()].some((entry) => fileOf(entry)?.twin === path);
-  for (const path of pathsWhere(plan, (planned, one) => planned?.kind === 'file' && there.has(one))) {
-    const [planned, entry, mine] = [plan.get(path), fileOf(there.get(path)), fileOf(here.get(path))];
+    fileOf(here.get(path))?.twin !== undefined ||
+    [...here.values()].some((entry) => fileOf(entry)?.twin === path);
+  for (const path of pathsWhere(
+    plan,
+    (planned, one) => planned?.kind === 'file' && there.has(one),
+  )) {
+    const [planned, entry, mine] = [
+      plan.get(path),
+      fileOf(there.get(path)),
+      fileOf(here.get(path)),
+    ];
     if (entry === undefined || wanted.has(path) || !hasSameContent(planned, entry)) continue;
     if (hasSameContent(entry, mine) || comesAsHardLink(entry, plan, here)) continue;
     // A source is appended to in place only if its earlier content is kept, for `undo`.
@@ -333,10 +424,13 @@ function raiseTimes(
   const winnerAt = winnerOf(parts, states);
   const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
   // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round could not raise.
-  const arrived = [...pair.arrived.all].filter(([, atMs]) => request.kind === 'full' && atMs > endedMs);
+  const arrived = [...pair.arrived.all].filter(
+    ([, atMs]) => request.kind === 'full' && atMs > endedMs,
+  );
   const renewed = raiseSources(states, plan, {
     ...rules,
-    isWritten: (path, side) => mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
+    isWritten: (path, side) =>
+      mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerAt(path) === 'here',
     renewed: [...pair.renewed.all.keys()],
     arrived: arrived.map(([path]) => path),
@@ -355,36 +449,52 @@ const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.me
 const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
 
 /** The paths here that the tree never got: those that the scan leaves out, except caches, and unsent ignored files. */
-export function withheldIn(here: ScanHere, agreed: States['agreed']): Map<string, ExclusionReason | 'unsent'> {
+export function withheldIn(
+  here: ScanHere,
+  agreed: States['agreed'],
+): Map<string, ExclusionReason | 'unsent'> {
   const withheld = new Map<string, ExclusionReason | 'unsent'>();
-  for (const [path, { top }] of here.entries) if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
+  for (const [path, { top }] of here.entries)
+    if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
   for (const [path, why] of here.excluded) if (why !== 'cache') withheld.set(path, why);
   return withheld;
 }
 
 async function checkContents(
   { store, request }: RoundParts,
-  { states, jobs, scans: { here: scan } }: { states: Compared; jobs: readonly RoundJob[]; scans: Scans },
+  {
+    states,
+    jobs,
+    scans: { here: scan },
+  }: { states: Compared; jobs: readonly RoundJob[]; scans: Scans },
   fetcher: Fetcher,
 ): Promise<Pick<HoldRules, 'loosened' | 'readLikeSettings'>> {
   if (request.kind !== 'full') return {};
   const { here, there, agreed, ignoredRootOf } = states;
   const [root, theirs] = [bytesOfText(store.project.root), changedThere(states)];
-  const isUpTo = (bytes: number, path: string): boolean => (fileOf(there.get(path))?.size ?? Infinity) <= bytes;
+  const isUpTo = (bytes: number, path: string): boolean =>
+    (fileOf(there.get(path))?.size ?? Infinity) <= bytes;
   const ruleFiles = theirs.filter(
     (path) => RULE_FILES.has(nameInAnyCase(path)) && !scan.isInstalled(ignoredRootOf(path) ?? ''),
   );
   const unclear = theirs.filter(
     (path) =>
-      classifyToolConfig(path) === 'content' && ignoredRootOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
+      classifyToolConfig(path) === 'content' &&
+      ignoredRootOf(path) === null &&
+      isUpTo(SETTINGS_BYTES_MAX, path),
   );
-  const wanted = filesOf(there, [...unclear, ...ruleFiles.filter((path) => isUpTo(RULES_CHARS_MAX, path))]);
+  const wanted = filesOf(there, [
+    ...unclear,
+    ...ruleFiles.filter((path) => isUpTo(RULES_CHARS_MAX, path)),
+  ]);
   // A file that could not be fetched counts as dangerous.
   const unread = new Set(wanted.length === 0 ? [] : await fetcher.fetch(wanted));
-  const textThere = (path: string): string => Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
+  const textThere = (path: string): string =>
+    Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
   // Dependencies in a folder that the command removes with `rm -r` (`cleared`) go too, so they can't be exposed.
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
-  const stays = (why: string, path: string): boolean => why !== 'dependency' || !isWithin(path, cleared);
+  const stays = (why: string, path: string): boolean =>
+    why !== 'dependency' || !isWithin(path, cleared);
   const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(scan, agreed), stays);
 
   const effectOf = (path: string): 'exposes' | 'may expose' | null => {
@@ -392,26 +502,33 @@ async function checkContents(
     const read = name === '.gitignore' ? String : normalisedText;
     const [before, after] = [read(readIgnoreFile(`${root}/${path}`)), read(textThere(path))];
     if (unread.has(path)) return 'exposes';
-    if (name === '.meshwork.toml') return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;
+    if (name === '.meshwork.toml')
+      return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;
     const inside = withheld.filter((one) => folder === '' || one.startsWith(`${folder}/`));
     // Outside of git the file would make its folder a project, in which the rules of the folders above don't hold.
-    const beginsProject = name === IGNORE_FILE && store.project.kind === 'plain' && folder !== '' && !here.has(path);
+    const beginsProject =
+      name === IGNORE_FILE && store.project.kind === 'plain' && folder !== '' && !here.has(path);
     const changeAt = ignoreChange(folder, before, after);
     // A dependency folder that becomes ignored is sent whole, even files in it whose names look like secrets.
     const opens = (above: string, change = changeAt(above, true)): boolean =>
-      change < 0 || (change > 0 && (isDependencyFolder(above) || identifyingLockfiles(above).length > 0));
+      change < 0 ||
+      (change > 0 && (isDependencyFolder(above) || identifyingLockfiles(above).length > 0));
     const isExposed = (one: string): boolean =>
       changeAt(one, lstatOrNull(`${root}/${one}`)?.isDirectory() === true) < 0 ||
       foldersAbove(one).some((above) => above.length > folder.length && opens(above));
     if (inside.some((one) => beginsProject || isExposed(one))) return 'exposes';
     const folderStays = folder === '' || there.has(folder);
-    return name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after) ? 'may expose' : null;
+    return name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after)
+      ? 'may expose'
+      : null;
   };
   // Some folders count as dependencies only beside a lockfile, so a new lockfile could expose what they hold.
   const locks = pathsWhere(scan.excluded, (why) => why === 'secret' || why === 'ignore_file')
     .flatMap(foldersAbove)
     .flatMap((above) =>
-      ignoredRootOf(above) === null ? [] : identifyingLockfiles(above).map((name) => childPath(folderOf(above), name)),
+      ignoredRootOf(above) === null
+        ? []
+        : identifyingLockfiles(above).map((name) => childPath(folderOf(above), name)),
     )
     .filter((lock) => states.changed.has(lock) && !here.has(lock) && !agreed.has(lock));
   return {
@@ -419,6 +536,8 @@ async function checkContents(
       ...ruleFiles.map((path) => [path, effectOf(path)] as const),
       ...locks.map((lock) => [lock, 'exposes'] as const),
     ]),
-    readLikeSettings: new Set(unclear.filter((path) => unread.has(path) || readsLikeSettings(textThere(path)))),
+    readLikeSettings: new Set(
+      unclear.filter((path) => unread.has(path) || readsLikeSettings(textThere(path))),
+    ),
   };
 }

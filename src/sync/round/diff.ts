@@ -3,7 +3,13 @@
 // ignored by git. A change `isApplied` while the project has it, and a set `isGone` once the shelf has dropped it.
 import { KIB, textOfBytes } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type MaybeEntry, fileOf, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
+import {
+  type MaybeEntry,
+  fileOf,
+  isFileOrLink,
+  isNewFolderMode,
+  isEquivalent,
+} from '../rules/round/path-states.ts';
 import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
@@ -17,7 +23,11 @@ const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
 
 /** Builds the output of `meshwork diff` from a job's sets on the shelf, starting with the file at `offset`. */
-export async function diffOf(store: ProjectStore, job: string, offset: number): Promise<DiffReport> {
+export async function diffOf(
+  store: ProjectStore,
+  job: string,
+  offset: number,
+): Promise<DiffReport> {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const versionOf = (entry: MaybeEntry): Version | null => {
     if (entry?.kind === 'file')
@@ -31,14 +41,20 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
     const kept = versionOf(before);
     const isUnkept = kept?.kind === 'file' && kept.content === null && state !== 'applied';
     const old = isUnkept ? { ...kept, content: await textHere(store, path) } : kept;
-    const file = { path: textOfBytes(path), state, patch: unifiedDiff(path, old, versionOf(after)) };
+    const file = {
+      path: textOfBytes(path),
+      state,
+      patch: unifiedDiff(path, old, versionOf(after)),
+    };
     bytes += Buffer.byteLength(JSON.stringify(file));
     if (bytes > PAGE_BYTES && files.length > 0) break;
     files.push(file);
   }
   const git: string[] = [];
   for (const { change, isApplied } of offset > 0 ? [] : sets.flatMap((set) => set.git)) {
-    const lines = (await describeGitChange(store.git, change)).split('\n').filter((line) => line !== '');
+    const lines = (await describeGitChange(store.git, change))
+      .split('\n')
+      .filter((line) => line !== '');
     git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
   }
   const more = Math.max(0, all.length - offset - files.length);
@@ -50,7 +66,9 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
 async function textHere({ endpoint }: ProjectStore, path: string): Promise<Uint8Array | null> {
   const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
   if (size === 0) return NO_BYTES;
-  return size > TEXT_BYTES_MAX ? null : ((await endpoint.read([{ path, offset: 0, size }]))[0] ?? null);
+  return size > TEXT_BYTES_MAX
+    ? null
+    : ((await endpoint.read([{ path, offset: 0, size }]))[0] ?? null);
 }
 
 function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
@@ -59,8 +77,13 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const ignored = cameHome.flatMap(({ path, before }) =>
     isFileOrLink(before) && before?.top !== undefined ? [path] : [],
   );
-  report.notifyOf(ignored, (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`);
-  const folders = sets.flatMap(({ files }) => files.filter(({ before, after }) => isNewFolderMode(before, after)));
+  report.notifyOf(
+    ignored,
+    (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
+  );
+  const folders = sets.flatMap(({ files }) =>
+    files.filter(({ before, after }) => isNewFolderMode(before, after)),
+  );
   const withNewMode = [...new Set(folders.map(({ path }) => path))];
   report.notifyOf(withNewMode, (names) => `it changed the permissions of folders: ${names}`);
   if (sets.some(({ isGone }) => isGone))
@@ -69,7 +92,9 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   if (others > 0 && sets[0]?.batch === job)
     report.notify(`these are the changes of a whole batch, in which ${others + 1} commands ran`);
   else if (others > 0)
-    report.notify(`${others} more ran in the project on that node meanwhile, and their changes are among these`);
+    report.notify(
+      `${others} more ran in the project on that node meanwhile, and their changes are among these`,
+    );
   return [...report.notices];
 }
 
@@ -88,12 +113,16 @@ function shownFiles(sets: readonly ShelfSet[]): Shown[] {
       const state = isApplied ? 'applied' : waits;
       const at = last.get(`${state} ${path}`) ?? shown.length;
       const earlier = shown[at];
-      if (earlier !== undefined && isEquivalent(earlier.after, before)) shown[at] = { ...earlier, after };
+      if (earlier !== undefined && isEquivalent(earlier.after, before))
+        shown[at] = { ...earlier, after };
       else last.set(`${state} ${path}`, shown.push({ ...file, state }) - 1);
     }
   }
   const differing = shown.filter(
-    ({ before, after }) => (isFileOrLink(before) || isFileOrLink(after)) && !isEquivalent(before, after),
+    ({ before, after }) =>
+      (isFileOrLink(before) || isFileOrLink(after)) && !isEquivalent(before, after),
   );
-  return differing.sort((one, other) => (one.path === other.path ? 0 : one.path < other.path ? -1 : 1));
+  return differing.sort((one, other) =>
+    one.path === other.path ? 0 : one.path < other.path ? -1 : 1,
+  );
 }

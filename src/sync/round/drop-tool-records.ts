@@ -33,7 +33,11 @@ export async function dropToolRecords(
     return outdatedRecords(states, decided.plan, side, dependencies);
   };
   const [mine, theirs] = [outdatedOn('here'), outdatedOn('there')];
-  await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
+  await clearOn(
+    tree,
+    [...(await notInUse(tree, theirs.files)), ...theirs.folders],
+    () => 'remakeable',
+  );
   await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
 
   // A tool's folder may hold other files. So only those as new as the replaced products that were built here (no node
@@ -42,26 +46,47 @@ export async function dropToolRecords(
     (path) => store.provenance.get(path)?.hash !== fileOf(states.here.get(path))?.hash,
   );
   if (built.length === 0 || mine.folders.length === 0) return;
-  const builtUs = built.reduce((oldest, path) => Math.min(oldest, timeOf(states.here.get(path))), Infinity);
+  const builtUs = built.reduce(
+    (oldest, path) => Math.min(oldest, timeOf(states.here.get(path))),
+    Infinity,
+  );
   const here = await entriesBelow(parts, mine.folders);
   const files = pathsWhere(here, (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX);
   await fillInHashes(store.endpoint, here, files);
   const plan = new Map(files.map((path) => [path, undefined]));
   const ofFolders = { ...states, here, agreed: new Map(), ignoredRootOf: (path: string) => path };
-  const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), postponed: new Set<string>() };
+  const only = {
+    ...decided,
+    plan,
+    waits: new Map(),
+    losers: [],
+    units: new Map(),
+    postponed: new Set<string>(),
+  };
   await shelve(parts, { ...situation, states: ofFolders }, only, shelfWriter);
   const whyExpendable = expendableByShelf(store);
-  await writeHere(store, report, { plan, here, contentOf: () => ({}), areClocksApart: false, whyExpendable });
+  await writeHere(store, report, {
+    plan,
+    here,
+    contentOf: () => ({}),
+    areClocksApart: false,
+    whyExpendable,
+  });
 }
 
 /** Leaves out the records that a tool is writing right now. */
 async function notInUse(endpoint: Endpoint, files: readonly string[]): Promise<string[]> {
-  const used = new Set((files.length === 0 ? [] : await endpoint.beingWritten(files)).map(recordOf));
+  const used = new Set(
+    (files.length === 0 ? [] : await endpoint.beingWritten(files)).map(recordOf),
+  );
   return files.filter((path) => !used.has(recordOf(path)));
 }
 
 /** Lists recursively the contents of folders that scans skip. No link is followed. */
-async function entriesBelow({ store }: RoundParts, folders: readonly string[]): Promise<Map<string, Entry>> {
+async function entriesBelow(
+  { store }: RoundParts,
+  folders: readonly string[],
+): Promise<Map<string, Entry>> {
   const root = bytesOfText(store.project.root);
   const pathsIn = (folder: string): string[] =>
     (ifThere(() => readdirSync(nativePath(`${root}/${folder}`), 'latin1'), NO_ACCESS) ?? []).map(

@@ -18,10 +18,13 @@ export async function appendedAlike(
   const wasHeld = (path: string): boolean =>
     store.shelf.all.some(
       ([, { why, files }]) =>
-        why !== 'came home' && files.some((one) => one.path === path && hasSameContent(one.after, there.get(path))),
+        why !== 'came home' &&
+        files.some((one) => one.path === path && hasSameContent(one.after, there.get(path))),
     );
   const isSuspect = (path: string): boolean =>
-    hasGrownAlike(states, path) && countOfEqualLines(states, path, writingOf(path)) !== 'once' && !wasHeld(path);
+    hasGrownAlike(states, path) &&
+    countOfEqualLines(states, path, writingOf(path)) !== 'once' &&
+    !wasHeld(path);
   const suspects = filesOf(here, paths.filter(isSuspect));
   if (suspects.length === 0) return [];
   const hashed = await store.endpoint.hash(
@@ -43,5 +46,8 @@ export function reportEqualLines(
   const once = alike.filter((path) => !merged.has(path));
   const inferred = alike.filter((path) => merged.has(path) && writingOf(path).there === 'unknown');
   report.notifyOf(once, (names) => `${what}, and they are kept once, not twice, in ${names}`);
-  report.notifyOf(inferred, (names) => `${what}; both seem to have appended them, so they are kept twice in ${names}`);
+  report.notifyOf(
+    inferred,
+    (names) => `${what}; both seem to have appended them, so they are kept twice in ${names}`,
+  );
 }

@@ -34,16 +34,23 @@ export class Fetcher {
     const missing = all.filter(({ path }) => !this.#staged.has(path));
     // If not everything fits on the disk, at least the sources are fetched.
     const wanted =
-      [missing, missing.filter(({ entry }) => entry.top === undefined)].find((some) => this.#reserveRoom(some)) ?? [];
+      [missing, missing.filter(({ entry }) => entry.top === undefined)].find((some) =>
+        this.#reserveRoom(some),
+      ) ?? [];
     const { tree, store } = this.#parts;
     const calls = new Pipeline();
     const small = wanted.filter((one) => sizeOf(one) <= BATCH_BYTES);
     for (const batch of batchesOf(small, sizeOf)) {
-      const pieces = batch.map((one) => ({ path: one.path, offset: one.offset ?? 0, size: sizeOf(one) }));
+      const pieces = batch.map((one) => ({
+        path: one.path,
+        offset: one.offset ?? 0,
+        size: sizeOf(one),
+      }));
       await calls.add(tree.read(pieces), (contents) => {
         for (const [at, one] of batch.entries()) {
           const bytes = contents[at] ?? null;
-          if (bytes !== null && (one.offset !== undefined || hashOf(bytes) === one.entry.hash)) this.put(one, bytes);
+          if (bytes !== null && (one.offset !== undefined || hashOf(bytes) === one.entry.hash))
+            this.put(one, bytes);
         }
         store.contents.flush();
       });
@@ -85,10 +92,18 @@ export class Fetcher {
 
   /** An appended part has no hash to check. So the node hashes the file again, and the part is dropped if that differs. */
   async #dropRewritten(wanted: readonly Wanted[]): Promise<void> {
-    const ends = wanted.filter(({ path, offset }) => offset !== undefined && this.#staged.has(path));
-    const asked = ends.map(({ path, entry }) => ({ path, size: entry.size, timeUs: entry.timeUs, prefixBytes: 0 }));
+    const ends = wanted.filter(
+      ({ path, offset }) => offset !== undefined && this.#staged.has(path),
+    );
+    const asked = ends.map(({ path, entry }) => ({
+      path,
+      size: entry.size,
+      timeUs: entry.timeUs,
+      prefixBytes: 0,
+    }));
     const hashed = await this.#parts.tree.hash(asked);
-    for (const [at, { path, entry }] of ends.entries()) if (hashed[at]?.hash !== entry.hash) this.#staged.delete(path);
+    for (const [at, { path, entry }] of ends.entries())
+      if (hashed[at]?.hash !== entry.hash) this.#staged.delete(path);
   }
 
   async #fetchLarge({ path, entry, offset }: Wanted): Promise<void> {

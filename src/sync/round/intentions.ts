@@ -7,9 +7,20 @@
 // path with an unknown outcome becomes `doubted`.
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type MaybeEntry, fileOf, isEquivalent, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import {
+  type MaybeEntry,
+  fileOf,
+  isEquivalent,
+  seemsTheSame,
+  sizeOf,
+} from '../rules/round/path-states.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
-import { type RoundCounts, type Placed, type Placing, RECEIPT } from '../../protocol/sync/tree-calls.ts';
+import {
+  type RoundCounts,
+  type Placed,
+  type Placing,
+  RECEIPT,
+} from '../../protocol/sync/tree-calls.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
@@ -32,9 +43,18 @@ export interface IntendedCall {
   readonly conclude: (placings: readonly Placing[], results: readonly Placed[]) => void;
 }
 
-export function intendedCall(store: ProjectStore, holder: ProjectStore | Pair, purpose: Purpose): IntendedCall {
+export function intendedCall(
+  store: ProjectStore,
+  holder: ProjectStore | Pair,
+  purpose: Purpose,
+): IntendedCall {
   const [id, { resultOf, ...about }] = [randomUUID(), purpose];
-  const intentOf = (one: Placing): Intent => ({ path: one.path, seen: one.seen, entry: one.entry, ...resultOf?.(one) });
+  const intentOf = (one: Placing): Intent => ({
+    path: one.path,
+    seen: one.seen,
+    entry: one.entry,
+    ...resultOf?.(one),
+  });
   return {
     id,
     intend: (placings) => {
@@ -42,12 +62,22 @@ export function intendedCall(store: ProjectStore, holder: ProjectStore | Pair, p
       holder.intentions.flush();
     },
     conclude: (placings, results) =>
-      conclude(store, holder, id, new Map(placings.map(({ path }, at) => [path, results[at] === true]))),
+      conclude(
+        store,
+        holder,
+        id,
+        new Map(placings.map(({ path }, at) => [path, results[at] === true])),
+      ),
   };
 }
 
 /** Stores what holds after these outcomes, and then forgets the intention. Doing so twice does no harm. */
-function conclude(store: ProjectStore, holder: ProjectStore | Pair, id: string, outcomes: Map<string, Outcome>): void {
+function conclude(
+  store: ProjectStore,
+  holder: ProjectStore | Pair,
+  id: string,
+  outcomes: Map<string, Outcome>,
+): void {
   const { intents = [], pair: name, set } = holder.intentions.get(id) ?? {};
   const pair = 'agreed' in holder ? holder : name && store.pair(...name);
   const [turned, doubted] = [new Array<ShelfFile>(), new Set<string>()];
@@ -76,7 +106,9 @@ export async function recoverHere(store: ProjectStore): Promise<void> {
   await endpoint.finish();
   const ids = [...intentions.all.keys()];
   const receipts = endpoint.receipts.readAndPrune(ids);
-  const paths = [...intentions.all.values()].flatMap(({ intents }) => intents.map(({ path }) => path));
+  const paths = [...intentions.all.values()].flatMap(({ intents }) =>
+    intents.map(({ path }) => path),
+  );
   await recover(store, store, { endpoint, entries: await endpoint.entriesAt(paths), receipts });
 }
 
@@ -88,29 +120,44 @@ interface Found {
 }
 
 /** Concludes the open intentions by the endpoint's receipts, or else by its files. */
-async function recover(store: ProjectStore, holder: ProjectStore | Pair, found: Found): Promise<void> {
+async function recover(
+  store: ProjectStore,
+  holder: ProjectStore | Pair,
+  found: Found,
+): Promise<void> {
   for (const [nth, [id, { intents, hasNoReceipt }]] of [...holder.intentions.all].entries()) {
     const receipt = hasNoReceipt ? undefined : found.receipts?.[nth];
     const outcomes = new Map<string, Outcome>();
     for (const [at, intent] of intents.entries()) {
       const mark = receipt === '' ? RECEIPT.unplaced : receipt?.[at];
       const isKnown = mark === RECEIPT.placed || mark === RECEIPT.unplaced;
-      outcomes.set(intent.path, isKnown ? mark === RECEIPT.placed : await inferPlaced(store, found, intent));
+      outcomes.set(
+        intent.path,
+        isKnown ? mark === RECEIPT.placed : await inferPlaced(store, found, intent),
+      );
     }
     conclude(store, holder, id, outcomes);
   }
 }
 
 /** Without a receipt, the file shows whether it was placed: no if it is untouched, yes if it has the new content. */
-async function inferPlaced({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
+async function inferPlaced(
+  { contents }: ProjectStore,
+  { endpoint, entries }: Found,
+  intent: Intent,
+): Promise<Outcome> {
   const { path, seen, entry } = intent;
   const now = entries.get(path);
-  const isAs = (one: MaybeEntry): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && isEquivalent(now, one));
+  const isAs = (one: MaybeEntry): boolean =>
+    seemsTheSame(now, one) || (now?.kind !== 'file' && isEquivalent(now, one));
   if (isEquivalent(seen, entry)) return false;
   if (isAs(seen) !== isAs(entry)) return isAs(entry);
   if (now?.kind !== 'file' || entry?.kind !== 'file') return null;
-  const [hashed] = await endpoint.hash([{ path, size: now.size, timeUs: now.timeUs, prefixBytes: entry.size }]);
-  if (hashed?.hash === entry.hash) return entry.hash !== fileOf(seen)?.hash || now.mode === entry.mode;
+  const [hashed] = await endpoint.hash([
+    { path, size: now.size, timeUs: now.timeUs, prefixBytes: entry.size },
+  ]);
+  if (hashed?.hash === entry.hash)
+    return entry.hash !== fileOf(seen)?.hash || now.mode === entry.mode;
   if (isAs(seen)) return false;
   if (hashed?.prefixHash === entry.hash && entry.size > sizeOf(seen)) return true;
   const old = seen === undefined ? NO_BYTES : contents.read(fileOf(seen)?.hash ?? '');
@@ -152,12 +199,18 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
   const { store, pair, tree } = parts;
   const unconfirmed = pair.facts.nextCount;
   const { last, next } = storeNextCount(pair);
-  const seen = await tree.scan({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
+  const seen = await tree.scan({
+    ...call,
+    counts: { last, next },
+    open: [...pair.intentions.all.keys()],
+  });
   const { count = null, entries, receipts } = seen;
   // A tree that was restored by copying is a new folder, and all its files look as if a job had just written them.
-  const isCopy = entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
+  const isCopy =
+    entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
   const isOtherCount = count !== last && count !== next;
-  const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
+  const isRestored =
+    pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
   await recover(store, pair, { endpoint: tree, entries, receipts });
   // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed. So count once more.
@@ -169,12 +222,17 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
  * Returns the scan that the node sent unasked when a job ended. Null if there is none, or if anything is unusual: an
  * interrupted round, another tree or round counter, or a time far from `nowMs` (an old scan, or clocks that differ).
  */
-export async function scanSentAhead({ pair, tree }: Parts, call: ScanCall, nowMs: number): Promise<ScanThere | null> {
+export async function scanSentAhead(
+  { pair, tree }: Parts,
+  call: ScanCall,
+  nowMs: number,
+): Promise<ScanThere | null> {
   const { count, nextCount } = pair.facts;
   if (nextCount !== undefined || pair.intentions.all.size > 0) return null;
   const seen = await tree.scanSentAhead(call);
   if (seen?.identity !== call.identity || seen.count !== count) return null;
-  if (seen.nowMs < nowMs - CLOCK_SKEW_MS_MAX || seen.nowMs > Date.now() + CLOCK_SKEW_MS_MAX) return null;
+  if (seen.nowMs < nowMs - CLOCK_SKEW_MS_MAX || seen.nowMs > Date.now() + CLOCK_SKEW_MS_MAX)
+    return null;
   tree.advanceCount(storeNextCount(pair));
   return seen;
 }

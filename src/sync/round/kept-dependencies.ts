@@ -32,23 +32,32 @@ const travels = ({ installed = [], prepared }: RoundRequest, folder: string): bo
   installed.includes(nameOf(folder)) && !prepared.includes(folder);
 
 const installedIn = (here: ScanHere): string[] =>
-  here.facts.dependencies.map(({ folder }) => bytesOfText(folder)).filter((folder) => here.isInstalled(folder));
+  here.facts.dependencies
+    .map(({ folder }) => bytesOfText(folder))
+    .filter((folder) => here.isInstalled(folder));
 
 /** The folders of dependencies that the tree installed itself. Syncing them file by file would mix two installs. */
 function installedThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
   if (request.kind === 'overwrite' || pair.facts.identities?.there !== there.identity) return [];
-  return installedIn(here).filter((top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top));
+  return installedIn(here).filter(
+    (top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top),
+  );
 }
 
 /** Returns the scan with those dependencies moved to `excluded` that do not travel between here and this tree. */
-export function withoutUnsyncedDependencies(parts: Parts, here: ScanHere, there: ScanThere): ScanHere {
+export function withoutUnsyncedDependencies(
+  parts: Parts,
+  here: ScanHere,
+  there: ScanThere,
+): ScanHere {
   const unlike = installedThere(parts, here, there);
   const stays = (top: string | null): boolean =>
     top !== null && here.isInstalled(top) && (!travels(parts.request, top) || unlike.includes(top));
   return {
     ...here,
     ...listsWithout(here, installedIn(here).filter(stays)),
-    leavesOut: (path, isFolder) => here.leavesOut(path, isFolder) || stays(here.ignoredRootOf(path, isFolder)),
+    leavesOut: (path, isFolder) =>
+      here.leavesOut(path, isFolder) || stays(here.ignoredRootOf(path, isFolder)),
   };
 }
 
@@ -74,14 +83,22 @@ function listsWithout({ entries, excluded }: Lists, folders: readonly string[]):
  * Before a job starts in an idle tree, removes dependency folders there that switch between synced and installed.
  * @returns whether there was such a folder
  */
-export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: ScanThere): Promise<boolean> {
+export async function clearOtherInstalls(
+  parts: Parts,
+  here: ScanHere,
+  there: ScanThere,
+): Promise<boolean> {
   const { request, pair, tree } = parts;
   if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
   const wasSent = (why: string, top: string): boolean =>
     why === 'dependency' && pair.agreed.get(top)?.top === top && hasDependencyName(top);
-  const folders = new Set([...installedThere(parts, here, there), ...pathsWhere(there.excluded, wasSent)]);
+  const folders = new Set([
+    ...installedThere(parts, here, there),
+    ...pathsWhere(there.excluded, wasSent),
+  ]);
   if (folders.size === 0) return false;
-  for (const path of pathsWhere(pair.agreed.all, (_, one) => isWithin(one, folders))) pair.agreed.set(path, null);
+  for (const path of pathsWhere(pair.agreed.all, (_, one) => isWithin(one, folders)))
+    pair.agreed.set(path, null);
   pair.agreed.flush();
   await clearOn(tree, [...folders], () => 'remakeable');
   return true;

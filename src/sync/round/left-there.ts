@@ -2,7 +2,12 @@
 // leaves out, and what the round had to postpone. `pending-notices.ts` tells the user of it.
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { filePathProblem } from '../../protocol/sync/tree-path.ts';
-import { isRemade, type LeftFiles, summedUp, writtenAndPassedOver } from '../rules/round/left-there.ts';
+import {
+  isRemade,
+  type LeftFiles,
+  summedUp,
+  writtenAndPassedOver,
+} from '../rules/round/left-there.ts';
 import { foldersAbove, isEquivalent, isFileOrLink, sizeOf } from '../rules/round/path-states.ts';
 import { patternsOf } from '../scan/path-classifier.ts';
 import type { RoundParts, Scans } from './compare.ts';
@@ -31,9 +36,15 @@ const scanAt = (pair: Pair, sinceMs: number): StartScan =>
   startScans.get(pair)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
 
 /** Keeps the scan of a round that starts jobs. It later shows what they wrote with old times, at no round trip. */
-export function keepStartScan({ pair }: RoundParts, { scans: { there }, jobs }: Situation, atMs: number): void {
+export function keepStartScan(
+  { pair }: RoundParts,
+  { scans: { there }, jobs }: Situation,
+  atMs: number,
+): void {
   const neededSinceMs = jobs.length === 0 ? atMs : scanAt(pair, firstStartMs(jobs)).atMs;
-  const needed = (startScans.get(pair) ?? []).filter((one) => one.atMs >= neededSinceMs && one.atMs !== atMs);
+  const needed = (startScans.get(pair) ?? []).filter(
+    (one) => one.atMs >= neededSinceMs && one.atMs !== atMs,
+  );
   const { entries, excluded } = there;
   startScans.set(pair, [...needed.slice(0, START_SCANS_MAX - 1), { atMs, entries, excluded }]);
 }
@@ -55,7 +66,8 @@ export async function findLeft(
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   const start = scanAt(parts.pair, firstStartMs(ended));
   const sinceMs = Math.floor(firstStartMs(ended) + scans.skewMs);
-  const isDealtWith = (path: string): boolean => outputs.isTaken(path) || outputs.belowLinks.has(path);
+  const isDealtWith = (path: string): boolean =>
+    outputs.isTaken(path) || outputs.belowLinks.has(path);
   const listed = writtenAndPassedOver(
     states,
     scans.here,
@@ -69,7 +81,10 @@ export async function findLeft(
   // While other jobs run, what is still being written counts as theirs, and is named when the last of them ends.
   const postponed = ended.length === jobs.length ? postponedWrites(parts, situation, decided) : [];
   const excluded = await withPreciseReasons(parts, scans, summedUp([...listed, ...unlisted.left]));
-  return { left: summedUp([...refused, ...excluded, ...postponed]), unsearched: unlisted.unsearched };
+  return {
+    left: summedUp([...refused, ...excluded, ...postponed]),
+    unsearched: unlisted.unsearched,
+  };
 }
 
 /** Asks the tree what was written at the paths that its scan leaves out. Without such paths it asks nothing. */
@@ -79,7 +94,9 @@ async function writtenUnlisted(
   start: StartScan,
   sinceMs: number,
 ): Promise<LeftInTree> {
-  const roots = [...there.excluded].flatMap(([path, why]) => (isRemade(why) ? [] : [{ path, why }]));
+  const roots = [...there.excluded].flatMap(([path, why]) =>
+    isRemade(why) ? [] : [{ path, why }],
+  );
   const askable = roots.map(({ path }) => path).filter((path) => filePathProblem(path) === null);
   const answers = await tree.countWritten(askable, sinceMs);
   const counts = new Map(askable.map((path, at) => [path, answers[at]]));
@@ -87,7 +104,8 @@ async function writtenUnlisted(
   const unsearched: string[] = [];
   for (const { path, why } of roots) {
     const { files = 0, bytes = 0, isPartial = false } = counts.get(path) ?? {};
-    const isNewAndUncounted = (why === 'special' || why === 'unreadable') && !start.excluded.has(path);
+    const isNewAndUncounted =
+      (why === 'special' || why === 'unreadable') && !start.excluded.has(path);
     if (files > 0 || isNewAndUncounted) left.push({ path, why, files: Math.max(files, 1), bytes });
     else if (isPartial || why === 'unreadable') unsearched.push(path);
   }
@@ -95,12 +113,24 @@ async function writtenUnlisted(
 }
 
 /** The changed files there that a later round has to bring. Those that wait for a program here count as held back. */
-function postponedWrites({ pair, report }: RoundParts, { states }: Situation, { postponed }: Decided): LeftFiles[] {
+function postponedWrites(
+  { pair, report }: RoundParts,
+  { states }: Situation,
+  { postponed }: Decided,
+): LeftFiles[] {
   return [...postponed].flatMap((path) => {
     const entry = states.there.get(path);
     if (!isFileOrLink(entry) || report.held.has(path)) return [];
-    if (isEquivalent(entry, pair.agreed.get(path)) || isEquivalent(entry, states.here.get(path))) return [];
-    return [{ path: states.ignoredRootOf(path) ?? path, why: 'postponed', files: 1, bytes: sizeOf(entry) }];
+    if (isEquivalent(entry, pair.agreed.get(path)) || isEquivalent(entry, states.here.get(path)))
+      return [];
+    return [
+      {
+        path: states.ignoredRootOf(path) ?? path,
+        why: 'postponed',
+        files: 1,
+        bytes: sizeOf(entry),
+      },
+    ];
   });
 }
 
@@ -116,14 +146,18 @@ async function withPreciseReasons(
   const upFrom = (path: string): string[] => [path, ...foldersAbove(path)];
   const doubtful = all.filter(({ why }) => why === 'ignore_file' || why === 'outward');
   if (doubtful.length === 0) return [...all];
-  const onDisk = await store.endpoint.entriesAt(new Set(doubtful.flatMap(({ path }) => upFrom(path))));
+  const onDisk = await store.endpoint.entriesAt(
+    new Set(doubtful.flatMap(({ path }) => upFrom(path))),
+  );
   const excluding = patternsOf(here.treeRules.exclude);
   return all.flatMap((left): LeftFiles[] => {
     const { path, why } = left;
     if (why !== 'ignore_file' && why !== 'outward') return [left];
     const link = upFrom(path).find((one) => onDisk.get(one)?.kind === 'link');
     if (link !== undefined)
-      return isEquivalent(onDisk.get(link), there.entries.get(link)) ? [] : [{ ...left, path: link, why: 'outward' }];
+      return isEquivalent(onDisk.get(link), there.entries.get(link))
+        ? []
+        : [{ ...left, path: link, why: 'outward' }];
     if (excluding?.match(path, true) === true) return [{ ...left, why: 'option' }];
     return [here.excluded.get(path) === 'secret' ? { ...left, why: 'secret' } : left];
   });

@@ -14,7 +14,14 @@ import {
   vanishedTexts,
   type Writing,
 } from '../rules/round/merge-kinds.ts';
-import { fileOf, filesOf, hasSameContent, isLog, type States, timeOf } from '../rules/round/path-states.ts';
+import {
+  fileOf,
+  filesOf,
+  hasSameContent,
+  isLog,
+  type States,
+  timeOf,
+} from '../rules/round/path-states.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { hashOf } from '../files/file-content.ts';
@@ -55,7 +62,9 @@ export async function mergeFile(
   if (!isText(here) || !isText(there)) return null;
   const base = fileOf(states.agreed.get(path));
   const texts = { path, here, there };
-  const text = await (base === undefined ? mergeNew(store, states, texts, writing) : mergeOn(store, base, kind, texts));
+  const text = await (base === undefined
+    ? mergeNew(store, states, texts, writing)
+    : mergeOn(store, base, kind, texts));
   if (text === null) return null;
   const hash = hashOf(text);
   // Equal texts to which nothing was appended are left to the rule for equal contents.
@@ -101,7 +110,8 @@ async function mergeNew(
     return isOfBoth ? mergeOn(store, moved.entry, 'lines', texts) : null;
   }
   const isAlike = hasSameContent(states.here.get(path), states.there.get(path));
-  if (writing.there === 'appended' && (writing.isFromJob || isAlike)) return mergeEnds(0, here, there);
+  if (writing.there === 'appended' && (writing.isFromJob || isAlike))
+    return mergeEnds(0, here, there);
   // Two runs of one program log mostly the same lines.
   if (!isLog(path) && areVersionsOfOneText(here, there)) return null;
   return mergeEnds(writing.there === 'appended' ? 0 : commonLinesLength(here, there), here, there);
@@ -121,18 +131,27 @@ function movedBase(
   const namesakes = vanished.filter((one) => nameOf(one.path) === nameOf(path));
   for (const { entry } of [...new Set([...namesakes, ...vanished])].slice(0, BASES_READ_MAX)) {
     const text = contents.read(entry.hash ?? '');
-    if (text !== null && (isMadeFrom(here, text) || isMadeFrom(there, text))) return { entry, text };
+    if (text !== null && (isMadeFrom(here, text) || isMadeFrom(there, text)))
+      return { entry, text };
   }
   return null;
 }
 
 /** @param texts the version here, the base and the version there @returns null if they conflict */
-async function mergeByGit({ endpoint, env }: ProjectStore, texts: readonly Uint8Array[]): Promise<Uint8Array | null> {
+async function mergeByGit(
+  { endpoint, env }: ProjectStore,
+  texts: readonly Uint8Array[],
+): Promise<Uint8Array | null> {
   const files = texts.map((text) => {
     const path = endpoint.stagedPath();
     writeFileSync(path, text, { mode: 0o600 });
     return path;
   });
-  const merged = await createGit(dirname(endpoint.stagedPath()), env).run(['merge-file', '-p', '-q', ...files]);
+  const merged = await createGit(dirname(endpoint.stagedPath()), env).run([
+    'merge-file',
+    '-p',
+    '-q',
+    ...files,
+  ]);
   return merged.ok ? merged.value.stdout : null;
 }

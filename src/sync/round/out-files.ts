@@ -38,21 +38,33 @@ export interface Outputs {
   readonly isTaken: (path: string) => boolean;
 }
 
-const NO_OUTPUTS: Outputs = { unplaced: new Map(), unmatched: [], belowLinks: new Map(), isTaken: () => false };
+const NO_OUTPUTS: Outputs = {
+  unplaced: new Map(),
+  unmatched: [],
+  belowLinks: new Map(),
+  isTaken: () => false,
+};
 
 /**
  * Brings the files that `--out` names and that the round did not sync: builds that work only there ("unportable"),
  * files over the size budget, left-out files, or dependencies. They replace what is here.
  */
-export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfWriter: ShelfWriter): Promise<Outputs> {
+export async function bringOutputs(
+  parts: RoundParts,
+  ofRound: Situation,
+  shelfWriter: ShelfWriter,
+): Promise<Outputs> {
   const { scans, jobs, states } = ofRound;
-  const globs = new OutputGlobs(jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)));
+  const globs = new OutputGlobs(
+    jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
+  );
   if (globs.isEmpty) return NO_OUTPUTS;
   const all = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
   const spared = sparedPaths(ofRound);
   const matching = all.filter((path) => globs.matches(path) && !isWithin(path, spared));
   const unsynced = matching.filter(
-    (path) => !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path)),
+    (path) =>
+      !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path)),
   );
   const belowLinks = await linksAbove(parts, unsynced);
   const coming = unsynced.filter((path) => !belowLinks.has(path));
@@ -64,7 +76,12 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
   };
   const unplaced = await placeOutputs(parts, situation, shelfWriter);
   const taken = new Set(matching.filter((path) => !belowLinks.has(path) && !unplaced.has(path)));
-  return { unplaced, unmatched: globs.unmatchedBy(all), belowLinks, isTaken: (path) => taken.has(path) };
+  return {
+    unplaced,
+    unmatched: globs.unmatchedBy(all),
+    belowLinks,
+    isTaken: (path) => taken.has(path),
+  };
 }
 
 /**
@@ -72,14 +89,19 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
  * meant only if the command's own option spells its path, since anybody may have committed the project's settings.
  */
 function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
-  const spelt = new Set(jobs.flatMap(({ stage, asked = [] }) => (stage === 'running' ? [] : asked)));
+  const spelt = new Set(
+    jobs.flatMap(({ stage, asked = [] }) => (stage === 'running' ? [] : asked)),
+  );
   const isSpared = (why: string, path: string): boolean =>
     why === 'secret' && !spelt.has(literalGlob(textOfBytes(path)));
   return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.folded]);
 }
 
 /** Finds the paths of which a folder is a link here. It asks the disk, since scans leave out some links. */
-async function linksAbove({ store }: RoundParts, paths: readonly string[]): Promise<Map<string, string>> {
+async function linksAbove(
+  { store }: RoundParts,
+  paths: readonly string[],
+): Promise<Map<string, string>> {
   const onDisk = await store.endpoint.entriesAt(new Set(paths.flatMap(foldersAbove)));
   const links = new Map<string, string>();
   for (const path of paths) {
@@ -90,7 +112,11 @@ async function linksAbove({ store }: RoundParts, paths: readonly string[]): Prom
 }
 
 /** Builds states in which the outputs that differ, and their folders, are ignored files that only the node changed. */
-async function statesOf(parts: RoundParts, situation: Situation, outputs: readonly string[]): Promise<Compared> {
+async function statesOf(
+  parts: RoundParts,
+  situation: Situation,
+  outputs: readonly string[],
+): Promise<Compared> {
   const { states, scans } = situation;
   const { store, tree, report, request } = parts;
   const changed = new Set([...outputs, ...outputs.flatMap(foldersAbove)]);
@@ -100,12 +126,19 @@ async function statesOf(parts: RoundParts, situation: Situation, outputs: readon
     const entry = scans.there.entries.get(path) ?? FOLDER;
     there.set(path, entry.kind === 'file' ? { ...entry, twin: undefined } : entry);
   }
-  await Promise.all([fillInHashes(store.endpoint, here, changed), fillInHashes(tree, there, changed)]);
-  for (const path of changed) if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
+  await Promise.all([
+    fillInHashes(store.endpoint, here, changed),
+    fillInHashes(tree, there, changed),
+  ]);
+  for (const path of changed)
+    if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
   const outdated = await olderAndUnwritten(parts, situation, changed, here);
   for (const path of outdated) changed.delete(path);
   const isNew = `${pluralize(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
-  report.notifyOf(outdated, (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`);
+  report.notifyOf(
+    outdated,
+    (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`,
+  );
   const ignoredRootOf = (path: string): string => states.ignoredRootOf(path) ?? path;
   return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };
 }
@@ -124,7 +157,8 @@ async function olderAndUnwritten(
     .filter((path) => !isWithin(path, states.unportable));
   const counts = await tree.countWritten(older, sinceMs);
   // The round before the job has written what it sent.
-  const isAsSent = (path: string): boolean => hasSameContent(scans.there.entries.get(path), states.agreed.get(path));
+  const isAsSent = (path: string): boolean =>
+    hasSameContent(scans.there.entries.get(path), states.agreed.get(path));
   return older.filter((path, at) => counts[at]?.files === 0 || isAsSent(path));
 }
 
@@ -168,12 +202,17 @@ function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
   if (entry?.kind !== 'file') return entry;
   // An old time keeps build tools here from taking a file built for another platform or path for up to date.
   if (isWithin(path, states.unportable)) return { ...entry, timeUs: OLDEST_US };
-  const secret = scans.here.excluded.get(path) === 'secret' ? fileOf(states.here.get(path)) : undefined;
+  const secret =
+    scans.here.excluded.get(path) === 'secret' ? fileOf(states.here.get(path)) : undefined;
   return secret === undefined ? entry : { ...entry, mode: secret.mode };
 }
 
 /** Outputs don't enter the agreed state. But one that travelled before it was left out is in it, and now alike again. */
-function renewAgreed({ pair, store }: RoundParts, { scans, states }: Situation, path: string): void {
+function renewAgreed(
+  { pair, store }: RoundParts,
+  { scans, states }: Situation,
+  path: string,
+): void {
   const entry = fileOf(states.there.get(path));
   const isLeftOut = !scans.here.entries.has(path) && !isWithin(path, states.unportable);
   if (entry?.hash == null || !isLeftOut || pair.agreed.get(path) === undefined) return;

@@ -2,7 +2,12 @@
 // since people leave out large data on purpose once it has arrived. But no command may read an old version untold.
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { isRemade, rootAmong } from '../rules/round/left-there.ts';
-import { isEquivalent, isFileOrLink, pathsWhere, seemsTheSame } from '../rules/round/path-states.ts';
+import {
+  isEquivalent,
+  isFileOrLink,
+  pathsWhere,
+  seemsTheSame,
+} from '../rules/round/path-states.ts';
 import type { RoundParts } from './compare.ts';
 import type { Situation } from './decide.ts';
 import { handedOverIn } from './handed-over.ts';
@@ -12,12 +17,18 @@ import { pluralize, quoted, Report } from './report.ts';
 const CHECKED_FILES_MAX = 4096;
 
 /** The notices for starting jobs about left-out files that the tree has in another version than the project. */
-export async function outdatedCopyNotices(parts: RoundParts, situation: Situation): Promise<string[]> {
+export async function outdatedCopyNotices(
+  parts: RoundParts,
+  situation: Situation,
+): Promise<string[]> {
   const node = parts.request.nodeName;
   const copies = sentAndLeftOut(parts, situation);
   if (copies.size === 0) return [];
   const paths = [...copies.keys()];
-  const outdated = await stillInTree(parts, await changedHere(parts, paths.slice(0, CHECKED_FILES_MAX)));
+  const outdated = await stillInTree(
+    parts,
+    await changedHere(parts, paths.slice(0, CHECKED_FILES_MAX)),
+  );
   const unchecked = [...new Set([...copies.values()].slice(CHECKED_FILES_MAX))];
   const report = new Report();
   const remedy = `--include sends what .meshworkignore names, and ${quoted(`run --on ${node} -- rm PATH`)} removes a copy`;
@@ -28,7 +39,8 @@ export async function outdatedCopyNotices(parts: RoundParts, situation: Situatio
   );
   report.notifyOf(
     unchecked,
-    (names) => `${node} has ${names} as it was before it was left out, maybe older than here: ${remedy}`,
+    (names) =>
+      `${node} has ${names} as it was before it was left out, maybe older than here: ${remedy}`,
   );
   return [...report.notices];
 }
@@ -43,19 +55,26 @@ function sentAndLeftOut(
   const remade = new Set([here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)));
   const isHandedOver = handedOverIn(request);
   for (const path of states.passedOver) {
-    if (!isFileOrLink(pair.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path)) continue;
+    if (!isFileOrLink(pair.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path))
+      continue;
     const rootThere = rootAmong(path, there.excluded);
-    const root = rootThere ?? (there.entries.has(path) ? rootAmong(path, here.excluded) : undefined);
+    const root =
+      rootThere ?? (there.entries.has(path) ? rootAmong(path, here.excluded) : undefined);
     if (root !== undefined) copies.set(path, root);
   }
   return copies;
 }
 
-async function changedHere({ store, pair }: RoundParts, paths: readonly string[]): Promise<string[]> {
+async function changedHere(
+  { store, pair }: RoundParts,
+  paths: readonly string[],
+): Promise<string[]> {
   const onDisk = await store.endpoint.entriesAt(paths);
   return paths.filter((path) => {
     const sent = pair.agreed.get(path);
-    return sent?.kind === 'file' ? !seemsTheSame(sent, onDisk.get(path)) : !isEquivalent(sent, onDisk.get(path));
+    return sent?.kind === 'file'
+      ? !seemsTheSame(sent, onDisk.get(path))
+      : !isEquivalent(sent, onDisk.get(path));
   });
 }
 

@@ -52,55 +52,93 @@ const isPending = (pair: Pair, { postponed }: Decided, path: string): boolean =>
   postponed.has(path) && pair.pending.get(path) === true;
 
 /** Changes that wait for a program here to close their files count as held back. */
-function reportOpenHere({ request, report, pair }: RoundParts, { jobs }: Situation, decided: Decided): void {
+function reportOpenHere(
+  { request, report, pair }: RoundParts,
+  { jobs }: Situation,
+  decided: Decided,
+): void {
   const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
     isPending(pair, decided, path),
   );
   for (const path of blocked) report.held.add(path);
   const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
   const isMissing = `so what was changed in it on ${request.nodeName} is not here`;
-  report.notifyOf(blocked, (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`);
+  report.notifyOf(
+    blocked,
+    (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`,
+  );
 }
 
-function reportOpenThere({ request, report, pair }: RoundParts, decided: Decided, left: readonly LeftFiles[]): void {
+function reportOpenThere(
+  { request, report, pair }: RoundParts,
+  decided: Decided,
+  left: readonly LeftFiles[],
+): void {
   const unclosed = decided.open.there.filter((path) => isPending(pair, decided, path));
   if (unclosed.length === 0) return;
   const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
   const stay = `${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now`;
   const why = `a program there is still writing to ${namesOfPaths(unclosed)}`;
-  report.notifyOf(waiting, (names) => `${names} ${stay}, since ${why}: the next command there brings it`);
+  report.notifyOf(
+    waiting,
+    (names) => `${names} ${stay}, since ${why}: the next command there brings it`,
+  );
 }
 
-function reportUnsearched({ request, report, pair }: RoundParts, unsearched: readonly string[]): void {
+function reportUnsearched(
+  { request, report, pair }: RoundParts,
+  unsearched: readonly string[],
+): void {
   const news = unsearched.filter((path) => lastUnsearched.get(pair)?.includes(path) !== true);
   lastUnsearched.set(pair, unsearched);
   const isLarge = `${pluralize(news, 'is', 'are')} left out, and too large to search or unreadable on ${request.nodeName}`;
-  report.notifyOf(news, (names) => `${names} ${isLarge}: what commands write into that may stay there unnamed`);
+  report.notifyOf(
+    news,
+    (names) => `${names} ${isLarge}: what commands write into that may stay there unnamed`,
+  );
 }
 
 /** Reports dependencies that exist only there, since a command installed them there or they were removed here. */
 function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): void {
   const isExpected = (path: string): boolean =>
-    scans.here.entries.has(path) || scans.here.excluded.has(path) || request.prepared.includes(path);
-  const all = pathsWhere(scans.there.excluded, (why, path) => why === 'dependency' && !isExpected(path));
+    scans.here.entries.has(path) ||
+    scans.here.excluded.has(path) ||
+    request.prepared.includes(path);
+  const all = pathsWhere(
+    scans.there.excluded,
+    (why, path) => why === 'dependency' && !isExpected(path),
+  );
   const news = all.filter((path) => !pair.onlyThere.includes(path));
   pair.onlyThere = all;
   const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
-  report.notifyOf(news, (names) => `${names} ${only}: commands here need an install here`, INSTALLS_NAMED_MAX);
+  report.notifyOf(
+    news,
+    (names) => `${names} ${only}: commands here need an install here`,
+    INSTALLS_NAMED_MAX,
+  );
 }
 
 /** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go to that node. */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
-  const earlier = request.newerThere.filter((path) => report.leftThere.every((one) => one.path !== path));
+  const earlier = request.newerThere.filter((path) =>
+    report.leftThere.every((one) => one.path !== path),
+  );
   // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
 }
 
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
-export function reportPendingGit({ request, report, pair }: RoundParts, { jobs, git }: Situation): void {
+export function reportPendingGit(
+  { request, report, pair }: RoundParts,
+  { jobs, git }: Situation,
+): void {
   const ended = jobs.find(({ stage }) => stage !== 'running');
-  if (!pair.facts.owesGit || (ended === undefined && (request.isPeriodic || request.starting.length > 0))) return;
+  if (
+    !pair.facts.owesGit ||
+    (ended === undefined && (request.isPeriodic || request.starting.length > 0))
+  )
+    return;
   const then = ended === undefined ? 'try again' : `${quoted(`apply ${ended.job}`)} brings it`;
   report.notify(
     `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}: ${then} afterwards`,

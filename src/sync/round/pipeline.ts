@@ -25,7 +25,10 @@ const REUSED_BYTES_MAX = 32 * MIB;
 const LISTED_BYTES_MIN = 8 * MIB;
 
 const pieceBytesAfter = (carried: number): number =>
-  Math.min(PIECE_BYTES, Math.max(1, Math.floor((carried * PIECE_SHARE) / BATCH_BYTES)) * BATCH_BYTES);
+  Math.min(
+    PIECE_BYTES,
+    Math.max(1, Math.floor((carried * PIECE_SHARE) / BATCH_BYTES)) * BATCH_BYTES,
+  );
 
 /** Keeps a few calls in flight, and passes their answers to the callbacks in the order of the calls. */
 export class Pipeline {
@@ -72,16 +75,24 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   const [reads, writes] = [new Pipeline(PIECES_AHEAD_MAX), new Pipeline(PIECES_AHEAD_MAX)];
   let isWhole = true;
   for (const { piece, isReused, at } of stepsOf(runs, had)) {
-    await reads.add(isReused ? Promise.resolve([NO_BYTES]) : from.read([piece]), async ([bytes = null]) => {
-      isWhole &&= bytes !== null;
-      if (bytes === null || !isWhole) return;
-      const call = to.stage(name, at, isReused ? piecesOf(piece, BATCH_BYTES) : [bytes.length], bytes);
-      sum?.update(bytes);
-      await writes.add(call, (isStaged) => {
-        isWhole &&= isStaged;
-        onBytes(bytes.length);
-      });
-    });
+    await reads.add(
+      isReused ? Promise.resolve([NO_BYTES]) : from.read([piece]),
+      async ([bytes = null]) => {
+        isWhole &&= bytes !== null;
+        if (bytes === null || !isWhole) return;
+        const call = to.stage(
+          name,
+          at,
+          isReused ? piecesOf(piece, BATCH_BYTES) : [bytes.length],
+          bytes,
+        );
+        sum?.update(bytes);
+        await writes.add(call, (isStaged) => {
+          isWhole &&= isStaged;
+          onBytes(bytes.length);
+        });
+      },
+    );
     if (!isWhole) break;
   }
   await reads.end();
@@ -102,7 +113,11 @@ export async function sendLarge(
   had: readonly Chunk[],
   lists: ChunkLists | null,
 ): Promise<{ readonly hash: string } | null> {
-  const [sum, offsets, buffer] = [createHash('sha256'), offsetsOf(had), Buffer.allocUnsafeSlow(PIECE_BYTES)];
+  const [sum, offsets, buffer] = [
+    createHash('sha256'),
+    offsetsOf(had),
+    Buffer.allocUnsafeSlow(PIECE_BYTES),
+  ];
   const [writes, slice] = [new Pipeline(PIECES_AHEAD_MAX), new TimeSlice()];
   const parts: (number | Piece)[] = [];
   const sent: Uint8Array[] = [];
@@ -127,7 +142,8 @@ export async function sendLarge(
     if (read === size) cutter.finish();
     if (had.length === 0) add(bytes);
     const isDue =
-      added - staged >= REUSED_BYTES_MAX || sent.reduce((all, { length }) => all + length, 0) >= BATCH_BYTES;
+      added - staged >= REUSED_BYTES_MAX ||
+      sent.reduce((all, { length }) => all + length, 0) >= BATCH_BYTES;
     if (isDue || read === size) {
       const body = sent.length === 1 ? (sent.pop() ?? NO_BYTES) : Buffer.concat(sent.splice(0));
       const call = to.stage(name, staged, parts.splice(0), body);
@@ -168,11 +184,14 @@ function* stepsOf(runs: readonly Run[], had: number): Generator<Run & { readonly
 }
 
 async function runsOf({ from, to, path, offset, size, like }: LargeCopy): Promise<Run[]> {
-  const whole = (of: string, isReused: boolean): Run[] => [{ piece: { path: of, offset, size }, isReused }];
+  const whole = (of: string, isReused: boolean): Run[] => [
+    { piece: { path: of, offset, size }, isReused },
+  ];
   if (like === null || like.isSame) return whole(like?.path ?? path, like !== null);
   const [wanted, had] = await Promise.all([from.chunks(path), to.chunks(like.path)]);
   const isSound =
-    wanted.reduce((sum, one) => sum + one.size, 0) === size && wanted.every((one) => one.size <= CHUNK_BYTES_MAX);
+    wanted.reduce((sum, one) => sum + one.size, 0) === size &&
+    wanted.every((one) => one.size <= CHUNK_BYTES_MAX);
   if (!isSound) return whole(path, false);
   const offsets = offsetsOf(had);
   const runs: Run[] = [];
@@ -183,7 +202,10 @@ async function runsOf({ from, to, path, offset, size, like }: LargeCopy): Promis
     const piece = { path: isReused ? like.path : path, offset: known ?? at, size: chunk.size };
     const last = runs.at(-1);
     if (last?.isReused === isReused && last.piece.offset + last.piece.size === piece.offset) {
-      runs[runs.length - 1] = { isReused, piece: { ...last.piece, size: last.piece.size + chunk.size } };
+      runs[runs.length - 1] = {
+        isReused,
+        piece: { ...last.piece, size: last.piece.size + chunk.size },
+      };
     } else runs.push({ piece, isReused });
     at += chunk.size;
   }
@@ -201,7 +223,10 @@ function piecesOf({ path, offset, size }: Piece, bytesMax: number): Piece[] {
 export function* batchesOf<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
   let [batch, bytes]: [T[], number] = [[], 0];
   for (const item of items) {
-    if (batch.length >= PATHS_PER_CALL_MAX / 4 || (batch.length > 0 && bytes + bytesOf(item) > BATCH_BYTES)) {
+    if (
+      batch.length >= PATHS_PER_CALL_MAX / 4 ||
+      (batch.length > 0 && bytes + bytesOf(item) > BATCH_BYTES)
+    ) {
       yield batch;
       [batch, bytes] = [[], 0];
     }

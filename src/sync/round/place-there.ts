@@ -7,14 +7,26 @@ import { isText } from '../rules/round/merge-kinds.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import type { MaybeEntry } from '../rules/round/path-states.ts';
-import { fileOf, hasSameContent, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import {
+  fileOf,
+  hasSameContent,
+  isLog,
+  isSame,
+  seemsTheSame,
+  sizeOf,
+} from '../rules/round/path-states.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/sync/tree-calls.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
 import { readAt } from '../../platform/descriptors.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
-import { isUnchanged, type OpenFile, type FileOpener, resumableName } from '../endpoint/folder-endpoint.ts';
+import {
+  isUnchanged,
+  type OpenFile,
+  type FileOpener,
+  resumableName,
+} from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline, sendLarge } from './pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
@@ -94,13 +106,18 @@ export class Sender {
     store.scanner.expectReads(unhashed.map(({ path }) => path));
     tree.progress = this.progress;
     // Large files come first: the tree may have their parts in files that are about to be deleted.
-    for (const step of steps) if (needsContent(step) && step.size > BATCH_BYTES) await this.#stage(step);
+    for (const step of steps)
+      if (needsContent(step) && step.size > BATCH_BYTES) await this.#stage(step);
     const calls = new Pipeline();
     await store.endpoint.withFiles(async (open) => {
       for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
         const { placings, bytes } = this.#pack(batch, open);
         const intended = intendedCall(store, pair, { hasNoReceipt: !tree.speaks(4) });
-        const call = placeOn(tree, { ...intended, placings, body: bytes, areClocksApart }, whyExpendable);
+        const call = placeOn(
+          tree,
+          { ...intended, placings, body: bytes, areClocksApart },
+          whyExpendable,
+        );
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
         // Flushing the content store and the hash cache while the node is busy saves time at the end of the round.
@@ -116,7 +133,11 @@ export class Sender {
   #stepOf(path: string, entry: MaybeEntry, seen: MaybeEntry): Step {
     const { agreed, here, there, grewHere } = this.#states;
     if (entry?.kind === 'file' && entry.twin !== undefined) this.#twins.set(entry.twin, null);
-    if (entry?.kind !== 'file' || hasSameContent(entry, seen) || comesAsHardLink(entry, this.#plan, there))
+    if (
+      entry?.kind !== 'file' ||
+      hasSameContent(entry, seen) ||
+      comesAsHardLink(entry, this.#plan, there)
+    )
       return { path, entry, seen, offset: null, size: 0, staged: null };
     const isAppended = grewHere.has(path) && isLog(path) && hasSameContent(entry, here.get(path));
     const offset = isAppended && hasSameContent(seen, agreed.get(path)) ? sizeOf(seen) : 0;
@@ -136,7 +157,14 @@ export class Sender {
         const now = offset > 0 ? entry : this.#entryNow(path, entry, file);
         const { ino, mtimeMs, ctimeMs } = file.stat;
         const onBytes = (bytes: number): void => void (this.progress.bytes += bytes);
-        const piece = { path, offset, size: offset > 0 ? size : now.size, from: store.endpoint, to: tree, onBytes };
+        const piece = {
+          path,
+          offset,
+          size: offset > 0 ? size : now.size,
+          from: store.endpoint,
+          to: tree,
+          onBytes,
+        };
         const like = offset > 0 ? null : reusableOf(path, now, there);
         let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
         const isWholeFile = offset === 0 && like?.isSame !== true;
@@ -151,17 +179,25 @@ export class Sender {
         let copied = await (begun === 0 ? send(had) : copyLarge({ ...piece, name, like }));
         let isUnchecked = copied?.hash === null || had.length > 0;
         // If the file changed here during the copy, the mixed pieces match no known hash. So it is sent again, whole.
-        if (copied === null ? like !== null : copied.hash === null && offset === 0 && !isUnchanged(file)) {
+        if (
+          copied === null
+            ? like !== null
+            : copied.hash === null && offset === 0 && !isUnchanged(file)
+        ) {
           [name, isUnchecked] = [store.endpoint.newStagedName(), false];
           copied = await send([]);
         }
         const known = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
         const [hashed] =
-          known === null && copied !== null ? await store.endpoint.hash([{ ...now, path, prefixBytes: 0 }]) : [];
+          known === null && copied !== null
+            ? await store.endpoint.hash([{ ...now, path, prefixBytes: 0 }])
+            : [];
         const hash = known ?? (hashed?.isSteady === true ? hashed.hash : null);
         if (copied === null || hash === null) return void this.unplaced.set(path, false);
-        if (offset === 0 && isUnchanged(file)) store.scanner.note(path, { hash, timeUs: now.timeUs }, file.stat);
-        const appends = offset > 0 ? { appends: true as const } : isUnchecked ? { isUnchecked } : {};
+        if (offset === 0 && isUnchanged(file))
+          store.scanner.note(path, { hash, timeUs: now.timeUs }, file.stat);
+        const appends =
+          offset > 0 ? { appends: true as const } : isUnchecked ? { isUnchecked } : {};
         step.staged = { path, seen, entry: { ...now, hash }, content: name, ...appends };
       } finally {
         closeSync(file.fd);
@@ -186,7 +222,8 @@ export class Sender {
       if (placing === null) this.unplaced.set(path, false);
       if (placing === null) continue;
       if (typeof placing.content === 'number') used += placing.content;
-      if (placing.entry?.kind === 'file' && this.#twins.has(path)) this.#twins.set(path, placing.entry);
+      if (placing.entry?.kind === 'file' && this.#twins.has(path))
+        this.#twins.set(path, placing.entry);
       placings.push(placing);
     }
     return { placings, bytes: body.subarray(0, used) };
@@ -196,11 +233,20 @@ export class Sender {
   #withoutContent({ path, entry, seen }: Step): Placing {
     const twin = this.#twins.get(fileOf(entry)?.twin ?? '') ?? null;
     if (entry?.kind !== 'file' || twin === null) return { path, seen, entry };
-    return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
+    return {
+      path,
+      seen,
+      entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash },
+    };
   }
 
   /** Makes a placing with content, which it reads into `into`. Null if the file is unreadable or does not fit. */
-  #withContent(step: StepWithContent, open: FileOpener, into: Buffer, startedMs: number): Placing | null {
+  #withContent(
+    step: StepWithContent,
+    open: FileOpener,
+    into: Buffer,
+    startedMs: number,
+  ): Placing | null {
     const { path, entry, seen, offset, size } = step;
     const { scanner, contents } = this.#parts.store;
     for (let reads = 1; ; reads++) {
@@ -208,17 +254,24 @@ export class Sender {
       if (file === null) return null;
       try {
         if (offset > 0) {
-          const isWhole = size <= into.length && readAt(file.fd, offset, size, into).length === size;
+          const isWhole =
+            size <= into.length && readAt(file.fd, offset, size, into).length === size;
           return isWhole ? { path, seen, entry, content: size, appends: true } : null;
         }
         if (file.stat.size > into.length) return null;
         const bytes = readAt(file.fd, 0, file.stat.size, into);
         // A write to a file that has been idle changes its time, so the next scan sees it without a second `fstat`.
-        const isSteady = bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
+        const isSteady =
+          bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
         if (!isSteady && reads < READS_MAX) continue;
-        const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
+        const now = {
+          ...this.#entryNow(path, entry, file),
+          size: bytes.length,
+          hash: hashOf(bytes),
+        };
         if (isSteady) scanner.note(path, now, file.stat);
-        if (now.top === undefined && contents.acceptsTexts && isText(bytes)) contents.keep(now.hash, bytes);
+        if (now.top === undefined && contents.acceptsTexts && isText(bytes))
+          contents.keep(now.hash, bytes);
         this.progress.bytes += bytes.length;
         return { path, seen, entry: now, content: bytes.length };
       } finally {
@@ -241,13 +294,20 @@ export class Sender {
 
   /** The planned entry, updated if the file has changed since the scan. */
   #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
-    if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1) return entry;
-    const timeUs = fileOf(this.#parts.store.scanner.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
+    if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1)
+      return entry;
+    const timeUs =
+      fileOf(this.#parts.store.scanner.known(path, stat) ?? undefined)?.timeUs ??
+      timeUsOf(where, stat);
     if (timeUs === entry.timeUs && stat.size === entry.size) return entry;
     return { ...entry, size: stat.size, timeUs, hash: null };
   }
 
-  #recordResults(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {
+  #recordResults(
+    call: IntendedCall,
+    placings: readonly Placing[],
+    placed: readonly Placed[],
+  ): void {
     for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
       const result = placed[at] ?? false;
       if (result !== true) this.unplaced.set(path, result);

@@ -121,7 +121,8 @@ export class ProjectStore {
       rmSync(join(this.folder, 'agreed', name), { recursive: true });
     }
     const [shelved, agreed] = [this.shelf.hashes(), this.agreedHashes()];
-    for (const [path, { hash }] of this.provenance.all) if (!agreed.has(hash)) this.provenance.set(path, null);
+    for (const [path, { hash }] of this.provenance.all)
+      if (!agreed.has(hash)) this.provenance.set(path, null);
     this.provenance.flush();
     this.contents.dropLarge((hash) => shelved.has(hash));
     this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
@@ -130,7 +131,8 @@ export class ProjectStore {
   agreedHashes(): Set<string> {
     const hashes = new Set<string>();
     for (const [, { agreed }] of this.#storedPairs())
-      for (const entry of agreed.all.values()) if (entry.kind === 'file') hashes.add(entry.hash ?? '');
+      for (const entry of agreed.all.values())
+        if (entry.kind === 'file') hashes.add(entry.hash ?? '');
     return hashes;
   }
 
@@ -144,7 +146,9 @@ export class ProjectStore {
 export function identitiesIn(folder: string): string[] {
   const names = ifThere(() => readdirSync(join(folder, 'agreed'))) ?? [];
   return names.flatMap(
-    (name) => new StoredMap<PairFacts>(join(folder, 'agreed', name, 'facts')).get('')?.identities?.here ?? [],
+    (name) =>
+      new StoredMap<PairFacts>(join(folder, 'agreed', name, 'facts')).get('')?.identities?.here ??
+      [],
   );
 }
 
@@ -176,14 +180,19 @@ export interface PairFacts {
   /** How many sources each round deleted here since the oldest running job began. It detects a mass deletion. */
   readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
   /** Renames that are about to be made on one endpoint. After an interruption, `recoverRenames` checks each. */
-  readonly renaming?: { readonly on: EndpointName; readonly renames: readonly Rename[] } | undefined;
+  readonly renaming?:
+    | { readonly on: EndpointName; readonly renames: readonly Rename[] }
+    | undefined;
   /** The folders of dependencies that the node installed in the tree. They may be deleted along with their parent. */
   readonly prepared?: readonly string[];
   /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */
   readonly lastTerms?: LastTerms | undefined;
 }
 
-export interface LastTerms extends Pick<TreeTerms, 'isSamePlace' | 'budget' | 'prepared' | 'installed'> {
+export interface LastTerms extends Pick<
+  TreeTerms,
+  'isSamePlace' | 'budget' | 'prepared' | 'installed'
+> {
   /** The node has another platform, so it does not get what `[ship] ignored` names. */
   readonly withholdsIgnored: boolean;
 }
@@ -225,7 +234,9 @@ export class Pair {
     this.intentions = new StoredMap(join(folder, 'intentions'));
     this.doubted = new StoredMap(join(folder, 'doubted'));
     // Earlier releases noted in these two files the paths that they were about to place.
-    for (const earlier of ['sending', 'bringing'].map((name) => new StoredMap(join(folder, name)))) {
+    for (const earlier of ['sending', 'bringing'].map(
+      (name) => new StoredMap(join(folder, name)),
+    )) {
       for (const path of earlier.all.keys()) this.doubted.set(path, true);
       this.doubted.flush();
       if (earlier.revision > 0) earlier.clear();
@@ -265,7 +276,15 @@ export class Pair {
   }
 
   get #maps(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
-    return [this.doubted, this.agreed, this.git, this.intentions, this.pending, this.renewed, this.arrived];
+    return [
+      this.doubted,
+      this.agreed,
+      this.git,
+      this.intentions,
+      this.pending,
+      this.renewed,
+      this.arrived,
+    ];
   }
 }
 

@@ -3,7 +3,12 @@
 // tool can make it again (`remakeable`) or the user asked for that (`unwanted`). The plan says what each path is to
 // hold after the round, and a scan's `excluded` gives the reason for each path that it leaves out.
 import { bytesOfText } from '../../util/index.ts';
-import { type MaybeEntry, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
+import {
+  type MaybeEntry,
+  foldersAbove,
+  isFileOrLink,
+  pathsWhere,
+} from '../rules/round/path-states.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import type { Scan } from '../scan/scan-types.ts';
@@ -14,7 +19,8 @@ import { namesOfPaths, quoted } from './report.ts';
 import { RoundError } from './tree-client.ts';
 
 /** Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold results. */
-const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
+const DERIVED =
+  /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
 type Plan = ReadonlyMap<string, MaybeEntry>;
 type Lists = Pick<Scan, 'entries' | 'excluded'>;
@@ -23,9 +29,16 @@ type Lists = Pick<Scan, 'entries' | 'excluded'>;
  * Splits the unsynced paths in removed folders into those to delete (`going`) and those to keep (`staying`).
  * @param mayDelete selects the paths to delete in addition to the DERIVED caches
  */
-function leftovers({ entries, excluded }: Lists, plan: Plan, mayDelete: (path: string, why: string) => boolean) {
+function leftovers(
+  { entries, excluded }: Lists,
+  plan: Plan,
+  mayDelete: (path: string, why: string) => boolean,
+) {
   const removed = new Set(
-    pathsWhere(plan, (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder'),
+    pathsWhere(
+      plan,
+      (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder',
+    ),
   );
   const [going, staying]: [string[], string[]] = [[], []];
   if (removed.size === 0) return { going, staying };
@@ -38,7 +51,11 @@ function leftovers({ entries, excluded }: Lists, plan: Plan, mayDelete: (path: s
 }
 
 /** Clears removed folders here. Dependencies and non-DERIVED caches are deleted only if `rm -r` names the folder. */
-export async function clearRemovedHere({ store, report, request }: RoundParts, { scans, jobs }: Situation, plan: Plan) {
+export async function clearRemovedHere(
+  { store, report, request }: RoundParts,
+  { scans, jobs }: Situation,
+  plan: Plan,
+) {
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const isOld = (path: string): boolean =>
     (lstatOrNull(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= firstStartMs(jobs);
@@ -47,7 +64,10 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
   const { going, staying } = leftovers(scans.here, plan, mayDelete);
   await clearOn(store.endpoint, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
   const what = `a folder was deleted on ${request.nodeName}`;
-  report.notifyOf(staying, (names) => `${what}, but what had not gone there is still here: ${names}`);
+  report.notifyOf(
+    staying,
+    (names) => `${what}, but what had not gone there is still here: ${names}`,
+  );
 }
 
 /**
@@ -55,21 +75,31 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
  * `overwrite` round, which resets a private tree, deletes all but sockets, devices and the like (`special`).
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
-export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { scans }: Situation, plan: Plan) {
+export async function clearRemovedThere(
+  { tree, pair, report, request }: RoundParts,
+  { scans }: Situation,
+  plan: Plan,
+) {
   const node = request.nodeName;
   const prepared = new Set([...(pair.facts.prepared ?? []), ...request.prepared]);
   const mayDelete = (path: string, why: string): boolean =>
     request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
   const { going, staying } = leftovers(scans.there, plan, mayDelete);
   await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
-  const isCurrent = (path: string): boolean => request.prepared.includes(path) || scans.there.excluded.has(path);
+  const isCurrent = (path: string): boolean =>
+    request.prepared.includes(path) || scans.there.excluded.has(path);
   pair.update({ prepared: [...prepared].filter(isCurrent) });
-  const blocking = staying.filter((path) => foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))));
+  const blocking = staying.filter((path) =>
+    foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))),
+  );
   const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
   if (blocked !== undefined && request.starting.length > 0) {
     const what = `${shownPath(blocked)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
     const remedy = `move or remove it there by ${quoted(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
-    throw new RoundError('refused', `${what}, of which there is no copy here; nothing was run. First ${remedy}.`);
+    throw new RoundError(
+      'refused',
+      `${what}, of which there is no copy here; nothing was run. First ${remedy}.`,
+    );
   }
   const kept = `what had not come from ${node} is still there`;
   report.notifyOf(staying, (names) => `a folder is gone here, but ${kept}: ${names}`);

@@ -40,16 +40,19 @@ export class Report {
   /** Notes what was placed here. A folder is listed only if its mode has changed, or nothing in it is listed. */
   notePlaced(path: string, before: MaybeEntry, after: MaybeEntry): void {
     const top = (after ?? before)?.top;
-    if (top !== undefined) this.#placedByTop.set(top, (this.#placedByTop.get(top) ?? new Set<string>()).add(path));
+    if (top !== undefined)
+      this.#placedByTop.set(top, (this.#placedByTop.get(top) ?? new Set<string>()).add(path));
     for (const list of [this.returned, this.deleted]) list.delete(path);
     const existed = this.#existed.get(path) ?? before !== undefined;
     this.#existed.set(path, existed);
     if (after !== undefined) {
       if (isNewFolderMode(before, after)) this.#withNewMode.add(path);
       if (!this.#withNewMode.has(folderOf(path))) this.returned.delete(folderOf(path));
-      if (!this.#filled.has(path) || after.kind !== 'folder' || this.#withNewMode.has(path)) this.returned.add(path);
+      if (!this.#filled.has(path) || after.kind !== 'folder' || this.#withNewMode.has(path))
+        this.returned.add(path);
       this.#filled.add(folderOf(path));
-    } else if (existed && (isFileOrLink(before) || !this.#emptied.has(path))) this.deleted.add(path);
+    } else if (existed && (isFileOrLink(before) || !this.#emptied.has(path)))
+      this.deleted.add(path);
     if (after === undefined) this.#emptied.add(folderOf(path));
   }
 

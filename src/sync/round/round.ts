@@ -7,16 +7,32 @@
 // and `untold` is a notice for the next command. A mirror is a local folder that stands for an old node's tree.
 import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { overBudgetThere } from '../rules/round/carried-products.ts';
-import { type MaybeEntry, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
+import {
+  type MaybeEntry,
+  fileOf,
+  isFileOrLink,
+  isSame,
+  isEquivalent,
+} from '../rules/round/path-states.ts';
 import { SourceTimes } from '../rules/round/file-times.ts';
 import { changedThere, whyAllHeld, type HoldReason } from '../rules/round/held-changes.ts';
 import { fullDiskFault } from '../../platform/file-fault.ts';
-import type { CallTree, RoundFault, RoundOutcome, RoundRequest } from '../thread/origin-interface.ts';
+import type {
+  CallTree,
+  RoundFault,
+  RoundOutcome,
+  RoundRequest,
+} from '../thread/origin-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
-import { noticesOfMissingGit, reportClonesLeft, repositoriesOfRound, type RoundRepositories } from './clones.ts';
+import {
+  noticesOfMissingGit,
+  reportClonesLeft,
+  repositoriesOfRound,
+  type RoundRepositories,
+} from './clones.ts';
 import { newsOfCopies } from './agreed-updates.ts';
 import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation, withheldIn } from './decide.ts';
@@ -46,7 +62,9 @@ const SPLIT_NAMES_MAX = 3;
 type PassEnd = 'done' | 'raced' | 'cleared';
 
 type Result = {
-  -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices' | 'advice'>]: RoundOutcome[K];
+  -readonly [
+    K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices' | 'advice'>
+  ]: RoundOutcome[K];
 };
 
 /**
@@ -61,7 +79,13 @@ export async function runRound(
   onCounted?: (count: string | null) => void,
 ): Promise<RoundOutcome> {
   const pair = store.pair(request.node, request.tree);
-  const parts = { request, store, pair, tree: new TreeClient(ask, request, pair), report: new Report() };
+  const parts = {
+    request,
+    store,
+    pair,
+    tree: new TreeClient(ask, request, pair),
+    report: new Report(),
+  };
   const round = new Round(parts);
   let fault: RoundFault | null = null;
   try {
@@ -71,7 +95,12 @@ export async function runRound(
         end = await round.pass();
       if (end === 'cleared' && request.starting.length > 0)
         throw new RoundError('rests', 'files there came back each time that they were removed');
-      if (end !== 'done' && !request.isPeriodic && round.result.running.length === 0 && pair.pending.all.size > 0)
+      if (
+        end !== 'done' &&
+        !request.isPeriodic &&
+        round.result.running.length === 0 &&
+        pair.pending.all.size > 0
+      )
         round.result.missing ??= `${namesOfPaths([...pair.pending.all.keys()])} kept changing`;
     } finally {
       await round.end();
@@ -100,7 +129,13 @@ class Round {
   constructor(parts: RoundParts) {
     const atMs = Math.max(Date.now(), parts.pair.facts.atMs + 1);
     const lists = { startNotices: [], boundHere: [], overBudget: [], unmatched: [], running: [] };
-    this.result = { atMs, ...lists, missing: null, hasPending: false, sent: { files: 0, bytes: 0 } };
+    this.result = {
+      atMs,
+      ...lists,
+      missing: null,
+      hasPending: false,
+      sent: { files: 0, bytes: 0 },
+    };
     this.#parts = parts;
     this.#shelfWriter = new ShelfWriter(parts, atMs);
   }
@@ -114,14 +149,20 @@ class Round {
     recoverRenames(parts, scans);
     const { running } = scans.there;
     const jobs = request.jobs.map((job) => {
-      const stage = job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
+      const stage =
+        job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
       return { ...job, stage };
     });
     this.result.running = jobs.flatMap(({ job, stage }) => (stage === 'running' ? [job] : []));
     if (request.kind === 'outward' && pair.facts.identities?.there !== scans.there.identity) {
       throw new RoundError('rests', `the tree on ${request.nodeName} is another one`);
     }
-    if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(scans))) return 'cleared';
+    if (
+      request.kind === 'overwrite' &&
+      request.budget === null &&
+      (await this.#clearIgnored(scans))
+    )
+      return 'cleared';
     if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'cleared';
     const states = await compare(parts, scans);
     // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal. A tree
@@ -139,7 +180,8 @@ class Round {
     // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the old branch.
     const ofBranch = this.result.running.length > 0 ? git.tracked(edited) : edited;
     const isOnOtherBranch = git.isOnOtherBranch(ofBranch.length > 0);
-    if (isOnOtherBranch && request.kind === 'outward') throw new RoundError('rests', otherBranchText(ofBranch));
+    if (isOnOtherBranch && request.kind === 'outward')
+      throw new RoundError('rests', otherBranchText(ofBranch));
     const situation = { scans, states, jobs, verdict, isOnOtherBranch, git };
     if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelfWriter)))
       return this.pass(renamingsLeft - 1);
@@ -147,14 +189,20 @@ class Round {
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelfWriter);
     await dropToolRecords(parts, situation, decided, this.#shelfWriter);
-    const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
-    await git.beforePlacing({ isHeld, areProductsHeld: isHeld && verdict !== 'cut off', isOnOtherBranch });
+    const isHeld =
+      verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
+    await git.beforePlacing({
+      isHeld,
+      areProductsHeld: isHeld && verdict !== 'cut off',
+      isOnOtherBranch,
+    });
     // The tree must keep the files of its commits until those commits are in their branch here.
     if (isOnOtherBranch && verdict === null && git.hasCommitsThere)
       throw new RoundError('locked', git.whyChangesStayedThere);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
-    const isDeleted = (folder: string): boolean => decided.plan.has(folder) && decided.plan.get(folder) === undefined;
+    const isDeleted = (folder: string): boolean =>
+      decided.plan.has(folder) && decided.plan.get(folder) === undefined;
     const { isSettled, hasMovedHere } = await git.afterPlacing(isDeleted);
     if (hasMovedHere) report.returned.add('.git');
     await removeEmptied(parts, [...scans.here.repositories, ...repositories.clones], decided.plan);
@@ -185,9 +233,15 @@ class Round {
 
   /** Removes the tree's ignored files, for `--clean`. @returns whether it had any */
   async #clearIgnored({ there }: Scans): Promise<boolean> {
-    const isTopmost = (path: string): boolean => there.entries.get(folderOf(path))?.top === undefined;
-    const tops = [...there.entries].flatMap(([path, { top }]) => (top !== undefined && isTopmost(path) ? [path] : []));
-    const paths = [...tops, ...[...there.excluded].flatMap(([path, why]) => (why === 'special' ? [] : [path]))];
+    const isTopmost = (path: string): boolean =>
+      there.entries.get(folderOf(path))?.top === undefined;
+    const tops = [...there.entries].flatMap(([path, { top }]) =>
+      top !== undefined && isTopmost(path) ? [path] : [],
+    );
+    const paths = [
+      ...tops,
+      ...[...there.excluded].flatMap(([path, why]) => (why === 'special' ? [] : [path])),
+    ];
     await clearOn(this.#parts.tree, paths, () => 'unwanted');
     return tops.length > 0;
   }
@@ -213,7 +267,8 @@ class Round {
       bytesMax: request.bytesMax,
       notify: report.notify,
       withheld: () => withheldIn(here, pair.agreed.all),
-      shelve: (change, waits) => this.#shelfWriter.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
+      shelve: (change, waits) =>
+        this.#shelfWriter.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
     });
   }
 
@@ -250,25 +305,40 @@ class Round {
     const isQuiet = scans.there.running.length === 0 && this.result.running.length === 0;
     await clearRemovedThere(parts, situation, plan);
     const withdrawn =
-      request.starting.length === 0 ? new Map<string, Entry>() : newlyExcluded(parts, situation, isQuiet);
+      request.starting.length === 0
+        ? new Map<string, Entry>()
+        : newlyExcluded(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
     const deletions = [...withdrawn.keys()].map((path) => [path, undefined] as const);
     const all = withdrawn.size === 0 ? plan : new Map<string, MaybeEntry>([...plan, ...deletions]);
     const sender = new Sender(parts, { ...states, there }, all);
     const whyExpendable = expendableInRound(parts, decided);
-    const sent = await sender.send({ areClocksApart: scans.skewMs !== 0, isQuiet, whyExpendable }).finally(() => {
-      const { files, bytes } = this.result.sent;
-      this.result.sent = { files: files + sender.progress.files, bytes: bytes + sender.progress.bytes };
-    });
-    for (const path of withdrawn.keys()) if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
+    const sent = await sender
+      .send({ areClocksApart: scans.skewMs !== 0, isQuiet, whyExpendable })
+      .finally(() => {
+        const { files, bytes } = this.result.sent;
+        this.result.sent = {
+          files: files + sender.progress.files,
+          bytes: bytes + sender.progress.bytes,
+        };
+      });
+    for (const path of withdrawn.keys())
+      if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
     for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) postponed.add(path);
     if (request.starting.length > 0) refuseIfMissing(situation, sender, request.nodeName);
-    const raced = [...sender.unplaced].filter(([path, code]) => code === false && !sender.unreadable.has(path));
+    const raced = [...sender.unplaced].filter(
+      ([path, code]) => code === false && !sender.unreadable.has(path),
+    );
     return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
   /** Stores in `pair` what later rounds must know of this one, such as its times and the changes still pending. */
-  #storeState(situation: Situation, decided: Decided, sent: readonly string[], isGitSettled: boolean): void {
+  #storeState(
+    situation: Situation,
+    decided: Decided,
+    sent: readonly string[],
+    isGitSettled: boolean,
+  ): void {
     const { scans, states, jobs, verdict } = situation;
     const { request, pair } = this.#parts;
     const { plan, postponed, renewed, deleted } = decided;
@@ -277,10 +347,17 @@ class Round {
     // `renewed` sources must still get times above all products; `arrived` ones were sent while a job ran.
     const stillToRenew = renewed.filter((path) => postponed.has(path));
     replaceKeys(pair.renewed, stillToRenew);
-    const unexchanged = [...postponed, ...states.folded, ...states.overBudget.flatMap(({ paths }) => paths)];
+    const unexchanged = [
+      ...postponed,
+      ...states.folded,
+      ...states.overBudget.flatMap(({ paths }) => paths),
+    ];
     replaceKeys(pair.doubted, unexchanged.filter(states.isInDoubt));
-    const sources = running.length === 0 ? [] : sent.filter((path) => states.ignoredRootOf(path) === null);
-    const gone = sources.filter((path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)));
+    const sources =
+      running.length === 0 ? [] : sent.filter((path) => states.ignoredRootOf(path) === null);
+    const gone = sources.filter(
+      (path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)),
+    );
     const arrived = [
       ...sources.filter((path) => plan.get(path)?.kind === 'file'),
       ...new SourceTimes(states, plan).siblings(gone),
@@ -293,14 +370,18 @@ class Round {
       ...(postponed.size === 0 ? { sinceMs } : {}),
     });
     if (request.kind === 'outward') return;
-    const oldestMs = Math.min(...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)));
-    for (const [path, whenMs] of pair.arrived.all) if (whenMs <= oldestMs) pair.arrived.set(path, null);
+    const oldestMs = Math.min(
+      ...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)),
+    );
+    for (const [path, whenMs] of pair.arrived.all)
+      if (whenMs <= oldestMs) pair.arrived.set(path, null);
     const wasPending = new Set(pair.pending.all.keys());
     const isDue = (path: string): boolean =>
       verdict === null ||
       isWithin(path, wasPending) ||
       ((verdict === 'cut off' || verdict === 'rebase') && states.ignoredRootOf(path) !== null);
-    const isChangedThere = (path: string): boolean => !isEquivalent(states.there.get(path), pair.agreed.get(path));
+    const isChangedThere = (path: string): boolean =>
+      !isEquivalent(states.there.get(path), pair.agreed.get(path));
     const pending = [...postponed].filter((path) => isDue(path) && isChangedThere(path));
     const large = states.overBudget.flatMap(({ name, paths }) => {
       const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));
@@ -318,13 +399,19 @@ class Round {
       // A scan that trusted the file watcher may have missed changes of these jobs.
       mayHoldMore: !request.isThorough && (jobs.length > 0 || facts.mayHoldMore),
       owesGit,
-      deletions: [...facts.deletions, { atMs, count }].filter((one) => one.atMs > oldestMs && one.count > 0),
+      deletions: [...facts.deletions, { atMs, count }].filter(
+        (one) => one.atMs > oldestMs && one.count > 0,
+      ),
     });
     this.result.hasPending = pending.length > 0 || owesGit;
   }
 
   /** Brings the `--out` files of jobs that have ended, and reports which of their changes are not here. */
-  async #reportJobs(situation: Situation, decided: Decided, unplaced: Sender['unplaced']): Promise<void> {
+  async #reportJobs(
+    situation: Situation,
+    decided: Decided,
+    unplaced: Sender['unplaced'],
+  ): Promise<void> {
     const parts = this.#parts;
     const { report } = parts;
     const { states, scans } = situation;
@@ -333,16 +420,24 @@ class Round {
     const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
     const codes = [...new Set(failed.map(([, code]) => code))].join(', ');
     const unwritten = `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
-    if (report.whyNoRoom !== null) this.result.missing = `it could not be brought here (${report.whyNoRoom})`;
+    if (report.whyNoRoom !== null)
+      this.result.missing = `it could not be brought here (${report.whyNoRoom})`;
     else this.result.missing = failed.length === 0 ? null : unwritten;
     reportPendingGit(parts, situation);
     await reportLeft(parts, situation, decided, outputs);
-    const staying = [...overBudgetThere(states, outputs.isTaken), ...unlistedProducts(parts, scans)];
+    const staying = [
+      ...overBudgetThere(states, outputs.isTaken),
+      ...unlistedProducts(parts, scans),
+    ];
     this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 
   /** Tells starting jobs what they do not get, and notes what the tree holds before they write to it. */
-  async #reportToStarting(situation: Situation, decided: Decided, repositories: RoundRepositories): Promise<void> {
+  async #reportToStarting(
+    situation: Situation,
+    decided: Decided,
+    repositories: RoundRepositories,
+  ): Promise<void> {
     const parts = this.#parts;
     keepStartScan(parts, situation, this.result.atMs);
     const { startNotices, boundHere } = startNoticesOf(parts, situation, decided);
@@ -361,7 +456,11 @@ class Round {
     const { running, hasPending } = this.result;
     const isIdle = running.length === 0 && scans.there.running.length === 0;
     const isSettled =
-      request.kind !== 'outward' && isIdle && !hasPending && !pair.facts.mayHoldMore && request.starting.length === 0;
+      request.kind !== 'outward' &&
+      isIdle &&
+      !hasPending &&
+      !pair.facts.mayHoldMore &&
+      request.starting.length === 0;
     const hasSources = (paths: Iterable<string>): boolean =>
       [...paths].some((path) => states.ignoredRootOf(path) === null);
     const repositories = isIdle && hasSources(sent) ? scans.here.repositories : [];
@@ -369,9 +468,14 @@ class Round {
       !request.isPeriodic &&
       hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
     const isDue = sent.length > 0 || (isSettled && scans.there.isUnsettled);
-    const copies = isDue || isSettled ? await newsOfCopies(this.#parts, situation, this.result.missing === null) : {};
+    const copies =
+      isDue || isSettled
+        ? await newsOfCopies(this.#parts, situation, this.result.missing === null)
+        : {};
     await Promise.all([
-      isDue || copies.agreed !== undefined ? tree.finish({ isSettled, repositories, ...copies }) : null,
+      isDue || copies.agreed !== undefined
+        ? tree.finish({ isSettled, repositories, ...copies })
+        : null,
       store.endpoint.finish(true),
       isRefreshed ? store.git.refresh(scans.here.repositories) : null,
     ]);
@@ -379,7 +483,8 @@ class Round {
 }
 
 function otherBranchText(tracked: readonly string[]): string {
-  const what = tracked.length === 0 ? 'git has moved' : `${namesOfPaths(tracked, SPLIT_NAMES_MAX)} changed`;
+  const what =
+    tracked.length === 0 ? 'git has moved' : `${namesOfPaths(tracked, SPLIT_NAMES_MAX)} changed`;
   return `the two sides are on different branches, and ${what} there. Go back to that branch, or start the command anew`;
 }
 
@@ -398,7 +503,11 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
 }
 
 /** Finds files sent earlier but excluded now, to delete there before a job starts. Secrets that a job made stay. */
-function newlyExcluded({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
+function newlyExcluded(
+  { store }: RoundParts,
+  { scans, states }: Situation,
+  isQuiet: boolean,
+): Map<string, Entry> {
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean =>
     (store.provenance.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
@@ -407,7 +516,8 @@ function newlyExcluded({ store }: RoundParts, { scans, states }: Situation, isQu
   const isLinked = (path: string, why: string): boolean =>
     why === 'outward' && scans.here.isInstalled(agreed.get(path)?.top ?? '');
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
-    agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || isLinked(path, why)));
+    agreed.has(path) &&
+    (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || isLinked(path, why)));
   const tops = new Set([...scans.here.excluded].filter(isWithdrawn).map(([path]) => path));
   if (tops.size === 0) return new Map();
   const isAsSent = (path: string, old: Entry): boolean =>
@@ -416,15 +526,23 @@ function newlyExcluded({ store }: RoundParts, { scans, states }: Situation, isQu
 }
 
 /** @throws RoundError if a job would start without a source that can't be read here or written there */
-function refuseIfMissing({ states }: Situation, { unreadable, unplaced }: Sender, node: string): void {
+function refuseIfMissing(
+  { states }: Situation,
+  { unreadable, unplaced }: Sender,
+  node: string,
+): void {
   const remedy = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
     if (states.ignoredRootOf(path) !== null) continue;
     const what = `${shownPath(path)} cannot be read here (${code})`;
-    throw new RoundError('unreadable_file', `${what}; nothing was run. Make it readable, ${remedy}.`);
+    throw new RoundError(
+      'unreadable_file',
+      `${what}; nothing was run. Make it readable, ${remedy}.`,
+    );
   }
   for (const [path, code] of unplaced) {
     const what = `${shownPath(path)} cannot be written on ${node} (${code})`;
-    if (code !== false) throw new RoundError('refused', `${what}; nothing was run. Rename it, ${remedy}.`);
+    if (code !== false)
+      throw new RoundError('refused', `${what}; nothing was run. Rename it, ${remedy}.`);
   }
 }

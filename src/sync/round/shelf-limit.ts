@@ -60,7 +60,8 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
     named !== undefined &&
     (named.batch === undefined || named.batch !== terms.batch) &&
     jobs.some(({ sinceMs }) => sinceMs > named.atMs);
-  const mayEvict = (set: ShelfSet): boolean => (isUndoOnly(set) && !isNewest(set)) || wasWarnedOf(set);
+  const mayEvict = (set: ShelfSet): boolean =>
+    (isUndoOnly(set) && !isNewest(set)) || wasWarnedOf(set);
   const isValued = ([, set]: (typeof sets)[number]): boolean => isNewest(set) || !isUndoOnly(set);
   const [evicted, named]: [ShelfSet[], ShelfSet[]] = [[], []];
   let count = 0;
@@ -75,7 +76,10 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
     count += 1;
     // A set that alone exceeds the limit is evicted by the next command. Until then it does not count against others.
     keep(hashes, costOf(hashes) <= bytesMax);
-    const isAtRisk = !fits || count > SETS_MAX || (!isUndoOnly(set) && keptBytes > bytesMax * SHARE_BEFORE_WARNING);
+    const isAtRisk =
+      !fits ||
+      count > SETS_MAX ||
+      (!isUndoOnly(set) && keptBytes > bytesMax * SHARE_BEFORE_WARNING);
     if (!isAtRisk || set.named !== undefined || (isUndoOnly(set) && !isNewest(set))) return;
     shelf.put({ ...set, named: { atMs: Date.now(), batch: terms.batch } }, id);
     named.push(set);
@@ -89,7 +93,11 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
-  report.notifyOf([...new Set(evicted.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
+  report.notifyOf(
+    [...new Set(evicted.flatMap((set) => set.jobs))],
+    (names) => `${what} of ${names}`,
+    3,
+  );
   for (const set of named) {
     const command = quoted(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
     const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
@@ -103,13 +111,24 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
 /** Stores a large version as its difference to the file here, which `undo` and `apply` need unchanged anyway. */
 async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Promise<void> {
   const users = new Map<string, number>();
-  for (const [, set] of shelf.all) for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);
+  for (const [, set] of shelf.all)
+    for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);
   for (const [, { why, files, named }] of shelf.all) {
-    const hashes = files.map(({ before, after, isApplied }) => fileOf(isApplied ? before : after)?.hash);
-    for (const { path, before, after, isApplied } of why === 'came home' && named === undefined ? files : []) {
+    const hashes = files.map(
+      ({ before, after, isApplied }) => fileOf(isApplied ? before : after)?.hash,
+    );
+    for (const { path, before, after, isApplied } of why === 'came home' && named === undefined
+      ? files
+      : []) {
       const [stored, base] = (isApplied ? [before, after] : [after, before]).map(fileOf);
       const hash = stored?.hash ?? '';
-      if (stored === undefined || stored.size <= TEXT_BYTES_MAX || base === undefined || !contents.has(hash)) continue;
+      if (
+        stored === undefined ||
+        stored.size <= TEXT_BYTES_MAX ||
+        base === undefined ||
+        !contents.has(hash)
+      )
+        continue;
       if (users.get(hash) !== 1 || hashes.indexOf(hash) !== hashes.lastIndexOf(hash)) continue;
       const here = await endpoint.entriesAt([path]);
       await fillInHashes(endpoint, here, [path]);

@@ -3,7 +3,12 @@
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { EndpointName } from '../rules/round/path-states.ts';
-import { hasSameContent, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
+import {
+  hasSameContent,
+  isFileOrLink,
+  isNewFolderMode,
+  isEquivalent,
+} from '../rules/round/path-states.ts';
 import { needsWarning, type HoldReason } from '../rules/round/held-changes.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import { folderOf, isProtected, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -34,13 +39,21 @@ export class ShelfWriter {
   /** Filters out changes that are on the shelf already, because an earlier round could not revert them in the tree. */
   notYetShelved(why: HoldReason, files: readonly ShelfFile[]): ShelfFile[] {
     const jobs = this.#jobsOf(why).join();
-    const sets = this.#parts.store.shelf.all.filter(([, set]) => why === 'no job' || set.jobs.join() === jobs);
+    const sets = this.#parts.store.shelf.all.filter(
+      ([, set]) => why === 'no job' || set.jobs.join() === jobs,
+    );
     const held = new Map(
-      sets.flatMap(([, set]) => set.files.flatMap((one) => (one.isApplied ? [] : [[one.path, one] as const]))),
+      sets.flatMap(([, set]) =>
+        set.files.flatMap((one) => (one.isApplied ? [] : [[one.path, one] as const])),
+      ),
     );
     return files.filter(({ path, after }) => {
       const known = held.get(path);
-      return known === undefined || (why === 'no job' && after === undefined) || !isEquivalent(known.after, after);
+      return (
+        known === undefined ||
+        (why === 'no job' && after === undefined) ||
+        !isEquivalent(known.after, after)
+      );
     });
   }
 
@@ -56,7 +69,10 @@ export class ShelfWriter {
   }
 
   addGit(why: ShelfSet['why'], change: GitChange): void {
-    this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
+    this.#change(why, (set) => ({
+      ...set,
+      git: [...set.git, { change, isApplied: why === 'came home' }],
+    }));
   }
 
   /** Notes folders that were renamed here, so that `undo` moves what no round sees in them, too. */
@@ -68,7 +84,10 @@ export class ShelfWriter {
   /** Takes paths out of the set `came home`, because their changes could not be made after all. */
   removeFromUndoSet(paths: ReadonlySet<string>): void {
     if (paths.size === 0 || !this.#sets.has('came home')) return;
-    this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
+    this.#change('came home', (set) => ({
+      ...set,
+      files: set.files.filter(({ path }) => !paths.has(path)),
+    }));
   }
 
   /** Reports all conflicts and held changes. */
@@ -86,14 +105,26 @@ export class ShelfWriter {
     const ended = request.jobs.filter(({ stage }) => stage !== 'running');
     // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the fewest changes of others.
     const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
-    const lists = [[...ended, ...running].map(({ job }) => job), pair.facts.lastJobs, request.starting];
+    const lists = [
+      [...ended, ...running].map(({ job }) => job),
+      pair.facts.lastJobs,
+      request.starting,
+    ];
     return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];
   }
 
   #change(why: ShelfSet['why'], change: (set: ShelfSet) => ShelfSet): void {
     const { store, request } = this.#parts;
     const { batch, nodeName } = request;
-    const empty = { jobs: this.#jobsOf(why), batch, nodeName, why, atMs: this.#atMs, files: [], git: [] };
+    const empty = {
+      jobs: this.#jobsOf(why),
+      batch,
+      nodeName,
+      why,
+      atMs: this.#atMs,
+      files: [],
+      git: [],
+    };
     const known = this.#sets.get(why);
     const set = change(known?.set ?? empty);
     this.#sets.set(why, { id: store.shelf.put(set, known?.id), set });
@@ -102,7 +133,9 @@ export class ShelfWriter {
   #reportHeld(set: ShelfSet, why: HoldReason): void {
     const { report, request } = this.#parts;
     const node = request.nodeName;
-    const paths = shownPaths(set.files).sort((one, other) => Number(isProtected(other)) - Number(isProtected(one)));
+    const paths = shownPaths(set.files).sort(
+      (one, other) => Number(isProtected(other)) - Number(isProtected(one)),
+    );
     const names = [...paths, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
     for (const name of names) report.held.add(name);
     if (names.length === 0) return;
@@ -124,7 +157,8 @@ export class ShelfWriter {
       'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${applies}`,
     };
     report.notify(texts[why]);
-    if (why === 'restored' && request.jobs.length > 0) this.#parts.pair.update({ untold: texts[why] });
+    if (why === 'restored' && request.jobs.length > 0)
+      this.#parts.pair.update({ untold: texts[why] });
     if (!needsWarning(why)) report.advice.push(texts[why]);
   }
 
@@ -133,7 +167,9 @@ export class ShelfWriter {
     const [job = ''] = set.jobs;
     const lost = set.files.filter(
       ({ path, before, after }) =>
-        isFileOrLink(after) && !hasSameContent(before, after) && this.losses.get(path) !== 'first copy',
+        isFileOrLink(after) &&
+        !hasSameContent(before, after) &&
+        this.losses.get(path) !== 'first copy',
     );
     const names = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
     for (const name of names) report.conflicts.add(name);
@@ -145,8 +181,12 @@ export class ShelfWriter {
     const other = copied.length === 0 ? 'the other is on the shelf' : `the other is in ${folder}`;
     const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
     const stayed =
-      sides.size > 1 ? 'one version' : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
-    report.notify(`${what}: ${stayed} stayed, ${other}, and ${applyCommand(job, names)} takes that instead`);
+      sides.size > 1
+        ? 'one version'
+        : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
+    report.notify(
+      `${what}: ${stayed} stayed, ${other}, and ${applyCommand(job, names)} takes that instead`,
+    );
   }
 
   #writeCopies(folder: string, files: readonly ShelfFile[]): void {
@@ -170,7 +210,11 @@ export class ShelfWriter {
 }
 
 /** Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have no set, and stay. */
-export function removeConflictCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
+export function removeConflictCopies(
+  shelf: Shelf,
+  { why, jobs: [job] }: ShelfSet,
+  conflicts: string,
+): void {
   if (why !== 'conflict' || job === undefined) return;
   if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))
     rmSync(join(conflicts, job), { recursive: true, force: true });
@@ -181,6 +225,9 @@ export function shownPaths(files: readonly ShelfFile[]): string[] {
   const differing = files.filter(({ before, after }) => !isEquivalent(before, after));
   const filled = new Set(differing.map(({ path }) => folderOf(path)));
   const isShown = ({ path, before, after }: ShelfFile): boolean =>
-    isFileOrLink(before) || isFileOrLink(after) || isNewFolderMode(before, after) || !filled.has(path);
+    isFileOrLink(before) ||
+    isFileOrLink(after) ||
+    isNewFolderMode(before, after) ||
+    !filled.has(path);
   return differing.flatMap((file) => (isShown(file) ? file.path : [])).sort();
 }

@@ -55,7 +55,12 @@ export async function shelve(
   const { store, request } = parts;
   const { states, jobs, git } = situation;
   const { plan, waits, losers, fetcher, units, postponed } = decided;
-  const fileAt = (path: string, before: MaybeEntry, after: MaybeEntry, isApplied = false): ShelfFile => {
+  const fileAt = (
+    path: string,
+    before: MaybeEntry,
+    after: MaybeEntry,
+    isApplied = false,
+  ): ShelfFile => {
     const [top, unit] = [states.ignoredRootOf(path) ?? undefined, units.get(path)];
     const marked = { before: before && { ...before, top }, after: after && { ...after, top } };
     return { path, ...marked, isApplied, unit: unit && { name: unit.name, kind: unit.kind } };
@@ -66,7 +71,9 @@ export async function shelve(
     isFileOrLink(states.here.get(path)) && !isEquivalent(planned, states.here.get(path));
   const replaced = pathsWhere(
     plan,
-    (planned, path) => (kept === 'all' && isReplacedFile(planned, path)) || isRecorded(parts, situation, planned, path),
+    (planned, path) =>
+      (kept === 'all' && isReplacedFile(planned, path)) ||
+      isRecorded(parts, situation, planned, path),
   );
   const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
   const recorded = new Set([
@@ -74,8 +81,12 @@ export async function shelve(
     ...withWholeUnits(inDatabases, units),
     ...inTheWayOfUndo(plan, replaced, states.here),
   ]);
-  for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')])) fetcher.keep(file);
-  const unkept = await backUpHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
+  for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')]))
+    fetcher.keep(file);
+  const unkept = await backUpHere(
+    store,
+    filesOf(states.here, new Set([...recorded, ...lostOn('here')])),
+  );
   for (const path of unkept) states.unsteady.add(path);
   for (const path of withWholeUnits(unkept, units)) if (plan.delete(path)) postponed.add(path);
 
@@ -84,11 +95,16 @@ export async function shelve(
   for (const why of new Set(waits.values())) {
     const files = pathsWhere(waits, (reason) => reason === why).flatMap((path) => {
       const hasNoBase = states.lacksAgreedState || states.isInDoubt(path);
-      const before = (committed.has(path) ? committed : hasNoBase ? states.here : states.agreed).get(path);
+      const before = (
+        committed.has(path) ? committed : hasNoBase ? states.here : states.agreed
+      ).get(path);
       const after = states.there.get(path);
       const isCommitted = committed.has(path) && hasSameContent(before, after);
       const isCommitsFolder =
-        committed.size > 0 && !isFileOrLink(before) && !isFileOrLink(after) && !isNewFolderMode(before, after);
+        committed.size > 0 &&
+        !isFileOrLink(before) &&
+        !isFileOrLink(after) &&
+        !isNewFolderMode(before, after);
       return isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
     });
     shelfWriter.add(why, shelfWriter.notYetShelved(why, files));
@@ -99,12 +115,15 @@ export async function shelve(
   const lost = losers
     .filter(({ path }) => !postponed.has(path))
     .map(({ path, entry, side }) => {
-      const isFirstCopy = request.isSecondCopy || (hasCut && provenanceOf(store, states, path)?.isSecondCopy === true);
+      const isFirstCopy =
+        request.isSecondCopy ||
+        (hasCut && provenanceOf(store, states, path)?.isSecondCopy === true);
       shelfWriter.losses.set(path, isFirstCopy ? 'first copy' : side);
       return fileAt(path, final(path), entry);
     });
   shelfWriter.add('conflict', lost);
-  const real = (path: string, entry: MaybeEntry): MaybeEntry => withRealMode(situation, path, entry);
+  const real = (path: string, entry: MaybeEntry): MaybeEntry =>
+    withRealMode(situation, path, entry);
   const record = [...recorded]
     .filter((path) => !postponed.has(path))
     .map((path) => fileAt(path, real(path, states.here.get(path)), real(path, final(path)), true));
@@ -115,16 +134,25 @@ export async function shelve(
  * Whether a change is recorded for `undo`. All changes of sources and of folders' modes are. So is the change of an
  * ignored file that was made here, unless the file is built, a tool's record or a log that grew.
  */
-function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned: MaybeEntry, path: string): boolean {
+function isRecorded(
+  { store, pair }: RoundParts,
+  { states }: Situation,
+  planned: MaybeEntry,
+  path: string,
+): boolean {
   const mine = states.here.get(path);
   if (isEquivalent(planned, mine)) return false;
   const top = states.ignoredRootOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
   // One binary makes any folder count as a build folder, so small files that vanish from it may be somebody's work.
-  const isBuilt = states.builds.has(top) && !isLog(path) && (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
+  const isBuilt =
+    states.builds.has(top) &&
+    !isLog(path) &&
+    (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
   // A file that differs from the agreed one, as one that `--out` replaces, was never on the node, so it is recorded.
-  if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path))) return false;
+  if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path)))
+    return false;
   return mine?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(mine)?.hash;
 }
 
@@ -132,11 +160,16 @@ function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned:
  * `undo` leaves new products where they are. But a file or link can't come back while a folder with products is in its
  * place, and a folder's files can't while a product is. So these are recorded with the paths that they replace.
  */
-function inTheWayOfUndo(plan: ReadonlyMap<string, MaybeEntry>, replaced: readonly string[], here: Entries): string[] {
+function inTheWayOfUndo(
+  plan: ReadonlyMap<string, MaybeEntry>,
+  replaced: readonly string[],
+  here: Entries,
+): string[] {
   const nowFolders = new Set(
     replaced.filter((path) => isFileOrLink(here.get(path)) && plan.get(path)?.kind === 'folder'),
   );
-  const below = nowFolders.size === 0 ? [] : pathsWhere(plan, (_, path) => isWithin(path, nowFolders));
+  const below =
+    nowFolders.size === 0 ? [] : pathsWhere(plan, (_, path) => isWithin(path, nowFolders));
   const above = [...foldersAboveAll(replaced)].filter((folder) => isFileOrLink(plan.get(folder)));
   return [...below, ...above];
 }
@@ -155,7 +188,13 @@ async function committedOf(
     else {
       const hash = hashOf(file.content);
       store.contents.keep(hash, file.content);
-      entries.set(path, { kind: 'file', size: file.content.length, mode: file.mode & 0o777, timeUs: 0, hash });
+      entries.set(path, {
+        kind: 'file',
+        size: file.content.length,
+        mode: file.mode & 0o777,
+        timeUs: 0,
+        hash,
+      });
     }
   }
   store.contents.flush();
@@ -170,7 +209,12 @@ function withRealMode({ scans: { here } }: Situation, path: string, entry: Maybe
 }
 
 /** Places the plan here. Once a path is placed, the tree's version is its agreed one. @returns what was not placed */
-export async function placeHere(parts: RoundParts, situation: Situation, decided: Decided, atMs: number) {
+export async function placeHere(
+  parts: RoundParts,
+  situation: Situation,
+  decided: Decided,
+  atMs: number,
+) {
   const { plan, fetcher } = decided;
   const { store, pair, report, request } = parts;
   const { states, scans } = situation;
@@ -188,7 +232,12 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     // A text that was merged with a local edit still counts as made here.
     const wasNodes = store.provenance.get(path)?.hash === fileOf(seen)?.hash;
     const isNodes = hash !== null && (hasSameContent(entry, theirs) || wasNodes);
-    return { agreed, made: isNodes ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) } : null };
+    return {
+      agreed,
+      made: isNodes
+        ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) }
+        : null,
+    };
   };
   return writeHere(store, report, {
     plan: real(plan),
@@ -225,7 +274,10 @@ const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
  * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored.
  * @param intended files that the placing's intention will add to a set
  */
-export function expendableByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhyExpendable {
+export function expendableByShelf(
+  store: ProjectStore,
+  intended: readonly ShelfFile[] = [],
+): WhyExpendable {
   let named: ReadonlySet<string> | undefined;
   return (path, seen) => {
     named ??= new Set(
@@ -250,7 +302,9 @@ export function expendableInRound(
     if (isFromNode || hasSameContent(seen, pair.agreed.get(path))) return 'agreed';
     if (merged.has(path)) return 'merged';
     // What the node has committed is in no set, since the shelf keeps the commits themselves.
-    return waits.get(path) === 'another branch' && isKept(store, seen) ? 'on the shelf' : byShelf(path, seen);
+    return waits.get(path) === 'another branch' && isKept(store, seen)
+      ? 'on the shelf'
+      : byShelf(path, seen);
   };
 }
 
@@ -278,7 +332,11 @@ export async function writeHere(store: ProjectStore, report: Report, bringing: P
   const unplaced = new Map<string, Exclude<Placed, true>>();
   if (placings.length === 0) return unplaced;
   const call = intendedCall(store, store, purpose);
-  const results = await placeOn(store.endpoint, { ...call, placings, body: NO_BYTES, areClocksApart }, whyExpendable);
+  const results = await placeOn(
+    store.endpoint,
+    { ...call, placings, body: NO_BYTES, areClocksApart },
+    whyExpendable,
+  );
   for (const [at, { path, seen, entry }] of placings.entries()) {
     const result = results[at] ?? false;
     const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;

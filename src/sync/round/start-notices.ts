@@ -29,7 +29,10 @@ export function startNoticesOf(
   const mine = newestUnportable(states, 'here');
   const theirs = newestUnportable(states, 'there');
   const newer = pathsWhere(mine, (timeUs, top) => timeUs > (theirs.get(top) ?? -1));
-  return { startNotices: undeliveredNotices(parts, situation, decided), boundHere: newer.map((top) => shownPath(top)) };
+  return {
+    startNotices: undeliveredNotices(parts, situation, decided),
+    boundHere: newer.map((top) => shownPath(top)),
+  };
 }
 
 function undeliveredNotices(parts: RoundParts, situation: Situation, decided: Decided): string[] {
@@ -42,7 +45,9 @@ function undeliveredNotices(parts: RoundParts, situation: Situation, decided: De
     excludedThere: scans.there.excluded,
   });
   // Without a budget, the user has asked that no ignored file travels.
-  const missed = undelivered.filter((path) => request.budget !== null || states.ignoredRootOf(path) === null);
+  const missed = undelivered.filter(
+    (path) => request.budget !== null || states.ignoredRootOf(path) === null,
+  );
   if (missed.length === 0) return [];
   const causes = causesOf(parts, situation, decided);
   const byCause = new Map<Cause | undefined, string[]>();
@@ -59,7 +64,11 @@ function undeliveredNotices(parts: RoundParts, situation: Situation, decided: De
   });
 }
 
-function causesOf({ request }: RoundParts, { states, scans }: Situation, { open, units }: Decided): Cause[] {
+function causesOf(
+  { request }: RoundParts,
+  { states, scans }: Situation,
+  { open, units }: Decided,
+): Cause[] {
   const among = (paths: Iterable<string>): Cause['explains'] => {
     const set = new Set(paths);
     return (path) => isWithin(path, set);
@@ -71,7 +80,10 @@ function causesOf({ request }: RoundParts, { states, scans }: Situation, { open,
       : `ignored files do not travel while the clock of ${request.nodeName} is off by ${offBy}: set the clocks`;
   const onceClosed = 'run the command again when it is done';
   return [
-    { explains: among(states.folded), text: 'the disk there takes each for another name of the project' },
+    {
+      explains: among(states.folded),
+      text: 'the disk there takes each for another name of the project',
+    },
     { explains: among(states.overBudget.flatMap(({ paths }) => paths)), text: overBudget },
     {
       explains: among(withWholeUnits(open.there, units)),
@@ -81,7 +93,10 @@ function causesOf({ request }: RoundParts, { states, scans }: Situation, { open,
       explains: among(withWholeUnits(open.here, units)),
       text: `a program here is writing to ${namesOfPaths(open.here, NAMED_PER_FOLDER_MAX)}: ${onceClosed}`,
     },
-    { explains: among(scans.there.excluded.keys()), text: 'something that does not travel is in the way there' },
+    {
+      explains: among(scans.there.excluded.keys()),
+      text: 'something that does not travel is in the way there',
+    },
   ];
 }
 

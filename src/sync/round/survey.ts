@@ -35,7 +35,8 @@ const INTERPRETER_LINKS_MAX = 4;
 const SETTINGS =
   /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
 const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
-const NO_SETTINGS = /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
+const NO_SETTINGS =
+  /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
 /** The most settings and test files that a survey lists, since each of them is checked before every job. */
 const SETTINGS_MAX = 64;
 /** Caches the summary of each scan, since a batch of jobs asks for it again and again. */
@@ -51,10 +52,16 @@ interface Summary {
   readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: SendCosts }>;
 }
 
-export async function survey(store: ProjectStore, request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
+export async function survey(
+  store: ProjectStore,
+  request: SurveyRequest,
+): Promise<Result<Survey, ScanRefusal>> {
   const { scan, isBusy, budget, warm } = request;
   // While other jobs run (`isBusy`) the file watcher is trusted. The first `watched` scan is thorough, and starts it.
-  const scanned = await store.scanner.scan(scan, isBusy || store.repositories === null ? 'watched' : 'thorough');
+  const scanned = await store.scanner.scan(
+    scan,
+    isBusy || store.repositories === null ? 'watched' : 'thorough',
+  );
   if (!scanned.ok) return scanned;
   const snapshot = scanned.value;
   store.repositories = snapshot.repositories;
@@ -73,7 +80,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     });
     const travels = (path: string): boolean => !builds.has(snapshot.entries.get(path)?.top ?? '');
     const alike = costOf(snapshot, agreed, changed, budget);
-    const unlike = builds.size === 0 ? alike : costOf(snapshot, agreed, changed.filter(travels), budget);
+    const unlike =
+      builds.size === 0 ? alike : costOf(snapshot, agreed, changed.filter(travels), budget);
     const lacks = { alike, unlike, installedBytes, rests };
     last.set(agreed, { inputs, lacks });
     return lacks;
@@ -91,7 +99,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     compiles,
     installed,
     builds: [...builds].map(textOfBytes),
-    isBuildTreeBound: buildTree !== null && builds.has(snapshot.entries.get(bytesOfText(buildTree))?.top ?? ''),
+    isBuildTreeBound:
+      buildTree !== null && builds.has(snapshot.entries.get(bytesOfText(buildTree))?.top ?? ''),
     cold: costsOf(NOTHING, 0, null),
     warm: pairs.map(({ agreed, facts }) => costsOf(agreed.all, agreed.revision, facts.rests)),
   });
@@ -121,21 +130,31 @@ function workTreesIn({ excluded, entries }: ScanHere): string[] {
 
 function sharedGitOf({ root, kind, parts }: SurveyRequest['scan']['project']): Survey['sharedGit'] {
   const places = kind === 'git' && parts === undefined ? gitDirsOf(bytesOfText(root)) : null;
-  return places === null ? undefined : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
+  return places === null
+    ? undefined
+    : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
 }
 
 function summaryOf(snapshot: ScanHere, root: string): Summary {
   const { entries } = snapshot;
   const known = summaries.get(entries);
   if (known !== undefined) return known;
-  const [builds, ignoredFolders, read] = [new Set<string>(), new Array<string>(), new Array<string>()];
+  const [builds, ignoredFolders, read] = [
+    new Set<string>(),
+    new Array<string>(),
+    new Array<string>(),
+  ];
   let compiles = false;
   const folders = snapshot.facts.dependencies.map(({ folder }) => bytesOfText(folder));
-  const [tops, linked] = [new Set(folders.filter((top) => snapshot.isInstalled(top))), new Set<string>()];
+  const [tops, linked] = [
+    new Set(folders.filter((top) => snapshot.isInstalled(top))),
+    new Set<string>(),
+  ];
   entries.forEach((entry, path) => {
     const top = entry.top ?? path;
     compiles ||= !tops.has(top) && isCompiledSource(path);
-    if (entry.kind !== 'folder' && top === path && (SETTINGS.test(path) || TEST.test(path))) read.push(path);
+    if (entry.kind !== 'folder' && top === path && (SETTINGS.test(path) || TEST.test(path)))
+      read.push(path);
     if (entry.kind === 'file' && entry.isBuilt === true) builds.add(top);
     else if (entry.kind === 'folder' && entry.top === path) ignoredFolders.push(path);
     else if (entry.kind === 'link' && entry.target.startsWith(`${root}/`)) linked.add(top);
@@ -170,18 +189,32 @@ function interpreterOf(root: string, folder: string, entries: Entries): Installe
     if (home !== undefined) path = `${home}/python3`;
   }
   if (path.startsWith(`${root}/`)) return null;
-  return { path: textOfBytes(path), name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? '') };
+  return {
+    path: textOfBytes(path),
+    name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? ''),
+  };
 }
 
-function costOf(snapshot: ScanHere, agreed: Entries, changed: readonly string[], budget: Budget | null): SendCost {
+function costOf(
+  snapshot: ScanHere,
+  agreed: Entries,
+  changed: readonly string[],
+  budget: Budget | null,
+): SendCost {
   const { entries, excluded } = snapshot;
   const ignoredRootOf = (path: string): string | null => entries.get(path)?.top ?? null;
-  const fileSets = ignoredFileSetsOf({ agreed, here: entries, there: agreed, ignoredRootOf }, changed);
+  const fileSets = ignoredFileSetsOf(
+    { agreed, here: entries, there: agreed, ignoredRootOf },
+    changed,
+  );
   const over = setsOverBudget(fileSets, budget);
   let bytes = -over.reduce((sum, fileSet) => sum + fileSet.bytes, 0);
   for (const path of changed) bytes += sizeOf(entries.get(path));
-  const tooMany = [...excluded].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
-  const missed = budget === null ? [] : [...tooMany, ...over.flatMap((fileSet) => unsentOf(fileSet, entries))];
+  const tooMany = [...excluded].flatMap(([path, why]) =>
+    why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : [],
+  );
+  const missed =
+    budget === null ? [] : [...tooMany, ...over.flatMap((fileSet) => unsentOf(fileSet, entries))];
   return { bytes: Math.max(0, bytes), missed };
 }
 

@@ -2,7 +2,12 @@
 // the wire, a scan is called `look`, and its excluded paths `out`. A "placing" writes or deletes one path.
 import { messageOf } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
-import type { CallTree, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
+import type {
+  CallTree,
+  RoundFault,
+  RoundProgress,
+  RoundRequest,
+} from '../thread/origin-interface.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
@@ -37,7 +42,10 @@ export class RoundError extends Error {
 }
 
 export type ScanCall = Omit<TreeCallOf<'look'>, 'op' | 'version'>;
-type Answer<Op extends TreeCall['op']> = { readonly value: TreeAnswer<Op>; readonly body: Uint8Array };
+type Answer<Op extends TreeCall['op']> = {
+  readonly value: TreeAnswer<Op>;
+  readonly body: Uint8Array;
+};
 
 /** These calls change files or may see newer versions, so they invalidate the contents that came with the scan. */
 const OUTDATING = new Set<TreeCall['op']>(['read', 'place', 'rename', 'clear', 'uv']);
@@ -89,7 +97,9 @@ export class TreeClient implements Endpoint {
     this.#hasScanAhead = false;
     const { value, body } = await this.#exchange(new Uint8Array(0));
     const { data } = TREE_ANSWERS.look.safeParse(value);
-    return data?.question === known.requestHashOf(call) ? this.#applyScan({ value: data, body }, known) : null;
+    return data?.question === known.requestHashOf(call)
+      ? this.#applyScan({ value: data, body }, known)
+      : null;
   }
 
   /** Advances the tree's round counter without waiting. If the answer is lost, the next round counts again. */
@@ -104,11 +114,15 @@ export class TreeClient implements Endpoint {
   #applyScan({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
     const entries = last.withDifference(value.entries);
-    if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#invalid(`more than ${MANIFEST_ENTRIES_MAX} files`);
+    if (entries.size > MANIFEST_ENTRIES_MAX)
+      throw this.#invalid(`more than ${MANIFEST_ENTRIES_MAX} files`);
     let used = 0;
-    this.#contents = new Map(value.ahead?.files.map(([path, size]) => [path, body.subarray(used, (used += size))]));
+    this.#contents = new Map(
+      value.ahead?.files.map(([path, size]) => [path, body.subarray(used, (used += size))]),
+    );
     this.#closed = new Set(value.ahead?.closed);
-    if (used !== body.length) throw this.#invalid(`${body.length} bytes where ${used} were announced`);
+    if (used !== body.length)
+      throw this.#invalid(`${body.length} bytes where ${used} were announced`);
     return { ...value, entries, excluded: value.out === null ? last.excluded : new Map(value.out) };
   }
 
@@ -125,7 +139,11 @@ export class TreeClient implements Endpoint {
     const contents = this.#sentAhead(files.map((file) => ({ ...file, offset: 0 })));
     if (contents !== null) {
       return contents.map((bytes, at) => {
-        return { hash: hashOf(bytes), prefixHash: hashOf(bytes.subarray(0, files[at]?.prefixBytes)), isSteady: true };
+        return {
+          hash: hashOf(bytes),
+          prefixHash: hashOf(bytes.subarray(0, files[at]?.prefixBytes)),
+          isSteady: true,
+        };
       });
     }
     const hashed: (Hashed | null)[] = [];
@@ -138,7 +156,9 @@ export class TreeClient implements Endpoint {
 
   /** Returns those of the paths that a program there has open for writing. */
   async beingWritten(paths: readonly string[]): Promise<readonly string[]> {
-    return paths.every((path) => this.#closed.has(path)) ? [] : (await this.#call({ op: 'writing', paths })).value;
+    return paths.every((path) => this.#closed.has(path))
+      ? []
+      : (await this.#call({ op: 'writing', paths })).value;
   }
 
   async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
@@ -149,7 +169,8 @@ export class TreeClient implements Endpoint {
     const read = this.#oneForEach(pieces, value).map((isThere, at) =>
       isThere ? body.subarray(used, (used += pieces[at]?.size ?? 0)) : null,
     );
-    if (used !== body.length) throw this.#invalid(`${body.length} bytes where ${used} were announced`);
+    if (used !== body.length)
+      throw this.#invalid(`${body.length} bytes where ${used} were announced`);
     return read;
   }
 
@@ -158,7 +179,12 @@ export class TreeClient implements Endpoint {
   }
 
   /** Appends to a temporary ("staged") file there, in which a content is assembled before it is placed. */
-  async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
+  async stage(
+    name: string,
+    offset: number,
+    parts: readonly (number | Piece)[],
+    body: Uint8Array,
+  ): Promise<boolean> {
     return (await this.#call({ op: 'stage', name, offset, parts }, body)).value;
   }
 
@@ -171,7 +197,12 @@ export class TreeClient implements Endpoint {
     const counts: TreeAnswer<'written'>[number][] = [];
     for (let at = 0; at < paths.length; at += PATHS_PER_CALL_MAX) {
       const some = paths.slice(at, at + PATHS_PER_CALL_MAX);
-      counts.push(...this.#oneForEach(some, (await this.#call({ op: 'written', paths: some, sinceMs })).value));
+      counts.push(
+        ...this.#oneForEach(
+          some,
+          (await this.#call({ op: 'written', paths: some, sinceMs })).value,
+        ),
+      );
     }
     return counts;
   }
@@ -213,7 +244,8 @@ export class TreeClient implements Endpoint {
   }
 
   async writeUvRecords(records: readonly UvRecord[]): Promise<void> {
-    if (records.length > 0) await this.#call({ op: 'uv', records: records.slice(0, PATHS_PER_CALL_MAX) });
+    if (records.length > 0)
+      await this.#call({ op: 'uv', records: records.slice(0, PATHS_PER_CALL_MAX) });
   }
 
   /**
@@ -226,8 +258,10 @@ export class TreeClient implements Endpoint {
     else await finished;
   }
 
-  git = (args: unknown, body: Uint8Array = NO_BYTES): Promise<{ value: unknown; body: Uint8Array }> =>
-    this.#call({ op: 'git', args }, body);
+  git = (
+    args: unknown,
+    body: Uint8Array = NO_BYTES,
+  ): Promise<{ value: unknown; body: Uint8Array }> => this.#call({ op: 'git', args }, body);
 
   async #call<C extends TreeCall>(call: C, body: Uint8Array = NO_BYTES): Promise<Answer<C['op']>> {
     const { scan, tree, isFar } = this.#request;
@@ -242,7 +276,9 @@ export class TreeClient implements Endpoint {
     throw this.#invalid(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
   }
 
-  async #exchange(frame: Uint8Array): Promise<{ value?: unknown; fault?: TreeFault; body: Uint8Array }> {
+  async #exchange(
+    frame: Uint8Array,
+  ): Promise<{ value?: unknown; fault?: TreeFault; body: Uint8Array }> {
     const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
       throw new RoundError('away', messageOf(error));
     });
@@ -251,12 +287,16 @@ export class TreeClient implements Endpoint {
   }
 
   #oneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {
-    if (answers.length !== asked.length) throw this.#invalid(`${answers.length} answers to ${asked.length} questions`);
+    if (answers.length !== asked.length)
+      throw this.#invalid(`${answers.length} answers to ${asked.length} questions`);
     return answers;
   }
 
   #invalid(what: string): RoundError {
     const { nodeName } = this.#request;
-    return new RoundError('refused', `${nodeName} gave a wrong answer about the project's files (${what})`);
+    return new RoundError(
+      'refused',
+      `${nodeName} gave a wrong answer about the project's files (${what})`,
+    );
   }
 }

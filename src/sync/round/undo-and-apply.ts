@@ -23,7 +23,13 @@ import {
   type AtomicUnits,
   atomicUnitsOf,
 } from '../rules/round/path-states.ts';
-import { AHEAD_US_MAX, endOfSecond, newestProduct, OLDEST_US, SourceTimes } from '../rules/round/file-times.ts';
+import {
+  AHEAD_US_MAX,
+  endOfSecond,
+  newestProduct,
+  OLDEST_US,
+  SourceTimes,
+} from '../rules/round/file-times.ts';
 import { needsWarning } from '../rules/round/held-changes.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { Unshelved, UndoRequest } from '../thread/origin-interface.ts';
@@ -48,7 +54,10 @@ interface TakeContext extends UndoRequest {
   readonly isUndo: boolean;
 }
 
-export async function undoOrApply(store: ProjectStore, request: UndoRequest): Promise<Result<Unshelved, ScanRefusal>> {
+export async function undoOrApply(
+  store: ProjectStore,
+  request: UndoRequest,
+): Promise<Result<Unshelved, ScanRefusal>> {
   const { job, paths, unwarnedSinceMs = Infinity } = request;
   const [report, isUndo] = [new Report(), request.direction === 'undo'];
   const taking = { ...request, store, report, isUndo };
@@ -57,10 +66,18 @@ export async function undoOrApply(store: ProjectStore, request: UndoRequest): Pr
   let isAnyDue = false;
   // A file may lose several conflicts while a shell runs. `apply` takes the last loser; the others stay on the shelf.
   const conflicts = isUndo ? [] : sets.filter(([, { why }]) => why === 'conflict');
-  const lastLoss = new Map(conflicts.flatMap(([id, set]) => dueFiles(taking, set).map((file) => [unitName(file), id])));
+  const lastLoss = new Map(
+    conflicts.flatMap(([id, set]) => dueFiles(taking, set).map((file) => [unitName(file), id])),
+  );
   for (const [id, set] of isUndo ? sets.toReversed() : sets) {
-    const files = dueFiles(taking, set).filter((file) => Number(id) >= Number(lastLoss.get(unitName(file)) ?? id));
-    if (files.length === 0 && (paths !== null || set.git.every(({ isApplied }) => isApplied !== isUndo))) continue;
+    const files = dueFiles(taking, set).filter(
+      (file) => Number(id) >= Number(lastLoss.get(unitName(file)) ?? id),
+    );
+    if (
+      files.length === 0 &&
+      (paths !== null || set.git.every(({ isApplied }) => isApplied !== isUndo))
+    )
+      continue;
     isAnyDue = true;
     // Dangerous changes that were shelved since `unwarnedSinceMs` stay held: the user has not been warned of them.
     if (needsWarning(set.why) && set.atMs >= unwarnedSinceMs) {
@@ -72,7 +89,8 @@ export async function undoOrApply(store: ProjectStore, request: UndoRequest): Pr
     const scanned = await store.scanner.scan(request.scan, 'thorough');
     if (!scanned.ok) return scanned;
     const ran = `${set.jobs.length} commands ran in the project on ${set.nodeName} before this came home`;
-    if (set.jobs.length > 1 && set.batch !== job) report.notify(`${ran}, and their changes go together`);
+    if (set.jobs.length > 1 && set.batch !== job)
+      report.notify(`${ran}, and their changes go together`);
     try {
       await takeSet(taking, id, set, files, scanned.value);
       const left = dueFiles(taking, new Map(store.shelf.all).get(id) ?? set);
@@ -97,7 +115,9 @@ function dueFiles({ paths, isUndo }: TakeContext, { why, files }: ShelfSet): She
   const isNamed = ({ path, unit }: ShelfFile): boolean =>
     isWithin(path, named) || named.has('') || named.has(unit?.name ?? '');
   const units = new Set(due.filter(isNamed).map(({ unit }) => unit?.name));
-  return due.filter((file) => (file.unit === undefined ? isNamed(file) : units.has(file.unit.name)));
+  return due.filter((file) =>
+    file.unit === undefined ? isNamed(file) : units.has(file.unit.name),
+  );
 }
 
 function reportRest(taking: TakeContext, isAnyDue: boolean): void {
@@ -119,10 +139,16 @@ function reportRest(taking: TakeContext, isAnyDue: boolean): void {
   if (isAnyDue || isAnyGone) return;
   if (paths !== null) {
     const what = `job ${job} has nothing to ${direction} at ${namesOfPaths(paths)}; nothing was changed`;
-    throw new MeshError('nothing_to_apply', `${what}: ${quoted(`diff ${job}`)} shows what it changed`);
+    throw new MeshError(
+      'nothing_to_apply',
+      `${what}: ${quoted(`diff ${job}`)} shows what it changed`,
+    );
   }
   if (followsRound === true) return;
-  if (isUndo) report.notify(`no change of ${job} is in effect here; to take back an earlier job, give its id`);
+  if (isUndo)
+    report.notify(
+      `no change of ${job} is in effect here; to take back an earlier job, give its id`,
+    );
   else report.notify(`the changes of ${job} are here already`);
 }
 
@@ -151,14 +177,19 @@ async function takeSet(
   for (const { at, name, step } of steps) {
     const change = await step.carryOut();
     report[change === null ? 'conflicts' : 'returned'].add(name);
-    if (change === null) report.notify('git is at work here, so its part was left: try again when it is done');
+    if (change === null)
+      report.notify('git is at work here, so its part was left: try again when it is done');
     else now = { ...now, git: now.git.with(at, { change, isApplied: !isUndo }) };
     store.shelf.put(now, id);
   }
 }
 
 /** Builds the three states: `here` from the disk, even for paths that scans leave out, the others from the set. */
-async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFile[], scan: ScanHere): Promise<States> {
+async function statesOf(
+  { store, isUndo }: TakeContext,
+  files: readonly ShelfFile[],
+  scan: ScanHere,
+): Promise<States> {
   const listed = scan.entries;
   const paths = files.map(({ path }) => path);
   const journals = paths
@@ -166,8 +197,11 @@ async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFil
     .filter((path) => listed.has(path));
   const asked = [...new Set([...paths, ...paths.flatMap(foldersAbove), ...journals])];
   // A disk that ignores case finds what the job has respelled by both names. Only the name that the scan lists counts.
-  const spellings = new Set(scan.foldsNames ? asked.filter((path) => listed.has(path)).map(foldedPath) : []);
-  const isMisspelled = (path: string): boolean => !listed.has(path) && spellings.has(foldedPath(path));
+  const spellings = new Set(
+    scan.foldsNames ? asked.filter((path) => listed.has(path)).map(foldedPath) : [],
+  );
+  const isMisspelled = (path: string): boolean =>
+    !listed.has(path) && spellings.has(foldedPath(path));
   const found = await store.endpoint.entriesAt(asked.filter((path) => !isMisspelled(path)));
   await fillInHashes(store.endpoint, found, found.keys());
   const here = new Map([...listed, ...found]);
@@ -186,7 +220,9 @@ async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFil
     put(agreed, isUndo ? after : before);
     put(there, isUndo ? before : after);
   }
-  const changed = new Set([...paths, ...journals].filter((path) => !isEquivalent(here.get(path), there.get(path))));
+  const changed = new Set(
+    [...paths, ...journals].filter((path) => !isEquivalent(here.get(path), there.get(path))),
+  );
   const builds = new Set(files.flatMap(({ unit }) => (unit?.kind === 'build' ? [unit.name] : [])));
   const tops = new Map(files.map(({ path, before, after }) => [path, before?.top ?? after?.top]));
   const ignoredRootOf = (path: string): string | null =>
@@ -195,33 +231,60 @@ async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFil
 }
 
 /** Places the files, and records in the set with this id which of them are now applied. */
-async function takeFiles(taking: TakeContext, states: States, files: readonly ShelfFile[], id: string): Promise<void> {
+async function takeFiles(
+  taking: TakeContext,
+  states: States,
+  files: readonly ShelfFile[],
+  id: string,
+): Promise<void> {
   const { store, report, isUndo } = taking;
   const { here } = states;
   const units = atomicUnitsOf(states);
   const byPath = new Map(files.map((file) => [file.path, file]));
   const { reconciled, stuck } = await reconcileAndMerge(taking, states, units, byPath);
   const { plan } = reconciled;
-  const differing = pathsWhere(plan, (entry, path) => !stuck.has(path) && !hasSameContent(entry, here.get(path)));
+  const differing = pathsWhere(
+    plan,
+    (entry, path) => !stuck.has(path) && !hasSameContent(entry, here.get(path)),
+  );
   const staged = new Map<string, string>();
   // Why each path could not be changed, if the cause is not an edit here.
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
     const name = store.endpoint.newStagedName();
-    const isKept = entry.hash !== null && (await copyKept(store, path, entry.hash, store.endpoint.stagedPath(name)));
+    const isKept =
+      entry.hash !== null &&
+      (await copyKept(store, path, entry.hash, store.endpoint.stagedPath(name)));
     if (isKept && (await store.endpoint.hashOfStaged(name)) === entry.hash) staged.set(path, name);
-    else failed.set(path, 'its copy on the shelf is damaged, or is the difference to a file that has changed');
+    else
+      failed.set(
+        path,
+        'its copy on the shelf is damaged, or is the difference to a file that has changed',
+      );
   }
   const replaced = filesOf(here, differing);
   const unkept = await backUpHere(store, replaced);
-  const open = await store.endpoint.beingWritten([...new Set([...replaced.map(({ path }) => path), ...units.keys()])]);
-  report.notifyOf(open, (names) => `a program here is writing to ${names}: try again once it is closed`);
+  const open = await store.endpoint.beingWritten([
+    ...new Set([...replaced.map(({ path }) => path), ...units.keys()]),
+  ]);
+  report.notifyOf(
+    open,
+    (names) => `a program here is writing to ${names}: try again once it is closed`,
+  );
   const busy = blockedWhileOpen(states, reconciled, units, { here: open, there: [] }, () => false);
-  const left = postponedPaths(states, reconciled, units, [...stuck, ...failed.keys(), ...unkept, ...busy]);
+  const left = postponedPaths(states, reconciled, units, [
+    ...stuck,
+    ...failed.keys(),
+    ...unkept,
+    ...busy,
+  ]);
   for (const path of left) plan.delete(path);
 
   const turned = new Map(
-    [...plan].map(([path, is]) => [path, newRecord(isUndo, path, byPath.get(path), here.get(path), is)]),
+    [...plan].map(([path, is]) => [
+      path,
+      newRecord(isUndo, path, byPath.get(path), here.get(path), is),
+    ]),
   );
   const unplaced = await writeHere(store, report, {
     plan: withNewTimes(states, plan, byPath),
@@ -235,7 +298,8 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
     turned.delete(path);
     if (code !== false) failed.set(path, `it can't be written here (${code})`);
   }
-  for (const file of files) if (!states.changed.has(file.path)) turned.set(file.path, { ...file, isApplied: !isUndo });
+  for (const file of files)
+    if (!states.changed.has(file.path)) turned.set(file.path, { ...file, isApplied: !isUndo });
   const untaken = [...left, ...unplaced.keys()].filter((path) => byPath.has(path));
   store.shelf.updateFiles(id, [...turned.values()]);
   reportLeft(taking, states, untaken, failed);
@@ -243,12 +307,20 @@ async function takeFiles(taking: TakeContext, states: States, files: readonly Sh
 }
 
 /** Copies a content from the shelf to the new file `to`. The shelf may have only its difference to `path`. */
-async function copyKept(store: ProjectStore, path: string, hash: string, to: string): Promise<boolean> {
+async function copyKept(
+  store: ProjectStore,
+  path: string,
+  hash: string,
+  to: string,
+): Promise<boolean> {
   const { contents, endpoint } = store;
   if (contents.copyTo(hash, to)) return true;
   return endpoint.withFiles(async (open) => {
     const base = ifThere(() => open(path), NO_ACCESS);
-    return base !== null && contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd));
+    return (
+      base !== null &&
+      contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd))
+    );
   });
 }
 
@@ -259,10 +331,18 @@ async function reconcileAndMerge(
   units: AtomicUnits,
   files: ReadonlyMap<string, ShelfFile>,
 ) {
-  const rules = { units, waits: new Set(), winnerAt: () => 'here' as const, merged: new Map<string, FileEntry>() };
+  const rules = {
+    units,
+    waits: new Set(),
+    winnerAt: () => 'here' as const,
+    merged: new Map<string, FileEntry>(),
+  };
   for (const { path, entry } of reconcile(states, rules).losers) {
     // An interrupted `undo` or `apply` may have changed a file that `isInDoubt`, so it has no base for a merge.
-    const there = units.has(path) || files.get(path)?.isInDoubt ? null : store.contents.read(fileOf(entry)?.hash ?? '');
+    const there =
+      units.has(path) || files.get(path)?.isInDoubt
+        ? null
+        : store.contents.read(fileOf(entry)?.hash ?? '');
     const both = there && (await mergeFile(store, states, path, there));
     if (both === null || both === 'changed' || !isText(both.text)) continue;
     store.contents.keep(both.entry.hash, both.text);
@@ -272,11 +352,16 @@ async function reconcileAndMerge(
   const reconciled = reconcile(states, rules);
   const unwanted = pathsWhere(reconciled.plan, (entry, path) => {
     const [old, wanted] = [states.agreed.get(path), states.there.get(path)];
-    const wasDeleted = isUndo && !states.here.has(path) && isFileOrLink(old) && wanted !== undefined;
-    const isTaken = entry?.kind === 'folder' || rules.merged.has(path) || hasSameContent(entry, wanted);
+    const wasDeleted =
+      isUndo && !states.here.has(path) && isFileOrLink(old) && wanted !== undefined;
+    const isTaken =
+      entry?.kind === 'folder' || rules.merged.has(path) || hasSameContent(entry, wanted);
     return wasDeleted || !(isTaken || hasSameContent(old, wanted));
   });
-  return { reconciled, stuck: new Set([...reconciled.losers.map(({ path }) => path), ...unwanted]) };
+  return {
+    reconciled,
+    stuck: new Set([...reconciled.losers.map(({ path }) => path), ...unwanted]),
+  };
 }
 
 /** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
@@ -289,7 +374,9 @@ function newRecord(
 ): ShelfFile {
   if (file !== undefined && isEquivalent(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
-  const [before, after] = (isUndo ? [is, was] : [was, is]).map((entry) => entry && { ...entry, top });
+  const [before, after] = (isUndo ? [is, was] : [was, is]).map(
+    (entry) => entry && { ...entry, top },
+  );
   return { path, before, after, isApplied: !isUndo, unit: file?.unit };
 }
 
@@ -305,13 +392,28 @@ function withNewTimes(
   const { here, ignoredRootOf } = states;
   const nowUs = Date.now() * 1000;
   const limitUs = nowUs + AHEAD_US_MAX;
-  const replaced = pathsWhere(plan, (entry, path) => entry?.kind === 'file' && !hasSameContent(entry, here.get(path)));
-  const replacedUs = largestOf(replaced.map((path) => timeOf(here.get(path))).filter((timeUs) => timeUs < limitUs));
-  const newUs = Math.max(nowUs, newestProduct(states, here, limitUs) + 1, endOfSecond(replacedUs) + 1);
+  const replaced = pathsWhere(
+    plan,
+    (entry, path) => entry?.kind === 'file' && !hasSameContent(entry, here.get(path)),
+  );
+  const replacedUs = largestOf(
+    replaced.map((path) => timeOf(here.get(path))).filter((timeUs) => timeUs < limitUs),
+  );
+  const newUs = Math.max(
+    nowUs,
+    newestProduct(states, here, limitUs) + 1,
+    endOfSecond(replacedUs) + 1,
+  );
   const result = new Map(plan);
-  const gone = pathsWhere(plan, (entry, path) => entry === undefined && ignoredRootOf(path) === null);
+  const gone = pathsWhere(
+    plan,
+    (entry, path) => entry === undefined && ignoredRootOf(path) === null,
+  );
   const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).siblings(gone);
-  for (const path of [...pathsWhere(plan, (entry, one) => !isEquivalent(entry, here.get(one))), ...beside]) {
+  for (const path of [
+    ...pathsWhere(plan, (entry, one) => !isEquivalent(entry, here.get(one))),
+    ...beside,
+  ]) {
     const entry = fileOf((plan.has(path) ? plan : here).get(path));
     const isBuilt = files.get(path)?.unit?.kind === 'build';
     if (entry !== undefined && (isBuilt || ignoredRootOf(path) === null))
@@ -326,11 +428,14 @@ function reportLeft(
   left: readonly string[],
   failed: ReadonlyMap<string, string>,
 ): void {
-  const files = left.filter((path) => isFileOrLink(states.here.get(path)) || isFileOrLink(states.there.get(path)));
+  const files = left.filter(
+    (path) => isFileOrLink(states.here.get(path)) || isFileOrLink(states.there.get(path)),
+  );
   // An ignored file that was made again since then does not make `undo` fail.
   const isRemade = (path: string): boolean =>
     states.ignoredRootOf(path) !== null && states.here.get(path)?.kind !== 'folder';
-  for (const path of files) if (!isUndo || paths !== null || !isRemade(path)) report.conflicts.add(path);
+  for (const path of files)
+    if (!isUndo || paths !== null || !isRemade(path)) report.conflicts.add(path);
   for (const path of failed.keys()) report.conflicts.add(path);
   for (const why of new Set(failed.values())) {
     const affected = pathsWhere(failed, (reason) => reason === why);

@@ -16,11 +16,17 @@ export function leftNotices(request: RoundRequest, left: readonly LeftFiles[]): 
     const reasonAndWay = reasonAndWayOf(request, why, paths);
     if (reasonAndWay === null) return [];
     const names = namesOfPaths(paths, why === 'unportable' ? BUILDS_NAMED_MAX : undefined);
-    return [`${names} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`];
+    return [
+      `${names} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
+    ];
   });
 }
 
-function reasonAndWayOf(request: RoundRequest, why: WhyLeft, paths: readonly string[]): string | null {
+function reasonAndWayOf(
+  request: RoundRequest,
+  why: WhyLeft,
+  paths: readonly string[],
+): string | null {
   const ways = waysFor(request, paths);
   const it = pluralize(paths, 'it', 'each');
   switch (why) {
@@ -63,14 +69,21 @@ function waysFor({ nodeName: node, tree }: RoundRequest, paths: readonly string[
   const copy = childPath(folderOf(first), `${node}-${nameOf(first)}`);
   const byCommand = (words: string, what: string): string => {
     // No later command gets into a private tree.
-    if (tree !== SHARED_TREE) return `a command that runs without --clean can leave ${path} there, to be fetched`;
+    if (tree !== SHARED_TREE)
+      return `a command that runs without --clean can leave ${path} there, to be fetched`;
     return `${quoted(`run --on ${node} ${words}`)} in the project's top folder ${what}`;
   };
   const itOrFirst = pluralize(paths, 'it', 'the first');
   return {
-    out: byCommand(`--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`, `puts ${itOrFirst} here`),
+    out: byCommand(
+      `--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`,
+      `puts ${itOrFirst} here`,
+    ),
     copy: byCommand(`-- cp -R ${path} ${wordOf(copy)}`, `brings a copy of ${itOrFirst}`),
-    archive: byCommand(`-- tar -cf ${wordOf(`${copy}.tar`)} ${path}`, `brings ${itOrFirst} as an archive`),
+    archive: byCommand(
+      `-- tar -cf ${wordOf(`${copy}.tar`)} ${path}`,
+      `brings ${itOrFirst} as an archive`,
+    ),
     next: byCommand('-- true', `brings ${itOrFirst}, like every command there`),
   };
 }

@@ -49,8 +49,17 @@ const JAVASCRIPT = {
   isForAllBelow: true,
   leftOut: 'node_modules/',
 } as const;
-const YARN = { ...JAVASCRIPT, tool: 'yarn', locks: ['yarn.lock'], installs: ['', 'install'] } as const;
-const YARN_2 = { ...YARN, inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'], run: 'yarn install --immutable' };
+const YARN = {
+  ...JAVASCRIPT,
+  tool: 'yarn',
+  locks: ['yarn.lock'],
+  installs: ['', 'install'],
+} as const;
+const YARN_2 = {
+  ...YARN,
+  inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'],
+  run: 'yarn install --immutable',
+};
 /** The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a new install. */
 const GO = {
   tool: 'go',
@@ -61,9 +70,15 @@ const GO = {
   list: 'modules.txt',
 } as const;
 /** A virtual environment of Python holds its own absolute path. */
-const PYTHON = { runtime: 'python3', makes: ['.venv'], copy: 'is removed', leftOut: '.venv/' } as const;
+const PYTHON = {
+  runtime: 'python3',
+  makes: ['.venv'],
+  copy: 'is removed',
+  leftOut: '.venv/',
+} as const;
 const PYTHON_PINS = ['pyproject.toml', '.python-version'];
-const PIP_LISTS = /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
+const PIP_LISTS =
+  /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
 const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
 
 /** Where several recipes fit a folder, their order matters: see `recipeAmong` and `recipeOf`. */
@@ -160,7 +175,9 @@ export const RECIPES: readonly DependencyRecipe[] = [
     inputs: [PIP_FILES, 'setup.py', 'setup.cfg', ...PYTHON_PINS],
     // Without --clear, an environment copied from another folder would still run the programs there.
     run: (name, beside) => {
-      const lists = beside.filter((file) => PIP_LISTS.test(file)).map((file) => `-r ${quoteWord(file)}`);
+      const lists = beside
+        .filter((file) => PIP_LISTS.test(file))
+        .map((file) => `-r ${quoteWord(file)}`);
       return `python3 -m venv --clear ${name} && ${name}/bin/python -m pip install --disable-pip-version-check ${lists.join(' ')}`;
     },
   },
@@ -175,7 +192,12 @@ export const RECIPES: readonly DependencyRecipe[] = [
     copy: 'works',
     installs: ['install', 'i'],
   },
-  { ...GO, locks: ['go.work'], inputs: ['go.work', 'go.work.sum', 'go.mod', 'go.sum'], run: 'go work vendor' },
+  {
+    ...GO,
+    locks: ['go.work'],
+    inputs: ['go.work', 'go.work.sum', 'go.mod', 'go.sum'],
+    run: 'go work vendor',
+  },
   {
     ...GO,
     locks: ['go.mod'],
@@ -246,7 +268,10 @@ export function isDependencyFile(path: string): boolean {
 /** Whether an ignored folder holds dependencies or a build, by its name alone (see also `identifyingLockfiles`). */
 export function isDependencyFolder(path: string): boolean {
   // A quick test first, because this is asked for very many paths.
-  return FOLDER_NAMES.has(nameOf(path)) && KNOWN_BY_NAME.some((recipe) => matchedSuffix(recipe, path) !== undefined);
+  return (
+    FOLDER_NAMES.has(nameOf(path)) &&
+    KNOWN_BY_NAME.some((recipe) => matchedSuffix(recipe, path) !== undefined)
+  );
 }
 
 /** Whether a folder is the product of the project's own build, as Cargo's `target` is. No lockfile makes it again. */
@@ -263,7 +288,8 @@ export function isOnlyNamedLikeDependencies(path: string, has: (file: string) =>
   const isRuledOut = (recipe: DependencyRecipe): boolean => {
     const above = path.slice(0, -(matchedSuffix(recipe, path) ?? '').length);
     return (
-      recipe.hasEverydayName === true && !recipe.inputs.some((name) => typeof name === 'string' && has(above + name))
+      recipe.hasEverydayName === true &&
+      !recipe.inputs.some((name) => typeof name === 'string' && has(above + name))
     );
   };
   const recipes = recipesFor(path);
@@ -289,10 +315,16 @@ export function matchedSuffix({ makes }: DependencyRecipe, path: string): string
 }
 
 /** Finds the recipe of an install step. For a command from the project's settings, the tool that it runs decides. */
-export function recipeOf({ tool, makes }: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
+export function recipeOf({
+  tool,
+  makes,
+}: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
   const own = RECIPES.filter((recipe) => recipe.tool === tool);
   // Recipes whose result works at one path only come later in the table, and one of them decides for the whole step.
-  return own.findLast((recipe) => makes.some((path) => matchedSuffix(recipe, path) !== undefined)) ?? own[0];
+  return (
+    own.findLast((recipe) => makes.some((path) => matchedSuffix(recipe, path) !== undefined)) ??
+    own[0]
+  );
 }
 
 /** Folders of other tools that a project without git leaves out, besides caches. `dist` and `build` are sent. */
@@ -307,7 +339,9 @@ export const PLAIN_EXCLUDES = [...SELF_CHECKING_PATTERNS, ...OTHERS_LEFT_OUT, ''
 
 /** The pattern of files that are not sent if they lie beside a lockfile of this name. For projects without git. */
 export function excludesBeside(name: string): string | undefined {
-  const recipe = RECIPES.find(({ leftOut, locks }) => leftOut?.startsWith('/') === true && locks.includes(name));
+  const recipe = RECIPES.find(
+    ({ leftOut, locks }) => leftOut?.startsWith('/') === true && locks.includes(name),
+  );
   return recipe && `${recipe.leftOut}\n`;
 }
 

@@ -33,7 +33,9 @@ const MERGE_FILES = [...OTHER_HEADS, 'MERGE_MSG', 'MERGE_MODE', 'MERGE_AUTOSTASH
 export const WORK_TREE_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
 /** All work trees of a repository share these files, while each has its own copy of `WORK_TREE_FILES`. */
 export const SHARED_FILES = ['shallow', 'info/exclude', 'info/attributes'];
-const GIT_FILES: ReadonlySet<string> = new Set([...WORK_TREE_FILES, ...SHARED_FILES].map((name) => FILE + name));
+const GIT_FILES: ReadonlySet<string> = new Set(
+  [...WORK_TREE_FILES, ...SHARED_FILES].map((name) => FILE + name),
+);
 export const GIT_FILE_BYTES_MAX = 4 * 1024 * 1024;
 const REF_BYTES_MAX = 1024;
 const SHORT_ID_CHARS = 7;
@@ -49,14 +51,17 @@ const LOCAL_SETTING =
 
 export const isRef = (key: string): boolean => key.startsWith('refs/');
 export const isIndex = (key: string): boolean => key.startsWith(INDEX);
-export const isRefName = (name: string): boolean => name.length <= REF_BYTES_MAX && !INVALID_IN_REF.test(name);
-const isOfMerge = (key: string): boolean => key.startsWith(FILE) && MERGE_FILES.includes(key.slice(FILE.length));
+export const isRefName = (name: string): boolean =>
+  name.length <= REF_BYTES_MAX && !INVALID_IN_REF.test(name);
+const isOfMerge = (key: string): boolean =>
+  key.startsWith(FILE) && MERGE_FILES.includes(key.slice(FILE.length));
 /** Whether git writes this key as a side effect, so that it does not count as a change. */
 export const isIncidental = (key: string): boolean =>
   key === 'file:ORIG_HEAD' || key === 'file:FETCH_HEAD' || key === SHALLOW;
 export const linesOf = (text: string | null | undefined): string[] =>
   (text ?? '').split('\n').filter((line) => line !== '');
-export const textOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('');
+export const textOf = (lines: readonly string[]): string =>
+  lines.map((line) => `${line}\n`).join('');
 export const firstWord = (line: string): string => /^\S*/.exec(line)?.[0] ?? '';
 
 export function deltaOf(from: GitState, to: GitState): GitDelta {
@@ -84,8 +89,13 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): boolean {
   const changed = deltaOf(read, now);
   if (changed.length === 0) return false;
-  const needed = new Set([...delta.map(([key]) => key), branchOf(read), branchOf(withDelta(read, delta))]);
-  const isOfOthers = (key: string): boolean => (isRef(key) || key.startsWith(CONFIG)) && !needed.has(key);
+  const needed = new Set([
+    ...delta.map(([key]) => key),
+    branchOf(read),
+    branchOf(withDelta(read, delta)),
+  ]);
+  const isOfOthers = (key: string): boolean =>
+    (isRef(key) || key.startsWith(CONFIG)) && !needed.has(key);
   return changed.some(([key]) => key !== 'stash' && !isOfOthers(key));
 }
 
@@ -93,7 +103,11 @@ export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): b
  * The state that a delta alone has led to, given the state that was read afterwards. That one also has what others did
  * meanwhile, which `undo` must not take back.
  */
-export function withAppliedDelta(before: GitState, delta: GitDelta, afterwards: GitState): GitState {
+export function withAppliedDelta(
+  before: GitState,
+  delta: GitDelta,
+  afterwards: GitState,
+): GitState {
   const isAsAsked = (key: string): boolean => key === 'stash' || isRef(key);
   return withDelta(
     before,
@@ -114,7 +128,10 @@ export function changesRemote(here: GitState, key: string, value: string | null)
   if (mine === value || (mine === null && isEmpty(here))) return false;
   if (/^config:branch\..*\.remote$/s.test(key)) {
     const remote = mine ?? value;
-    return (mine !== null && value !== null) || (remote !== '.' && !here.has(`${CONFIG}remote.${remote}.url`));
+    return (
+      (mine !== null && value !== null) ||
+      (remote !== '.' && !here.has(`${CONFIG}remote.${remote}.url`))
+    );
   }
   if (key.startsWith(`${CONFIG}remote.`)) return true;
   return /^config:submodule\..*\.url$/s.test(key) && mine !== null && value !== null;
@@ -126,18 +143,24 @@ const STASH_LINE = /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/;
 /** Tells whether a node may give a key this value, in a repository whose objects have names of so many digits. */
 export function isAcceptable(key: string, value: string | null, digits: number): boolean {
   if (/[^\0-\xff]/.test(key + value) || (value?.length ?? 0) > GIT_FILE_BYTES_MAX) return false;
-  const isObject = (word: string): boolean => word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
+  const isObject = (word: string): boolean =>
+    word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
   const names = (text: string, folder: string): boolean =>
     text.startsWith(SYMBOLIC + folder) && isRefName(text.slice(SYMBOLIC.length));
   if (key === 'HEAD') return value !== null && (isObject(value) || names(value, BRANCHES));
   if (isRef(key)) {
     const folder = REF_THAT_COMES_HOME.exec(key)?.[0];
-    return folder !== undefined && isRefName(key) && (value === null || isObject(value) || names(value, folder));
+    return (
+      folder !== undefined &&
+      isRefName(key) &&
+      (value === null || isObject(value) || names(value, folder))
+    );
   }
   if (isIndex(key)) {
     const stages = stagesOf(value);
     const isWellMade =
-      (value?.split(',') ?? []).every((text) => STAGE.test(text)) && stages.every(({ id }) => isObject(id));
+      (value?.split(',') ?? []).every((text) => STAGE.test(text)) &&
+      stages.every(({ id }) => isObject(id));
     const isInOrder = /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join(''));
     return isWellMade && isInOrder && filePathProblem(key.slice(INDEX.length)) === null;
   }
@@ -147,11 +170,16 @@ export function isAcceptable(key: string, value: string | null, digits: number):
     return !isDiskSetting(name) && allowed.get(name)?.join('\0') === values;
   }
   if (key === SHALLOW) return linesOf(value).every(isObject);
-  if (key === 'stash' ? !linesOf(value).every((line) => STASH_LINE.test(line)) : !GIT_FILES.has(key)) return false;
+  if (
+    key === 'stash' ? !linesOf(value).every((line) => STASH_LINE.test(line)) : !GIT_FILES.has(key)
+  )
+    return false;
   return !NAMES_OBJECTS.test(key) || linesOf(value).map(firstWord).every(isObject);
 }
 
-export function stagesOf(value: string | null | undefined): Record<'mode' | 'id' | 'stage' | 'flags', string>[] {
+export function stagesOf(
+  value: string | null | undefined,
+): Record<'mode' | 'id' | 'stage' | 'flags', string>[] {
   return (value?.split(',') ?? []).map((text) => {
     const [mode = '', id = '', stage = '', flags = ''] = text.split(' ');
     return { mode, id, stage, flags };
@@ -164,7 +192,9 @@ export const plainEntry = (mode: string, id: string): string => `${mode} ${id} 0
 /** Lists the objects that a key names: blobs for the index, else mostly commits. */
 export function objectsOf(key: string, value: string | null | undefined): string[] {
   if (isIndex(key))
-    return stagesOf(value).flatMap(({ mode, id, flags }) => (mode === SUBMODULE_MODE || flags.includes('i') ? [] : id));
+    return stagesOf(value).flatMap(({ mode, id, flags }) =>
+      mode === SUBMODULE_MODE || flags.includes('i') ? [] : id,
+    );
   if (key !== 'HEAD' && !isRef(key) && !NAMES_OBJECTS.test(key)) return [];
   return value?.match(/(?<=^|\n)(?:[0-9a-f]{40}|[0-9a-f]{64})(?!\S)/g) ?? [];
 }
@@ -173,7 +203,8 @@ export function objectsOf(key: string, value: string | null | undefined): string
 export function tipsOf(state: GitState): string[] {
   const tips = new Set<string>();
   for (const [key, value] of state) {
-    if (isRef(key) || key === 'HEAD' || key === 'stash') for (const id of objectsOf(key, value)) tips.add(id);
+    if (isRef(key) || key === 'HEAD' || key === 'stash')
+      for (const id of objectsOf(key, value)) tips.add(id);
   }
   return [...tips];
 }
@@ -196,7 +227,8 @@ export function commitOf(state: GitState): string | null {
 }
 
 export const shortId = (id: string): string => id.slice(0, SHORT_ID_CHARS);
-export const shortName = (ref: string): string => shownPath(ref.replace(/^(?:ref: )?refs\/[^/]+\//, ''));
+export const shortName = (ref: string): string =>
+  shownPath(ref.replace(/^(?:ref: )?refs\/[^/]+\//, ''));
 
 export function namesOfKeys(keys: readonly string[]): string[] {
   const nameOf = (key: string): string => {
@@ -220,14 +252,21 @@ export interface GitStates {
 export const checkoutOf = (state: GitState): GitState =>
   new Map([...state].filter(([key]) => isIndex(key) || key === 'HEAD'));
 
-export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
+export const isOfHistory = (key: string): boolean =>
+  key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
 /** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */
-export function areOnOtherBranches({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
+export function areOnOtherBranches(
+  { agreed, here, there }: GitStates,
+  sourcesChangedThere: boolean,
+): boolean {
   if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
   const hasMoved = (state: GitState): boolean =>
     deltaOf(agreed, state).some(([key]) => isOfHistory(key) || isIndex(key));
-  return hasMoved(here) && (hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed)));
+  return (
+    hasMoved(here) &&
+    (hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed)))
+  );
 }
 
 /** Returns the delta that takes back what the node had staged beyond its last commit, and its merge under way. */
@@ -267,7 +306,11 @@ export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
   }
   const head = there.get('HEAD') ?? '';
   const isLeft = head !== agreed.get('HEAD') && head !== (decided.get('HEAD') ?? here.get('HEAD'));
-  if (isLeft && branchOf(there) === null && ![...there].some(([key, value]) => isRef(key) && value === head)) {
+  if (
+    isLeft &&
+    branchOf(there) === null &&
+    ![...there].some(([key, value]) => isRef(key) && value === head)
+  ) {
     aside.push([`${BRANCHES}detached`, head]);
   }
   storeDisplaced(given, decided, aside);
@@ -275,18 +318,28 @@ export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
   // Without an agreed state it is unknown who staged what, so the index follows the endpoint whose HEAD wins.
   const commit = commitOf(withDelta(here, [...decided]));
   const followsThere = isEmpty(here) || (commit !== commitOf(here) && commit === commitOf(there));
-  return [...decided, ...(followsThere ? deltaOf(here, there).filter(([key]) => isIndex(key)) : [])];
+  return [
+    ...decided,
+    ...(followsThere ? deltaOf(here, there).filter(([key]) => isIndex(key)) : []),
+  ];
 }
 
 /** Returns the value that a key gets here. A ref of the node that can't have its own name here is added to `aside`. */
-async function decide(given: GitInputs, key: string, theirs: string | null, aside: Displaced): Promise<string | null> {
+async function decide(
+  given: GitInputs,
+  key: string,
+  theirs: string | null,
+  aside: Displaced,
+): Promise<string | null> {
   const [old, mine] = [given.agreed.get(key) ?? null, given.here.get(key) ?? null];
   if (given.taken.has(key)) {
     if (theirs !== null) aside.push([key, theirs]);
     return mine;
   }
   if (key === 'HEAD' && given.taken.has(branchOf(given.there) ?? '')) {
-    given.notify(`${shortName(theirs ?? '')} is checked out in another work tree, so HEAD here stays as it is`);
+    given.notify(
+      `${shortName(theirs ?? '')} is checked out in another work tree, so HEAD here stays as it is`,
+    );
     return mine;
   }
   if (mine === old) return theirs;
@@ -301,10 +354,20 @@ async function decide(given: GitInputs, key: string, theirs: string | null, asid
 }
 
 /** Merges the stash lists. A stash that either side dropped is removed. New ones are kept, the node's on top. */
-export function mergedStashes(agreed: string | null, here: string | null, there: string | null): string | null {
-  const [old, mine, theirs] = [agreed, here, there].map((text) => new Set(linesOf(text).map(firstWord)));
-  const kept = linesOf(here).filter((line) => theirs?.has(firstWord(line)) || !old?.has(firstWord(line)));
-  const added = linesOf(there).filter((line) => !mine?.has(firstWord(line)) && !old?.has(firstWord(line)));
+export function mergedStashes(
+  agreed: string | null,
+  here: string | null,
+  there: string | null,
+): string | null {
+  const [old, mine, theirs] = [agreed, here, there].map(
+    (text) => new Set(linesOf(text).map(firstWord)),
+  );
+  const kept = linesOf(here).filter(
+    (line) => theirs?.has(firstWord(line)) || !old?.has(firstWord(line)),
+  );
+  const added = linesOf(there).filter(
+    (line) => !mine?.has(firstWord(line)) && !old?.has(firstWord(line)),
+  );
   return kept.length + added.length === 0 ? null : [...kept, ...added].join('\n');
 }
 
@@ -313,7 +376,8 @@ export const withoutStashes = (state: GitState, others: string | null): string |
   mergedStashes(others, state.get('stash') ?? null, null);
 
 /** The commits of a list of stashes, oldest first. */
-export const stashIdsOf = (list: string | null | undefined): string[] => linesOf(list).map(firstWord);
+export const stashIdsOf = (list: string | null | undefined): string[] =>
+  linesOf(list).map(firstWord);
 
 /** Returns a test for paths that can't exist beside these, because one would be a folder of the other. */
 export function clashesWith(paths: readonly string[]): (path: string) => boolean {
@@ -322,10 +386,16 @@ export function clashesWith(paths: readonly string[]): (path: string) => boolean
 }
 
 /** Stores the node's refs that can't have their own names here as `NAME.NODE`. */
-function storeDisplaced(given: GitInputs, decided: Map<string, string | null>, aside: Displaced): void {
+function storeDisplaced(
+  given: GitInputs,
+  decided: Map<string, string | null>,
+  aside: Displaced,
+): void {
   const { here, there, nodeName } = given;
   if (aside.length === 0 && ![...decided.keys()].some(isRef)) return;
-  const clashes = clashesWith([...here.keys()].filter((key) => isRef(key) && decided.get(key) !== null));
+  const clashes = clashesWith(
+    [...here.keys()].filter((key) => isRef(key) && decided.get(key) !== null),
+  );
   for (const [key, value] of decided) {
     if (!isRef(key) || value === null || !clashes(key)) continue;
     decided.delete(key);
@@ -337,10 +407,13 @@ function storeDisplaced(given: GitInputs, decided: Map<string, string | null>, a
     const folder = REF_THAT_COMES_HOME.exec(ref)?.[0] ?? '';
     const first = `${clashes(`${ref}.${suffix}`) ? folder + ref.slice(folder.length).replaceAll('/', '-') : ref}.${suffix}`;
     const isFree = (name: string): boolean =>
-      !clashes(name) && [here, there, decided].every((state) => (state.get(name) ?? value) === value);
+      !clashes(name) &&
+      [here, there, decided].every((state) => (state.get(name) ?? value) === value);
     let name = first;
     for (let number = 2; !isFree(name); number++) name = `${first}.${number}`;
     if (here.get(name) !== value) decided.set(name, value);
-    given.notify(`the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`);
+    given.notify(
+      `the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`,
+    );
   }
 }

@@ -26,7 +26,9 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
     const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...parts, ...own];
     // Stop splitting when the list gets long: one folder's name says more than its many small subfolders.
     if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
-    shown = next.toSorted((one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1));
+    shown = next.toSorted(
+      (one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1),
+    );
     largest = shown.find(({ below }) => below.size > 0);
   }
   return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
@@ -37,7 +39,11 @@ function addFile(root: Folder, { path, weight }: Weighed): void {
   for (let slash = path.indexOf('/'); ; slash = path.indexOf('/', slash + 1)) {
     folder.weight += weight;
     if (slash === -1) return;
-    const next = folder.below.get(path.slice(0, slash)) ?? { path: path.slice(0, slash), weight: 0, below: new Map() };
+    const next = folder.below.get(path.slice(0, slash)) ?? {
+      path: path.slice(0, slash),
+      weight: 0,
+      below: new Map(),
+    };
     folder.below.set(next.path, next);
     folder = next;
   }
@@ -56,10 +62,15 @@ const LIMITS = {
 };
 
 /** The message for a project that is beyond a limit. @param files weighed in the unit of that limit */
-export function whyTooLarge(files: readonly Weighed[], limit: keyof typeof LIMITS, max: number): string {
+export function whyTooLarge(
+  files: readonly Weighed[],
+  limit: keyof typeof LIMITS,
+  max: number,
+): string {
   const { ofAll, ofMax, ofFolder } = LIMITS[limit];
   const all = ofAll(files.reduce((sum, { weight }) => sum + weight, 0));
-  const shown = ({ path, weight }: Weighed): string => `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`;
+  const shown = ({ path, weight }: Weighed): string =>
+    `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`;
   const largest = largestFolders(files).map(shown);
   return `the project has ${all}, more than the ${ofMax(max)} of workspaces.${limit}; nothing was sent. Its largest folders: ${largest.join(', ')}. Leave some out (.meshworkignore, --exclude), or raise that setting.`;
 }

@@ -26,7 +26,8 @@ const PE_POINTER_AT = 0x3c;
 
 /** WebAssembly and Java classes run anywhere, so they don't count. @param head the first bytes, one character each */
 export function isMachineCode(head: string): boolean {
-  if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head)) return true;
+  if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head))
+    return true;
   if (FAT_MACH_O.test(head)) return head.charCodeAt(7) < JAVA_VERSION_MIN;
   const at = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);
   return head.startsWith('MZ') && head.startsWith('PE\0\0', at);
@@ -40,12 +41,14 @@ const GENERATED =
   /^(?:# CMAKE generated file|# CMake generated Testfile|# Install script for directory: |(?:#.*\n){0,3}#.* Generated from \S+ by configure\.)/;
 
 /** Whether a file with these first bytes works only at the place where it was made. */
-export const isUnportableContent = (head: string): boolean => isMachineCode(head) || GENERATED.test(head);
+export const isUnportableContent = (head: string): boolean =>
+  isMachineCode(head) || GENERATED.test(head);
 
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
-const COMPILED_SOURCE = /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
+const COMPILED_SOURCE =
+  /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
 
 /** Whether a file of this name is written in a language that is compiled to machine code, or describes such a build. */
 export const isCompiledSource = (path: string): boolean =>

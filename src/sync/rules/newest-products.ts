@@ -5,7 +5,15 @@ import { isCacheName } from './tool-caches.ts';
 
 /** Temporary files, and files that tools write for themselves. The next command needs none of them. */
 const SCRATCH_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
-const SCRATCH_FOLDERS: ReadonlySet<string> = new Set(['log', 'logs', 'tmp', 'temp', '.nyc_output', '.idea', '.vscode']);
+const SCRATCH_FOLDERS: ReadonlySet<string> = new Set([
+  'log',
+  'logs',
+  'tmp',
+  'temp',
+  '.nyc_output',
+  '.idea',
+  '.vscode',
+]);
 
 /** Whether a product that stayed on a node ties the project's next jobs to that node. Logs and caches don't. */
 export function pinsProject({ path, files }: LeftThere): boolean {

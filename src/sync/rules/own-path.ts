@@ -2,14 +2,27 @@ import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 /** An executor shows a tree at its project's own path (the origin's), but never on top of these system folders. */
 const SYSTEM = /^\/(?:bin|boot|dev|etc|lib(?:32|64|x32)?|proc|run|sbin|sys|usr)(?:\/|$)/;
 /** Folders that hold the folders of users and services. None of them is a project. */
-const SHARED = new Set(['/', '/home', '/media', '/mnt', '/opt', '/root', '/srv', '/tmp', '/var', '/Users', '/Volumes']);
+const SHARED = new Set([
+  '/',
+  '/home',
+  '/media',
+  '/mnt',
+  '/opt',
+  '/root',
+  '/srv',
+  '/tmp',
+  '/var',
+  '/Users',
+  '/Volumes',
+]);
 const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|tmp\/?$)/;
 
 /** Returns why this node can't show a project at `path`, or null if it can. The `kept` folders must stay visible. */
 export function whyNotShown(path: string, kept: readonly string[]): string | null {
   const hasDots = path.split('/').some((part) => part === '.' || part === '..');
   if (!path.startsWith('/') || path.includes('\0') || hasDots) return 'its path is not absolute';
-  if (SHARED.has(path) || SYSTEM.test(path) || SYSTEM_OF_VAR.test(path)) return `${path} belongs to the system`;
+  if (SHARED.has(path) || SYSTEM.test(path) || SYSTEM_OF_VAR.test(path))
+    return `${path} belongs to the system`;
   const hidden = kept.find((folder) => folder === path || folder.startsWith(`${path}/`));
   return hidden === undefined ? null : `${hidden} lies there on this node`;
 }
@@ -30,7 +43,10 @@ export function shownFolders(
   const [part = ''] = parts;
   const inner = part === '' ? folder : folder.slice(part.length + 1);
   const isBelow = inner !== '' && typed.endsWith(`/${inner}`);
-  return [...own, isBelow ? { folder: part, path: typed.slice(0, -inner.length - 1) } : { folder, path: typed }];
+  return [
+    ...own,
+    isBelow ? { folder: part, path: typed.slice(0, -inner.length - 1) } : { folder, path: typed },
+  ];
 }
 
 /** Folders where programs and libraries have the same place on every machine. */
@@ -38,7 +54,8 @@ const PROGRAMS = /^\/(?:bin|lib\w*|opt|sbin|usr)\//;
 
 /** Whether a symbolic link's absolute target (bytes) works on other nodes: it is in PROGRAMS, or in the project. */
 export const isPortableTarget = (target: string, root: string): boolean =>
-  !target.split('/').includes('..') && (PROGRAMS.test(target) || target === root || target.startsWith(`${root}/`));
+  !target.split('/').includes('..') &&
+  (PROGRAMS.test(target) || target === root || target.startsWith(`${root}/`));
 
 /** The characters that may surround a path in a text. An option's letter may precede it, as in `-I/home/ann/app`. */
 const BEFORE = String.raw`(^|[^\w./-]|(?<![\w./-])-[A-Za-z])`;
@@ -47,7 +64,10 @@ const AFTER = String.raw`(?=$|/|[^\w.-])`;
 /** Replaces the origin's path `root` in a text by the tree's path, for executors that can't provide a view. */
 export function replaceRoot(text: string, root: string, tree: string): string {
   if (!text.includes(root)) return text;
-  const named = new RegExp(`${BEFORE}${root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`)}${AFTER}`, 'g');
+  const named = new RegExp(
+    `${BEFORE}${root.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`)}${AFTER}`,
+    'g',
+  );
   return text.replaceAll(named, (_, before: string) => before + tree);
 }
 
@@ -56,7 +76,8 @@ export const belowHome = (path: string, home: string): string | null =>
   path.startsWith(`${home}/`) ? path.slice(home.length) : null;
 
 /** Finds `~`, `$HOME`, and what decides whether a shell expands them: quotes, escapes, comments, `<<` and `HOME=`. */
-const LINE_PARTS = /"\$(?:HOME|\{HOME\})"|\$(?:HOME\b|\{HOME\})|(?<=^|[\s;&|(<>])[~#]|\\.|<<|\bHOME=|\$[(']|['"`]/gs;
+const LINE_PARTS =
+  /"\$(?:HOME|\{HOME\})"|\$(?:HOME\b|\{HOME\})|(?<=^|[\s;&|(<>])[~#]|\\.|<<|\bHOME=|\$[(']|['"`]/gs;
 /** What may follow a whole name. Any other character would continue the name, as in `~/app+old` or `~/app$n`. */
 const ENDS_NAME = /^(?:$|[\s/:;&|)<>"'`])/;
 const NEEDS_NO_QUOTES = /^[\w./@+-]+$/;
@@ -66,16 +87,24 @@ const NEEDS_NO_QUOTES = /^[\w./@+-]+$/;
  * the project without a view, and its builds record the project's own path. Doubtful cases are left unchanged.
  */
 export function withHomeExpanded(line: string, home: string, paths: readonly string[]): string {
-  const rests = NEEDS_NO_QUOTES.test(home) ? paths.flatMap((path) => belowHome(path, home) ?? []) : [];
+  const rests = NEEDS_NO_QUOTES.test(home)
+    ? paths.flatMap((path) => belowHome(path, home) ?? [])
+    : [];
   let [spelled, done, quote] = ['', 0, ''];
   for (const { 0: part, index } of rests.length === 0 ? [] : line.matchAll(LINE_PARTS)) {
     const after = line.slice(index + part.length);
     if (part === quote) quote = '';
     else if (quote === "'") quote = part.endsWith("'") ? '' : quote;
-    else if (part === '<<' || part === 'HOME=' || (quote === '' ? ['#', "$'"] : ['$(', '`']).includes(part)) break;
+    else if (
+      part === '<<' ||
+      part === 'HOME=' ||
+      (quote === '' ? ['#', "$'"] : ['$(', '`']).includes(part)
+    )
+      break;
     else if (part === '"' || part === "'") quote ||= part;
     else if (part.startsWith('$') ? part.includes('HOME') : quote === '' && /^["~]/.test(part)) {
-      if (!rests.some((rest) => after.startsWith(rest) && ENDS_NAME.test(after.slice(rest.length)))) continue;
+      if (!rests.some((rest) => after.startsWith(rest) && ENDS_NAME.test(after.slice(rest.length))))
+        continue;
       spelled += line.slice(done, index) + home;
       done = index + part.length;
     }
@@ -90,4 +119,5 @@ const BUILD_TREE = /(?:^|\/)(?:CMakeCache\.txt|config\.status|meson-private\/cor
 export const needsOwnPath = (path: string, target: string | null, root: string): boolean =>
   BUILD_TREE.test(path) || (target !== null && `${target}/`.startsWith(`${root}/`));
 
-export const mentionsPath = (text: string, root: string): boolean => replaceRoot(text, root, '') !== text;
+export const mentionsPath = (text: string, root: string): boolean =>
+  replaceRoot(text, root, '') !== text;

@@ -30,28 +30,38 @@ export const isIdentical = (here: InstalledPackage, there: InstalledPackage): bo
   here.hash === there.hash && here.is_native === there.is_native;
 
 const keyOf = ({ name, version }: InstalledPackage): string => `${name}\0${version}`;
-const byKey = (packages: Packages): Map<string, InstalledPackage> => new Map(packages.map((one) => [keyOf(one), one]));
+const byKey = (packages: Packages): Map<string, InstalledPackage> =>
+  new Map(packages.map((one) => [keyOf(one), one]));
 
 /** Compares the packages here and there, except platform-specific ones. Generated and linked ones come first. */
-export function differencesOf(here: Packages, there: Packages, areSame = isRoughlySame): Difference[] {
+export function differencesOf(
+  here: Packages,
+  there: Packages,
+  areSame = isRoughlySame,
+): Difference[] {
   const [ours, theirs] = [byKey(here), byKey(there)];
-  const onlyThere = new Map(there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]));
+  const onlyThere = new Map(
+    there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]),
+  );
   const found: Difference[] = [];
   for (const one of here) {
     const same = theirs.get(keyOf(one));
     const other = same ?? onlyThere.get(one.name);
     if (same === undefined) onlyThere.delete(one.name);
-    const differs = same === undefined ? other !== undefined || !one.is_optional : !areSame(one, same);
+    const differs =
+      same === undefined ? other !== undefined || !one.is_optional : !areSame(one, same);
     if (differs) found.push({ name: one.name, here: one, there: other });
   }
-  for (const [name, one] of onlyThere) if (!one.is_optional) found.push({ name, here: undefined, there: one });
+  for (const [name, one] of onlyThere)
+    if (!one.is_optional) found.push({ name, here: undefined, there: one });
   const rankOf = (one: Difference): number => Number((one.here ?? one.there)?.kind === undefined);
   return found.sort((one, other) => rankOf(one) - rankOf(other));
 }
 
 function stateOf(one: InstalledPackage | undefined): string {
   if (one === undefined) return 'missing';
-  if (one.kind === 'link') return one.version === '' ? 'a link out of the project' : `a link to ${one.version}`;
+  if (one.kind === 'link')
+    return one.version === '' ? 'a link out of the project' : `a link to ${one.version}`;
   return one.kind === 'generated' ? 'generated' : one.version || 'installed';
 }
 
@@ -60,7 +70,8 @@ function textOf({ name, here, there }: Difference): string {
   // The side that lacks this version may have another one, which both sides have.
   if ((here === undefined || there === undefined) && one?.kind === undefined && one?.version)
     return `${name} ${one.version} is missing ${here === undefined ? 'here' : 'there'}`;
-  if (stateOf(here) !== stateOf(there)) return `${name} is ${stateOf(here)} here and ${stateOf(there)} there`;
+  if (stateOf(here) !== stateOf(there))
+    return `${name} is ${stateOf(here)} here and ${stateOf(there)} there`;
   if (here?.script === undefined) return `${name} has other files there`;
   return `the install script of ${name} has left other files there`;
 }
@@ -70,14 +81,21 @@ export function differencesText(differences: readonly Difference[]): string {
   return namesOf(shown, differences.length);
 }
 
-const wordsOf = (words: readonly string[]): string => [...new Set(words.map(textOfBytes))].map(quoteWord).join(' ');
+const wordsOf = (words: readonly string[]): string =>
+  [...new Set(words.map(textOfBytes))].map(quoteWord).join(' ');
 
 /** The shell line that brings a fresh install nearer to the one here; null if there is none. */
-export function fixUpCommand({ tool, makes }: PrepareStep, here: Packages, there: Packages): string | null {
-  if (tool === 'python3') return pipCommand(makes[0]?.split('/').at(-1) ?? '.venv', differencesOf(here, there));
+export function fixUpCommand(
+  { tool, makes }: PrepareStep,
+  here: Packages,
+  there: Packages,
+): string | null {
+  if (tool === 'python3')
+    return pipCommand(makes[0]?.split('/').at(-1) ?? '.venv', differencesOf(here, there));
   const names = wordsOf(skippedScripts(here, there));
   if (names === '') return null;
-  if (tool === 'npm') return `npm rebuild --ignore-scripts=false --dangerously-allow-all-scripts ${names}`;
+  if (tool === 'npm')
+    return `npm rebuild --ignore-scripts=false --dangerously-allow-all-scripts ${names}`;
   const allowed = '--config.ignore-scripts=false --config.dangerously-allow-all-builds=true';
   return tool === 'pnpm' ? `pnpm rebuild ${allowed} ${names}` : null;
 }
@@ -90,14 +108,18 @@ function skippedScripts(here: Packages, there: Packages): string[] {
   const theirs = byKey(there);
   const pairs = here.flatMap((one) => {
     const other = theirs.get(keyOf(one));
-    return one.script === undefined || other === undefined || other.script === 'runs' ? [] : [{ one, other }];
+    return one.script === undefined || other === undefined || other.script === 'runs'
+      ? []
+      : [{ one, other }];
   });
   const isRicher = ({ one, other }: (typeof pairs)[number]): boolean =>
     !other.is_native && (one.is_native === true || (one.files ?? 0) > (other.files ?? 0));
   const haveRun =
     pairs.some(({ one, other }) => one.is_native === true || !isIdentical(one, other)) ||
     here.some((one) => one.kind === 'generated' && !theirs.has(keyOf(one)));
-  return pairs.filter((pair) => isRicher(pair) || (haveRun && pair.one.script === 'runs')).map(({ one }) => one.name);
+  return pairs
+    .filter((pair) => isRicher(pair) || (haveRun && pair.one.script === 'runs'))
+    .map(({ one }) => one.name);
 }
 
 /**
@@ -107,7 +129,8 @@ function skippedScripts(here: Packages, there: Packages): string[] {
 function pipCommand(environment: string, differences: readonly Difference[]): string | null {
   const wanted = differences.flatMap(({ name, here, there }) => {
     if (here?.kind === 'link') return here.version === '' ? [] : [`--editable=${here.version}`];
-    if (here === undefined || there === undefined || here.hash !== '' || here.version === '') return [];
+    if (here === undefined || there === undefined || here.hash !== '' || here.version === '')
+      return [];
     return [`${name}==${here.version}`];
   });
   const spare = differences.filter(({ here }) => here === undefined).map(({ name }) => name);

@@ -1,10 +1,19 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a project's dependencies.
 import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
-import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
+import {
+  PREPARE_INPUTS_MAX,
+  PREPARE_STEPS_MAX,
+  type PrepareStep,
+} from '../../protocol/sync/tree-session.ts';
 import { type TypedParts, walkCommand } from '../../commands/rules/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { type DependencyRecipe, matchedSuffix, recipesFor, recipeOf } from './dependency-recipes.ts';
+import {
+  type DependencyRecipe,
+  matchedSuffix,
+  recipesFor,
+  recipeOf,
+} from './dependency-recipes.ts';
 
 /** The dependencies of a project at its origin. Paths are bytes, relative to the root. */
 export interface DependencyFacts {
@@ -49,7 +58,10 @@ export function prepareSteps(
     if (found === null) continue;
     const key = `${found.folder}\0${found.run}`;
     // The inputs from the settings come first, because the list is cut at its limit.
-    const known = steps.get(key) ?? { ...found, inputs: bounded([...settings.inputs, ...found.inputs]) };
+    const known = steps.get(key) ?? {
+      ...found,
+      inputs: bounded([...settings.inputs, ...found.inputs]),
+    };
     // The install of the root also makes the node_modules of its packages.
     steps.set(key, { ...known, makes: bounded([...known.makes, folder]) });
   }
@@ -68,7 +80,9 @@ export function withoutTypedInstall(
   if (first === undefined || !first.onPath) return steps;
   const subcommand = first.args.find(({ text }) => !text.startsWith('-'))?.text ?? '';
   const isInstalled = (step: PrepareStep): boolean =>
-    step.folder === folder && step.tool === first.name && recipeOf(step)?.installs?.includes(subcommand) === true;
+    step.folder === folder &&
+    step.tool === first.name &&
+    recipeOf(step)?.installs?.includes(subcommand) === true;
   return steps.filter((step) => !isInstalled(step));
 }
 
@@ -82,10 +96,15 @@ function namesByFolder(files: readonly string[]): Names {
 }
 
 /** Whether the folder may be missing at the executor if no lockfile shows how to make it. */
-const isProduct = (folder: string): boolean => recipesFor(folder).some((recipe) => recipe.isProduct);
+const isProduct = (folder: string): boolean =>
+  recipesFor(folder).some((recipe) => recipe.isProduct);
 
 /** The step that makes a folder, by a lockfile beside it or, for a recipe `isForAllBelow`, above; else null. */
-function stepFor(folder: string, files: Names, { used, lists }: DependencyFacts): PrepareStep | null {
+function stepFor(
+  folder: string,
+  files: Names,
+  { used, lists }: DependencyFacts,
+): PrepareStep | null {
   const makers = recipesFor(folder);
   const part = makers[0] && matchedSuffix(makers[0], folder);
   if (part === undefined) return null;
@@ -109,8 +128,12 @@ function recipeAmong(
   used: DependencyRecipe | undefined,
 ): DependencyRecipe | null {
   if (used !== undefined && locked.includes(used)) return used;
-  const meant = locked.filter(({ isMeant }) => isMeant === undefined || isMeant((file) => names.has(file)));
-  return meant.length > 1 && meant.some(({ isForAllBelow }) => isForAllBelow) ? null : (meant[0] ?? null);
+  const meant = locked.filter(
+    ({ isMeant }) => isMeant === undefined || isMeant((file) => names.has(file)),
+  );
+  return meant.length > 1 && meant.some(({ isForAllBelow }) => isForAllBelow)
+    ? null
+    : (meant[0] ?? null);
 }
 
 /** The step that makes `folder`; null if the recipe has no command. `names`: the files beside the lockfile, sorted. */
@@ -138,10 +161,17 @@ function stepOf(
 }
 
 /** The step for `[prepare] run` of the project's settings. */
-function configuredStep(lines: readonly string[], facts: DependencyFacts, settings: PrepareSettings): PrepareStep {
+function configuredStep(
+  lines: readonly string[],
+  facts: DependencyFacts,
+  settings: PrepareSettings,
+): PrepareStep {
   const run = lines.length === 1 ? (lines[0] ?? '') : ['set -e', ...lines].join('\n');
   const walk = walkCommand({ kind: 'line', line: run }, { scripts: () => null });
-  const makes = settings.makes.length > 0 ? settings.makes : facts.folders.filter((folder) => !isProduct(folder));
+  const makes =
+    settings.makes.length > 0
+      ? settings.makes
+      : facts.folders.filter((folder) => !isProduct(folder));
   const inputs = settings.inputs.length > 0 ? settings.inputs : facts.files;
   return {
     folder: '',
@@ -152,7 +182,8 @@ function configuredStep(lines: readonly string[], facts: DependencyFacts, settin
   };
 }
 
-const bounded = (paths: readonly string[]): string[] => [...new Set(paths)].slice(0, PREPARE_INPUTS_MAX);
+const bounded = (paths: readonly string[]): string[] =>
+  [...new Set(paths)].slice(0, PREPARE_INPUTS_MAX);
 
 function refuseFoldersWithoutLock(folders: readonly string[]): Result<never, PrepareRefusal> {
   const names = folders.map(textOfBytes);

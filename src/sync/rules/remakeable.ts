@@ -10,7 +10,10 @@ interface TreeScan {
 }
 
 /** @param prepared the folders that the node has installed itself */
-export function remakeableLeftOut({ entries, excluded }: TreeScan, prepared: readonly string[]): string[] {
+export function remakeableLeftOut(
+  { entries, excluded }: TreeScan,
+  prepared: readonly string[],
+): string[] {
   const isMadeByTool = (path: string): boolean =>
     prepared.includes(path) || !isOnlyNamedLikeDependencies(path, (file) => entries.has(file));
   return pathsWhere(excluded, (why, path) => isRemade(why) && isMadeByTool(path));

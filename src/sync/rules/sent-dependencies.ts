@@ -26,7 +26,12 @@ export interface Receiver {
 }
 
 /** An ideal receiver. If a folder can't be sent to this one, it can't be sent to any node. */
-export const BEST_RECEIVER: Receiver = { isOwnPath: true, toolsHere: {}, toolsThere: {}, programs: null };
+export const BEST_RECEIVER: Receiver = {
+  isOwnPath: true,
+  toolsHere: {},
+  toolsThere: {},
+  programs: null,
+};
 
 /** Which dependencies travel to one node. */
 export interface SendingPlan {
@@ -41,10 +46,12 @@ export interface SendingPlan {
 const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles ? [] : makes)))];
 
 /** Whether a topmost ignored folder holds dependencies, as far as its name tells. */
-export const hasDependencyName = (top: string): boolean => recipesFor(top).length > 0 && !isBuildFolder(top);
+export const hasDependencyName = (top: string): boolean =>
+  recipesFor(top).length > 0 && !isBuildFolder(top);
 
 /** Judges by the folder's name. Only a virtual environment's recipe says that a copy at another path `is removed`. */
-export const isVirtualEnv = (folder: string): boolean => recipesFor(folder).some(({ copy }) => copy === 'is removed');
+export const isVirtualEnv = (folder: string): boolean =>
+  recipesFor(folder).some(({ copy }) => copy === 'is removed');
 
 /**
  * Chooses the dependency folders to send to a node. If one of an install's folders won't work there, none is sent.
@@ -61,9 +68,13 @@ export function sendingPlanOf(
   if (receiver === null) return { names: [], staying: folders, reasons: [] };
   const checked = installed.map((one) => ({ folder: one.folder, why: whyUnfit(receiver, one) }));
   const working = new Set(checked.flatMap(({ folder, why }) => (why === null ? folder : [])));
-  const reasons = checked.flatMap(({ folder, why }) => (why === null ? [] : `${shownPath(folder)} ${why}`));
+  const reasons = checked.flatMap(({ folder, why }) =>
+    why === null ? [] : `${shownPath(folder)} ${why}`,
+  );
   const locks = new Set(lockfiles);
-  const remade = new Set(all.filter((folder) => !working.has(folder)).map((folder) => installKeyOf(folder, locks)));
+  const remade = new Set(
+    all.filter((folder) => !working.has(folder)).map((folder) => installKeyOf(folder, locks)),
+  );
   const staying = all.filter((folder) => remade.has(installKeyOf(folder, locks)));
   const sent = all.filter((folder) => !staying.includes(folder));
   // A folder that a command makes there has unknown contents, and a new environment would lack its interpreter here.
@@ -71,27 +82,49 @@ export function sendingPlanOf(
     !isBuildFolder(made) &&
     !isVirtualEnv(made) &&
     differingRuntime(receiver, made) === undefined &&
-    !staying.some((folder) => recipesFor(folder).some((recipe) => recipesFor(made).includes(recipe)));
-  return { names: [...new Set([...sent, ...NAMES.filter(mayTravel)].map(nameOf))].sort(), staying, reasons };
+    !staying.some((folder) =>
+      recipesFor(folder).some((recipe) => recipesFor(made).includes(recipe)),
+    );
+  return {
+    names: [...new Set([...sent, ...NAMES.filter(mayTravel)].map(nameOf))].sort(),
+    staying,
+    reasons,
+  };
 }
 
-function whyUnfit(receiver: Receiver, { folder, hasMachineCode, needsOwnPath, interpreter }: Installed): string | null {
+function whyUnfit(
+  receiver: Receiver,
+  { folder, hasMachineCode, needsOwnPath, interpreter }: Installed,
+): string | null {
   const { isOwnPath, programs } = receiver;
-  if (needsOwnPath && !isOwnPath) return 'works at its own path only, and that node shows the project at another';
+  if (needsOwnPath && !isOwnPath)
+    return 'works at its own path only, and that node shows the project at another';
   if (interpreter !== null && programs !== null && programs[interpreter.path] !== interpreter.name)
     return `runs on ${escapeControls(interpreter.path)}, which that node lacks, or has in another version`;
   const other = hasMachineCode ? differingRuntime(receiver, folder) : undefined;
-  return other === undefined ? null : `holds machine code, and that node has another version of ${other}`;
+  return other === undefined
+    ? null
+    : `holds machine code, and that node has another version of ${other}`;
 }
 
 /** Names a runtime that differs there. `ldd` gives the C library: 1.x is musl, 2.x glibc, which runs older builds. */
 function differingRuntime({ toolsHere, toolsThere }: Receiver, folder: string): string | undefined {
-  const [here, there] = [toolsHere, toolsThere].map(({ ldd }) => (ldd ? ldd.split('.').map(Number) : null));
-  if (here && there && (here[0] !== there[0] || (here[1] ?? 0) > (there[1] ?? 0))) return 'the C library';
+  const [here, there] = [toolsHere, toolsThere].map(({ ldd }) =>
+    ldd ? ldd.split('.').map(Number) : null,
+  );
+  if (here && there && (here[0] !== there[0] || (here[1] ?? 0) > (there[1] ?? 0)))
+    return 'the C library';
   // An environment has an interpreter of its own.
-  const runtimes = isVirtualEnv(folder) ? [] : recipesFor(folder).flatMap(({ runtime }) => runtime ?? []);
-  const offered = (tool: string): string[] => [toolsThere[tool] ?? '', ...managedVersions(toolsThere, tool)];
-  return runtimes.find((tool) => !offered(tool).some((version) => compatible(tool, toolsHere[tool] ?? '', version)));
+  const runtimes = isVirtualEnv(folder)
+    ? []
+    : recipesFor(folder).flatMap(({ runtime }) => runtime ?? []);
+  const offered = (tool: string): string[] => [
+    toolsThere[tool] ?? '',
+    ...managedVersions(toolsThere, tool),
+  ];
+  return runtimes.find(
+    (tool) => !offered(tool).some((version) => compatible(tool, toolsHere[tool] ?? '', version)),
+  );
 }
 
 /** Returns a key for the install that makes a folder. All packages of an npm-style workspace share one install. */
@@ -110,7 +143,9 @@ export const isUvRecord = (path: string): boolean => path.endsWith('.dist-info/u
 /** The local path from which a package was installed, by its `direct_url.json` (PEP 610); undefined if it has none. */
 export function codeFolderOf(directUrl: string): string | undefined {
   const url = /"url":\s*"file:\/\/([^"]+)"/.exec(directUrl)?.[1];
-  return url?.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  return url?.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
 }
 
 /** Like `codeFolderOf`, but only for a package that is installed as editable. */

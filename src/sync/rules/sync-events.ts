@@ -13,7 +13,11 @@ export interface LeaseKey extends AttemptKey {
 /** Answers to a `sync` effect. An answer with another lease than the job's present one is outdated and ignored. */
 export type SyncInput =
   /** The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without the node's name. */
-  | (LeaseKey & { readonly kind: 'sync_progress'; readonly phase: SyncPhase; readonly detail: string })
+  | (LeaseKey & {
+      readonly kind: 'sync_progress';
+      readonly phase: SyncPhase;
+      readonly detail: string;
+    })
   | (LeaseKey & { readonly kind: 'synced'; readonly cwd: string })
   /** `final`: the node is not asked again for this job. A lost link is reported by `link_down` instead. */
   | (LeaseKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });

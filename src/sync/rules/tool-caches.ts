@@ -17,14 +17,21 @@ const SELF_CHECKING: ReadonlySet<string> = new Set([
   '.DS_Store',
 ]);
 /** Caches that may hold a tool's record of what it has built or tested, or the only copy of a download. */
-const OTHERS: ReadonlySet<string> = new Set(['.cache', '.gradle', '.parcel-cache', '.pytest_cache', '.vite']);
+const OTHERS: ReadonlySet<string> = new Set([
+  '.cache',
+  '.gradle',
+  '.parcel-cache',
+  '.pytest_cache',
+  '.vite',
+]);
 
 /** An ignored cache of this kind is not sent unless an option names it. Vite has a product in `dist/.vite`. */
 export const isSelfChecking = (path: string): boolean =>
   path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || path.endsWith('node_modules/.vite');
 
 /** Matches both kinds of cache. Releases before protocol 4 send neither, and comparisons of installs skip both. */
-export const isCacheName = (path: string): boolean => isSelfChecking(path) || OTHERS.has(nameOf(path));
+export const isCacheName = (path: string): boolean =>
+  isSelfChecking(path) || OTHERS.has(nameOf(path));
 
 export const isToolCache = (path: string): boolean => path.split('/').some(isCacheName);
 

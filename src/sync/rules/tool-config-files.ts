@@ -12,9 +12,11 @@ const CONFIG_ENDING = new RegExp(
   String.raw`\.(?:${anyOf(`json[c5]? toml ya?ml ini cfg conf xml properties plist hcl nix kdl cmake mk gradle kts
     (?:ba|z|k|c|fi)?sh nu ps1 bat cmd [cm]?[jt]sx? py rb pl php lua vim el r md[cx]? markdown rst prompt`)})$`,
 );
-const CONFIG_NAME = /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
+const CONFIG_NAME =
+  /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
 const CONFIG_FOLDER = /(?:hooks|rules|prompts|instructions|skills|commands|agents|scripts)\//;
-const IN_DATA_FOLDER = /^\.(?:data|cache|te?mp|out(?:put)?|results?|reports?|logs?)\/[^.]+\.(?:json|xml|txt)$/;
+const IN_DATA_FOLDER =
+  /^\.(?:data|cache|te?mp|out(?:put)?|results?|reports?|logs?)\/[^.]+\.(?:json|xml|txt)$/;
 const DATA_NAME = /stamp|\.(?:log|[ct]sv|jsonl|ndjson|out|lock|sum|pid|done|d)$/;
 /** A line that begins a script, a section, an object, an option or a setting. */
 const CONFIG_LINE =
@@ -37,4 +39,5 @@ export function classifyToolConfig(path: string): 'steers' | 'content' | 'plain'
   return CONFIG_NAME.test(rest) || CONFIG_FOLDER.test(rest) ? 'steers' : 'content';
 }
 
-export const readsLikeSettings = (text: string): boolean => !text.includes('\0') && CONFIG_LINE.test(text);
+export const readsLikeSettings = (text: string): boolean =>
+  !text.includes('\0') && CONFIG_LINE.test(text);

@@ -11,10 +11,16 @@ const MANTISSA_BITS = 52;
 export type Stamp = Pick<Stats, 'ino' | 'size' | 'mtimeMs' | 'ctimeMs'>;
 
 export const isSameStamp = (one: Stamp | null | undefined, other: Stamp): boolean =>
-  one?.ctimeMs === other.ctimeMs && one.mtimeMs === other.mtimeMs && one.size === other.size && one.ino === other.ino;
+  one?.ctimeMs === other.ctimeMs &&
+  one.mtimeMs === other.mtimeMs &&
+  one.size === other.size &&
+  one.ino === other.ino;
 
 const exactStat = (path: string | Buffer) =>
-  ifThere(() => lstatSync(typeof path === 'string' ? nativePath(path) : path, { bigint: true }), UNREADABLE);
+  ifThere(
+    () => lstatSync(typeof path === 'string' ? nativePath(path) : path, { bigint: true }),
+    UNREADABLE,
+  );
 
 /** A file's time in microseconds, rounded down; 0 before 1970. @param path absolute, as bytes */
 export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeMs'>): number {
@@ -46,7 +52,9 @@ export function identityOf(stat: Stats): string {
 }
 
 const otherSpelling = (name: string): string =>
-  name.replaceAll(/[a-z]/gi, (letter) => (letter < 'a' ? letter.toLowerCase() : letter.toUpperCase()));
+  name.replaceAll(/[a-z]/gi, (letter) =>
+    letter < 'a' ? letter.toLowerCase() : letter.toUpperCase(),
+  );
 
 /** Whether the disk ignores case. It looks up an existing name in another case, or else makes a file to test with. */
 export function ignoresCaseIn(folder: string): boolean {
@@ -62,7 +70,10 @@ export function ignoresCaseIn(folder: string): boolean {
     const isFound = has(other);
     if (has(name)) return isFound && !names.includes(other);
   }
-  const made = ifThere(() => writeFileSync(file, '', { flag: 'wx' }), [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT']);
+  const made = ifThere(
+    () => writeFileSync(file, '', { flag: 'wx' }),
+    [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'],
+  );
   if (made === null) return system.foldsNames;
   const isFound = has(otherSpelling(probe));
   rmSync(file, { force: true });

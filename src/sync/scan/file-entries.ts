@@ -53,7 +53,10 @@ export class FileEntries {
   readonly #proofs: HashProofs;
   /** The inodes of the files that have several hard links. */
   readonly #linked = new Map<ScannedPath, string>();
-  readonly #ignoredRoots = new Map<string, { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }>();
+  readonly #ignoredRoots = new Map<
+    string,
+    { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }
+  >();
   readonly #changedRoots = new Set<string>();
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
@@ -84,7 +87,8 @@ export class FileEntries {
       const seen = this.#all.get(path);
       if (seen?.entry?.kind !== 'file') return true;
       const known = this.#cached(path, seen);
-      if (known !== null) this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, known.hash, seen.entry));
+      if (known !== null)
+        this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, known.hash, seen.entry));
       return known === null;
     });
     // The file watcher reports no write through a mapping.
@@ -96,15 +100,20 @@ export class FileEntries {
     const { path } = seen;
     const known = this.#hashCache.get(path);
     // The cached time stays valid after chmod or a new hard link, which change only the ctime.
-    const timeUs = known?.mtimeMs === stat.mtimeMs && known.ino === stat.ino ? known.timeUs : this.#timeOf(path, stat);
+    const timeUs =
+      known?.mtimeMs === stat.mtimeMs && known.ino === stat.ino
+        ? known.timeUs
+        : this.#timeOf(path, stat);
     const hash = known !== null && isSameStamp(known, stat) ? known.hash : null;
-    const inode = stat.nlink > 1 && !isInstalled ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
+    const inode =
+      stat.nlink > 1 && !isInstalled ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
     if (inode !== undefined && inode !== this.#linked.get(seen)) this.hasNewLink = true;
     if (seen.entry !== null) this.drop(seen);
     const isRewritten = this.#trackRewrite(path, stat, known);
     this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, { top, isRewritten }));
     if (inode !== undefined) this.#linked.set(seen, inode);
-    if (top === undefined || (isInstalled && (stat.mode & EXECUTABLE) === 0 && !LIBRARY.test(path))) return;
+    if (top === undefined || (isInstalled && (stat.mode & EXECUTABLE) === 0 && !LIBRARY.test(path)))
+      return;
     const group = this.#ignoredRoots.get(top) ?? { files: new Set(), built: undefined };
     this.#ignoredRoots.set(top, group);
     group.files.add(seen);
@@ -117,7 +126,8 @@ export class FileEntries {
 
   drop(seen: ScannedPath): void {
     const top = seen.entry?.top;
-    if (top !== undefined && this.#ignoredRoots.get(top)?.files.delete(seen) === true) this.#changedRoots.add(top);
+    if (top !== undefined && this.#ignoredRoots.get(top)?.files.delete(seen) === true)
+      this.#changedRoots.add(top);
     this.#linked.delete(seen);
     seen.entry = null;
   }
@@ -125,7 +135,8 @@ export class FileEntries {
   /** Ends a scan: marks hard links and one built file in each topmost ignored folder, and renews unproved hashes. */
   async finish(slice: TimeSlice): Promise<void> {
     const firsts = new Map<string, string>();
-    for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
+    for (const [{ path }, inode] of this.#linked)
+      if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
     for (const [seen, inode] of this.#linked) {
       const first = firsts.get(inode);
       this.#setFlag(seen, 'twin', first === seen.path ? undefined : first);
@@ -145,7 +156,9 @@ export class FileEntries {
   note(path: string, file: HashedFile, stat: Stats): void {
     const { hash, timeUs, readMs = this.#scanMs, before = stat } = file;
     const isProved =
-      file.isOwnContent === true || this.#proofs.wasClosed(path, stat) || this.#cached(path, before)?.hash === hash;
+      file.isOwnContent === true ||
+      this.#proofs.wasClosed(path, stat) ||
+      this.#cached(path, before)?.hash === hash;
     // No scan could read a file again whose mode locks its owner out, and `undo` of that mode needs the hash.
     const isKept = isProved || (stat.mode & OWNER_READS) === 0;
     if (isKept) this.#proofs.forget(path);
@@ -154,11 +167,18 @@ export class FileEntries {
     // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole
     // seconds is there time to write and to set that old time again.
     const isRacy =
-      mayHaveChangedSince(ctimeMs, readMs) && (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
+      mayHaveChangedSince(ctimeMs, readMs) &&
+      (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
     const isDoubted = isRacy || !isKept;
     if (isDoubted) this.#racyHashes.set(path, hash);
     this.#trackRewrite(path, stat, this.#hashCache.get(path));
-    this.#hashCache.set(path, stat, timeUs, isDoubted ? null : hash, this.#cached(path, stat)?.isCode ?? null);
+    this.#hashCache.set(
+      path,
+      stat,
+      timeUs,
+      isDoubted ? null : hash,
+      this.#cached(path, stat)?.isCode ?? null,
+    );
     this.#noted.push(path);
   }
 
@@ -172,8 +192,15 @@ export class FileEntries {
     const mode = stat.mode & MODE_MASK;
     const known = this.#cached(path, stat);
     const hash = known?.hash ?? this.#racyHashes.get(path);
-    if (known === null || hash === undefined) return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
-    const noted = entryOf(stat.size, mode, known.timeUs, hash, file ?? { top: ignoredRootOf(path) ?? undefined });
+    if (known === null || hash === undefined)
+      return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
+    const noted = entryOf(
+      stat.size,
+      mode,
+      known.timeUs,
+      hash,
+      file ?? { top: ignoredRootOf(path) ?? undefined },
+    );
     return isShallowEqual(noted, file) ? file : noted;
   }
 
@@ -231,10 +258,17 @@ export class FileEntries {
     return this.#lastTime.timeUs;
   }
 
-  #setFlag<Name extends keyof EntryFlags>(seen: ScannedPath | undefined, name: Name, value: EntryFlags[Name]): void {
+  #setFlag<Name extends keyof EntryFlags>(
+    seen: ScannedPath | undefined,
+    name: Name,
+    value: EntryFlags[Name],
+  ): void {
     const file = seen?.entry;
     if (seen === undefined || file?.kind !== 'file' || file[name] === value) return;
-    this.set(seen, entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }));
+    this.set(
+      seen,
+      entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }),
+    );
   }
 
   async #findBuilt(top: string, slice: TimeSlice): Promise<void> {
@@ -242,10 +276,16 @@ export class FileEntries {
     if (group === undefined) return;
     const { files, built } = group;
     if (files.size === 0) this.#ignoredRoots.delete(top);
-    if (built === undefined || !files.has(built) || !(isBuildState(built.path) || this.#isCode(built))) {
+    if (
+      built === undefined ||
+      !files.has(built) ||
+      !(isBuildState(built.path) || this.#isCode(built))
+    ) {
       if (built?.entry?.top === top) this.#setFlag(built, 'isBuilt', undefined);
       // The checks that need no open file come first.
-      group.built = [...files].find((one) => this.#cached(one.path, one)?.isCode || isBuildState(one.path));
+      group.built = [...files].find(
+        (one) => this.#cached(one.path, one)?.isCode || isBuildState(one.path),
+      );
       for (const file of files) {
         if (group.built !== undefined) break;
         if (this.#cached(file.path, file)?.isCode === false) continue;
@@ -263,14 +303,27 @@ export class FileEntries {
     if (known !== null && known.isCode !== null) return known.isCode;
     const isCode = isUnportableContent(headOf(`${this.#root}/${path}`));
     const { timeUs, hash } = known ?? { timeUs: entry.timeUs, hash: null };
-    if (!mayHaveChangedSince(seen.ctimeMs, this.#scanMs)) this.#hashCache.set(path, seen, timeUs, hash, isCode);
+    if (!mayHaveChangedSince(seen.ctimeMs, this.#scanMs))
+      this.#hashCache.set(path, seen, timeUs, hash, isCode);
     return isCode;
   }
 }
 
 /** Fields are added one by one, since spreading objects would cost more than the `lstat` of the file. */
-function entryOf(size: number, mode: number, timeUs: number, hash: string | null, flags: EntryFlags): FileEntry {
-  const entry: { -readonly [Name in keyof FileEntry]: FileEntry[Name] } = { kind: 'file', size, mode, timeUs, hash };
+function entryOf(
+  size: number,
+  mode: number,
+  timeUs: number,
+  hash: string | null,
+  flags: EntryFlags,
+): FileEntry {
+  const entry: { -readonly [Name in keyof FileEntry]: FileEntry[Name] } = {
+    kind: 'file',
+    size,
+    mode,
+    timeUs,
+    hash,
+  };
   if (flags.twin !== undefined) entry.twin = flags.twin;
   if (flags.top !== undefined) entry.top = flags.top;
   if (flags.isBuilt !== undefined) entry.isBuilt = flags.isBuilt;
@@ -292,6 +345,8 @@ function hashAtStamp(path: string, stamp: Stamp): string | null {
 function headOf(file: string): string {
   const fd = ifThere(() => openSync(nativePath(file), READ_FLAGS), UNREADABLE);
   if (fd === null) return '';
-  const size = closing(fd, () => ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']));
+  const size = closing(fd, () =>
+    ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']),
+  );
   return head.toString('latin1', 0, size ?? 0);
 }

@@ -9,7 +9,10 @@ import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
 /** After more events, everything counts as changed. Linux drops events beyond 16,384, and Node.js does not say so. */
 const REPORTS_MAX = 4096;
 /** Linux limits the watches of each user, and editors need some, too. So all projects together take at most half. */
-const WATCHES_MAX = Math.min(131_072, Number(readByteText('/proc/sys/fs/inotify/max_user_watches') ?? Infinity) / 2);
+const WATCHES_MAX = Math.min(
+  131_072,
+  Number(readByteText('/proc/sys/fs/inotify/max_user_watches') ?? Infinity) / 2,
+);
 const IN_GIT = /(?:^|\/)\.git\//;
 
 /** Counted per thread, since all its watches share one event queue, which another project can fill. */
@@ -36,10 +39,13 @@ export class FolderWatch {
   add(folder: string, isNew: boolean): boolean {
     const recursive = system.watchesRecursively;
     const before = this.#watchers.get(folder);
-    if (this.#isStopped || (recursive && folder !== '') || (before !== undefined && !isNew)) return false;
+    if (this.#isStopped || (recursive && folder !== '') || (before !== undefined && !isNew))
+      return false;
     try {
       const options = { persistent: false, recursive, encoding: 'latin1' } as const;
-      const watcher = watch(nativePath(`${this.#root}/${folder}`), options, (_, name) => this.#report(folder, name));
+      const watcher = watch(nativePath(`${this.#root}/${folder}`), options, (_, name) =>
+        this.#report(folder, name),
+      );
       watcher.on('error', () => this.stop());
       this.#watchers.set(folder, watcher);
       before?.close();
@@ -92,7 +98,8 @@ export class FolderWatch {
     // Further reports would tell nothing, and a program that writes for hours must not keep an idle daemon busy.
     if (this.#ownReports > REPORTS_MAX) return this.#removeAll();
     // An event for the watched folder itself has its own name, or none. Only the root has no parent watch to report it.
-    const isFolderItself = name === null || name === '' || (folder === '' && name === nameOf(this.#root));
+    const isFolderItself =
+      name === null || name === '' || (folder === '' && name === nameOf(this.#root));
     if (isFolderItself) this.#reported.add(folder);
     else if (!isTemporary(name)) this.#reported.add(childPath(folder, name));
   }

@@ -44,9 +44,12 @@ export class HashCache {
       const end = textAt + rest.readUInt32LE(4);
       const texts = end > rest.length ? [''] : rest.toString('latin1', textAt, end).split('\0');
       if (texts.length !== 2 * rows) break;
-      for (let row = 0; row < rows; row++) this.#rowByPath.set(texts[2 * row] ?? '', this.#rowsInFile++);
+      for (let row = 0; row < rows; row++)
+        this.#rowByPath.set(texts[2 * row] ?? '', this.#rowsInFile++);
       this.#texts.push(...texts);
-      this.#numbers.push(...new Float64Array(new Uint8Array(rest.subarray(HEADER_BYTES, textAt)).buffer));
+      this.#numbers.push(
+        ...new Float64Array(new Uint8Array(rest.subarray(HEADER_BYTES, textAt)).buffer),
+      );
       rest = rest.subarray(end);
     }
     this.#isTorn = rest.length > 0;
@@ -68,9 +71,22 @@ export class HashCache {
     };
   }
 
-  set(path: string, stamp: Stamp, timeUs: number, hash: string | null, isCode: boolean | null): void {
+  set(
+    path: string,
+    stamp: Stamp,
+    timeUs: number,
+    hash: string | null,
+    isCode: boolean | null,
+  ): void {
     this.#rowByPath.set(path, this.#texts.length / 2);
-    this.#numbers.push(stamp.ino, stamp.size, stamp.mtimeMs, stamp.ctimeMs, timeUs, Number(isCode ?? -1));
+    this.#numbers.push(
+      stamp.ino,
+      stamp.size,
+      stamp.mtimeMs,
+      stamp.ctimeMs,
+      timeUs,
+      Number(isCode ?? -1),
+    );
     this.#texts.push(path, hash ?? '');
   }
 
@@ -97,14 +113,17 @@ export class HashCache {
   #dropOutdated(): void {
     const kept = [...this.#rowByPath.keys()].map((path) => [path, this.get(path)] as const);
     [this.#numbers, this.#texts, this.#rowsInFile] = [[], [], 0];
-    for (const [path, one] of kept) if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
+    for (const [path, one] of kept)
+      if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
   }
 
   #unwritten(): Buffer {
     const parts: Uint8Array[] = [];
     for (let row = this.#rowsInFile; 2 * row < this.#texts.length; row += ROWS_PER_BLOCK_MAX) {
       const end = row + ROWS_PER_BLOCK_MAX;
-      const numbers = new Float64Array(this.#numbers.slice(row * NUMBERS_PER_ROW, end * NUMBERS_PER_ROW));
+      const numbers = new Float64Array(
+        this.#numbers.slice(row * NUMBERS_PER_ROW, end * NUMBERS_PER_ROW),
+      );
       const text = Buffer.from(this.#texts.slice(2 * row, 2 * end).join('\0'), 'latin1');
       const header = Buffer.alloc(HEADER_BYTES);
       header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, 0);

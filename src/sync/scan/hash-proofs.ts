@@ -46,7 +46,8 @@ export class HashProofs {
     const written = this.#possiblyWritten(files);
     this.#closed.clear();
     for (const { path, ctimeMs } of files)
-      if (!written.has(path) && !mayHaveChangedSince(ctimeMs, askedMs)) this.#closed.set(path, ctimeMs);
+      if (!written.has(path) && !mayHaveChangedSince(ctimeMs, askedMs))
+        this.#closed.set(path, ctimeMs);
   }
 
   /** Whether the system has said, since the file got this stamp, that no program writes to it. */
@@ -79,7 +80,9 @@ export class HashProofs {
       stat: { ino, nlink: hasOtherNames ? 2 : 1 },
     }));
     try {
-      return new Set(system.filesBeingWritten(asked, { countsUnclear: true }).map(({ name }) => name));
+      return new Set(
+        system.filesBeingWritten(asked, { countsUnclear: true }).map(({ name }) => name),
+      );
     } catch (error) {
       if (!(error instanceof MeshError)) throw error;
       // Without an answer nothing is proved. That costs only time, so the round goes on.

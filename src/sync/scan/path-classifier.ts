@@ -33,8 +33,16 @@ export const IGNORE_FILE = '.meshworkignore';
 const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
 /** pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files don't list it. */
 const PNPM_STORE = '.pnpm-store';
-const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(excludesBeside);
-const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repository: null, fault: null };
+const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(
+  excludesBeside,
+);
+const NO_RULES: OwnRules = {
+  names: [],
+  gitignore: '',
+  meshworkignore: '',
+  repository: null,
+  fault: null,
+};
 
 export interface Verdict {
   readonly excluded: ExclusionReason | null;
@@ -133,7 +141,9 @@ export class PathClassifier {
     this.#exclude = patternsOf(rules.exclude);
     this.#typedExclude = patternsOf(rules.typedExclude);
     this.#ofThisPlatform = patternsOf(rules.ofThisPlatform ?? []);
-    this.#includes = [patternsOf(rules.include), patternsOf(rules.asIs)].filter((patterns) => patterns !== null);
+    this.#includes = [patternsOf(rules.include), patternsOf(rules.asIs)].filter(
+      (patterns) => patterns !== null,
+    );
     this.#sent = new PathSet(rules.sent);
     this.#outputs = new OutputGlobs(asked?.outputs ?? []);
     this.#prepared = new Set(asked?.prepared);
@@ -146,13 +156,18 @@ export class PathClassifier {
 
   /** Whether a rule excludes a file that git tracks. It runs for every such file, so the cheap test comes first. */
   leavesOutTracked(scope: Scope, path: string): boolean {
-    return (this.#exclude !== null || scope.meshworkignore !== null) && this.file(scope, path, false).excluded !== null;
+    return (
+      (this.#exclude !== null || scope.meshworkignore !== null) &&
+      this.file(scope, path, false).excluded !== null
+    );
   }
 
   /** Whether the rules keep this `.git` from being synced. Git's own ignore files don't apply to `.git`. */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
     if (this.#whyExcluded(scope, dotGit, true) !== null) return true;
-    return scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true);
+    return (
+      scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true)
+    );
   }
 
   /** Classifies anything but a folder. */
@@ -165,10 +180,16 @@ export class PathClassifier {
     const isLeftOut = !isIncluded && leavesOut(scope.meshworkignore, scope, path, false);
     const isJunk = !tracked && FINDER_FILE.test(path);
     // Nearly all files end here, without a new object.
-    const isOrdinary = ignored === null && scope.excluded === null && !isLink && !isJunk && !this.#prepared.has(path);
+    const isOrdinary =
+      ignored === null &&
+      scope.excluded === null &&
+      !isLink &&
+      !isJunk &&
+      !this.#prepared.has(path);
     if ((tracked || isOrdinary) && byExclude === null && !isLeftOut) return SOURCE;
     const isMade = (ignored !== null || isLeftOut) && isInstalledFile(path);
-    const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
+    const isMadeThere =
+      !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
     const isDependency = isMadeThere && scope.ignored === null && scope.excluded === null;
     const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({
       excluded,
@@ -181,42 +202,61 @@ export class PathClassifier {
     if (isJunk) return verdict('cache');
     if (isIncluded || (scope.isSent && !isLeftOut)) return verdict(null, null);
     const excluded =
-      scope.excluded ?? this.#whyExcludedByRules(scope, path, false, isDependency, ignored !== null, isLeftOut);
+      scope.excluded ??
+      this.#whyExcludedByRules(scope, path, false, isDependency, ignored !== null, isLeftOut);
     const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
-    return isOutput || isRemade(excluded) ? verdict(isOutput ? null : excluded, ignored ?? path) : verdict(excluded);
+    return isOutput || isRemade(excluded)
+      ? verdict(isOutput ? null : excluded, ignored ?? path)
+      : verdict(excluded);
   }
 
   /** Classifies a folder by its path and, once it has been listed, by what `#byContents` found in it. */
-  folder(scope: Scope, path: string, shown: 'ignored' | ExclusionReason | null = null): FolderVerdict {
+  folder(
+    scope: Scope,
+    path: string,
+    shown: 'ignored' | ExclusionReason | null = null,
+  ): FolderVerdict {
     if (scope.isAboveParts) {
-      return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`))
+      return path === '' ||
+        this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`))
         ? ENTERED
         : NO_PART;
     }
     const isSubmodule = isTracked(scope, path, true);
-    const byGit = isSubmodule ? null : (ignoredRoot(scope, path, true) ?? (shown === 'ignored' ? path : null));
+    const byGit = isSubmodule
+      ? null
+      : (ignoredRoot(scope, path, true) ?? (shown === 'ignored' ? path : null));
     const marked = shown === 'ignored' ? null : shown;
     const byExclude = this.#whyExcluded(scope, path, true);
     const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
     const isNamed = leavesOut(scope.meshworkignore, scope, path, true);
     const isLeftOut = !isIncluded && (marked !== null || isNamed);
     // Only a folder that git or the project's rules set apart from the sources can hold dependencies, or be decided on.
-    const isApart = byGit !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
+    const isApart =
+      byGit !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
     const isTopmost = scope.ignored === null && scope.excluded === null;
-    const isDependency = isApart && isTopmost && !isIncluded && (isDependencyFolder(path) || this.#hasLockBeside(path));
+    const isDependency =
+      isApart &&
+      isTopmost &&
+      !isIncluded &&
+      (isDependencyFolder(path) || this.#hasLockBeside(path));
     const isDecided = isApart && !scope.isInDependency && this.#sent.has(path, true);
     const isSent = (isDecided || (scope.isSent && !isLeftOut)) && !isDependencyFolder(path);
     const isSource = isIncluded || isSent || (isSubmodule && !isLeftOut);
     const isMadeThere = isDependency && (isLeftOut || !isBuildFolder(path));
-    const isListed = isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#listsFilesOf(path);
+    const isListed =
+      isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#listsFilesOf(path);
     const whyExcludedByRules = (): ExclusionReason | null =>
       this.#whyExcludedByRules(scope, path, true, isMadeThere, byGit !== null, isLeftOut);
-    const excluded = byExclude ?? (isSource || isListed ? null : (scope.excluded ?? marked ?? whyExcludedByRules()));
+    const excluded =
+      byExclude ??
+      (isSource || isListed ? null : (scope.excluded ?? marked ?? whyExcludedByRules()));
     const ignored = byGit ?? (isListed || isRemade(excluded) ? path : null);
     const isInstalled = isListed || scope.isInstalled;
     const mayInclude =
       (excluded === null && !isInstalled) ||
-      (scope.mayInclude && this.#mayIncludeBelow(path, scope.repository !== null && ignored === null));
+      (scope.mayInclude &&
+        this.#mayIncludeBelow(path, scope.repository !== null && ignored === null));
     const hasExceptions = (): boolean =>
       this.#sent.hasBelow(path) ||
       (!isLeftOut && tracksBelow(scope, path)) ||
@@ -224,7 +264,17 @@ export class PathClassifier {
     const isEntered = byExclude === null && (excluded === null || mayInclude || hasExceptions());
     const top = isSource ? null : ignored;
     const overrules = isSent && isLeftOut;
-    return { excluded, top, ignored, isDependency, isEntered, mayInclude, isSent, isInstalled, overrules };
+    return {
+      excluded,
+      top,
+      ignored,
+      isDependency,
+      isEntered,
+      mayInclude,
+      isSent,
+      isInstalled,
+      overrules,
+    };
   }
 
   /** Reclassifies a folder by its contents, and makes its inner scope. @param before its scope in the last scan */
@@ -239,7 +289,8 @@ export class PathClassifier {
     if (scope.isAboveParts && part === undefined) return { verdict: first, inner: scope };
     // Ignore files within packages don't count.
     const ruled = first.isInstalled ? scope : withRules(scope, path, own, part === 'plain', before);
-    const shown = part === undefined && first.ignored === null ? this.#byContents(ruled, path, own) : null;
+    const shown =
+      part === undefined && first.ignored === null ? this.#byContents(ruled, path, own) : null;
     const classified = shown === null ? first : this.folder(scope, path, shown);
     const verdict = own.fault === null ? classified : { ...classified, excluded: own.fault };
     const inner: Scope = {
@@ -249,7 +300,8 @@ export class PathClassifier {
       excluded: verdict.excluded,
       mayInclude: verdict.mayInclude,
       isSent: verdict.isSent,
-      isInDependency: scope.isInDependency || (verdict.ignored !== null && isDependencyFolder(path)),
+      isInDependency:
+        scope.isInDependency || (verdict.ignored !== null && isDependencyFolder(path)),
       isInstalled: verdict.isInstalled && verdict.excluded === null,
     };
     return { verdict, inner: [scope, before].find((one) => isShallowEqual(one, inner)) ?? inner };
@@ -277,20 +329,34 @@ export class PathClassifier {
   ): 'ignored' | ExclusionReason | null {
     if (inner.repository === null) {
       const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
-      return mark === undefined ? null : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path) ? 'cache' : 'dependency';
+      return mark === undefined
+        ? null
+        : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path)
+          ? 'cache'
+          : 'dependency';
     }
-    if (repository !== null || names.length === 0 || (gitignore === '' && !isDependencyFolder(path))) return null;
+    if (
+      repository !== null ||
+      names.length === 0 ||
+      (gitignore === '' && !isDependencyFolder(path))
+    )
+      return null;
     for (const name of names) {
       const child = childPath(path, name);
       if (isTracked(inner, child, false) || ignoredRoot(inner, child, true) === null) return null;
-      if (ignoredRoot(inner, child, false) === null && lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true)
+      if (
+        ignoredRoot(inner, child, false) === null &&
+        lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true
+      )
         return null;
     }
     return tracksBelow(inner, path) ? null : 'ignored';
   }
 
   #listsFilesOf(dependencies: string): boolean {
-    return !this.#prepared.has(dependencies) && this.#installed?.includes(nameOf(dependencies)) !== false;
+    return (
+      !this.#prepared.has(dependencies) && this.#installed?.includes(nameOf(dependencies)) !== false
+    );
   }
 
   #whyExcluded(scope: Scope, path: string, isFolder: boolean): ExclusionReason | null {
@@ -307,9 +373,11 @@ export class PathClassifier {
     isLeftOut: boolean,
   ): ExclusionReason | null {
     if (isDependency || this.#prepared.has(path)) return 'dependency';
-    if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isMachineSpecific(path))) return 'cache';
+    if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isMachineSpecific(path)))
+      return 'cache';
     // Tools keep their caches at the top of dependencies. Further down, such a name is part of a package.
-    const mayBeCache = !scope.isInstalled || folderOf(path) === scope.ignored || path.endsWith('/__pycache__');
+    const mayBeCache =
+      !scope.isInstalled || folderOf(path) === scope.ignored || path.endsWith('/__pycache__');
     const isCache = this.rules.sendsCaches === true ? isSelfChecking : isCacheName;
     if ((isIgnored || isLeftOut) && mayBeCache && isCache(path)) return 'cache';
     if (isIgnored && this.#ofThisPlatform?.match(path, isFolder) === true) return 'dependency';
@@ -327,14 +395,19 @@ export class PathClassifier {
       if (holdsSources && !pattern.slice(0, -1).includes('/')) return true;
       if (!plain.includes('/')) return false;
       const literal = plain.slice(0, plain.search(/[*?[\\]|$/));
-      return literal.startsWith(`${folder}/`) || (!isDependencyFolder(folder) && `${folder}/`.startsWith(literal));
+      return (
+        literal.startsWith(`${folder}/`) ||
+        (!isDependencyFolder(folder) && `${folder}/`.startsWith(literal))
+      );
     });
   }
 
   /** Whether a link leads to dependencies outside of the project. Another node installs those itself. */
   #leadsToDependencies(link: string): boolean {
     const end = isDependencyFolder(link) ? resolveLinks(`${this.#root}/${link}`) : null;
-    return end !== null && !end.startsWith(`${this.#root}/`) && lstatOrNull(end)?.isDirectory() === true;
+    return (
+      end !== null && !end.startsWith(`${this.#root}/`) && lstatOrNull(end)?.isDirectory() === true
+    );
   }
 
   #hasLockBeside(folder: string): boolean {
@@ -343,14 +416,25 @@ export class PathClassifier {
   }
 }
 
-const isRemade = (excluded: ExclusionReason | null): boolean => excluded === 'dependency' || excluded === 'cache';
-const mayBeOutput = (excluded: ExclusionReason | null): boolean => isRemade(excluded) || excluded === 'ignore_file';
+const isRemade = (excluded: ExclusionReason | null): boolean =>
+  excluded === 'dependency' || excluded === 'cache';
+const mayBeOutput = (excluded: ExclusionReason | null): boolean =>
+  isRemade(excluded) || excluded === 'ignore_file';
 
 /** Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would break packages. */
-function leavesOut(patterns: Patterns | null, scope: Scope, path: string, isFolder: boolean): boolean {
+function leavesOut(
+  patterns: Patterns | null,
+  scope: Scope,
+  path: string,
+  isFolder: boolean,
+): boolean {
   const { isInstalled, ignored } = scope;
   if (patterns?.match(path, isFolder) !== true) return false;
-  return !isInstalled || ignored === null || !patterns.match(`${ignored}\0${path.slice(ignored.length)}`, isFolder);
+  return (
+    !isInstalled ||
+    ignored === null ||
+    !patterns.match(`${ignored}\0${path.slice(ignored.length)}`, isFolder)
+  );
 }
 
 const ignoredRoot = (scope: Scope, path: string, isFolder: boolean): string | null =>
@@ -361,19 +445,32 @@ export const mustListAsTracked = (scope: Scope, path: string, isFolder: boolean)
   ignoredRoot(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
 
 /** Adds a folder's ignore files to the scope around it. */
-function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: boolean, before: Scope | null): Scope {
+function withRules(
+  scope: Scope,
+  folder: string,
+  own: OwnRules,
+  isPlainTop: boolean,
+  before: Scope | null,
+): Scope {
   const repository = own.repository ?? scope.repository;
   const hasFiles = own.gitignore !== '' || own.meshworkignore !== '';
-  const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.includes(name)) : [];
-  if (own.repository === null && !hasFiles && beside.length === 0 && !scope.isAboveParts) return scope;
+  const beside =
+    repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.includes(name)) : [];
+  if (own.repository === null && !hasFiles && beside.length === 0 && !scope.isAboveParts)
+    return scope;
   const text = normalisedText(own.meshworkignore);
   const takenBack = text.replaceAll(/^[^!\n].*\n?/gm, '');
   const ofGit =
     repository === null
       ? [isPlainTop ? PLAIN_IGNORED : '', takenBack]
       : [own.repository?.excludes ?? '', own.gitignore];
-  const ofProject = [isPlainTop ? PLAIN_EXCLUDES : '', ...beside.map((name) => excludesBeside(name) ?? ''), text];
-  const isUnclear = (line: string): boolean => !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
+  const ofProject = [
+    isPlainTop ? PLAIN_EXCLUDES : '',
+    ...beside.map((name) => excludesBeside(name) ?? ''),
+    text,
+  ];
+  const isUnclear = (line: string): boolean =>
+    !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
   const line = text.split('\n').findIndex(isUnclear) + 1;
   const outerGitignore = own.repository === null ? scope.gitignore : null;
   return {
@@ -381,9 +478,17 @@ function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: bool
     isAboveParts: false,
     repository,
     outer: own.repository === null ? scope.outer : scope,
-    gitignore: Patterns.below(outerGitignore, folder, ofGit, before?.gitignore, repository?.foldsCase),
+    gitignore: Patterns.below(
+      outerGitignore,
+      folder,
+      ofGit,
+      before?.gitignore,
+      repository?.foldsCase,
+    ),
     meshworkignore: Patterns.below(scope.meshworkignore, folder, ofProject, before?.meshworkignore),
     unclear:
-      line === 0 ? scope.unclear : `${shownPath(childPath(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
+      line === 0
+        ? scope.unclear
+        : `${shownPath(childPath(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
   };
 }

@@ -23,7 +23,8 @@ export class PathSet {
     if (this.#folders === null) {
       this.#folders = new Set();
       for (const path of this.#set)
-        for (let at = folderOf(path); at !== '' && !this.#folders.has(at); at = folderOf(at)) this.#folders.add(at);
+        for (let at = folderOf(path); at !== '' && !this.#folders.has(at); at = folderOf(at))
+          this.#folders.add(at);
     }
     return this.#folders.has(this.#fold(folder));
   }
@@ -45,7 +46,13 @@ export interface Repository {
 }
 
 /** The defaults for a folder without a usable repository. */
-export const NO_GIT = { excludes: '', foldsCase: false, syncsGit: false, notices: [], recurring: [] } as const;
+export const NO_GIT = {
+  excludes: '',
+  foldsCase: false,
+  syncsGit: false,
+  notices: [],
+  recurring: [],
+} as const;
 
 /** The rules that hold in one folder. While this object stays the same, no name in it is classified again. */
 export interface Scope {
@@ -75,7 +82,10 @@ export interface Scope {
 }
 
 export const isTracked = (scope: Scope | null, path: string, isFolder: boolean): boolean =>
-  scope !== null && (scope.repository?.tracked.has(path, isFolder) === true || isTracked(scope.outer, path, isFolder));
+  scope !== null &&
+  (scope.repository?.tracked.has(path, isFolder) === true ||
+    isTracked(scope.outer, path, isFolder));
 
 export const tracksBelow = (scope: Scope | null, folder: string): boolean =>
-  scope !== null && (scope.repository?.tracked.hasBelow(folder) === true || tracksBelow(scope.outer, folder));
+  scope !== null &&
+  (scope.repository?.tracked.hasBelow(folder) === true || tracksBelow(scope.outer, folder));

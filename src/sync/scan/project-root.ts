@@ -2,7 +2,15 @@
 import { createHash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { bytesOfText, err, isAtOrBelow, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
+import {
+  bytesOfText,
+  err,
+  isAtOrBelow,
+  isUtf8,
+  ok,
+  type Result,
+  textOfBytes,
+} from '../../util/index.ts';
 import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
 import { lstatOrNull, statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 
@@ -17,10 +25,15 @@ export function homeFolders(more: readonly string[]): ReadonlySet<string> {
     .split('\n')
     .map((line) => line.split(':'));
   const ofPeople = accounts
-    .filter(([, , uid, , , , shell]) => (uid === '0' || Number(uid) >= FIRST_PERSON_UID) && !NO_LOGIN.test(shell ?? ''))
+    .filter(
+      ([, , uid, , , , shell]) =>
+        (uid === '0' || Number(uid) >= FIRST_PERSON_UID) && !NO_LOGIN.test(shell ?? ''),
+    )
     .map((fields) => fields[5]);
   const homes = [...more, process.env['HOME'], homedir(), ...ofPeople].flatMap((folder) =>
-    folder?.startsWith('/') === true ? [folder.replace(/(?!^)\/+$/, ''), realpathOrNull(folder) ?? '/'] : [],
+    folder?.startsWith('/') === true
+      ? [folder.replace(/(?!^)\/+$/, ''), realpathOrNull(folder) ?? '/']
+      : [],
   );
   return new Set(['/', ...homes]);
 }
@@ -44,7 +57,8 @@ export function findProject(
     return refuse(`--sync ${named} is not a directory here`);
   const reason = whyForbidden(real, homes);
   if (reason !== null) return refuse(`--sync ${named} can't be a project: it is ${reason}`);
-  if (insideGitFolder(real)) return refuse(`--sync ${named} can't be a project: it is part of a .git folder`);
+  if (insideGitFolder(real))
+    return refuse(`--sync ${named} can't be a project: it is part of a .git folder`);
   const from = realpathOrNull(cwd);
   const own = from === null || isAtOrBelow(real, from) ? null : projectRootAbove(from, homes);
   if (own === null) return ok(projectAt(real, homes));
@@ -52,22 +66,32 @@ export function findProject(
 }
 
 /** Makes one project of two folders. Its root is the nearest folder above both, even a home directory, but not `/`. */
-function joinProjects(roots: readonly [string, string], homes: ReadonlySet<string>): Result<Project, ScanRefusal> {
+function joinProjects(
+  roots: readonly [string, string],
+  homes: ReadonlySet<string>,
+): Result<Project, ScanRefusal> {
   let above = dirname(roots[0]);
   while (!isAtOrBelow(above, roots[1])) above = dirname(above);
   if (above === '/') return refuse(`${roots[0]} and --sync ${roots[1]} lie in no folder together`);
-  const parts = roots.map((root) => ({ folder: relative(above, root), kind: projectAt(root, homes).kind }));
+  const parts = roots.map((root) => ({
+    folder: relative(above, root),
+    kind: projectAt(root, homes).kind,
+  }));
   const name = [above, ...parts.map(({ folder }) => folder)].join('\0');
   return ok({ root: above, key: keyOf(name), kind: 'plain', parts });
 }
 
 const refuse = (what: string): Result<never, ScanRefusal> =>
-  err({ code: 'no_project', message: `${what}. Nothing was sent. Name a project's own directory.` });
+  err({
+    code: 'no_project',
+    message: `${what}. Nothing was sent. Name a project's own directory.`,
+  });
 
 function whyForbidden(folder: string, homes: ReadonlySet<string>): string | null {
   if (folder === '/') return 'the root of the file system';
   if (homes.has(folder)) return 'a home directory';
-  for (const home of homes) if (home.startsWith(`${folder}/`)) return `above a home directory (${home})`;
+  for (const home of homes)
+    if (home.startsWith(`${folder}/`)) return `above a home directory (${home})`;
   return null;
 }
 
@@ -86,10 +110,15 @@ const withAncestors = (folder: string, homes: ReadonlySet<string>): string[] =>
   whyForbidden(folder, homes) === null ? [folder, ...withAncestors(dirname(folder), homes)] : [];
 
 function projectAt(root: string, homes: ReadonlySet<string>): Project {
-  return { root, key: keyOf(root), kind: withAncestors(root, homes).some(isGitTop) ? 'git' : 'plain' };
+  return {
+    root,
+    key: keyOf(root),
+    kind: withAncestors(root, homes).some(isGitTop) ? 'git' : 'plain',
+  };
 }
 
-const keyOf = (name: string): string => createHash('sha256').update(name).digest('hex').slice(0, KEY_CHARS);
+const keyOf = (name: string): string =>
+  createHash('sha256').update(name).digest('hex').slice(0, KEY_CHARS);
 
 const insideGitFolder = (path: string): boolean => path.split('/').includes('.git');
 

@@ -4,7 +4,15 @@
 // `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { err, escapeControls, isUtf8, ok, type Result, textOfBytes, type Variables } from '../../util/index.ts';
+import {
+  err,
+  escapeControls,
+  isUtf8,
+  ok,
+  type Result,
+  textOfBytes,
+  type Variables,
+} from '../../util/index.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -34,7 +42,11 @@ class InputStamps {
   add(file: string): string {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
-    if (stat !== null && mayHaveChangedSince(stat.ctimeMs, this.#beganMs) && stat.ctimeMs < Date.now() + RETRY_MS)
+    if (
+      stat !== null &&
+      mayHaveChangedSince(stat.ctimeMs, this.#beganMs) &&
+      stat.ctimeMs < Date.now() + RETRY_MS
+    )
       this.#untilMs = 0;
     return file;
   }
@@ -95,7 +107,10 @@ export class RepositoryReader {
   async read(isProjectFolder: boolean): Promise<Repository | null> {
     const tree = workTreeOf(this.#absolute, isProjectFolder);
     if (tree === null) return isProjectFolder ? this.#reuseIfSame({}) : null;
-    if (!isDeepStrictEqual(tree, this.#settings?.tree) || this.#settings?.inputs.areSame() !== true) {
+    if (
+      !isDeepStrictEqual(tree, this.#settings?.tree) ||
+      this.#settings?.inputs.areSame() !== true
+    ) {
       this.#inputs = null;
       this.#settings = await settingsOf(tree, this.#env);
     }
@@ -111,7 +126,9 @@ export class RepositoryReader {
     const without = (why: string): string => `${name}: ${why}; its files were listed without git`;
     const { tree, all, failure } = settings;
     const rules = outerIgnoreFiles(settings, inputs);
-    const excludes = rules.flatMap(([depth, text]) => patternsBelow(text, tree.names.slice(depth))).join('\n');
+    const excludes = rules
+      .flatMap(([depth, text]) => patternsBelow(text, tree.names.slice(depth)))
+      .join('\n');
     if (hasWorkTreeElsewhere(tree, all)) {
       const why = 'the work tree of its repository is another folder (core.worktree)';
       return this.#reuseIfSame({ excludes, notices: [`${without(why)}, and .git stays here`] });
@@ -122,19 +139,28 @@ export class RepositoryReader {
       const why = 'its folder is ignored by the repository around it';
       return this.#reuseIfSame({ notices: [`${without(why)}, and .git stays here`] });
     }
-    const isPartial = all.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key));
+    const isPartial = all.some(({ key }) =>
+      /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key),
+    );
     const isTop = tree.names.length === 0;
     const syncsGit = isTop && tracked.ok;
     const notices = [
       failure !== null && without(failure),
       !tracked.ok && `${name}: ${tracked.error}; .git stays here`,
-      syncsGit && isPartial && `${name} is a partial clone: objects that are missing here are missing there`,
+      syncsGit &&
+        isPartial &&
+        `${name} is a partial clone: objects that are missing here are missing there`,
     ].filter((notice) => notice !== false);
     const filters = syncsGit ? filtersInUse(all, this.#absolute, paths) : [];
     if (syncsGit) inputs.add(childPath(this.#absolute, '.gitattributes'));
-    const recurring = isTop ? (filters.length === 0 ? [] : [filterNotice(filters)]) : [noticeOfSubfolder(tree.top)];
+    const recurring = isTop
+      ? filters.length === 0
+        ? []
+        : [filterNotice(filters)]
+      : [noticeOfSubfolder(tree.top)];
     const foldsCase = TRUE.test(valueOf(all, 'core.ignorecase') ?? '');
-    const fromRoot = this.#folder === '' ? paths : paths.map((path) => childPath(this.#folder, path));
+    const fromRoot =
+      this.#folder === '' ? paths : paths.map((path) => childPath(this.#folder, path));
     return this.#reuseIfSame({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
   }
 
@@ -142,7 +168,10 @@ export class RepositoryReader {
   #reuseIfSame(found: Partial<Repository>, paths: readonly string[] = []): Repository {
     const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
-    if (last !== null && isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths }))
+    if (
+      last !== null &&
+      isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths })
+    )
       return last;
     this.#last = { ...next, tracked: new PathSet(paths, next.foldsCase) };
     return this.#last;
@@ -152,7 +181,8 @@ export class RepositoryReader {
 function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
   for (let top = folder; ; top = dirname(top)) {
     const places = gitDirsOf(top);
-    if (places !== null) return { top, places, names: folder.slice(top.length).match(/[^/]+/g) ?? [] };
+    if (places !== null)
+      return { top, places, names: folder.slice(top.length).match(/[^/]+/g) ?? [] };
     if (!mayLieAbove || top === dirname(top)) return null;
   }
 }
@@ -182,7 +212,10 @@ async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
 type OuterIgnoreFile = readonly [depth: number, text: string];
 
 /** Reads, by rising precedence, the user's global patterns, info/exclude, and .gitignore files above the folder. */
-function outerIgnoreFiles({ tree, excludesFile }: Settings, inputs: InputStamps): OuterIgnoreFile[] {
+function outerIgnoreFiles(
+  { tree, excludesFile }: Settings,
+  inputs: InputStamps,
+): OuterIgnoreFile[] {
   const { top, places, names } = tree;
   const atTop = [excludesFile, `${places.shared}/info/exclude`];
   const above = names.map((_, depth) => [top, ...names.slice(0, depth), '.gitignore'].join('/'));
@@ -198,7 +231,10 @@ function isIgnoredByOuterFiles({ names }: WorkTree, rules: readonly OuterIgnoreF
   return names.length > 0 && patterns.match(names.join('/'), true);
 }
 
-function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settings: readonly GitSetting[]): boolean {
+function hasWorkTreeElsewhere(
+  { top, places: { own, shared } }: WorkTree,
+  settings: readonly GitSetting[],
+): boolean {
   const named = valueOf(settings, 'core.worktree');
   // git-config(1): core.worktree is about the main work tree only.
   if (named === undefined || own !== shared) return false;
@@ -206,9 +242,13 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
 }
 
 /** The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules end with a slash. */
-async function trackedIn({ tree, all, git }: Settings, inputs: InputStamps): Promise<Result<string[], string>> {
+async function trackedIn(
+  { tree, all, git }: Settings,
+  inputs: InputStamps,
+): Promise<Result<string[], string>> {
   const { top, places, names } = tree;
-  const format = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
+  const format =
+    valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
   inputs.add(`${places.own}/index`);
   const index = await readGitIndex(places.own, git, format);
   if (!index.ok) {

@@ -20,7 +20,13 @@ import { type TreeScanOptions, PathClassifier, type Verdict } from './path-class
 import type { Scan, ScanDepth, ScanHere, ScanMark } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
-import { clonesAmong, syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
+import {
+  clonesAmong,
+  syncedRepositories,
+  factsOfEntries,
+  refusalOfSize,
+  summaryOf,
+} from './summaries.ts';
 import { type ScanRules, type WalkResult, Walker } from './walker.ts';
 
 /** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
@@ -41,17 +47,26 @@ interface ScannerOptions {
   readonly memory: string;
 }
 
-function memoizeLast<A extends readonly unknown[], R>(make: (...args: A) => R, isSame = Object.is): (...args: A) => R {
+function memoizeLast<A extends readonly unknown[], R>(
+  make: (...args: A) => R,
+  isSame = Object.is,
+): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | null = null;
   return (...args) => {
-    const result = last?.args.every((arg, at) => isSame(arg, args[at])) === true ? last.result : make(...args);
+    const result =
+      last?.args.every((arg, at) => isSame(arg, args[at])) === true ? last.result : make(...args);
     last = { args, result };
     return result;
   };
 }
 
 /** Lets the origin add its facts to a scan, or refuse it. */
-type FinishScan<Seen> = (scan: Scan, rules: PathClassifier, walked: WalkResult, scopeIn: ScopeIn) => Scanned<Seen>;
+type FinishScan<Seen> = (
+  scan: Scan,
+  rules: PathClassifier,
+  walked: WalkResult,
+  scopeIn: ScopeIn,
+) => Scanned<Seen>;
 type ScopeIn = (folder: string) => Scope;
 type Scanned<Seen> = Result<Seen, ScanRefusal>;
 
@@ -78,7 +93,11 @@ export class Scanner<Rules, Seen extends Scan> {
   #installedTrustedUntilMs = 0;
   #lastScan: ScanMark | null = null;
 
-  constructor({ root, memory }: ScannerOptions, scanRulesOf: (rules: Rules) => ScanRules, complete: FinishScan<Seen>) {
+  constructor(
+    { root, memory }: ScannerOptions,
+    scanRulesOf: (rules: Rules) => ScanRules,
+    complete: FinishScan<Seen>,
+  ) {
     this.#root = bytesOfText(root);
     // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is classified again.
     this.#scanRulesOf = memoizeLast(scanRulesOf, isDeepStrictEqual);
@@ -98,7 +117,10 @@ export class Scanner<Rules, Seen extends Scan> {
   /** Whether the next `watched` scan has to check files that one soon after it would leave to the file watcher. */
   get isOutdated(): boolean {
     const nowMs = performance.now();
-    return nowMs >= this.#installedTrustedUntilMs || (!system.watchesRecursively && nowMs >= this.#trustedUntilMs);
+    return (
+      nowMs >= this.#installedTrustedUntilMs ||
+      (!system.watchesRecursively && nowMs >= this.#trustedUntilMs)
+    );
   }
 
   /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
@@ -160,7 +182,9 @@ export class Scanner<Rules, Seen extends Scan> {
     const walked = await this.#walker.walk(scanRules, root, watch, reported, trusted);
     if ('code' in walked) return err(walked);
     const endMs = performance.now();
-    if (!trusts) this.#trustedUntilMs = endMs + Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
+    if (!trusts)
+      this.#trustedUntilMs =
+        endMs + Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
     if (!trustsInstalled) this.#installedTrustedUntilMs = endMs + INSTALLED_TRUSTED_MS;
     // A root that was moved away during the walk would look as if its files were deleted.
     if (lstatOrNull(this.#root)?.ino !== root.ino) return err(missingFolder(this.#root));
@@ -193,11 +217,14 @@ export function scannerHere(
   const readers = new Map<string, RepositoryReader>();
   const steadyRules = memoizeLast((rules: TreeRules) => rules, isDeepStrictEqual);
   const [ofEntries, summary] = [memoizeLast(factsOfEntries), memoizeLast(summaryOf)];
-  const scanRulesOf = (request: ScanRequest): ScanRules => scanRulesHere(root, request, readers, options.env);
+  const scanRulesOf = (request: ScanRequest): ScanRules =>
+    scanRulesHere(root, request, readers, options.env);
   return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {
     for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
     const { parts } = classifier.rules;
-    const missing = parts.find(({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder');
+    const missing = parts.find(
+      ({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder',
+    );
     if (missing !== undefined) return err(missingFolder(`${root}/${missing.folder}`));
     const unclear = [...scopes.values()].find((scope) => scope.unclear !== null)?.unclear;
     if (unclear !== undefined) {
@@ -205,7 +232,10 @@ export function scannerHere(
       return err({ code: 'unreadable_file', message });
     }
     const { facts, treeRules, secrets } = summary(classifier, scopes, remarks);
-    const verdictOf = (path: string, isFolder: boolean): Verdict & { readonly isEntered?: boolean } => {
+    const verdictOf = (
+      path: string,
+      isFolder: boolean,
+    ): Verdict & { readonly isEntered?: boolean } => {
       const scope = scopeIn(folderOf(path));
       return isFolder ? classifier.folder(scope, path) : classifier.file(scope, path, false);
     };
@@ -234,7 +264,14 @@ function scanRulesHere(
   readers: Map<string, RepositoryReader>,
   env: Readonly<Record<string, string>>,
 ): ScanRules {
-  const { project, ship, typedExclude = [], filesMax, bytesMax, isForOtherPlatform = false } = request;
+  const {
+    project,
+    ship,
+    typedExclude = [],
+    filesMax,
+    bytesMax,
+    isForOtherPlatform = false,
+  } = request;
   // `[ship] ignored` sends ignored files as they are (`asIs`), but only to nodes of this platform.
   const asIs = ship.ignored.map(bytesOfText);
   const decided = new DecidedSecrets(request.secrets);
@@ -258,16 +295,23 @@ function scanRulesHere(
     return reader.read(isProjectFolder);
   };
   const isOtherWorkTree = (folder: string): boolean => {
-    const places = classifier.kindOfPart(folder) === undefined ? gitDirsOf(`${root}/${folder}`) : null;
+    const places =
+      classifier.kindOfPart(folder) === undefined ? gitDirsOf(`${root}/${folder}`) : null;
     if (places === null || places.own === places.shared) return false;
-    return classifier.rules.parts.some((part) => readers.get(part.folder)?.sharedGit === places.shared);
+    return classifier.rules.parts.some(
+      (part) => readers.get(part.folder)?.sharedGit === places.shared,
+    );
   };
   const secretFilter = new SecretFilter(root, request, decided);
   return { classifier, secretFilter, repositoryAt, isOtherWorkTree, filesMax, bytesMax };
 }
 
 export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
-  return new Scanner(options, (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules), ok<Scan>);
+  return new Scanner(
+    options,
+    (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules),
+    ok<Scan>,
+  );
 }
 
 function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere): ScanRules {

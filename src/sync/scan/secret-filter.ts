@@ -5,7 +5,12 @@ import { posix } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { isPortableTarget } from '../rules/own-path.ts';
-import { type DecidedSecrets, holdsSecret, classifySecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';
+import {
+  type DecidedSecrets,
+  holdsSecret,
+  classifySecret,
+  mayHoldLogin,
+} from '../../commands/rules/secret-files.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
@@ -42,11 +47,19 @@ export class SecretFilter {
   /** The absolute paths of the project's folders, each with a slash at its end. */
   readonly #parts: readonly string[];
 
-  constructor(root: string, { typedInclude = [], ship, project }: ScanRequest, decided: DecidedSecrets) {
+  constructor(
+    root: string,
+    { typedInclude = [], ship, project }: ScanRequest,
+    decided: DecidedSecrets,
+  ) {
     this.#root = root;
-    this.#parts = (project.parts ?? [{ folder: '' }]).map(({ folder }) => posix.join(root, bytesOfText(folder), '/'));
+    this.#parts = (project.parts ?? [{ folder: '' }]).map(({ folder }) =>
+      posix.join(root, bytesOfText(folder), '/'),
+    );
     this.#decided = decided;
-    this.#typedIncludes = new Set(typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')));
+    this.#typedIncludes = new Set(
+      typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')),
+    );
     this.#shippedIgnored = patternsOf(ship.ignored.map(bytesOfText));
   }
 
@@ -55,7 +68,9 @@ export class SecretFilter {
     const outcome = this.#checkSecret(scope, path, verdict);
     if (outcome.excluded !== null) return outcome;
     if (target === null)
-      return scope.isInstalled && LEADS_TO_CODE.test(path) ? this.#checkEditable(path, outcome) : outcome;
+      return scope.isInstalled && LEADS_TO_CODE.test(path)
+        ? this.#checkEditable(path, outcome)
+        : outcome;
     // A package that is a link to elsewhere on this machine would lead to other files on a node.
     const works = scope.isInstalled
       ? !this.#leadsOut(path, target) || INTERPRETER.test(path.slice(scope.ignored?.length))
@@ -81,7 +96,9 @@ export class SecretFilter {
   #checkSecret(scope: Scope, path: string, verdict: Verdict): FilterResult {
     if (verdict.excluded !== null) {
       const isSecret =
-        verdict.excluded === 'ignore_file' && !scope.isAboveParts && classifySecret(path, true) === 'secret';
+        verdict.excluded === 'ignore_file' &&
+        !scope.isAboveParts &&
+        classifySecret(path, true) === 'secret';
       return isSecret ? { excluded: 'secret', top: null } : verdict;
     }
     const byName = this.#decided.ofName(path);
@@ -94,7 +111,8 @@ export class SecretFilter {
         : { ...verdict, remark: 'decided' };
     }
     // Packages ship test keys and certificates, which are no secrets. A user's settings (`pip.conf`) lie at the top.
-    const isOfPackage = scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
+    const isOfPackage =
+      scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
     if (byName === null && decision !== 'skip' && isOfPackage) return verdict;
     if (byName === null && !this.#isSecret(path, verdict.ignored !== null)) return verdict;
     if (decision === 'send' || (decision === null && this.#typedIncludes.has(path)))
@@ -117,10 +135,14 @@ export class SecretFilter {
     if (verdict !== 'content') return verdict === 'secret';
     const stat = statOrNull(`${this.#root}/${path}`);
     if (stat?.isFile() !== true) return false;
-    return stat.size > SECRET_BYTES_MAX || holdsSecret(path, readByteText(`${this.#root}/${path}`) ?? '');
+    return (
+      stat.size > SECRET_BYTES_MAX || holdsSecret(path, readByteText(`${this.#root}/${path}`) ?? '')
+    );
   }
 }
 
 /** The folders that a `.pth` file adds to Python's path, or that a `direct_url.json` names as editable. */
 const codeFoldersIn = (path: string, text: string): string[] =>
-  path.endsWith('.pth') ? (text.match(/^[/.](?:.*\S)?/gm) ?? []) : [editableFolderOf(text) ?? []].flat();
+  path.endsWith('.pth')
+    ? (text.match(/^[/.](?:.*\S)?/gm) ?? [])
+    : [editableFolderOf(text) ?? []].flat();

@@ -1,6 +1,7 @@
 export function isShallowEqual<V>(one: V, other: V): boolean {
   if (one === other) return true;
-  if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
+  if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null)
+    return false;
   for (const key in one) if (one[key] !== other[key]) return false;
   return Object.keys(one).length === Object.keys(other).length;
 }

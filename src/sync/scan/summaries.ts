@@ -11,7 +11,11 @@ import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts'
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
-import { charsOf, RULE_PATHS_CHARS_MAX, RULE_REPOSITORIES_MAX } from '../../protocol/sync/tree-rules.ts';
+import {
+  charsOf,
+  RULE_PATHS_CHARS_MAX,
+  RULE_REPOSITORIES_MAX,
+} from '../../protocol/sync/tree-rules.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './secret-filter.ts';
 import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
@@ -34,9 +38,15 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
 export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
   const travels = ({ folder, syncsGit }: Repository): boolean => {
     const scope = scopes.get(folder);
-    return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, childPath(folder, '.git'));
+    return (
+      syncsGit &&
+      scope?.excluded === null &&
+      !classifier.leavesOutGit(scope, childPath(folder, '.git'))
+    );
   };
-  return (classifier.rules.git ? repositoriesIn(scopes) : []).filter(travels).map(({ folder }) => folder);
+  return (classifier.rules.git ? repositoriesIn(scopes) : [])
+    .filter(travels)
+    .map(({ folder }) => folder);
 }
 
 /** The ignored folders whose `.git` may travel, for `Scan.clones`. */
@@ -55,10 +65,15 @@ export function clonesAmong(
 
 const isSource = ({ kind, top }: Entry): boolean => top === undefined && kind !== 'folder';
 
-export function refusalOfSize(entries: Entries, filesMax: number, bytesMax: number): ScanRefusal | null {
+export function refusalOfSize(
+  entries: Entries,
+  filesMax: number,
+  bytesMax: number,
+): ScanRefusal | null {
   const sources = [...entries.values()].filter(isSource);
   const hasTooMany = sources.length > filesMax;
-  if (!hasTooMany && sources.reduce((bytes, entry) => bytes + sizeOf(entry), 0) <= bytesMax) return null;
+  if (!hasTooMany && sources.reduce((bytes, entry) => bytes + sizeOf(entry), 0) <= bytesMax)
+    return null;
   const paths = pathsWhere(entries, isSource);
   const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));
   if (hasTooMany) return { code: 'too_large', message: whyTooLarge(files, 'files_max', filesMax) };
@@ -71,15 +86,24 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
   const lockfiles: string[] = [];
   const bound: string[] = [];
   entries.forEach((entry, path) => {
-    if (entry.kind === 'folder' || (entry.top !== undefined && scopes.get(entry.top)?.isInstalled === true)) return;
-    if (needsOwnPath(path, entry.kind === 'link' ? entry.target : null, root)) bound.push(textOfBytes(path));
+    if (
+      entry.kind === 'folder' ||
+      (entry.top !== undefined && scopes.get(entry.top)?.isInstalled === true)
+    )
+      return;
+    if (needsOwnPath(path, entry.kind === 'link' ? entry.target : null, root))
+      bound.push(textOfBytes(path));
     if (entry.top === undefined && isDependencyFile(path)) lockfiles.push(textOfBytes(path));
   });
   return { lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
 }
 
 /** Lists the tracked paths that the executor would not take for sources, and the git notices for every job. */
-function trackedIn(classifier: PathClassifier, repositories: readonly Repository[], scopes: Scopes) {
+function trackedIn(
+  classifier: PathClassifier,
+  repositories: readonly Repository[],
+  scopes: Scopes,
+) {
   const scopeIn = classifier.scopeFinder(scopes);
   const tracked: string[] = [];
   let leftOut = 0;
@@ -90,9 +114,12 @@ function trackedIn(classifier: PathClassifier, repositories: readonly Repository
     if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOut += 1;
     else if (mustListAsTracked(scope, path, isSubmodule)) tracked.push(named);
   }
-  const recurring = classifier.rules.git ? repositories.flatMap((repository) => repository.recurring) : [];
+  const recurring = classifier.rules.git
+    ? repositories.flatMap((repository) => repository.recurring)
+    : [];
   const files = leftOut === 1 ? '1 tracked file' : `${leftOut} tracked files`;
-  if (leftOut > 0) recurring.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
+  if (leftOut > 0)
+    recurring.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
   return { tracked, recurring: [...new Set(recurring)].slice(0, NOTICES_MAX) };
 }
 
@@ -108,7 +135,11 @@ interface Summary {
 }
 
 /** Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom made anew. */
-export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: WalkResult['remarks']): Summary {
+export function summaryOf(
+  classifier: PathClassifier,
+  scopes: Scopes,
+  remarks: WalkResult['remarks'],
+): Summary {
   const found = repositoriesIn(scopes);
   const { tracked, recurring } = trackedIn(classifier, found, scopes);
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
@@ -116,14 +147,23 @@ export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: W
     sorted.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);
   const shown = (...kinds: readonly Remark[]): string[] =>
     pathsOf(...kinds).map((path) => escapeControls(textOfBytes(path)));
-  const noticed = sorted.flatMap(([path, remark]) => (typeof remark === 'string' ? [] : [{ path, ...remark }]));
+  const noticed = sorted.flatMap(([path, remark]) =>
+    typeof remark === 'string' ? [] : [{ path, ...remark }],
+  );
   const outward = noticed.filter(({ isOutward }) => isOutward).map(({ path }) => shownPath(path));
   const secrets = new Set(pathsOf('sent'));
   const sent = [...new Set([...classifier.rules.sent, ...secrets])];
-  const repositories = found.map(({ folder, excludes, foldsCase }) => ({ folder, excludes, foldsCase }));
+  const repositories = found.map(({ folder, excludes, foldsCase }) => ({
+    folder,
+    excludes,
+    foldsCase,
+  }));
   const treeRules: TreeRules = {
     ...classifier.rules,
-    repositories: cutToFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes).slice(0, RULE_REPOSITORIES_MAX),
+    repositories: cutToFit(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes).slice(
+      0,
+      RULE_REPOSITORIES_MAX,
+    ),
     tracked: cutToFit(tracked, RULE_PATHS_CHARS_MAX, String),
     sent: cutToFit(sent, RULE_PATHS_CHARS_MAX, String),
   };

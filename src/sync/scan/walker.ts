@@ -8,9 +8,20 @@ import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
-import { type Entries, type Entry, FOLDER_MODE_BITS, type ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import {
+  type Entries,
+  type Entry,
+  FOLDER_MODE_BITS,
+  type ExclusionReason,
+} from '../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { childPath, folderOf, nameOf, shownPath, filePathProblem } from '../../protocol/sync/tree-path.ts';
+import {
+  childPath,
+  folderOf,
+  nameOf,
+  shownPath,
+  filePathProblem,
+} from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
 import { isSettled, mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { isLocked, isUnlockedForNow, OWNER_READS, unlock } from '../files/folder-modes.ts';
@@ -161,18 +172,34 @@ export class Walker {
     if (this.#wasAborted) this.#clear(top, watch);
     this.#wasAborted = true;
     // A path that no scan has seen yet is found anyway when its folder is checked.
-    const noted = this.files.begin(scanMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
+    const noted = this.files
+      .begin(scanMs)
+      .map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
     for (const paths of [noted, reported, this.#alwaysChecked.keys()])
-      for (const path of paths) for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
-    for (const [path, untilMs] of this.#alwaysChecked) if (untilMs < scanMs) this.#alwaysChecked.delete(path);
+      for (const path of paths)
+        for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
+    for (const [path, untilMs] of this.#alwaysChecked)
+      if (untilMs < scanMs) this.#alwaysChecked.delete(path);
     const trusts = trusted === 'everywhere';
     const found = { names: 0, sources: 0, refusal: null };
-    const walk: Walk = { ...scanRules, trusted, watch, reported, scanMs, slice: new TimeSlice(), suspects, ...found };
+    const walk: Walk = {
+      ...scanRules,
+      trusted,
+      watch,
+      reported,
+      scanMs,
+      slice: new TimeSlice(),
+      suspects,
+      ...found,
+    };
     const inherited: Inherited = { trusts, isReported: false, tally: null };
     await this.#visitFolder(walk, top, root, scanRules.classifier.outermost, inherited);
     if (trusts && this.files.hasNewLink && !mustStop(walk))
-      await this.#visitFolder(walk, top, root, scanRules.classifier.outermost, { ...inherited, trusts: false });
+      await this.#visitFolder(walk, top, root, scanRules.classifier.outermost, {
+        ...inherited,
+        trusts: false,
+      });
     if (walk.refusal !== null) return walk.refusal;
     await this.files.finish(walk.slice);
     this.#wasAborted = mustStop(walk);
@@ -203,12 +230,20 @@ export class Walker {
     return item;
   }
 
-  async #visitFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
+  async #visitFolder(
+    walk: Walk,
+    item: Item,
+    stat: Stats,
+    scope: Scope,
+    inherited: Inherited,
+  ): Promise<void> {
     const { path } = item;
     const isLockedByRound = this.#lockedByRounds.all.has(path);
     // The user has unlocked the folder, so forget that a round locked it. A later lock is then the user's own.
-    if (isLockedByRound && !isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat)) this.noteFolder(path, OWNER_READS);
-    const mustUnlock = (walk.secretFilter === null || isLockedByRound) && isLocked(stat, OWNER_READS);
+    if (isLockedByRound && !isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat))
+      this.noteFolder(path, OWNER_READS);
+    const mustUnlock =
+      (walk.secretFilter === null || isLockedByRound) && isLocked(stat, OWNER_READS);
     const relock = mustUnlock ? unlock(this.#nativeOf(item), stat, OWNER_READS) : null;
     try {
       await this.#visitOpenFolder(walk, item, stat, scope, inherited);
@@ -217,7 +252,13 @@ export class Walker {
     }
   }
 
-  async #visitOpenFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
+  async #visitOpenFolder(
+    walk: Walk,
+    item: Item,
+    stat: Stats,
+    scope: Scope,
+    inherited: Inherited,
+  ): Promise<void> {
     const { path } = item;
     const { classifier } = walk;
     const first = classifier.folder(scope, path);
@@ -226,7 +267,14 @@ export class Walker {
     if (KNOWN_BY_LOCK_FILE.has(nameOf(path))) this.#alwaysChecked.set(path, 0);
     if (!first.isEntered) return this.#setResult(item, first, first.isDependency);
     if (this.#excludeBadName(item)) return;
-    item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
+    item.folder ??= {
+      names: NO_NAMES,
+      matched: NO_NAMES,
+      children: [],
+      ignoredFiles: 0,
+      inner: null,
+      fault: null,
+    };
     const { folder } = item;
     const isReported = inherited.isReported || walk.reported.has(path);
     // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names have changed.
@@ -250,26 +298,49 @@ export class Walker {
     const own = await this.#ownRules(walk, path, folder, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
-    if (known !== null && !(walk.scanMs < known.untilMs && isShallowEqual(known.around, around) && known.holds()))
+    if (
+      known !== null &&
+      !(walk.scanMs < known.untilMs && isShallowEqual(known.around, around) && known.holds())
+    )
       folder.fault = null;
     // The loop runs twice if the first pass finds that an ignored folder must be left out as a whole.
     for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
-      const { verdict, inner } = classifier.enter(scope, path, first, { ...own, fault }, folder.inner);
+      const { verdict, inner } = classifier.enter(
+        scope,
+        path,
+        first,
+        { ...own, fault },
+        folder.inner,
+      );
       folder.inner = inner;
       this.#scopes.set(path, inner === scope ? null : inner);
       const beginsTrust = inner.isInstalled && !scope.isInstalled && walk.trusted !== 'nowhere';
       const trusts = (inherited.trusts || beginsTrust) && !isReported && !isWatchNew;
-      const tally = verdict.ignored === path && fault === null ? { files: 0, fault: null as Fault | null } : null;
+      const tally =
+        verdict.ignored === path && fault === null
+          ? { files: 0, fault: null as Fault | null }
+          : null;
       this.#matchChildren(walk, item, folder, verdict.isEntered ? folder.names : NO_NAMES);
-      await this.#visitChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? inherited.tally });
+      await this.#visitChildren(walk, folder, inner, {
+        trusts,
+        isReported,
+        tally: tally ?? inherited.tally,
+      });
       if (fault !== null) this.#alwaysChecked.set(path, 0);
-      if (tally === null || tally.fault === null) return this.#finishFolder(item, folder, verdict, stat);
+      if (tally === null || tally.fault === null)
+        return this.#finishFolder(item, folder, verdict, stat);
       const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - walk.scanMs));
       folder.fault = { ...tally.fault, around, untilMs: walk.scanMs + waitMs };
     }
   }
 
-  async #ownRules(walk: Walk, path: string, { names }: Folder, scope: Scope, verdict: Verdict): Promise<OwnRules> {
+  async #ownRules(
+    walk: Walk,
+    path: string,
+    { names }: Folder,
+    scope: Scope,
+    verdict: Verdict,
+  ): Promise<OwnRules> {
     const isRuled = !scope.isAboveParts || walk.classifier.kindOfPart(path) !== undefined;
     const isOpen = isRuled && verdict.ignored === null;
     const repository = isOpen ? await walk.repositoryAt(path, names.includes('.git')) : null;
@@ -286,24 +357,33 @@ export class Walker {
     if (folder.matched === names) return;
     const before = folder.children;
     folder.matched = names;
-    folder.children = names.filter((name) => name !== '.git').map((name) => this.#itemAt(childPath(path, name)));
+    folder.children = names
+      .filter((name) => name !== '.git')
+      .map((name) => this.#itemAt(childPath(path, name)));
     const staying = new Set(before.length === 0 ? [] : folder.children);
     for (const child of before) if (!staying.has(child)) this.#remove(child, walk.watch);
   }
 
-  async #visitChildren(walk: Walk, folder: Folder, scope: Scope, inherited: Inherited): Promise<void> {
+  async #visitChildren(
+    walk: Walk,
+    folder: Folder,
+    scope: Scope,
+    inherited: Inherited,
+  ): Promise<void> {
     const { tally } = inherited;
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
       if (!inherited.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
-        if (++walk.names % NAMES_PER_SLICE_CHECK === 0 && walk.slice.isOver()) await walk.slice.pause();
+        if (++walk.names % NAMES_PER_SLICE_CHECK === 0 && walk.slice.isOver())
+          await walk.slice.pause();
         const stat = this.#visitUnlessFolder(walk, item, scope, inherited);
         if (stat !== null) await this.#visitFolder(walk, item, stat, scope, inherited);
       }
       if (mustStop(walk)) return;
       if (tally === null) continue;
       tally.files = filesBefore + ignoredFilesOf(item);
-      if (tally.files > IGNORED_FILES_MAX) tally.fault ??= { reason: 'too_many', holds: () => true };
+      if (tally.files > IGNORED_FILES_MAX)
+        tally.fault ??= { reason: 'too_many', holds: () => true };
       // After a fault, the caller walks the folder again as an excluded one, to find the files that still travel.
       if (tally.fault !== null) return;
     }
@@ -315,7 +395,8 @@ export class Walker {
       const stat = this.#traced(item, freshStat);
       if (stat?.isDirectory() === true) return stat;
       if (stat === undefined) this.#clear(item, walk.watch);
-      else if (item.scope !== scope || !isSameStamp(item, stat)) this.#visitFile(walk, item, stat, scope);
+      else if (item.scope !== scope || !isSameStamp(item, stat))
+        this.#visitFile(walk, item, stat, scope);
       if (isSource(item)) walk.sources += 1;
     } catch (error) {
       const code = systemCodeOf(error);
@@ -328,24 +409,30 @@ export class Walker {
   #visitFile(walk: Walk, item: Item, stat: Stats, scope: Scope): void {
     const { path } = item;
     const isFile = stat.isFile();
-    const target = !isFile && stat.isSymbolicLink() ? readlinkSync(this.#nativeOf(item), 'latin1') : null;
+    const target =
+      !isFile && stat.isSymbolicLink() ? readlinkSync(this.#nativeOf(item), 'latin1') : null;
     const isSpecial = target === null ? !isFile : target.length > TREE_PATH_BYTES_MAX;
     const verdict = walk.classifier.file(scope, path, target !== null);
     const outcome = isSpecial
       ? special(path, scope, verdict)
       : (walk.secretFilter?.check(scope, path, verdict, target) ?? verdict);
     if (item.folder !== null || !isFile || outcome.excluded !== null) this.#clear(item, walk.watch);
-    if (outcome.excluded !== null || !this.#excludeBadName(item)) this.#setResult(item, outcome, verdict.isDependency);
+    if (outcome.excluded !== null || !this.#excludeBadName(item))
+      this.#setResult(item, outcome, verdict.isDependency);
     const { top } = outcome;
-    if (item.excluded === null && target === null) this.files.update(item, stat, top ?? undefined, scope.isInstalled);
+    if (item.excluded === null && target === null)
+      this.files.update(item, stat, top ?? undefined, scope.isInstalled);
     if (item.excluded === null && target !== null)
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
     setStamp(item, stat);
     // Classify it again next time if a link's target matters, or if a change in this clock tick could go unseen.
-    const isOpen = (target !== null && dependsOnTarget(path)) || mayHaveChangedSince(stat.ctimeMs, walk.scanMs);
+    const isOpen =
+      (target !== null && dependsOnTarget(path)) || mayHaveChangedSince(stat.ctimeMs, walk.scanMs);
     item.scope = isOpen ? null : scope;
     const untilMs =
-      stat.nlink > 1 && !scope.isInstalled ? Infinity : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECKED_MS;
+      stat.nlink > 1 && !scope.isInstalled
+        ? Infinity
+        : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECKED_MS;
     if (isOpen || untilMs > walk.scanMs) this.#alwaysChecked.set(path, untilMs);
     else this.#alwaysChecked.delete(path);
   }
@@ -357,12 +444,18 @@ export class Walker {
     // A folder with a source in it is a source.
     const top = children.some(isSource) ? null : verdict.top;
     // If a folder is excluded as a whole, its contents are not listed one by one.
-    for (const child of children) this.#excluded.set(child.path, excluded === null ? child.excluded : null);
+    for (const child of children)
+      this.#excluded.set(child.path, excluded === null ? child.excluded : null);
     this.#setResult(item, { excluded, top }, verdict.isDependency);
     folder.ignoredFiles = children.reduce((sum, child) => sum + ignoredFilesOf(child), 0);
     const isHollow = isBare && names.length > 0;
     const mode = stat.mode & FOLDER_MODE_BITS;
-    const entry: Entry = { kind: 'folder', mode, ...(isHollow && { isHollow }), ...(top !== null && { top }) };
+    const entry: Entry = {
+      kind: 'folder',
+      mode,
+      ...(isHollow && { isHollow }),
+      ...(top !== null && { top }),
+    };
     if (item.path !== '') this.files.set(item, excluded === null ? entry : null);
   }
 
@@ -391,7 +484,14 @@ export class Walker {
   }
 
   /** Handles a path whose `lstat` failed, or a folder that can't be listed. `ofFolder` is that folder's verdict. */
-  #fail(walk: Walk, item: Item, scope: Scope, { tally }: Inherited, code: string, ofFolder: Verdict | null): void {
+  #fail(
+    walk: Walk,
+    item: Item,
+    scope: Scope,
+    { tally }: Inherited,
+    code: string,
+    ofFolder: Verdict | null,
+  ): void {
     const { path } = item;
     const native = this.#nativeOf(item);
     const isListing = ofFolder !== null;
@@ -408,10 +508,12 @@ export class Walker {
     } else if (MISSING_CODES.has(code)) return;
     else if (isNeeded && walk.secretFilter !== null) walk.refusal = unreadable(path, code);
     else if (verdict.excluded !== null) this.#setResult(item, verdict, verdict.isDependency);
-    else if (verdict.top === null) this.#setResult(item, { excluded: 'unreadable', top: null, remark: { notice } });
+    else if (verdict.top === null)
+      this.#setResult(item, { excluded: 'unreadable', top: null, remark: { notice } });
     else {
       this.#setResult(item, { excluded: 'unreadable', top: null }, verdict.isDependency);
-      const holds = (): boolean => orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
+      const holds = (): boolean =>
+        orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
       if (tally !== null) tally.fault ??= { reason: 'unreadable', holds };
     }
   }
@@ -454,16 +556,21 @@ function orCode<T extends object>(call: () => T): T | string {
 
 const isSource = ({ entry }: Item): boolean => entry !== null && entry.top === undefined;
 
-const ignoredFilesOf = ({ folder, entry }: Item): number => folder?.ignoredFiles ?? (entry?.top === undefined ? 0 : 1);
+const ignoredFilesOf = ({ folder, entry }: Item): number =>
+  folder?.ignoredFiles ?? (entry?.top === undefined ? 0 : 1);
 
-const mustStop = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * OVERSHOOT_FACTOR;
+const mustStop = (walk: Walk): boolean =>
+  walk.refusal !== null || walk.sources > walk.filesMax * OVERSHOOT_FACTOR;
 
-const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || classifySecret(link, true) === 'content';
+const dependsOnTarget = (link: string): boolean =>
+  isDependencyFolder(link) || classifySecret(link, true) === 'content';
 
 function special(path: string, scope: Scope, verdict: Verdict): FilterResult {
   if (verdict.excluded !== null) return verdict;
-  if (nameOf(path) !== '.gitignore' || scope.repository === null) return { excluded: 'special', top: null };
-  const repository = scope.repository.folder === '' ? 'the repository' : shownPath(scope.repository.folder);
+  if (nameOf(path) !== '.gitignore' || scope.repository === null)
+    return { excluded: 'special', top: null };
+  const repository =
+    scope.repository.folder === '' ? 'the repository' : shownPath(scope.repository.folder);
   const notice = `${repository}: ${shownPath(path)} is no regular file, and git would wait for it: remove it`;
   return { excluded: 'special', top: null, remark: { notice } };
 }

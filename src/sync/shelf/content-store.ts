@@ -1,4 +1,13 @@
-import { constants, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync, writevSync } from 'node:fs';
+import {
+  constants,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writevSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
@@ -53,11 +62,15 @@ export class ContentStore {
 
   /** The room that all contents take on the disk. */
   get bytes(): number {
-    return [...this.#packBytes.values(), ...this.#largeBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+    return [...this.#packBytes.values(), ...this.#largeBytes.values()].reduce(
+      (sum, bytes) => sum + bytes,
+      0,
+    );
   }
 
   bytesOf(hash: string): number {
-    const large = (this.#largeBytes.get(hash) ?? 0) + (this.#largeBytes.get(hash + DIFFERENCE) ?? 0);
+    const large =
+      (this.#largeBytes.get(hash) ?? 0) + (this.#largeBytes.get(hash + DIFFERENCE) ?? 0);
     return large + (this.#index.get(hash)?.[2] ?? 0);
   }
 
@@ -68,7 +81,10 @@ export class ContentStore {
   }
 
   has(hash: string): boolean {
-    return this.#index.all.has(hash) || statSync(join(this.#folder, hash), { throwIfNoEntry: false }) !== undefined;
+    return (
+      this.#index.all.has(hash) ||
+      statSync(join(this.#folder, hash), { throwIfNoEntry: false }) !== undefined
+    );
   }
 
   /** Stores a content of at most TEXT_BYTES_MAX. The caller must not change `bytes` until `flush` has run. */
@@ -138,7 +154,8 @@ export class ContentStore {
     this.#unwritten = new Map();
     if (contents.size > 0) this.#write(contents);
     if (!mustSync || this.#unsynced.size === 0) return;
-    for (const file of [...this.#unsynced, join(this.#folder, 'index')]) ifThere(() => flushPath(file));
+    for (const file of [...this.#unsynced, join(this.#folder, 'index')])
+      ifThere(() => flushPath(file));
     this.#unsynced.clear();
   }
 
@@ -146,12 +163,16 @@ export class ContentStore {
     const offset = this.#packBytes.get(this.#pack) ?? 0;
     const parts = [...contents.values()];
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-    closing(openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600), (fd) => {
-      const written = writevSync(fd, parts, offset);
-      // A second write throws the error that cut the first one short.
-      if (written < bytes) writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
-      this.#unsynced.add(this.#pathOf(this.#pack));
-    });
+    closing(
+      openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600),
+      (fd) => {
+        const written = writevSync(fd, parts, offset);
+        // A second write throws the error that cut the first one short.
+        if (written < bytes)
+          writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
+        this.#unsynced.add(this.#pathOf(this.#pack));
+      },
+    );
     let end = offset;
     for (const [hash, { length }] of contents) {
       this.#index.set(hash, [this.#pack, end, length]);
@@ -165,7 +186,8 @@ export class ContentStore {
   /** A content of at most TEXT_BYTES_MAX; null if it is not kept, larger or damaged. */
   read(hash: string): Uint8Array | null {
     const [pack, offset, size] = this.#index.get(hash) ?? [];
-    if (pack === undefined || offset === undefined || size === undefined || size > TEXT_BYTES_MAX) return null;
+    if (pack === undefined || offset === undefined || size === undefined || size > TEXT_BYTES_MAX)
+      return null;
     const fd = ifThere(() => openSync(this.#pathOf(pack), 'r'));
     if (fd === null) return null;
     const bytes = closing(fd, () => readAt(fd, offset, size));
@@ -176,13 +198,17 @@ export class ContentStore {
   copyTo(hash: string, path: string): boolean {
     const bytes = this.read(hash);
     if (bytes === null)
-      return ifThere(() => copyWithHoles(join(this.#folder, hash), path, constants.COPYFILE_FICLONE)) !== null;
+      return (
+        ifThere(() => copyWithHoles(join(this.#folder, hash), path, constants.COPYFILE_FICLONE)) !==
+        null
+      );
     writeFileWithHoles(path, bytes);
     return true;
   }
 
   dropLarge(isNeeded: (hash: string) => boolean): void {
-    for (const name of this.#largeBytes.keys()) if (!isNeeded(LARGE.exec(name)?.[1] ?? '')) this.#dropLargeFile(name);
+    for (const name of this.#largeBytes.keys())
+      if (!isNeeded(LARGE.exec(name)?.[1] ?? '')) this.#dropLargeFile(name);
   }
 
   /** Deletes unneeded contents. A pack that is mostly needed is rewritten only to get below `bytesMax`. */
@@ -200,7 +226,9 @@ export class ContentStore {
       if (isNeeded(hash)) needed.set(pack, (needed.get(pack) ?? 0) + size);
       else this.#index.set(hash, null);
     }
-    const sparse = [...this.#packBytes].filter(([pack, bytes]) => (needed.get(pack) ?? 0) < bytes * share);
+    const sparse = [...this.#packBytes].filter(
+      ([pack, bytes]) => (needed.get(pack) ?? 0) < bytes * share,
+    );
     if (sparse.length > 0) this.#pack += 1;
     for (const [pack] of sparse) {
       for (const [hash, [of]] of Array.from(this.#index.all)) {

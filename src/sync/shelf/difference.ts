@@ -12,20 +12,30 @@ const HEADER_BYTES = 12;
 const NOT_IN_BASE = -1;
 
 /** Writes the difference of `whole` to `base`. @returns false, writing nothing, if over half of the file is new */
-export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
+export async function writeDifference(
+  whole: string,
+  base: readonly Chunk[],
+  to: string,
+): Promise<boolean> {
   const offsets = offsetsOf(base);
   const [from, cutter, slice] = [openSync(whole, 'r'), new Chunker(base), new TimeSlice()];
   return closingAsync(from, async () => {
     await slice.runInSlices(hashSteps(from, cutter.add));
     const chunks = cutter.finish();
-    const ownBytes = chunks.reduce((sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size), 0);
+    const ownBytes = chunks.reduce(
+      (sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size),
+      0,
+    );
     if (ownBytes * 2 > fstatSync(from).size) return false;
     await closingAsync(openSync(to, 'w', 0o600), async (fd) => {
       let at = 0;
       for (const { hash, size } of chunks) {
         const header = Buffer.alloc(HEADER_BYTES);
         header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, header.writeUInt32LE(size));
-        writeWhole(fd, offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]));
+        writeWhole(
+          fd,
+          offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]),
+        );
         at += size;
         if (slice.isOver()) await slice.pause();
       }
@@ -36,15 +46,29 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
 }
 
 /** Rebuilds the file from its difference and the base. The caller checks its hash, as the base may have changed. */
-export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
-  const [from, buffer, slice] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
+export async function applyDifference(
+  difference: string,
+  baseFd: number,
+  to: string,
+): Promise<void> {
+  const [from, buffer, slice] = [
+    openSync(difference, 'r'),
+    Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX),
+    new TimeSlice(),
+  ];
   const write = async (fd: number): Promise<void> => {
     for (let [read, written] = [0, 0]; ;) {
       const header = readAt(from, read, HEADER_BYTES);
       if (header.length < HEADER_BYTES) return;
-      const [size, offset] = [Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX), header.readDoubleLE(4)];
+      const [size, offset] = [
+        Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX),
+        header.readDoubleLE(4),
+      ];
       read += HEADER_BYTES;
-      const bytes = offset === NOT_IN_BASE ? readAt(from, read, size, buffer) : readAt(baseFd, offset, size, buffer);
+      const bytes =
+        offset === NOT_IN_BASE
+          ? readAt(from, read, size, buffer)
+          : readAt(baseFd, offset, size, buffer);
       writeWithHoles(fd, bytes, written);
       written += size;
       if (offset === NOT_IN_BASE) read += size;

@@ -66,7 +66,8 @@ export class Shelf {
 
   /** Writes a set to the disk. An empty one is removed. @returns its id */
   put(set: ShelfSet | null, id = String(++this.#lastId)): string {
-    const isEmpty = set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
+    const isEmpty =
+      set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
     this.#hasChanged = true;
     const before = this.#sets.get(id);
     this.#sets.set(id, isEmpty ? null : set);
@@ -74,7 +75,8 @@ export class Shelf {
       this.#sets.flush();
     } catch (error) {
       // Undo the change in memory, or a later round would take these files for shelved and remove them from their tree.
-      const hasGrown = set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
+      const hasGrown =
+        set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
       if (hasGrown) this.#sets.set(id, before ?? null);
       throw error;
     }
@@ -82,7 +84,11 @@ export class Shelf {
   }
 
   /** Updates a set after `apply` or `undo`: `turned` replaces its records by path. New paths are added. */
-  updateFiles(id: string, turned: readonly ShelfFile[], doubted: ReadonlySet<string> = new Set()): void {
+  updateFiles(
+    id: string,
+    turned: readonly ShelfFile[],
+    doubted: ReadonlySet<string> = new Set(),
+  ): void {
     const set = this.#sets.get(id);
     if (set === undefined || set.isGone === true || turned.length + doubted.size === 0) return;
     const byPath = new Map(turned.map((file) => [file.path, file]));
@@ -97,12 +103,23 @@ export class Shelf {
   joinWithEarlier(id: string): void {
     const later = this.#sets.get(id);
     const [earlierId, earlier] = this.all.findLast(([other]) => other !== id) ?? [];
-    if (later === undefined || earlier?.why !== later.why || earlier.jobs.join() !== later.jobs.join()) return;
-    if (earlier.git.length + later.git.length > 0 || earlier.files.length > JOINED_FILES_MAX || earlier.isGone) return;
+    if (
+      later === undefined ||
+      earlier?.why !== later.why ||
+      earlier.jobs.join() !== later.jobs.join()
+    )
+      return;
+    if (
+      earlier.git.length + later.git.length > 0 ||
+      earlier.files.length > JOINED_FILES_MAX ||
+      earlier.isGone
+    )
+      return;
     const files = new Map(earlier.files.map((file) => [file.path, file]));
     for (const file of later.files) {
       const first = files.get(file.path);
-      if (first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before))) return;
+      if (first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before)))
+        return;
       files.set(file.path, first === undefined ? file : { ...file, before: first.before });
     }
     this.#sets.set(id, null);
@@ -124,7 +141,8 @@ export class Shelf {
   /** Drops a set's changes. A marker stays so that `undo` and `apply` can say so, unless there are too many markers. */
   evict(id: string): void {
     const set = this.#sets.get(id);
-    if (set !== undefined) this.put(this.#sets.all.size > 2 * SETS_MAX ? null : tombstoneOf(set), id);
+    if (set !== undefined)
+      this.put(this.#sets.all.size > 2 * SETS_MAX ? null : tombstoneOf(set), id);
   }
 
   /** Drops the sets older than `momentMs`, and the markers of those twice as old. @returns all of these sets */
@@ -141,7 +159,8 @@ export class Shelf {
 const tombstoneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 
 /** Whether all of the set is applied here, so that only `undo` needs it. */
-export const isUndoOnly = ({ files, git }: ShelfSet): boolean => [...files, ...git].every(({ isApplied }) => isApplied);
+export const isUndoOnly = ({ files, git }: ShelfSet): boolean =>
+  [...files, ...git].every(({ isApplied }) => isApplied);
 
 /** The contents that a set needs: each file's version that is not in the project, and for merges the other if small. */
 export function hashesOf({ files }: ShelfSet): Set<string> {

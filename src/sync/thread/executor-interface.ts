@@ -1,6 +1,11 @@
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
-import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
+import type {
+  IgnoreRules,
+  InstalledPackage,
+  PrepareStep,
+  WsFailure,
+} from '../../protocol/sync/tree-session.ts';
 
 /** The requests and answers of the executor's file operations (`ExecutorFiles`). */
 

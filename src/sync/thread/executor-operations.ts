@@ -12,7 +12,11 @@ import type {
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { SpareTrees } from '../trees/spare-trees.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
-import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
+import {
+  addressedCallSchema,
+  FAULT_CHARS_MAX,
+  type TreeFault,
+} from '../../protocol/sync/tree-calls.ts';
 import { type FinalScan, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
@@ -47,7 +51,10 @@ export class ExecutorOperations {
   protected readonly trees: TreeRegistry;
   protected readonly room: TreeQuota;
   protected readonly spare: SpareTrees;
-  protected readonly earlier: LegacyState = { newerIn: () => Promise.resolve(null), forget: () => undefined };
+  protected readonly earlier: LegacyState = {
+    newerIn: () => Promise.resolve(null),
+    forget: () => undefined,
+  };
   /** The least recently used comes first. */
   readonly #served = new Map<Tree, TreeServer>();
   protected readonly queue = new KeyedQueue();
@@ -78,7 +85,8 @@ export class ExecutorOperations {
     if (!(await this.room.makeRoomFor(request.origin, request.project))) {
       return err({
         code: 'busy',
-        message: 'there are too many of your projects there, and all are in use or hold only copies',
+        message:
+          'there are too many of your projects there, and all are in use or hold only copies',
       });
     }
     let tree: Tree | null;
@@ -89,7 +97,10 @@ export class ExecutorOperations {
       throw error;
     }
     if (tree === null)
-      return err({ code: 'busy', message: `there are ${TREES_PER_PROJECT_MAX} copies of this project there` });
+      return err({
+        code: 'busy',
+        message: `there are ${TREES_PER_PROJECT_MAX} copies of this project there`,
+      });
     const blocked = this.trees.blockedAt(tree);
     if (blocked === null) return ok(openedTreeOf(tree, attemptName(request)));
     tree.release(attemptName(request));
@@ -119,15 +130,22 @@ export class ExecutorOperations {
       isFar = decoded.isFar;
       const { data, error } = addressedCallSchema.safeParse(decoded.value);
       if (data === undefined)
-        return err({ code: 'refused', message: `a call is not understood there: ${error.issues[0]?.message ?? ''}` });
-      return this.#enqueue(`${origin}/${data.project}/${data.tree}`, (server) => server.serve(data.call, decoded.body));
+        return err({
+          code: 'refused',
+          message: `a call is not understood there: ${error.issues[0]?.message ?? ''}`,
+        });
+      return this.#enqueue(`${origin}/${data.project}/${data.tree}`, (server) =>
+        server.serve(data.call, decoded.body),
+      );
     };
     return frameOf(await answer().catch(faultOf), isFar);
   }
 
   /** Scans a tree right after its command ended, which saves the origin a call (`last_look`). @param id from `open` */
   async scanAhead(id: string, look: FinalScan, isFar: boolean): Promise<Uint8Array> {
-    const scanned = this.#enqueue(id.slice(0, id.lastIndexOf('/')), (server) => server.scanAhead(look));
+    const scanned = this.#enqueue(id.slice(0, id.lastIndexOf('/')), (server) =>
+      server.scanAhead(look),
+    );
     return frameOf(await scanned.catch(faultOf), isFar);
   }
 
@@ -143,7 +161,8 @@ export class ExecutorOperations {
   #enqueue(id: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
     return this.queue.run(id, async () => {
       const tree = this.trees.find(id);
-      if (tree === null) return err({ code: 'gone', message: 'the tree of the project there is gone' });
+      if (tree === null)
+        return err({ code: 'gone', message: 'the tree of the project there is gone' });
       return work(this.#serverOf(tree));
     });
   }
@@ -183,7 +202,11 @@ export class ExecutorOperations {
   /** Finds the trees of the repository's other work trees, the last used first, each with its note of that name. */
   async siblings(id: string, note: string): Promise<readonly SiblingTree[]> {
     const others = this.trees.siblings(this.treeOf(id));
-    return others.map((other) => ({ tree: other.root, note: other.readNote(note), isInUse: other.leases.size > 0 }));
+    return others.map((other) => ({
+      tree: other.root,
+      note: other.readNote(note),
+      isInUse: other.leases.size > 0,
+    }));
   }
 
   /** Releases the tree, whose files stay. @param isUnused the command has never started */
@@ -200,7 +223,9 @@ export class ExecutorOperations {
   async reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null> {
     const attempt = attemptName(key);
     const tree = this.trees.all().find(({ leases }) => leases.has(attempt));
-    return tree === undefined ? null : { ...openedTreeOf(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
+    return tree === undefined
+      ? null
+      : { ...openedTreeOf(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
 
   /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
@@ -219,7 +244,16 @@ export class ExecutorOperations {
       const inUse = trees.reduce((sum, { leases }) => sum + leases.size, 0);
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
       const onlyCopies = trees.flatMap((tree) => keptIn(tree, name, root));
-      workspaces.push({ name, origin, root, slots: trees.length, inUse, bytes, usedMs, onlyCopies });
+      workspaces.push({
+        name,
+        origin,
+        root,
+        slots: trees.length,
+        inUse,
+        bytes,
+        usedMs,
+        onlyCopies,
+      });
     }
     return { workspaces };
   }
@@ -243,7 +277,8 @@ export class ExecutorOperations {
 
   /** Removes the unused trees of the named projects, whatever they hold. Null means all trees that are spare. */
   remove(names: readonly string[] | null): Promise<TreeRemoval> {
-    if (names === null) return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
+    if (names === null)
+      return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
     const named = this.#projects().filter(({ name }) => names.includes(name));
     return this.#removeEach(named, (tree) => this.spare.giveUp(tree));
   }
@@ -251,7 +286,9 @@ export class ExecutorOperations {
   /** Removes the unused trees of an origin that leaves for good; those with only copies only if it `givesUp` these. */
   forgetOrigin(origin: NodeId, givesUp: boolean): Promise<TreeRemoval> {
     const own = this.#projects().filter((project) => project.origin === origin);
-    return this.#removeEach(own, (tree) => (givesUp ? this.spare.giveUp(tree) : this.spare.removeIfProved(tree)));
+    return this.#removeEach(own, (tree) =>
+      givesUp ? this.spare.giveUp(tree) : this.spare.removeIfProved(tree),
+    );
   }
 
   /** A tree whose changes have not all come home stays. The proof then only finds their names. */
@@ -260,7 +297,10 @@ export class ExecutorOperations {
     else await this.spare.prove(tree);
   }
 
-  async #removeEach(projects: readonly ProjectTrees[], remove: (tree: Tree) => Promise<unknown>): Promise<TreeRemoval> {
+  async #removeEach(
+    projects: readonly ProjectTrees[],
+    remove: (tree: Tree) => Promise<unknown>,
+  ): Promise<TreeRemoval> {
     const removed: string[] = [];
     const kept: OnlyCopies[] = [];
     let bytes = 0;
@@ -278,7 +318,8 @@ export class ExecutorOperations {
 
   /** A command returns before the last call of its round has been carried out. */
   async #finishCalls(trees: readonly Tree[]): Promise<void> {
-    for (const tree of trees) if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
+    for (const tree of trees)
+      if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
   }
 
   /** Removes the spare trees of projects deleted at their origin. @param isForGood they were trials, so all trees go */
@@ -308,7 +349,8 @@ export class ExecutorOperations {
 
   protected treeOf(id: string): Tree {
     const tree = this.trees.find(id);
-    if (tree === null) throw new MeshError('io', 'the workspace is not there any more; run the command again');
+    if (tree === null)
+      throw new MeshError('io', 'the workspace is not there any more; run the command again');
     return tree;
   }
 
@@ -321,7 +363,12 @@ export class ExecutorOperations {
   }
 
   #serverOf(tree: Tree): TreeServer {
-    const around = { trees: this.trees, room: this.room, env: this.settings.env, earlier: this.earlier };
+    const around = {
+      trees: this.trees,
+      room: this.room,
+      env: this.settings.env,
+      earlier: this.earlier,
+    };
     const served = this.#served.get(tree) ?? new TreeServer(tree, around);
     this.#served.delete(tree);
     this.#served.set(tree, served);
@@ -347,7 +394,9 @@ interface ProjectTrees {
 /** What the last proof has found in a tree. */
 function keptIn(tree: Tree, name: string, root: string): OnlyCopies[] {
   const { kept } = tree.record;
-  return kept === undefined ? [] : [{ name, root, tree: tree.root, paths: kept.paths, more: kept.more }];
+  return kept === undefined
+    ? []
+    : [{ name, root, tree: tree.root, paths: kept.paths, more: kept.more }];
 }
 
 type Answer = Result<Served, TreeFault>;
@@ -356,7 +405,12 @@ const faultOf = (error: unknown): Answer =>
   err(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) });
 
 function frameOf(answer: Answer, isFar: boolean): Uint8Array {
-  if (answer.ok) return encodeCallFrame({ value: { value: answer.value.value }, body: answer.value.body, isFar });
+  if (answer.ok)
+    return encodeCallFrame({
+      value: { value: answer.value.value },
+      body: answer.value.body,
+      isFar,
+    });
   const fault = { ...answer.error, message: answer.error.message.slice(0, FAULT_CHARS_MAX) };
   return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
 }

@@ -64,7 +64,10 @@ export class OriginOperations {
   }
 
   /** Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there is none. */
-  async findProject(cwd: string, named: string | null): Promise<Result<Project | null, ScanRefusal>> {
+  async findProject(
+    cwd: string,
+    named: string | null,
+  ): Promise<Result<Project | null, ScanRefusal>> {
     return findProject(cwd, named, homeFolders([this.#settings.home]));
   }
 
@@ -82,7 +85,12 @@ export class OriginOperations {
       store.pair(request.node, request.tree).noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
       const onCounted = (count: string | null): void => this.#confirm(request, count);
-      const outcome = await runRound(store, { ...request, scan: this.#withSentSecrets(request.scan) }, ask, onCounted);
+      const outcome = await runRound(
+        store,
+        { ...request, scan: this.#withSentSecrets(request.scan) },
+        ask,
+        onCounted,
+      );
       return keepWithinLimit(store, request, outcome);
     });
   }
@@ -118,7 +126,8 @@ export class OriginOperations {
 
   /** Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and keep their key. */
   async followRenamed(cwd: string): Promise<readonly Project[]> {
-    const rootsOf = (path: string): string[] => (path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))]);
+    const rootsOf = (path: string): string[] =>
+      path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))];
     const identityAt = (root: string): string | null => {
       const stat = lstatOrNull(bytesOfText(root));
       return stat === null ? null : identityOf(stat);
@@ -129,7 +138,9 @@ export class OriginOperations {
       const [identity = '', ...others] = new Set(identitiesIn(join(this.#folder, project.key)));
       // Without its creation time, a folder can't be distinguished from a later one with the same inode.
       const root = identity.includes(':') && others.length === 0 ? roots.get(identity) : undefined;
-      return root === undefined || identityAt(project.root) === identity ? [] : [{ ...project, root }];
+      return root === undefined || identityAt(project.root) === identity
+        ? []
+        : [{ ...project, root }];
     });
     // Opening the store with the new root saves that root.
     for (const project of renamed) await this.enqueue(project, () => undefined);
@@ -140,15 +151,21 @@ export class OriginOperations {
   async findShelved(prefix: string): Promise<readonly ShelvedJob[]> {
     return this.#projects().flatMap((project) => {
       const names = this.#setsOf(project).flatMap(({ jobs, batch }) => jobs.concat(batch ?? []));
-      return [...new Set(names)].filter((job) => job.startsWith(prefix)).map((job) => ({ job, project }));
+      return [...new Set(names)]
+        .filter((job) => job.startsWith(prefix))
+        .map((job) => ({ job, project }));
     });
   }
 
   /** The job that last changed files of the project at `root`, or its batch if it has one. */
   async lastShelved(root: string): Promise<string | null> {
     const isAround = (project: Project): boolean =>
-      [{ folder: '' }, ...(project.parts ?? [])].some(({ folder }) => join(project.root, folder) === root);
-    const sets = this.#projects().flatMap((project) => (isAround(project) ? this.#setsOf(project) : []));
+      [{ folder: '' }, ...(project.parts ?? [])].some(
+        ({ folder }) => join(project.root, folder) === root,
+      );
+    const sets = this.#projects().flatMap((project) =>
+      isAround(project) ? this.#setsOf(project) : [],
+    );
     const last = sets.toSorted((one, other) => one.atMs - other.atMs).findLast(changesFiles);
     return last?.batch ?? last?.jobs[0] ?? null;
   }
@@ -156,26 +173,43 @@ export class OriginOperations {
   async listStores(): Promise<readonly OwnProjectReport[]> {
     const stores = [];
     for (const project of this.#projects()) {
-      const waiting = [...new Set(this.#setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : [])))];
-      stores.push({ name: nameOf(project), root: project.root, bytes: await this.#bytesOf(project), waiting });
+      const waiting = [
+        ...new Set(this.#setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : []))),
+      ];
+      stores.push({
+        name: nameOf(project),
+        root: project.root,
+        bytes: await this.#bytesOf(project),
+        waiting,
+      });
     }
     return stores;
   }
 
   /** Empties the stores of these projects. With null it trims all, but keeps held changes and the texts for merges. */
-  async freeStores(names: readonly string[] | null, conflicts: string): Promise<ApiResults['workspaces_rm']> {
+  async freeStores(
+    names: readonly string[] | null,
+    conflicts: string,
+  ): Promise<ApiResults['workspaces_rm']> {
     const [removed, notices]: [string[], string[]] = [[], []];
     let bytes = 0;
-    for (const project of this.#projects().filter((one) => names?.includes(nameOf(one)) !== false)) {
+    for (const project of this.#projects().filter(
+      (one) => names?.includes(nameOf(one)) !== false,
+    )) {
       const bytesBefore = await this.#bytesOf(project);
       await this.enqueue(project, async (store) => {
         const { shelf, contents } = store;
         if (existsSync(project.root)) await recoverHere(store);
-        const going = shelf.all.filter(([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)));
+        const going = shelf.all.filter(
+          ([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)),
+        );
         for (const [id] of going) shelf.evict(id);
         for (const [, set] of going) removeConflictCopies(shelf, set, conflicts);
         const [shelved, agreed] = [shelf.hashes(), names === null ? store.agreedHashes() : null];
-        contents.keepOnly((hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)), 0);
+        contents.keepOnly(
+          (hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)),
+          0,
+        );
         const isEmptied = !shelf.all.some(([, set]) => isWaiting(set));
         if (isEmptied && (names !== null || going.length > 0)) removed.push(nameOf(project));
         if (isEmptied) return;
@@ -196,7 +230,9 @@ export class OriginOperations {
   /** The project's store, and its mirrors. */
   #foldersOf({ key }: Project): string[] {
     const mirrors = mirrorsIn(this.#settings.folder);
-    const own = (ifThere(() => readdirSync(mirrors)) ?? []).filter((name) => name.startsWith(`${key}.`));
+    const own = (ifThere(() => readdirSync(mirrors)) ?? []).filter((name) =>
+      name.startsWith(`${key}.`),
+    );
     return [join(this.#folder, key), ...own.map((name) => join(mirrors, name))];
   }
 
@@ -204,12 +240,17 @@ export class OriginOperations {
   forgetProject(project: Project): Promise<void> {
     return this.#queue.run(project.key, async () => {
       this.#drop(project.key);
-      for (const folder of this.#foldersOf(project)) rmSync(folder, { recursive: true, force: true });
+      for (const folder of this.#foldersOf(project))
+        rmSync(folder, { recursive: true, force: true });
     });
   }
 
   /** Deletes what is too old. @returns lines for the log about what was dropped from the shelf */
-  async sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]> {
+  async sweepProjects(
+    shelfDays: number,
+    stateDays: number,
+    conflicts: string,
+  ): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const project of this.#projects()) {
       await this.enqueue(project, (store) => {
@@ -219,8 +260,10 @@ export class OriginOperations {
         const jobs = new Set(old.flatMap((set) => (set.isGone ? [] : set.jobs)));
         if (jobs.size > 0) lines.push(`${project.root}: ${[...jobs].join(' ')}`);
         store.sweep(nowMs - stateDays * DAY_MS);
-        const isUnused = statSync(join(store.folder, PROJECT_FILE)).mtimeMs < nowMs - stateDays * DAY_MS;
-        if (!isUnused || store.shelf.all.length > 0 || this.#stores.get(project.key)?.users !== 1) return;
+        const isUnused =
+          statSync(join(store.folder, PROJECT_FILE)).mtimeMs < nowMs - stateDays * DAY_MS;
+        if (!isUnused || store.shelf.all.length > 0 || this.#stores.get(project.key)?.users !== 1)
+          return;
         this.#drop(project.key);
         rmSync(store.folder, { recursive: true });
       });
@@ -235,7 +278,9 @@ export class OriginOperations {
 
   /** Runs read-only work at once. It is queued only if the project's root has changed and the store must reopen. */
   #readStore<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
-    return this.#hasOtherRoot(project) ? this.enqueue(project, work) : this.#withStore(project, work);
+    return this.#hasOtherRoot(project)
+      ? this.enqueue(project, work)
+      : this.#withStore(project, work);
   }
 
   #hasOtherRoot({ key, root }: Project): boolean {
@@ -245,7 +290,8 @@ export class OriginOperations {
   async #withStore<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
     const { key } = project;
     if (this.#hasOtherRoot(project)) this.#drop(key);
-    if (this.#stores.get(key)?.users === 0 && this.#stores.get(key)?.store.isGone === true) this.#drop(key);
+    if (this.#stores.get(key)?.users === 0 && this.#stores.get(key)?.store.isGone === true)
+      this.#drop(key);
     const used = this.#stores.get(key) ?? {
       store: new ProjectStore(join(this.#folder, key), project, this.#settings.env),
       users: 0,
@@ -263,7 +309,10 @@ export class OriginOperations {
   /** The projects in memory on which no operation works. */
   loaded(): LoadedProject[] {
     const idle = [...this.#stores].filter(([, { users }]) => users === 0);
-    return idle.map(([key, { store }]) => ({ lastScan: store.scanner.lastScan, unload: () => this.#drop(key) }));
+    return idle.map(([key, { store }]) => ({
+      lastScan: store.scanner.lastScan,
+      unload: () => this.#drop(key),
+    }));
   }
 
   #drop(key: string): void {
@@ -273,11 +322,15 @@ export class OriginOperations {
 
   /** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
   #withSentSecrets(scan: ScanRequest): ScanRequest {
-    return { ...scan, secrets: { ...sentSecrets(this.#settings.folder, scan.project.root), ...scan.secrets } };
+    return {
+      ...scan,
+      secrets: { ...sentSecrets(this.#settings.folder, scan.project.root), ...scan.secrets },
+    };
   }
 
   #setsOf({ key }: Project): ShelfSet[] {
-    const shelf = this.#stores.get(key)?.store.shelf ?? new Shelf(join(this.#folder, key, SHELF_FILE));
+    const shelf =
+      this.#stores.get(key)?.store.shelf ?? new Shelf(join(this.#folder, key, SHELF_FILE));
     return shelf.all.map(([, set]) => set);
   }
 
@@ -287,13 +340,17 @@ export class OriginOperations {
       (name) => projectKeySchema.safeParse(name).success,
     );
     return keys.flatMap((key) => {
-      const text = ifThere(() => readFileSync(join(this.#folder, key, PROJECT_FILE), 'utf8'), ['ENOENT', 'ENOTDIR']);
+      const text = ifThere(
+        () => readFileSync(join(this.#folder, key, PROJECT_FILE), 'utf8'),
+        ['ENOENT', 'ENOTDIR'],
+      );
       return text === null || !text.endsWith('}') ? [] : [JSON.parse(text) as Project];
     });
   }
 }
 
-const nameOf = ({ root, key }: Project): string => `${basename(root)}-${key.slice(0, KEY_CHARS_SHOWN)}`;
+const nameOf = ({ root, key }: Project): string =>
+  `${basename(root)}-${key.slice(0, KEY_CHARS_SHOWN)}`;
 
 /** Whether a set waits for `apply`. Changes that came home and were undone don't: the user has rejected them. */
 const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isUndoOnly(set);
@@ -302,4 +359,6 @@ const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>
   why !== 'no job' &&
   jobs.length > 0 &&
   (git.length > 0 ||
-    files.some(({ before, after }) => [before, after].some(isFileOrLink) || isNewFolderMode(before, after)));
+    files.some(
+      ({ before, after }) => [before, after].some(isFileOrLink) || isNewFolderMode(before, after),
+    ));

@@ -1,7 +1,13 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { type Logger, MeshError, messageOf, MS_PER_SECOND, getCommandHome } from '../../util/index.ts';
+import {
+  type Logger,
+  MeshError,
+  messageOf,
+  MS_PER_SECOND,
+  getCommandHome,
+} from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
@@ -61,8 +67,10 @@ export class SyncThread<MoreFiles = object> {
   async removeOwnLocks(): Promise<void> {
     const { folder, log } = this.#options;
     const removing = async (): Promise<unknown> =>
-      ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER)))?.length && this.#call('started', []);
-    const failed = (error: unknown): void => log.warn('locks of git were not removed', { error: messageOf(error) });
+      ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER)))?.length &&
+      this.#call('started', []);
+    const failed = (error: unknown): void =>
+      log.warn('locks of git were not removed', { error: messageOf(error) });
     await waitUpTo(removing().catch(failed), LOCKS_WAIT_MS_MAX);
   }
 
@@ -73,11 +81,15 @@ export class SyncThread<MoreFiles = object> {
   }
 
   async #call(op: string, args: readonly unknown[]): Promise<unknown> {
-    if (this.#isStopped) throw new MeshError('internal', `${op}: the workspace thread is stopped; nothing was done.`);
+    if (this.#isStopped)
+      throw new MeshError('internal', `${op}: the workspace thread is stopped; nothing was done.`);
     const running = (this.#running ??= this.#launch());
     const { worker, calls } = running;
     if (calls.size >= CALLS_OPEN_MAX) {
-      throw new MeshError('limit', `${op}: ${CALLS_OPEN_MAX} calls wait for the workspace thread; nothing was done.`);
+      throw new MeshError(
+        'limit',
+        `${op}: ${CALLS_OPEN_MAX} calls wait for the workspace thread; nothing was done.`,
+      );
     }
     clearTimeout(this.#idleTimer);
     worker.ref();
@@ -113,8 +125,19 @@ export class SyncThread<MoreFiles = object> {
     const trail = syncThreadPosition.renew();
     const worker = new Worker(workerUrl, {
       name: 'workspace',
-      workerData: { folder, home, env, user, quotaBytes, namedHome: getCommandHome(), trail } satisfies ThreadSettings,
-      resourceLimits: { maxOldGenerationSizeMb: heapMb, maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX },
+      workerData: {
+        folder,
+        home,
+        env,
+        user,
+        quotaBytes,
+        namedHome: getCommandHome(),
+        trail,
+      } satisfies ThreadSettings,
+      resourceLimits: {
+        maxOldGenerationSizeMb: heapMb,
+        maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX,
+      },
       stdout: true,
       stderr: true,
       env: {},
@@ -133,7 +156,9 @@ export class SyncThread<MoreFiles = object> {
     worker.on('exit', (code) => onLost(`it ended with code ${code}`));
     for (const output of [worker.stdout, worker.stderr]) {
       output.setEncoding('utf8');
-      output.on('data', (text: string) => log.warn('workspace thread', { text: text.slice(0, LOG_CHARS_MAX) }));
+      output.on('data', (text: string) =>
+        log.warn('workspace thread', { text: text.slice(0, LOG_CHARS_MAX) }),
+      );
       output.on('error', (error: Error) => log.debug('workspace thread', { error: error.message }));
     }
     return { worker, calls };
@@ -145,7 +170,12 @@ export class SyncThread<MoreFiles = object> {
     const { worker, calls } = this.#running;
     this.#running = null;
     clearTimeout(this.#idleTimer);
-    calls.rejectAll(new MeshError('internal', `the workspace thread was lost (${reason}); what it had done is kept.`));
+    calls.rejectAll(
+      new MeshError(
+        'internal',
+        `the workspace thread was lost (${reason}); what it had done is kept.`,
+      ),
+    );
     const exited = new AbortController();
     worker.once('exit', () => exited.abort());
     worker.postMessage({ t: 'stop' }, []);

@@ -1,4 +1,12 @@
-import { err, type ErrorCode, MeshError, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
+import {
+  err,
+  type ErrorCode,
+  MeshError,
+  messageOf,
+  ok,
+  type Result,
+  systemCodeOf,
+} from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 
 /** A message between the daemon and its sync thread. Both run the same build, so messages are not validated. */
@@ -13,7 +21,12 @@ export type ThreadMessage =
       readonly callback: number;
     }
   | { readonly t: 'done'; readonly id: number; readonly value: unknown }
-  | { readonly t: 'failed'; readonly id: number; readonly code: ErrorCode; readonly message: string };
+  | {
+      readonly t: 'failed';
+      readonly id: number;
+      readonly code: ErrorCode;
+      readonly message: string;
+    };
 
 type Post = (message: ThreadMessage, transfer: ArrayBuffer[]) => void;
 type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
@@ -58,12 +71,23 @@ export class ThreadCalls {
     this.#open.settleAll(err(error));
   }
 
-  async #answer({ id, op, args: plain, callback }: Extract<ThreadMessage, { t: 'call' }>): Promise<void> {
-    const args = plain.map((arg, at) => (at === callback ? (...given: unknown[]) => this.call(id, given) : arg));
+  async #answer({
+    id,
+    op,
+    args: plain,
+    callback,
+  }: Extract<ThreadMessage, { t: 'call' }>): Promise<void> {
+    const args = plain.map((arg, at) =>
+      at === callback ? (...given: unknown[]) => this.call(id, given) : arg,
+    );
     const called = typeof op === 'string' ? this.#run : this.#open.contextOf(op);
     if (typeof called !== 'function') return;
     try {
-      const value: unknown = await Reflect.apply(called, null, typeof op === 'string' ? [op, args] : args);
+      const value: unknown = await Reflect.apply(
+        called,
+        null,
+        typeof op === 'string' ? [op, args] : args,
+      );
       const transfer: ArrayBuffer[] = [];
       this.#post({ t: 'done', id, value: detachable(value, transfer) }, transfer);
     } catch (error) {
@@ -82,11 +106,15 @@ export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): 
     const whole = isOwn && value.buffer instanceof ArrayBuffer;
     const own = whole ? value : Uint8Array.prototype.slice.call(value);
     // A buffer that is listed twice would be refused.
-    if (own.buffer instanceof ArrayBuffer && !transfer.includes(own.buffer)) transfer.push(own.buffer);
+    if (own.buffer instanceof ArrayBuffer && !transfer.includes(own.buffer))
+      transfer.push(own.buffer);
     return new Uint8Array(own.buffer, own.byteOffset, own.byteLength);
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || depth >= DEPTH_MAX) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]));
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || depth >= DEPTH_MAX)
+    return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]),
+  );
 }
 
 export const codeOf = (error: unknown): ErrorCode =>

@@ -74,7 +74,9 @@ interface OpenCall {
 /** The origin's end of a channel. It lasts as long as its link. */
 export class TreeChannel {
   readonly #calls = new Pending<number, Result<Uint8Array, string>, OpenCall>();
-  readonly #expected = new RecentMap<string, { readonly number: number; answer?: Uint8Array }>(EXPECTED_MAX);
+  readonly #expected = new RecentMap<string, { readonly number: number; answer?: Uint8Array }>(
+    EXPECTED_MAX,
+  );
   readonly #up: OutgoingStream;
   readonly #down: IncomingStream;
   #lastNumber = 0;
@@ -90,7 +92,10 @@ export class TreeChannel {
     const reader = new FrameReader(CALL_FRAMES);
     // A stream of a closed link is aborted while it is opened.
     const onAbort = (): void => queueMicrotask(() => this.#close());
-    this.#up = mux.openOutgoing(mux.nextId(), 0, { onAbort, onSent: () => (this.#activeAtMs = nowMs()) });
+    this.#up = mux.openOutgoing(mux.nextId(), 0, {
+      onAbort,
+      onSent: () => (this.#activeAtMs = nowMs()),
+    });
     this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
       onData: (chunk) => {
         [this.#activeAtMs, this.#isSilent] = [nowMs(), false];
@@ -135,7 +140,9 @@ export class TreeChannel {
     const expected = this.#expected.get(name);
     if (expected === undefined) return null;
     this.#expected.delete(name);
-    const answered = Promise.resolve(expected.answer ?? this.#answerTo(expected.number, patienceMs, 0));
+    const answered = Promise.resolve(
+      expected.answer ?? this.#answerTo(expected.number, patienceMs, 0),
+    );
     // The round may end without awaiting the answer, so a rejection must not count as unhandled.
     void Promise.allSettled([answered]);
     return () => answered;
@@ -151,8 +158,10 @@ export class TreeChannel {
 
   /** Closes the channel if a call is answered before it is fully sent: its buffer, once reused, could leak data. */
   #onAnswer(number: number, bytes: Uint8Array): void {
-    for (const expected of this.#expected.values()) if (expected.number === number) expected.answer = bytes;
-    if ((this.#calls.contextOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
+    for (const expected of this.#expected.values())
+      if (expected.number === number) expected.answer = bytes;
+    if ((this.#calls.contextOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes)
+      this.#close();
     else this.#calls.settle(number, ok(bytes));
   }
 
@@ -161,7 +170,10 @@ export class TreeChannel {
       const isSilent = nowMs() - Math.max(sentAtMs, this.#activeAtMs) > patienceMs;
       if (!isSilent && nowMs() - sentAtMs <= CALL_MS_MAX) continue;
       this.#isSilent ||= isSilent;
-      this.#calls.settle(number, err(`it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`));
+      this.#calls.settle(
+        number,
+        err(`it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`),
+      );
     }
     if (this.#calls.size > 0 || this.#silenceTimer === null) return;
     clearInterval(this.#silenceTimer);
@@ -211,9 +223,14 @@ export function serveChannel(
     incoming.consumed(open.unconsumed);
     open.unconsumed = 0;
   };
-  const answer = async (number: number, bytes: number, answering: Promise<Uint8Array>): Promise<void> => {
+  const answer = async (
+    number: number,
+    bytes: number,
+    answering: Promise<Uint8Array>,
+  ): Promise<void> => {
     [open.calls, open.bytes] = [open.calls + 1, open.bytes + bytes];
-    if (open.calls === 1) keepAlive = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), KEEPALIVE_MS);
+    if (open.calls === 1)
+      keepAlive = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), KEEPALIVE_MS);
     try {
       writeFrame(outgoing, number, await answering);
     } catch (error) {
@@ -234,7 +251,8 @@ export function serveChannel(
       open.unconsumed += chunk.length;
       const malformed = reader.push(chunk, ({ number }, call) => {
         // Tiny calls use almost no flow-control credit, so their number is bounded, too.
-        if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX) void answer(number, call.length, serve(call));
+        if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX)
+          void answer(number, call.length, serve(call));
         else close();
         noteRead(number);
       });

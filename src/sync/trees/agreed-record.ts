@@ -42,7 +42,9 @@ export class AgreedRecord {
 
   /** The contents of this path that the origin has, in the form of `contentOf`. */
   contentsAt(path: string): string[] {
-    return [this.#agreed.get(path), this.#fetched.get(path)].filter((content) => content !== undefined);
+    return [this.#agreed.get(path), this.#fetched.get(path)].filter(
+      (content) => content !== undefined,
+    );
   }
 
   /** An update that follows a lost one is dropped. The origin then sees an unknown version, and sends all anew. */

@@ -11,7 +11,10 @@ import { closingAsync } from '../../platform/descriptors.ts';
 const FOLDER_DIGEST = 'folder';
 
 /** Hashes the inputs of an install in a tree: a file's content, or a link's target. An unreadable one gives null. */
-export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
+export async function digestsOf(
+  tree: string,
+  paths: readonly string[],
+): Promise<(string | null)[]> {
   const folders = new TreeFolders(tree, null);
   const slice = new TimeSlice();
   return closingAsync(folders, async () => {
@@ -21,7 +24,11 @@ export async function digestsOf(tree: string, paths: readonly string[]): Promise
   });
 }
 
-async function digestOf(folders: TreeFolders, path: string, slice: TimeSlice): Promise<string | null> {
+async function digestOf(
+  folders: TreeFolders,
+  path: string,
+  slice: TimeSlice,
+): Promise<string | null> {
   if (path === '') return FOLDER_DIGEST;
   const where = folders.find(path);
   const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });

@@ -40,12 +40,18 @@ export interface EvidenceSources {
   readonly contentsOfOldOrigin: (tree: Tree) => ReadonlyMap<string, string> | null;
 }
 
-export async function evidenceOf(tree: Tree, { env, contentsOfOldOrigin }: EvidenceSources): Promise<Evidence> {
+export async function evidenceOf(
+  tree: Tree,
+  { env, contentsOfOldOrigin }: EvidenceSources,
+): Promise<Evidence> {
   const ofOldOrigin = contentsOfOldOrigin(tree);
   if (ofOldOrigin !== null) return evidenceOfOldOrigin(tree, ofOldOrigin);
   const record = new AgreedRecord(tree.meta);
   if (record.version === null) return evidenceOfHashCache(tree);
-  return evidenceOfRecord(record, new Repositories({ root: tree.root, scratch: tree.meta, env, side: 'there' }));
+  return evidenceOfRecord(
+    record,
+    new Repositories({ root: tree.root, scratch: tree.meta, env, side: 'there' }),
+  );
 }
 
 async function hasOneOf(contents: readonly string[], found: FoundContent): Promise<boolean> {
@@ -82,12 +88,18 @@ function evidenceOfRecord(record: AgreedRecord, repositories: Repositories): Evi
 async function holdsNothingNew(repository: Repository, agreed: AgreedRepository): Promise<boolean> {
   const { mark, state } = await repository.read();
   const input = [...tipsOf(state), ...agreed.tips.map((tip) => `^${tip}`)];
-  const newCommit = await repository.run(['rev-list', '--max-count=1', '--ignore-missing', '--all', '--stdin'], {
-    input,
-  });
+  const newCommit = await repository.run(
+    ['rev-list', '--max-count=1', '--ignore-missing', '--all', '--stdin'],
+    {
+      input,
+    },
+  );
   if (newCommit !== '') return false;
   // The fingerprint covers the index, but also changes when nothing is gained, as by `git gc`.
-  return mark === agreed.mark || (await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--'])) === '';
+  return (
+    mark === agreed.mark ||
+    (await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--'])) === ''
+  );
 }
 
 /**
@@ -108,7 +120,10 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
       // A scan also notes ignored files of which it has read only the head, to see whether they are machine code.
       // Only a small file may lack its hash although it came home.
       if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
-      return isSameStamp(cached, found.stat) || hasOneOf(cached.hash === null ? [] : [cached.hash], found);
+      return (
+        isSameStamp(cached, found.stat) ||
+        hasOneOf(cached.hash === null ? [] : [cached.hash], found)
+      );
     },
     isCopiedRepository: (folder) => Promise.resolve(repositories.includes(folder)),
     isCopiedRef: ({ stat }) => Promise.resolve(stat.ctimeMs <= settledMs),
@@ -116,7 +131,10 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
 }
 
 /** Such an origin sends the files of `.git` like any others. */
-async function evidenceOfOldOrigin(tree: Tree, contents: ReadonlyMap<string, string>): Promise<Evidence> {
+async function evidenceOfOldOrigin(
+  tree: Tree,
+  contents: ReadonlyMap<string, string>,
+): Promise<Evidence> {
   const { remakeable } = await scanByOwnRules(tree);
   const isCopy = (found: FoundContent): Promise<boolean> => {
     const content = contents.get(found.path);
@@ -147,11 +165,15 @@ async function scanByOwnRules({ root, meta }: Tree) {
     sendsCaches: true,
   };
   const scanner = scannerThere({ root, memory: join(meta, 'look') });
-  const scanned = await scanner.scan({ rules, outputs: [], prepared: [], filesMax: MANIFEST_ENTRIES_MAX }, 'thorough');
+  const scanned = await scanner.scan(
+    { rules, outputs: [], prepared: [], filesMax: MANIFEST_ENTRIES_MAX },
+    'thorough',
+  );
   if (!scanned.ok) return { remakeable: new Set<string>(), repositories: [] };
   const { entries, repositories } = scanned.value;
   const remakeable = new Set(remakeableLeftOut(scanned.value, []));
   for (const entry of entries.values())
-    if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined) remakeable.add(entry.top);
+    if (entry.kind === 'file' && entry.isBuilt === true && entry.top !== undefined)
+      remakeable.add(entry.top);
   return { remakeable, repositories };
 }

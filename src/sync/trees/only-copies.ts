@@ -18,7 +18,8 @@ const FOUND_FILES_MAX = 100_000;
 /** Splits a path in a `.git` folder into what follows that folder. */
 const IN_GIT = /(?:^|\/)\.git\/(.+)$/s;
 /** Git's own folders. Any other, such as that of git-lfs, has files that no round carries, and so have hooks. */
-const OWN_GIT_FOLDER = /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
+const OWN_GIT_FOLDER =
+  /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
 const NAMES_COMMITS = /(?:^|\/)(?:HEAD|packed-refs|(?:refs|reftable)\/.+)$/s;
 
 /**
@@ -69,7 +70,8 @@ class Proof {
     if (nameOf(path) === '.git') return this.#visitRepository(found);
     const inGit = IN_GIT.exec(path)?.[1];
     if (inGit !== undefined) return this.#visitInGit(found, inGit);
-    if (this.#evidence.isRemakeable(path) || isSelfChecking(path) || recordOf(path) !== null) return 'skip';
+    if (this.#evidence.isRemakeable(path) || isSelfChecking(path) || recordOf(path) !== null)
+      return 'skip';
     return this.#visitContent(found);
   }
 
@@ -77,7 +79,8 @@ class Proof {
     // Folders, FIFOs and sockets have no content. Nor has a link to a path of this machine, such as Bazel makes.
     if (found.kind === 'folder' || found.kind === 'special') return 'go on';
     if (found.kind === 'link' && found.target.startsWith('/')) return 'go on';
-    if (found.kind !== 'unreadable' && (await this.#evidence.isCopy(found))) this.#noteCopy(found.path);
+    if (found.kind !== 'unreadable' && (await this.#evidence.isCopy(found)))
+      this.#noteCopy(found.path);
     else this.#onlyCopies.set(found.path, found.kind === 'file' ? found.stat.size : 0);
     return 'go on';
   }
@@ -94,10 +97,15 @@ class Proof {
   /** @param inGit the path from the `.git` folder on */
   async #visitInGit(found: Found, inGit: string): Promise<NextStep> {
     if (found.kind === 'unreadable') return this.#visitContent(found);
-    const isGitsOwn = !inGit.includes('/') || OWN_GIT_FOLDER.test(inGit) || /^hooks\/.*\.sample$/.test(inGit);
+    const isGitsOwn =
+      !inGit.includes('/') || OWN_GIT_FOLDER.test(inGit) || /^hooks\/.*\.sample$/.test(inGit);
     if (!isGitsOwn) return this.#visitContent(found);
     if (inGit === 'objects') return 'skip';
-    if (found.kind === 'file' && NAMES_COMMITS.test(inGit) && !(await this.#evidence.isCopiedRef(found)))
+    if (
+      found.kind === 'file' &&
+      NAMES_COMMITS.test(inGit) &&
+      !(await this.#evidence.isCopiedRef(found))
+    )
       this.#onlyCopies.set(found.path.slice(0, -`/${inGit}`.length), 0);
     return 'go on';
   }
@@ -110,7 +118,8 @@ class Proof {
   sums(): LeftThere[] {
     const sums = new Map<string, LeftThere>();
     for (const [path, size] of this.#onlyCopies) {
-      const top = foldersAbove(path).findLast((folder) => !this.#foldersWithCopies.has(folder)) ?? path;
+      const top =
+        foldersAbove(path).findLast((folder) => !this.#foldersWithCopies.has(folder)) ?? path;
       const { files = 0, bytes = 0 } = sums.get(top) ?? {};
       sums.set(top, { path: top, files: files + 1, bytes: bytes + size });
     }

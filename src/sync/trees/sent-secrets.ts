@@ -15,16 +15,25 @@ const SECRETS_MAX = 1024;
 export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
   const secrets = paths.filter((path) => classifySecret(path, true) !== 'plain');
   if (secrets.length > 0)
-    tree.writeNote(NOTE, [...new Set([...notedIn(tree), ...secrets])].slice(-SECRETS_MAX).join('\0'));
+    tree.writeNote(
+      NOTE,
+      [...new Set([...notedIn(tree), ...secrets])].slice(-SECRETS_MAX).join('\0'),
+    );
 }
 
 /** If the project at `root` lies in a tree, returns `send` decisions for the secrets that its origin sent there. */
 export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
   const trees = ifThere(() => realpathSync(join(workspaces, 'for')));
-  const [origin, project, name, folder, ...above] = trees === null ? [] : relative(trees, root).split(sep);
-  const tree = folder === undefined ? null : new TreeRegistry(workspaces, null).find([origin, project, name].join('/'));
+  const [origin, project, name, folder, ...above] =
+    trees === null ? [] : relative(trees, root).split(sep);
+  const tree =
+    folder === undefined
+      ? null
+      : new TreeRegistry(workspaces, null).find([origin, project, name].join('/'));
   const prefix = above.map((part) => `${part}/`).join('');
-  const inside = (tree === null ? [] : notedIn(tree)).map(textOfBytes).filter((path) => path.startsWith(prefix));
+  const inside = (tree === null ? [] : notedIn(tree))
+    .map(textOfBytes)
+    .filter((path) => path.startsWith(prefix));
   return Object.fromEntries(inside.map((path) => [path.slice(prefix.length), 'send']));
 }
 

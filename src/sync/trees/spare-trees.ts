@@ -29,8 +29,13 @@ export class SpareTrees {
       // A tree that can't be read stays, and must not stop the cleanup of the others.
       return [WHOLE_TREE];
     });
-    const paths = found.slice(0, ONLY_COPY_PATHS_MAX).map((one) => ({ ...one, path: shownPath(one.path) }));
-    const kept = found.length === 0 ? undefined : { paths, more: found.length - paths.length, atMs: Date.now() };
+    const paths = found
+      .slice(0, ONLY_COPY_PATHS_MAX)
+      .map((one) => ({ ...one, path: shownPath(one.path) }));
+    const kept =
+      found.length === 0
+        ? undefined
+        : { paths, more: found.length - paths.length, atMs: Date.now() };
     const hasNews = kept !== tree.record.kept;
     tree.update({ kept });
     if (hasNews && this.#exists(tree)) tree.saveIfRoom();
@@ -64,7 +69,8 @@ export class SpareTrees {
     const { usedMs } = tree.record;
     if (tree.leases.size > 0 || !(await this.prove(tree))) return null;
     // A command may have come, and even gone, during the walk.
-    const isUntouched = this.#exists(tree) && tree.leases.size === 0 && tree.record.usedMs === usedMs;
+    const isUntouched =
+      this.#exists(tree) && tree.leases.size === 0 && tree.record.usedMs === usedMs;
     return isUntouched ? use() : null;
   }
 

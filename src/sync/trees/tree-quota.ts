@@ -39,7 +39,9 @@ export class TreeQuota {
     const { origin } = tree;
     let granted = this.#granted.get(origin) ?? 0;
     if (granted < bytes)
-      granted = Math.min(await this.#shrink(origin, this.#quotaBytes - bytes, tree), UNCOUNTED_BYTES_MAX) + bytes;
+      granted =
+        Math.min(await this.#shrink(origin, this.#quotaBytes - bytes, tree), UNCOUNTED_BYTES_MAX) +
+        bytes;
     if (granted < bytes) {
       const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node), and none is spare: \`meshwork workspaces\` there names what they alone hold, and \`meshwork workspaces rm NAME\` removes one`;
       return { code: 'quota', message };
@@ -55,7 +57,8 @@ export class TreeQuota {
   async makeRoomFor(origin: NodeId, project: string): Promise<boolean> {
     const projects = this.#trees.projects(origin);
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
-    const lastUse = (trees: readonly Tree[]): number => Math.max(0, ...trees.map(({ record }) => record.usedMs));
+    const lastUse = (trees: readonly Tree[]): number =>
+      Math.max(0, ...trees.map(({ record }) => record.usedMs));
     const idle = projects
       .map((each) => this.#trees.of(origin, each))
       .filter((trees) => trees.every(({ isIdle }) => isIdle))
@@ -75,14 +78,16 @@ export class TreeQuota {
       if (tree.leases.size === 0) await this.bytesOf(tree);
     }
     for (const origin of this.#trees.origins()) {
-      for (const project of this.#trees.projects(origin)) await this.#trees.emptyTrash(origin, project);
+      for (const project of this.#trees.projects(origin))
+        await this.#trees.emptyTrash(origin, project);
       await this.#shrink(origin, this.#quotaBytes, null);
     }
   }
 
   /** The size of a tree, measured anew if it may have changed. */
   async bytesOf(tree: Tree): Promise<number> {
-    if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
+    if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0)
+      return tree.record.bytes;
     const bytes = (await folderBytes(tree.root)) + (await folderBytes(serverFolderOf(tree.root)));
     tree.update({ bytes, measuredMs: Date.now() });
     if (this.#trees.find(tree.id) === tree) tree.saveIfRoom();
@@ -95,7 +100,8 @@ export class TreeQuota {
       this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
     if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
     const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
-    for (const tree of oldestFirst) if (bytesLeft() < 0 && tree !== kept) await this.#spare.removeIfSpare(tree);
+    for (const tree of oldestFirst)
+      if (bytesLeft() < 0 && tree !== kept) await this.#spare.removeIfSpare(tree);
     return bytesLeft();
   }
 }
@@ -116,7 +122,8 @@ export async function folderBytes(root: string): Promise<number> {
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       if (slice.isOver()) await slice.pause();
       const prefix = folders.enter(folder) ?? '';
-      const names = prefix === '' ? null : ifThere(() => readdirSync(pathIn(prefix, ''), 'latin1'), NO_ACCESS);
+      const names =
+        prefix === '' ? null : ifThere(() => readdirSync(pathIn(prefix, ''), 'latin1'), NO_ACCESS);
       for (const name of names ?? []) {
         const stat = ifThere(() => lstatSync(pathIn(prefix, name)), NO_ACCESS);
         if (stat?.isDirectory() !== true) bytes += stat?.size ?? 0;

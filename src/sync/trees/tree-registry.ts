@@ -1,4 +1,13 @@
-import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
@@ -19,7 +28,11 @@ const TRAVERSABLE_FOLDER_MODE = 0o711;
 const OTHERS_MAY_PASS = 0o001;
 const LABEL_BYTES_MAX = 200;
 
-const projectRecordSchema = z.object({ label: z.string().min(1), root: z.string(), repository: z.string().optional() });
+const projectRecordSchema = z.object({
+  label: z.string().min(1),
+  root: z.string(),
+  repository: z.string().optional(),
+});
 type ProjectRecord = z.infer<typeof projectRecordSchema>;
 
 /** Finds, makes and removes the trees in `MESHWORK_HOME/workspaces/for`. */
@@ -43,15 +56,21 @@ export class TreeRegistry {
   }
 
   projects(origin: NodeId): string[] {
-    return namesIn(join(this.#top, origin)).filter((name) => projectKeySchema.safeParse(name).success);
+    return namesIn(join(this.#top, origin)).filter(
+      (name) => projectKeySchema.safeParse(name).success,
+    );
   }
 
   of(origin: NodeId, project: string): Tree[] {
-    return namesIn(this.#folderOf(origin, project)).flatMap((name) => this.find(`${origin}/${project}/${name}`) ?? []);
+    return namesIn(this.#folderOf(origin, project)).flatMap(
+      (name) => this.find(`${origin}/${project}/${name}`) ?? [],
+    );
   }
 
   all(origins: readonly NodeId[] = this.origins()): Tree[] {
-    return origins.flatMap((origin) => this.projects(origin).flatMap((project) => this.of(origin, project)));
+    return origins.flatMap((origin) =>
+      this.projects(origin).flatMap((project) => this.of(origin, project)),
+    );
   }
 
   /** @param id begins with `Tree.id` @returns null if the tree does not exist */
@@ -61,7 +80,11 @@ export class TreeRegistry {
     const known = this.#known.get(key);
     if (known !== undefined && existsSync(known.meta)) return known;
     if (known !== undefined) this.#forget(known);
-    if (!isNodeId(origin) || !projectKeySchema.safeParse(project).success || !treeNameSchema.safeParse(name).success)
+    if (
+      !isNodeId(origin) ||
+      !projectKeySchema.safeParse(project).success ||
+      !treeNameSchema.safeParse(name).success
+    )
       return null;
     const names = { origin, project, name };
     const tree = Tree.read(this.#folderOf(origin, project), names) ?? this.#salvage(names);
@@ -77,7 +100,12 @@ export class TreeRegistry {
     const names = namesIn(join(projectFolder, key.name));
     const roots = names.filter((name) => !names.some((other) => serverFolderOf(other) === name));
     const folder = roots.includes(labelled) ? labelled : (roots[0] ?? labelled);
-    const tree = new Tree(projectFolder, key, { folder, usedMs: Date.now(), bytes: 0, measuredMs: 0 });
+    const tree = new Tree(projectFolder, key, {
+      folder,
+      usedMs: Date.now(),
+      bytes: 0,
+      measuredMs: 0,
+    });
     tree.saveIfRoom();
     return tree;
   }
@@ -89,7 +117,8 @@ export class TreeRegistry {
   /** Lists the shared trees of other work trees of the same repository, the last used first. */
   siblings({ origin, project }: Tree): Tree[] {
     const repository = this.recordOf(origin, project)?.repository;
-    const others = repository === undefined ? [] : this.projects(origin).filter((other) => other !== project);
+    const others =
+      repository === undefined ? [] : this.projects(origin).filter((other) => other !== project);
     return others
       .filter((other) => this.recordOf(origin, other)?.repository === repository)
       .flatMap((other) => this.find(`${origin}/${other}/${SHARED_TREE}`) ?? [])
@@ -105,11 +134,18 @@ export class TreeRegistry {
     const { origin, project, label, root, repository } = request;
     const folder = this.#folderOf(origin, project);
     const known = this.recordOf(origin, project);
-    if (known?.label !== label || known.root !== root || known.repository !== repository || this.owner !== null) {
+    if (
+      known?.label !== label ||
+      known.root !== root ||
+      known.repository !== repository ||
+      this.owner !== null
+    ) {
       this.#makeFolders(folder);
       replaceRecord(join(folder, 'project.json'), JSON.stringify({ label, root, repository }));
     }
-    const name = request.isPrivate ? (spare?.name ?? this.#newPrivateName(origin, project)) : SHARED_TREE;
+    const name = request.isPrivate
+      ? (spare?.name ?? this.#newPrivateName(origin, project))
+      : SHARED_TREE;
     if (name === null) return null;
     const tree = this.find(`${origin}/${project}/${name}`) ?? this.#make(request, name);
     this.makeRoot(tree);
@@ -152,7 +188,9 @@ export class TreeRegistry {
     const account = this.owner === null ? undefined : `${this.owner.uid}:${this.owner.gid}`;
     if (account === tree.record.account) return;
     const to = this.owner ?? ownerFor(statSync(tree.parentFolder));
-    if (to !== null) for (const folder of [serverFolderOf(tree.root), tree.root]) chownAll(Buffer.from(folder), to);
+    if (to !== null)
+      for (const folder of [serverFolderOf(tree.root), tree.root])
+        chownAll(Buffer.from(folder), to);
     // A command of the earlier account may still make files.
     if (tree.running.length > 0) return;
     tree.update({ account });
@@ -163,7 +201,8 @@ export class TreeRegistry {
   blockedAt({ parentFolder }: Tree): string | null {
     for (let folder = parentFolder; this.owner !== null; folder = dirname(folder)) {
       const stat = statSync(folder);
-      if ((stat.mode & (stat.uid === this.owner.uid ? 0o100 : OTHERS_MAY_PASS)) === 0) return folder;
+      if ((stat.mode & (stat.uid === this.owner.uid ? 0o100 : OTHERS_MAY_PASS)) === 0)
+        return folder;
       if (folder === dirname(folder)) break;
     }
     return null;
@@ -186,10 +225,12 @@ export class TreeRegistry {
     const trash = join(folder, 'trash');
     moveToTrash(folder, names);
     await this.#emptying.run(folder, async () => {
-      if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
+      if (namesIn(trash).length > 0)
+        await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
       if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
       rmSync(folder, { recursive: true, force: true });
-      if (this.projects(origin).length === 0) rmSync(join(this.#top, origin), { recursive: true, force: true });
+      if (this.projects(origin).length === 0)
+        rmSync(join(this.#top, origin), { recursive: true, force: true });
     });
   }
 
@@ -214,7 +255,13 @@ export class TreeRegistry {
   #makeFolders(projectFolder: string): void {
     restorePlainPath(this.#top);
     mkdirSync(projectFolder, { recursive: true, mode: PRIVATE_FOLDER_MODE });
-    const above = [dirname(dirname(this.#top)), dirname(this.#top), this.#top, dirname(projectFolder), projectFolder];
+    const above = [
+      dirname(dirname(this.#top)),
+      dirname(this.#top),
+      this.#top,
+      dirname(projectFolder),
+      projectFolder,
+    ];
     if (this.owner !== null) for (const folder of above) chmodSync(folder, TRAVERSABLE_FOLDER_MODE);
   }
 }
@@ -223,7 +270,10 @@ function moveToTrash(projectFolder: string, names: readonly string[]): void {
   // The files go first. Without its records, a tree could never be proved to hold only copies.
   const entries = names.flatMap((name) => [name, `${name}.slot`]);
   if (entries.length > 0)
-    new Remover(join(projectFolder, 'trash'), 'kept').moveAway(bytesOfText(`${projectFolder}/`), entries);
+    new Remover(join(projectFolder, 'trash'), 'kept').moveAway(
+      bytesOfText(`${projectFolder}/`),
+      entries,
+    );
 }
 
 /** Turns a project's name into a valid folder name. Several projects may get the same one. */

@@ -3,12 +3,30 @@
 // at or above it. One file that `isBuilt`, such as machine code, makes its `top` a build folder.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { bytesOfText, err, type JobId, KIB, ok, type Result, unreachable } from '../../util/index.ts';
+import {
+  bytesOfText,
+  err,
+  type JobId,
+  KIB,
+  ok,
+  type Result,
+  unreachable,
+} from '../../util/index.ts';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
-import type { FilesAhead, TreeAnswer, TreeCall, TreeCallOf, TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { AHEAD_BYTES_MAX, AHEAD_FILE_BYTES_MAX, PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
+import type {
+  FilesAhead,
+  TreeAnswer,
+  TreeCall,
+  TreeCallOf,
+  TreeFault,
+} from '../../protocol/sync/tree-calls.ts';
+import {
+  AHEAD_BYTES_MAX,
+  AHEAD_FILE_BYTES_MAX,
+  PATHS_PER_CALL_MAX,
+} from '../../protocol/sync/tree-calls.ts';
 import type { FinalScan, WantedFiles } from '../../protocol/sync/tree-session.ts';
 import { readDiskStates } from '../audit/disk-states.ts';
 import { contentOf } from '../../protocol/sync/agreed-update.ts';
@@ -86,8 +104,20 @@ export class TreeServer {
     this.scanner = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
-    this.endpoint = new FolderEndpoint({ side: 'there', root, own: meta, memory: this.scanner, owner, isQuiet });
-    this.#git = new GitEndpoint({ root, scratch: join(meta, 'git'), env: context.env, side: 'there' });
+    this.endpoint = new FolderEndpoint({
+      side: 'there',
+      root,
+      own: meta,
+      memory: this.scanner,
+      owner,
+      isQuiet,
+    });
+    this.#git = new GitEndpoint({
+      root,
+      scratch: join(meta, 'git'),
+      env: context.env,
+      side: 'there',
+    });
   }
 
   /** Carries out one call of the origin. The caller must not let calls for the same tree overlap. */
@@ -129,7 +159,9 @@ export class TreeServer {
         await endpoint.clear(call.paths);
         return plain(null);
       case 'place': {
-        const secrets = call.placings.filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE);
+        const secrets = call.placings.filter(
+          ({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE,
+        );
         const paths = secrets.map(({ path }) => path);
         noteSentSecrets(this.#tree, paths);
         const placed = await endpoint.place(call.placings, body, call.areClocksApart, call.id);
@@ -137,7 +169,9 @@ export class TreeServer {
         return plain(placed);
       }
       case 'rename':
-        return plain(renameAll(this.#tree.root, this.#context.trees.owner, 'ours', this.scanner, call.renames));
+        return plain(
+          renameAll(this.#tree.root, this.#context.trees.owner, 'ours', this.scanner, call.renames),
+        );
       case 'uv':
         await writeUvRecords(bytesOfText(this.#tree.root), endpoint, call.records);
         return plain(null);
@@ -145,7 +179,12 @@ export class TreeServer {
         await this.#finish(call);
         return plain(null);
       case 'audit':
-        return plain(await readDiskStates({ root: this.#tree.root, side: 'tree', scanner: this.scanner }, call));
+        return plain(
+          await readDiskStates(
+            { root: this.#tree.root, side: 'tree', scanner: this.scanner },
+            call,
+          ),
+        );
       case 'git':
         return ok(await this.#git.serve(call.args, body));
       default:
@@ -159,10 +198,22 @@ export class TreeServer {
    */
   async scanAhead({ outputs, wanted }: FinalScan): Promise<Result<Served, TreeFault>> {
     const [last, list] = [this.#lastScanCall, this.#sentList];
-    if (last?.counts === undefined || list === null || this.#isWriting || this.#tree.running.length > 0)
+    if (
+      last?.counts === undefined ||
+      list === null ||
+      this.#isWriting ||
+      this.#tree.running.length > 0
+    )
       return ok({ value: null, body: NO_BYTES });
     const counts = { last: last.counts.next, next: last.counts.next };
-    const call = { ...last, outputs, wanted, counts, depth: 'thorough', version: list.version } as const;
+    const call = {
+      ...last,
+      outputs,
+      wanted,
+      counts,
+      depth: 'thorough',
+      version: list.version,
+    } as const;
     return this.#scan(call, list.requestHashOf(call));
   }
 
@@ -196,7 +247,9 @@ export class TreeServer {
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
     // Clones show in `marks` alone, where an origin before protocol 5 passes over them.
     this.#clones = scanned.value.clones.slice(0, UNASKED_CLONES_MAX);
-    const marks = this.#git.fingerprints([...new Set([...call.repositories, ...repositories, ...this.#clones])]);
+    const marks = this.#git.fingerprints([
+      ...new Set([...call.repositories, ...repositories, ...this.#clones]),
+    ]);
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
     const isAsked = question === undefined;
@@ -204,8 +257,13 @@ export class TreeServer {
     this.#repositories = repositories;
     const difference = sentList?.differenceTo(entries) ?? [];
     const mayBeOpen = depth === 'thorough' || running.length > 0;
-    const files = call.wanted && (await filesAhead(this.endpoint, { entries, difference }, call.wanted, mayBeOpen));
-    if (files) this.#sentTooNew = files.sent.filter(({ timeUs }) => mayHaveChangedSince(timeUs / 1000, nowMs));
+    const files =
+      call.wanted &&
+      (await filesAhead(this.endpoint, { entries, difference }, call.wanted, mayBeOpen));
+    if (files)
+      this.#sentTooNew = files.sent.filter(({ timeUs }) =>
+        mayHaveChangedSince(timeUs / 1000, nowMs),
+      );
     const value: TreeAnswer<'look'> = {
       identity,
       version,
@@ -215,7 +273,9 @@ export class TreeServer {
       repositories,
       foldsNames,
       marks,
-      isSteady: Object.entries(marks).every(([name, { mark }]) => (before[name]?.mark ?? mark) === mark),
+      isSteady: Object.entries(marks).every(
+        ([name, { mark }]) => (before[name]?.mark ?? mark) === mark,
+      ),
       nowMs,
       running: running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled,
@@ -239,7 +299,10 @@ export class TreeServer {
     const isNewer = ([path, entry]: readonly [string, Entry]): boolean => {
       const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
       // Within one tick of the disk's clock, only a file that a round has placed or read is known to be older.
-      return changedMs > settledMs || (changedMs === settledMs && entry.kind === 'file' && entry.hash === null);
+      return (
+        changedMs > settledMs ||
+        (changedMs === settledMs && entry.kind === 'file' && entry.hash === null)
+      );
     };
     const newer = [...entries].filter(isNewer).map(([path]) => path);
     const unagreed = await this.#neverAgreed(entries);
@@ -251,11 +314,16 @@ export class TreeServer {
     const record = this.#agreed;
     if (record.version === null) return [];
     const remakeable = new Set(record.remakeable);
-    const paths = pathsWhere(entries, ({ kind }, path) => kind !== 'folder' && !isWithin(path, remakeable));
+    const paths = pathsWhere(
+      entries,
+      ({ kind }, path) => kind !== 'folder' && !isWithin(path, remakeable),
+    );
     const unread = filesOf(entries, paths).filter(
       ({ path, entry }) => entry.hash === null && record.contentsAt(path).length > 0,
     );
-    const hashed = await this.endpoint.hash(unread.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
+    const hashed = await this.endpoint.hash(
+      unread.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })),
+    );
     const hashes = new Map(unread.map(({ path }, at) => [path, hashed[at]?.hash]));
     return paths.filter((path) => {
       const entry = entries.get(path);
@@ -264,7 +332,12 @@ export class TreeServer {
     });
   }
 
-  async #finish({ isSettled, repositories, holdsOnlyCopies, agreed }: TreeCallOf<'finish'>): Promise<void> {
+  async #finish({
+    isSettled,
+    repositories,
+    holdsOnlyCopies,
+    agreed,
+  }: TreeCallOf<'finish'>): Promise<void> {
     const tree = this.#tree;
     await this.endpoint.finish(true);
     await this.#git.refresh(repositories);
@@ -292,7 +365,10 @@ function rulesOf({ rules, outputs, prepared, installed }: TreeScanRequest): Rule
 
 function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   if (call.op === 'stage')
-    return call.parts.reduce<number>((sum, part) => sum + (typeof part === 'number' ? part : part.size), 0);
+    return call.parts.reduce<number>(
+      (sum, part) => sum + (typeof part === 'number' ? part : part.size),
+      0,
+    );
   if (call.op === 'rename') return call.renames.length * ENTRY_BYTES;
   if (call.op === 'uv') return call.records.reduce((sum, { text }) => sum + text.length, 0);
   if (call.op !== 'place') return body.length;
@@ -315,16 +391,24 @@ async function filesAhead(
   { entries, difference }: { readonly entries: Entries; readonly difference: Difference },
   wanted: WantedFiles,
   mayBeOpen: boolean,
-): Promise<{ readonly ahead: FilesAhead; readonly body: Uint8Array; readonly sent: readonly File[] }> {
+): Promise<{
+  readonly ahead: FilesAhead;
+  readonly body: Uint8Array;
+  readonly sent: readonly File[];
+}> {
   // A file with a hash was in an earlier round already.
   const fresh = difference.flatMap(([path, entry]) =>
     entry?.kind === 'file' && entry.hash === null ? [{ ...entry, path }] : [],
   );
   const tops = new Set(fresh.flatMap(({ top }) => top ?? []));
   const beside = (tops.size === 0 ? [] : [...entries]).flatMap(([path, entry]) =>
-    entry.kind === 'file' && entry.top !== undefined && tops.has(entry.top) ? [{ ...entry, path }] : [],
+    entry.kind === 'file' && entry.top !== undefined && tops.has(entry.top)
+      ? [{ ...entry, path }]
+      : [],
   );
-  const builds = new Set(beside.flatMap(({ top, isBuilt }) => (isBuilt === true && wanted !== 'all' ? [top] : [])));
+  const builds = new Set(
+    beside.flatMap(({ top, isBuilt }) => (isBuilt === true && wanted !== 'all' ? [top] : [])),
+  );
   const sources = fresh.filter(({ top }) => top === undefined);
   const all = wanted === 'sources' ? sources : fresh.filter(({ top }) => !builds.has(top));
   const files = [all, sources].find(fits) ?? [];
@@ -336,7 +420,11 @@ async function filesAhead(
     return bytes !== null && hashed[at]?.isSteady === true ? [{ path, bytes }] : [];
   });
   // A build folder counts as open if any of its files is.
-  const asked = [...new Set([...sources, ...beside.filter(({ top }) => !builds.has(top))].map(({ path }) => path))];
+  const asked = [
+    ...new Set(
+      [...sources, ...beside.filter(({ top }) => !builds.has(top))].map(({ path }) => path),
+    ),
+  ];
   const checked = mayBeOpen && asked.length <= PATHS_PER_CALL_MAX ? asked : [];
   const open = new Set(checked.length === 0 ? [] : await endpoint.beingWritten(checked));
   const ahead: FilesAhead = {

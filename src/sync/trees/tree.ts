@@ -1,5 +1,14 @@
 import { hash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { attemptName, isJobId, type NodeId, parseJson } from '../../util/index.ts';
@@ -35,7 +44,13 @@ const recordSchema = z.looseObject({
 });
 type TreeRecord = z.infer<typeof recordSchema>;
 /** The first two releases delete a tree whose record lacks these fields, even if its changes have not come home. */
-const NEEDED_BY_EARLIER_RELEASES = { manifest: null, lease: null, wanted: null, rules: [], isGit: false };
+const NEEDED_BY_EARLIER_RELEASES = {
+  manifest: null,
+  lease: null,
+  wanted: null,
+  rules: [],
+  isGit: false,
+};
 
 /** The content of a lease file. In those of earlier releases, `wanted` is set until the files are in place. */
 const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
@@ -62,7 +77,11 @@ export class Tree {
   /** The commands that use the tree, by the names of their attempts. */
   readonly #leases = new Map<string, Lease>();
 
-  constructor(projectFolder: string, key: Pick<Tree, 'origin' | 'project' | 'name'>, record: TreeRecord) {
+  constructor(
+    projectFolder: string,
+    key: Pick<Tree, 'origin' | 'project' | 'name'>,
+    record: TreeRecord,
+  ) {
     ({ origin: this.origin, project: this.project, name: this.name } = key);
     this.parentFolder = join(projectFolder, key.name);
     this.meta = `${this.parentFolder}.slot`;
@@ -72,7 +91,10 @@ export class Tree {
       const attempt = LEASE_FILE.exec(file)?.[1];
       if (attempt === undefined) continue;
       const lease = readRecord(join(this.meta, LEASE + attempt), leaseSchema);
-      this.#leases.set(attempt, { hasBegun: (lease?.wanted ?? null) === null, note: lease?.note ?? null });
+      this.#leases.set(attempt, {
+        hasBegun: (lease?.wanted ?? null) === null,
+        note: lease?.note ?? null,
+      });
     }
   }
 
@@ -100,7 +122,10 @@ export class Tree {
   save(): void {
     mkdirSync(this.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
     const own = Object.entries(this.#record).filter(([, value]) => value !== undefined);
-    const record = { ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}), ...Object.fromEntries(own) };
+    const record = {
+      ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}),
+      ...Object.fromEntries(own),
+    };
     replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }
 
@@ -152,7 +177,8 @@ export class Tree {
       this.update({ lease: undefined });
       this.save();
     }
-    for (const file of [temporaryOf(LEASE + attempt), LEASE + attempt]) rmSync(join(this.meta, file), { force: true });
+    for (const file of [temporaryOf(LEASE + attempt), LEASE + attempt])
+      rmSync(join(this.meta, file), { force: true });
   }
 
   /** The tree may hold changes of a job that its origin lacks. */
@@ -213,7 +239,8 @@ export function replaceRecord(path: string, content: string | Uint8Array): void 
 
 /** Returns null if the record is missing or damaged. A crash in `replaceRecord` may leave only the temporary file. */
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
-  const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
+  const read = (file: string): string | null =>
+    ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
   return schema.safeParse(parseJson(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
 }
 
@@ -227,6 +254,7 @@ export function countRound(meta: string, { last, next }: RoundCounts): string | 
   const own = roundCountSchema.safeParse(ifThere(() => readFileSync(file, 'utf8'))).data ?? null;
   if (own !== null && last !== null && own !== last) return own;
   // All counts have one length, so one write in place replaces the last one whole.
-  const write = (): void => writeFileSync(file, next, { flag: existsSync(file) ? 'r+' : 'w', mode: 0o600 });
+  const write = (): void =>
+    writeFileSync(file, next, { flag: existsSync(file) ? 'r+' : 'w', mode: 0o600 });
   return ifThere(write, ['ENOSPC', 'EDQUOT']) === null ? own : next;
 }

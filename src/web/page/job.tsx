@@ -20,14 +20,20 @@ const STATES: Readonly<Record<DiffFile['state'], string>> = {
   undone: 'taken back',
 };
 
-const AGENTS = new Map(Object.entries({ claude: 'Claude Code', codex: 'Codex', mcp: 'an MCP client' }));
+const AGENTS = new Map(
+  Object.entries({ claude: 'Claude Code', codex: 'Codex', mcp: 'an MCP client' }),
+);
 
 function submitterOf({ session = '', origin, batch }: JobRecord): string {
   const [kind = ''] = session.split(':');
   const agent = AGENTS.get(kind);
   if (agent !== undefined) return `an agent (${agent}) at ${origin}`;
   const who =
-    kind === 'page' ? 'this page' : session.startsWith('pts/') ? `a terminal (${session})` : 'a terminal or script';
+    kind === 'page'
+      ? 'this page'
+      : session.startsWith('pts/')
+        ? `a terminal (${session})`
+        : 'a terminal or script';
   return `${batch === undefined ? '' : 'a batch (map) of '}${who} at ${origin}`;
 }
 
@@ -51,7 +57,11 @@ const portText = ({ port, node, leads }: JobPort): string =>
 function factText(type: ResultType, value: unknown): string {
   if (value === undefined || value === null) return '';
   if (type === 'ports') return (value as JobPort[]).map(portText).join(', ');
-  return type === 'bytes' ? formatSize(Number(value)) : type === 'ms' ? formatDuration(Number(value)) : String(value);
+  return type === 'bytes'
+    ? formatSize(Number(value))
+    : type === 'ms'
+      ? formatDuration(Number(value))
+      : String(value);
 }
 
 function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
@@ -61,7 +71,10 @@ function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
     ['Project', record.project ?? record.cwd],
     ['Asked by', `${submitterOf(record)}, ${clockText(record.submitted_ms, Date.now())}`],
     ...Object.values(
-      mapFields(RESULT_FIELDS, ({ label, type }, name) => [label, factText(type, record[name])] as const),
+      mapFields(
+        RESULT_FIELDS,
+        ({ label, type }, name) => [label, factText(type, record[name])] as const,
+      ),
     ),
     ['Job', record.job],
   ] as const;
@@ -97,12 +110,18 @@ function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   );
 }
 
-function Patch({ path, state, patch, isOpen }: DiffFile & { readonly isOpen: boolean }): JSX.Element {
+function Patch({
+  path,
+  state,
+  patch,
+  isOpen,
+}: DiffFile & { readonly isOpen: boolean }): JSX.Element {
   const [isShown, setShown] = useState(isOpen);
   const all = isShown ? patch.trimEnd().split('\n') : [];
   const firstHunk = all.findIndex((line) => line.startsWith('@@'));
   const lines = all.slice(Math.max(0, firstHunk));
-  const kindOf = (line: string): string => (line.startsWith('+') ? 'added' : line.startsWith('-') ? 'removed' : '');
+  const kindOf = (line: string): string =>
+    line.startsWith('+') ? 'added' : line.startsWith('-') ? 'removed' : '';
   return (
     <details open={isShown} onToggle={(event) => setShown(event.currentTarget.open)}>
       <summary>
@@ -118,7 +137,13 @@ function Patch({ path, state, patch, isOpen }: DiffFile & { readonly isOpen: boo
   );
 }
 
-function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: DiffReport | null }): JSX.Element {
+function Changes({
+  record,
+  diff,
+}: {
+  readonly record: JobRecord;
+  readonly diff: DiffReport | null;
+}): JSX.Element {
   const shown = new Set(diff?.files.map(({ path }) => path));
   const lists = [
     ['Came home', record.changes?.returned],
@@ -157,8 +182,8 @@ function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: 
       ))}
       {diff === null && others.length > 0 && (
         <p class="dim">
-          The files are at {record.origin}. There, <code>meshwork diff {record.job}</code> shows the differences, and{' '}
-          <code>undo</code> and <code>apply</code> work.
+          The files are at {record.origin}. There, <code>meshwork diff {record.job}</code> shows the
+          differences, and <code>undo</code> and <code>apply</code> work.
         </p>
       )}
       {others.length + shown.size + (diff?.git.length ?? 0) === 0 && <p class="dim">{none}</p>}
@@ -214,7 +239,8 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
       <div class="job">
         <header>
           <h2>
-            {row !== undefined && <Sign result={row.result} />} <code>{record?.command ?? `Job ${id}`}</code>
+            {row !== undefined && <Sign result={row.result} />}{' '}
+            <code>{record?.command ?? `Job ${id}`}</code>
           </h2>
           <button onClick={close}>Close</button>
         </header>
@@ -254,15 +280,22 @@ const onFirstClick =
     void (clicks <= 1 && act());
 
 /** Asks to confirm "Run again". That button must not act at once, since it replaces "Cancel" when a job ends. */
-function ConfirmRerun({ record, run }: { readonly record: JobRecord; readonly run: () => unknown }): JSX.Element {
+function ConfirmRerun({
+  record,
+  run,
+}: {
+  readonly record: JobRecord;
+  readonly run: () => unknown;
+}): JSX.Element {
   const { command, again, executed_on: node } = record;
   return (
     <div class="box question">
       <pre>{command}</pre>
       <p>
         This runs in the background, in <code>{again?.cwd}</code> with the files as they are now,{' '}
-        {again?.node === null ? 'on a machine that meshwork chooses' : `on ${node ?? again?.node}`}. It gets no input,
-        and the variables of the shell that runs <code>meshwork ui</code>, which may differ from those of the first run.
+        {again?.node === null ? 'on a machine that meshwork chooses' : `on ${node ?? again?.node}`}.
+        It gets no input, and the variables of the shell that runs <code>meshwork ui</code>, which
+        may differ from those of the first run.
         {again?.activated && (
           <>
             {' '}
@@ -287,11 +320,19 @@ function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps
   // The messages from the last action; null while the server carries one out.
   const [messages, setMessages] = useState<readonly string[] | null>([]);
   const [isAsking, setAsking] = useState(false);
-  const act = async (action: Act['action'], more: { readonly path?: string } = {}): Promise<void> => {
+  const act = async (
+    action: Act['action'],
+    more: { readonly path?: string } = {},
+  ): Promise<void> => {
     setMessages(null);
     setAsking(false);
     const failed = (error: unknown) => ({ job: record.job, lines: [messageOf(error)] });
-    const { job, lines } = await callApi('act', { job: record.job, action, seen: digest, ...more }).catch(failed);
+    const { job, lines } = await callApi('act', {
+      job: record.job,
+      action,
+      seen: digest,
+      ...more,
+    }).catch(failed);
     setMessages(lines);
     if (job === record.job) onDone();
     else location.hash = linkTo({ id: job });
@@ -299,12 +340,29 @@ function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps
   const has = (...states: DiffFile['state'][]): boolean =>
     diff?.files.some(({ state }) => states.includes(state)) === true;
   const isFinished = record.state === 'finished';
-  const losers = new Set(diff?.files.flatMap(({ state, path }) => (state === 'conflict' ? [path] : [])));
+  const losers = new Set(
+    diff?.files.flatMap(({ state, path }) => (state === 'conflict' ? [path] : [])),
+  );
   const offered = [
     ['cancel', 'Cancel', !isFinished, 'Ends its processes.'],
-    ['again', 'Run again…', isFinished && isOwn && record.again !== undefined, 'Shows what would run, and where.'],
-    ['apply', 'Apply', has('held', 'undone'), 'Brings the changes that were held back or taken back.'],
-    ['undo', 'Undo', has('applied') || (diff?.git.length ?? 0) > 0, 'Takes its changes back. Apply brings them again.'],
+    [
+      'again',
+      'Run again…',
+      isFinished && isOwn && record.again !== undefined,
+      'Shows what would run, and where.',
+    ],
+    [
+      'apply',
+      'Apply',
+      has('held', 'undone'),
+      'Brings the changes that were held back or taken back.',
+    ],
+    [
+      'undo',
+      'Undo',
+      has('applied') || (diff?.git.length ?? 0) > 0,
+      'Takes its changes back. Apply brings them again.',
+    ],
   ] as const;
   return (
     <>
@@ -316,7 +374,9 @@ function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps
                 key={action}
                 title={help}
                 disabled={messages === null}
-                onClick={onFirstClick(() => (action === 'again' ? setAsking(!isAsking) : act(action)))}
+                onClick={onFirstClick(() =>
+                  action === 'again' ? setAsking(!isAsking) : act(action),
+                )}
               >
                 {label}
               </button>

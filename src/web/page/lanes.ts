@@ -42,7 +42,9 @@ export function barsOf(rows: readonly Row[], view: View): Bar[] {
     const right = Math.max(pxOf(view, endOf(row)), left + BAR_PX_MIN);
     const isShort = right - left < OWN_BAR_PX_MIN && row.endMs !== null;
     const joins = (bar: Bar): boolean => isShort && bar.isShort && left <= bar.right + GAP_PX_MAX;
-    const free = tracks.findIndex(({ bar, endMs }) => joins(bar) || (endMs <= beginOf(row) && left >= bar.right - 1));
+    const free = tracks.findIndex(
+      ({ bar, endMs }) => joins(bar) || (endMs <= beginOf(row) && left >= bar.right - 1),
+    );
     const track = free >= 0 ? free : Math.min(tracks.length, TRACKS_MAX - 1);
     const last = tracks[track];
     if (last !== undefined && (free < 0 || joins(last.bar))) {
@@ -60,17 +62,25 @@ export function barsOf(rows: readonly Row[], view: View): Bar[] {
 }
 
 const STEPS_S = [
-  1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400, 172_800,
+  1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400,
+  172_800,
 ];
 const TICK_PX_MIN = 80;
 
 /** Chooses the ticks of the time axis: round times of the local clock, far enough apart for their labels. */
-export function ticksOf({ fromMs, toMs, widthPx }: View): { readonly stepMs: number; readonly atMs: number[] } {
-  const stepMs = 1000 * (STEPS_S.find((s) => (s * 1000 * widthPx) / (toMs - fromMs) >= TICK_PX_MIN) ?? 604_800);
+export function ticksOf({ fromMs, toMs, widthPx }: View): {
+  readonly stepMs: number;
+  readonly atMs: number[];
+} {
+  const stepMs =
+    1000 * (STEPS_S.find((s) => (s * 1000 * widthPx) / (toMs - fromMs) >= TICK_PX_MIN) ?? 604_800);
   const zoneMs = new Date(fromMs).getTimezoneOffset() * 60_000;
   const first = Math.ceil((fromMs - zoneMs) / stepMs) * stepMs + zoneMs;
   return {
     stepMs,
-    atMs: Array.from({ length: Math.max(0, Math.ceil((toMs - first) / stepMs)) }, (_, at) => first + at * stepMs),
+    atMs: Array.from(
+      { length: Math.max(0, Math.ceil((toMs - first) / stepMs)) },
+      (_, at) => first + at * stepMs,
+    ),
   };
 }

@@ -2,7 +2,14 @@ import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatDuration } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
-import { blockersOf, type ListedRow, matches, type Mesh, offloadedTimesOf, withSplitRuns } from './mesh.ts';
+import {
+  blockersOf,
+  type ListedRow,
+  matches,
+  type Mesh,
+  offloadedTimesOf,
+  withSplitRuns,
+} from './mesh.ts';
 import {
   clockText,
   Copyable,
@@ -30,7 +37,13 @@ const ROW_PX = 44;
 const VISIBLE_ROWS = 10;
 const OVERSCAN_ROWS = 8;
 
-export function Queue({ mesh, unfinished }: { readonly mesh: Mesh; readonly unfinished: readonly Row[] }): JSX.Element {
+export function Queue({
+  mesh,
+  unfinished,
+}: {
+  readonly mesh: Mesh;
+  readonly unfinished: readonly Row[];
+}): JSX.Element {
   const waiting = unfinished
     .filter(({ result }) => result === 'waiting')
     .sort((a, b) => (a.queue?.position ?? 0) - (b.queue?.position ?? 0));
@@ -86,7 +99,10 @@ function useScrolling(rows: readonly Row[]) {
   const ref = useRef<HTMLDivElement>(null);
   const [first, setFirst] = useState(0);
   const [wanted, setWanted] = useState<{ readonly link: string } | null>(null);
-  useLayoutEffect(() => ref.current?.querySelector<HTMLElement>(`[href="${wanted?.link}"]`)?.focus(), [wanted]);
+  useLayoutEffect(
+    () => ref.current?.querySelector<HTMLElement>(`[href="${wanted?.link}"]`)?.focus(),
+    [wanted],
+  );
   const onScroll = (): void => setFirst(Math.floor((ref.current?.scrollTop ?? 0) / ROW_PX));
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = KEY_STEPS[event.key];
@@ -164,7 +180,9 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
       <span class="dim" role="status">
         {counted(found.length, 'job')}
       </span>
-      {filter.only !== undefined && <button onClick={() => setFilter({ text: '' })}>Show all</button>}
+      {filter.only !== undefined && (
+        <button onClick={() => setFilter({ text: '' })}>Show all</button>
+      )}
       <input
         type="search"
         aria-label="Search jobs"
@@ -187,7 +205,11 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
         {found.length === 0 && (
           <Paragraph
             kind="dim"
-            text={mesh.rows.length === 0 ? 'No jobs yet. Try `meshwork run -- make` in a project.' : 'No job fits.'}
+            text={
+              mesh.rows.length === 0
+                ? 'No jobs yet. Try `meshwork run -- make` in a project.'
+                : 'No job fits.'
+            }
           />
         )}
         <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
@@ -211,8 +233,8 @@ export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX
             'No job has ended on another machine than its own yet.'
           ) : (
             <>
-              <b>{formatDuration(gains.reduce((sum, { ms }) => sum + ms, 0))}</b> of work were done on other machines:
-              the measured time for which the commands ran there.
+              <b>{formatDuration(gains.reduce((sum, { ms }) => sum + ms, 0))}</b> of work were done
+              on other machines: the measured time for which the commands ran there.
             </>
           )}
         </p>
@@ -236,7 +258,11 @@ export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX
   );
 }
 
-const Finding = ({ check: { ok, node, name, found, remedy } }: { readonly check: Check }): JSX.Element => (
+const Finding = ({
+  check: { ok, node, name, found, remedy },
+}: {
+  readonly check: Check;
+}): JSX.Element => (
   <div class="finding">
     <p>
       <Sign result={ok ? 'ok' : 'failed'} />{' '}
@@ -261,11 +287,15 @@ export function Health({ changed }: { readonly changed: string }): JSX.Element {
     setChecks(null);
     setRound(round + 1);
   };
-  const [faults = [], passed = []] = [false, true].map((ok) => checks?.filter((check) => check.ok === ok));
+  const [faults = [], passed = []] = [false, true].map((ok) =>
+    checks?.filter((check) => check.ok === ok),
+  );
   return (
     <Section id="health" title="Health" tools={<button onClick={again}>Check again</button>}>
       <div class="box" aria-live="polite">
-        {checks === null && <Paragraph kind="dim" text={fault ?? '`meshwork doctor` is looking…'} />}
+        {checks === null && (
+          <Paragraph kind="dim" text={fault ?? '`meshwork doctor` is looking…'} />
+        )}
         {faults.map((check) => (
           <Finding check={check} />
         ))}

@@ -28,7 +28,9 @@ interface FailuresProps {
 
 /** The banner of recent failures. One is shown until its command succeeds, it is dismissed, or an hour has passed. */
 function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element | null {
-  const [dismissed, setDismissed] = useState(() => new Set(localStorage.getItem(DISMISSED)?.split(' ')));
+  const [dismissed, setDismissed] = useState(
+    () => new Set(localStorage.getItem(DISMISSED)?.split(' ')),
+  );
   const all = failuresOf(rows, nowMs - HOUR_MS);
   const failed = all.filter(({ id }) => !dismissed.has(id));
   const dismiss = (): void => {
@@ -50,7 +52,9 @@ function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element
           note={`${row.text}${row.nodeName && ` on ${row.nodeName}`}, ended ${clockText(row.endMs ?? nowMs, nowMs)}`}
         />
       ))}
-      {failed.length > FAILED_SHOWN_MAX && <button onClick={() => search('failed')}>List all that failed</button>}
+      {failed.length > FAILED_SHOWN_MAX && (
+        <button onClick={() => search('failed')}>List all that failed</button>
+      )}
     </div>
   );
 }
@@ -63,14 +67,19 @@ function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element {
   const { machines, nowMs } = mesh;
   const work = unfinished.filter(isWork);
   const running = work.filter(({ result }) => result === 'running').length;
-  const busy = machines.filter((one) => stateOf(one, nowMs).kind === 'busy').map(({ name }) => name);
-  const away = machines.filter(({ reachable, restarting }) => !reachable && restarting !== true).length;
+  const busy = machines
+    .filter((one) => stateOf(one, nowMs).kind === 'busy')
+    .map(({ name }) => name);
+  const away = machines.filter(
+    ({ reachable, restarting }) => !reachable && restarting !== true,
+  ).length;
   return (
     <>
       <p class="summary">
         {counted(machines.length, 'machine')}
         {away > 0 && ` (${away} unreachable)`} · {running} running · {work.length - running} waiting
-        {work.length < unfinished.length && ` · ${counted(unfinished.length - work.length, 'shell')}`}
+        {work.length < unfinished.length &&
+          ` · ${counted(unfinished.length - work.length, 'shell')}`}
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>
       <Failures mesh={mesh} search={search} />
@@ -95,7 +104,9 @@ function Page(): JSX.Element {
     document.querySelector('#jobs')?.scrollIntoView();
   };
   const fault =
-    lost ?? (mesh.fault && `The daemon does not answer (${mesh.fault}). This page comes back by itself when it does.`);
+    lost ??
+    (mesh.fault &&
+      `The daemon does not answer (${mesh.fault}). This page comes back by itself when it does.`);
   const reached = mesh.machines.map(({ id, reachable }) => `${id} ${reachable}`).join();
   return (
     <>
@@ -118,7 +129,10 @@ function Page(): JSX.Element {
             <Paragraph kind="notice" text={text} />
           ))}
           <Now mesh={mesh} unfinished={unfinished} />
-          <TimeLine mesh={mesh} list={(rows) => list({ text: '', only: new Set(rows.map(({ id }) => id)) })} />
+          <TimeLine
+            mesh={mesh}
+            list={(rows) => list({ text: '', only: new Set(rows.map(({ id }) => id)) })}
+          />
           <Queue mesh={mesh} unfinished={unfinished} />
           <Jobs mesh={mesh} filter={filter} setFilter={setFilter} />
           <div class="pair">

@@ -24,9 +24,14 @@ export const NO_MESH: Mesh = {
   nowMs: 0,
 };
 
-const rankOf = ({ endMs, result }: Row): number => (endMs !== null ? 2 : result === 'waiting' ? 1 : 0);
+const rankOf = ({ endMs, result }: Row): number =>
+  endMs !== null ? 2 : result === 'waiting' ? 1 : 0;
 
-export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...reported }: MeshUpdate, nowMs: number): Mesh {
+export function withChanges(
+  mesh: Mesh,
+  { rows: changed, gone, isNew, ...reported }: MeshUpdate,
+  nowMs: number,
+): Mesh {
   const before = isNew ? NO_MESH : mesh;
   const replaced = new Set([...gone, ...changed.map(({ id }) => id)]);
   const rows =
@@ -39,18 +44,22 @@ export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...reporte
 }
 
 export function matches(row: Row, words: readonly string[]): boolean {
-  const text = `${row.command} ${row.project} ${row.nodeName} ${row.id} ${row.result} ${row.text}`.toLowerCase();
+  const text =
+    `${row.command} ${row.project} ${row.nodeName} ${row.id} ${row.result} ${row.text}`.toLowerCase();
   return words.every((word) => text.includes(word));
 }
 
 /** The jobs that a waiting one is behind: the one before it in its queue, or those on the nodes that could run it. */
 export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): Row[] {
   if (queue === undefined) return [];
-  const before = unfinished.filter((other) => other.origin === origin && other.queue?.position === queue.position - 1);
+  const before = unfinished.filter(
+    (other) => other.origin === origin && other.queue?.position === queue.position - 1,
+  );
   return before.length > 0
     ? before
     : unfinished.filter(
-        ({ node, queue: its, slotless }) => its === undefined && slotless !== true && queue.nodes.includes(node ?? ''),
+        ({ node, queue: its, slotless }) =>
+          its === undefined && slotless !== true && queue.nodes.includes(node ?? ''),
       );
 }
 
@@ -61,10 +70,17 @@ export const isWork = ({ command }: Row): boolean => command !== 'shell';
 export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
   // A job that failed by a mistyped name, and a shell, have no `isFailure`.
   const ended = rows
-    .filter(({ result, isFailure, endMs }) => (isFailure === true || result === 'ok') && (endMs ?? 0) > sinceMs)
+    .filter(
+      ({ result, isFailure, endMs }) =>
+        (isFailure === true || result === 'ok') && (endMs ?? 0) > sinceMs,
+    )
     .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));
-  const last = new Map(ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]));
-  return [...last.values()].filter((row) => row.result !== 'ok').sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
+  const last = new Map(
+    ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]),
+  );
+  return [...last.values()]
+    .filter((row) => row.result !== 'ok')
+    .sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
 }
 
 const DAY_FORMAT = { weekday: 'short', day: 'numeric', month: 'short' } as const;
@@ -84,8 +100,18 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
     const date = new Date(endMs);
     const dayMs = date.setHours(0, 0, 0, 0);
     const known = gains.get(`${dayMs} ${project}`);
-    const { jobs, ms, day } = known ?? { jobs: 0, ms: 0, day: date.toLocaleDateString('en', DAY_FORMAT) };
-    gains.set(`${dayMs} ${project}`, { dayMs, day, project, jobs: jobs + 1, ms: ms + endMs - startMs });
+    const { jobs, ms, day } = known ?? {
+      jobs: 0,
+      ms: 0,
+      day: date.toLocaleDateString('en', DAY_FORMAT),
+    };
+    gains.set(`${dayMs} ${project}`, {
+      dayMs,
+      day,
+      project,
+      jobs: jobs + 1,
+      ms: ms + endMs - startMs,
+    });
   }
   return [...gains.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
 }
@@ -110,15 +136,23 @@ export function withSplitRuns(rows: readonly Row[], open: ReadonlySet<string>): 
       ...row,
       id: run,
       command,
-      nodeName: [...new Set(parts.map(({ nodeName }) => nodeName))].filter(Boolean).toSorted().join(', '),
+      nodeName: [...new Set(parts.map(({ nodeName }) => nodeName))]
+        .filter(Boolean)
+        .toSorted()
+        .join(', '),
       result,
       text: parts.find((part) => part.result === result)?.text ?? '',
       submittedMs: startMs,
       startMs,
-      endMs: parts.some(({ endMs }) => endMs === null) ? null : Math.max(...parts.map(({ endMs }) => endMs ?? 0)),
+      endMs: parts.some(({ endMs }) => endMs === null)
+        ? null
+        : Math.max(...parts.map(({ endMs }) => endMs ?? 0)),
       mark: open.has(run) ? '▾ ' : '▸ ',
       isOpen: open.has(run),
     };
-    return [whole, ...(open.has(run) ? parts.toReversed().map((part) => ({ ...part, mark: '└ ' })) : [])];
+    return [
+      whole,
+      ...(open.has(run) ? parts.toReversed().map((part) => ({ ...part, mark: '└ ' })) : []),
+    ];
   });
 }

@@ -14,7 +14,8 @@ const POINTS = 120;
 const JOBS_SHOWN_MAX = 4;
 const NO_SAMPLES: readonly LoadSample[] = [];
 
-const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): number => (all ?? 0) - (beside ?? 0);
+const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): number =>
+  (all ?? 0) - (beside ?? 0);
 
 /**
  * Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its samples.
@@ -25,7 +26,8 @@ function outlineOf(samples: readonly LoadSample[], field: 1 | 2 | 3, most: numbe
   const nowS = Date.now() / 1000;
   for (const sample of samples) {
     const x = POINTS - 1 - Math.max(0, Math.floor(((nowS - sample[0]) / HOUR_S) * POINTS));
-    if (x >= 0) points.set(x, Math.max(points.get(x) ?? 2, Math.min(100, (sample[field] / most) * 100)));
+    if (x >= 0)
+      points.set(x, Math.max(points.get(x) ?? 2, Math.min(100, (sample[field] / most) * 100)));
   }
   const step = ([x, y]: [number, number]): string =>
     `${points.has(x - 1) ? '' : `M${x} 100`}V${Math.round(100 - y)}H${x + 1}${points.has(x + 1) ? '' : 'V100Z'}`;
@@ -45,7 +47,12 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
   return (
     <div class="curve">
       <span class="dim">{label}</span>
-      <svg viewBox={`0 0 ${POINTS} 100`} preserveAspectRatio="none" role="img" aria-label={`${label}, last hour`}>
+      <svg
+        viewBox={`0 0 ${POINTS} 100`}
+        preserveAspectRatio="none"
+        role="img"
+        aria-label={`${label}, last hour`}
+      >
         <path d={outline} />
       </svg>
       <b>{value}</b>
@@ -54,7 +61,11 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
 }
 
 /** The CSS class and text of a machine's badge. @param shells how many of its jobs are interactive shells */
-export function stateOf(machine: Machine, nowMs: number, shells = 0): { readonly kind: string; readonly text: string } {
+export function stateOf(
+  machine: Machine,
+  nowMs: number,
+  shells = 0,
+): { readonly kind: string; readonly text: string } {
   const { reachable, state, age_ms: ageMs, slots, status } = machine;
   const since = ageMs === null ? '' : ` since ${clockText(nowMs - ageMs, nowMs)}`;
   if (machine.restarting === true) return { kind: 'away', text: 'restarting' };
@@ -64,7 +75,9 @@ export function stateOf(machine: Machine, nowMs: number, shells = 0): { readonly
   const taken = slotsTaken(machine);
   if (slots !== null && taken >= slots) return { kind: 'busy', text: 'busy: all slots taken' };
   if (status === 'overloaded') return { kind: 'busy', text: 'busy: overloaded' };
-  return (machine.jobs_running ?? 0) > shells ? { kind: 'working', text: 'working' } : { kind: 'idle', text: 'idle' };
+  return (machine.jobs_running ?? 0) > shells
+    ? { kind: 'working', text: 'working' }
+    : { kind: 'idle', text: 'idle' };
 }
 
 interface CardProps {
@@ -116,8 +129,8 @@ function Invitation({ name }: { readonly name: string }): JSX.Element {
       {made !== null && typeof made !== 'string' && (
         <>
           <p>
-            Within {Math.round(made.seconds / 60)} minutes, run <code>meshwork join</code> on {name} and paste this
-            token. Whoever has it can run commands on your machines.
+            Within {Math.round(made.seconds / 60)} minutes, run <code>meshwork join</code> on {name}{' '}
+            and paste this token. Whoever has it can run commands on your machines.
           </p>
           <Copyable text={made.token} />
           {made.notices.map((text) => (
@@ -129,9 +142,19 @@ function Invitation({ name }: { readonly name: string }): JSX.Element {
   );
 }
 
-export function Now({ mesh, unfinished }: { readonly mesh: Mesh; readonly unfinished: readonly Row[] }): JSX.Element {
+export function Now({
+  mesh,
+  unfinished,
+}: {
+  readonly mesh: Mesh;
+  readonly unfinished: readonly Row[];
+}): JSX.Element {
   return (
-    <Section id="now" title="Now" tools={<span class="dim">Curves show the last hour. A job takes a slot.</span>}>
+    <Section
+      id="now"
+      title="Now"
+      tools={<span class="dim">Curves show the last hour. A job takes a slot.</span>}
+    >
       <div class="cards">
         {mesh.machines.map((machine) => (
           <Card key={machine.id} machine={machine} mesh={mesh} unfinished={unfinished} />

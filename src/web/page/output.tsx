@@ -34,8 +34,14 @@ const styleOf = ({ fg, bg, decorations }: Anser.AnserJsonEntry): Record<string, 
 
 /** Shows the end of the output of one attempt of a job, and polls for more until it has ended. */
 export function Output({ job }: { readonly job: string }): JSX.Element {
-  const [{ text, isCut, hasEnded }, setShown] = useState({ text: '', isCut: false, hasEnded: false });
-  const reading = useRef<{ readonly decoder: TextDecoder; offset?: number }>({ decoder: new TextDecoder() });
+  const [{ text, isCut, hasEnded }, setShown] = useState({
+    text: '',
+    isCut: false,
+    hasEnded: false,
+  });
+  const reading = useRef<{ readonly decoder: TextDecoder; offset?: number }>({
+    decoder: new TextDecoder(),
+  });
   const box = useRef<HTMLPreElement>(null);
   const follows = useRef(true);
   const fault = usePolling(async () => {

@@ -46,7 +46,13 @@ export const Sign = ({ result }: { readonly result: Result }): JSX.Element => (
   </span>
 );
 
-export const JobLink = ({ row, note }: { readonly row: Row; readonly note?: string }): JSX.Element => (
+export const JobLink = ({
+  row,
+  note,
+}: {
+  readonly row: Row;
+  readonly note?: string;
+}): JSX.Element => (
   <a class="job-link" href={linkTo(row)}>
     <Sign result={row.result} />
     <code>{row.command}</code>
@@ -80,7 +86,13 @@ export const Message = ({ text }: { readonly text: string }): JSX.Element => (
 );
 
 /** A message as a paragraph. @param kind its CSS class */
-export const Paragraph = ({ kind, text }: { readonly kind?: string; readonly text: string }): JSX.Element => (
+export const Paragraph = ({
+  kind,
+  text,
+}: {
+  readonly kind?: string;
+  readonly text: string;
+}): JSX.Element => (
   <p class={kind}>
     <Message text={text} />
   </p>

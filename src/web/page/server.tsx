@@ -7,7 +7,8 @@ import type { Requests } from '../api-types.ts';
 /** The pause between polls. With the server's own delay, a change still reaches the page within a second. */
 export const POLL_MS = 400;
 const KEY = 'key';
-const SERVER_GONE = '`meshwork ui` has ended, so this page is not kept up to date. Run it again for a new one.';
+const SERVER_GONE =
+  '`meshwork ui` has ended, so this page is not kept up to date. Run it again for a new one.';
 
 // Each API request needs a key, which only the first HTML response contains. So it is stored for reloads and other
 // tabs. The one-time token is removed from the URL.
@@ -36,7 +37,10 @@ export async function callApi<Name extends keyof Requests>(
  * @param step resolves with the pause before the next one, or with null if there is none
  * @returns why the last step has failed; null if it has not
  */
-export function usePolling(step: () => Promise<number | null>, again: readonly unknown[]): string | null {
+export function usePolling(
+  step: () => Promise<number | null>,
+  again: readonly unknown[],
+): string | null {
   const [fault, setFault] = useState<string | null>(null);
   useEffect(() => {
     let isOver = false;

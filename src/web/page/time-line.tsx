@@ -5,7 +5,17 @@ import { DAY_MS } from '../../util/index.ts';
 import type { Result, Row } from '../api-types.ts';
 import { type Bar, barsOf, beginOf, pxOf, ticksOf, type View } from './lanes.ts';
 import type { Mesh } from './mesh.ts';
-import { clockText, counted, dayText, inPixels, linkTo, Section, Sign, SIGNS, tookText } from './parts.tsx';
+import {
+  clockText,
+  counted,
+  dayText,
+  inPixels,
+  linkTo,
+  Section,
+  Sign,
+  SIGNS,
+  tookText,
+} from './parts.tsx';
 
 const SPAN_MS_MIN = 500;
 const SPAN_MS_MAX = 14 * DAY_MS;
@@ -53,7 +63,11 @@ function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
   const shownWidth = isMark ? Math.max(MARK_PX, width) : width;
   const reported = `${command}: ${text}, ${tookText(row, view.nowMs)}`;
-  const style = inPixels({ top, left: Math.min(left, view.widthPx - shownWidth), width: shownWidth });
+  const style = inPixels({
+    top,
+    left: Math.min(left, view.widthPx - shownWidth),
+    width: shownWidth,
+  });
   return (
     <a
       class={`bar ${result} ${isMark ? 'mark' : ''}`}
@@ -87,8 +101,9 @@ function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar }): JSX.E
     );
   const failed = rows.filter(({ result }) => result === 'failed');
   const kind =
-    (['waiting', 'running', 'ok', 'cancelled'] as const).find((one) => rows.some(({ result }) => result === one)) ??
-    'failed';
+    (['waiting', 'running', 'ok', 'cancelled'] as const).find((one) =>
+      rows.some(({ result }) => result === one),
+    ) ?? 'failed';
   const label = `${counted(rows.length, 'job')}${failed.length === 0 ? '' : `, ${failed.length} failed`}`;
   const marks = new Map(failed.map((row) => [Math.floor(pxOf(view, beginOf(row)) / MARK_PX), row]));
   // Indent the label past the markers of failed jobs that would cover it.
@@ -110,13 +125,24 @@ function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar }): JSX.E
         {place.width >= LABEL_PX_MIN && label}
       </button>
       {[...marks.values()].map((row) => (
-        <JobBar key={row.id} row={row} view={view} top={top} left={pxOf(view, beginOf(row))} width={MARK_PX} />
+        <JobBar
+          key={row.id}
+          row={row}
+          view={view}
+          top={top}
+          left={pxOf(view, beginOf(row))}
+          width={MARK_PX}
+        />
       ))}
     </>
   );
 }
 
-function Lane({ name, rows, ...shown }: ViewProps & Pick<Mesh, 'rows'> & { readonly name: string }): JSX.Element {
+function Lane({
+  name,
+  rows,
+  ...shown
+}: ViewProps & Pick<Mesh, 'rows'> & { readonly name: string }): JSX.Element {
   const bars = barsOf(rows, shown.view);
   const height = TRACK_PX * (1 + bars.reduce((most, { track }) => Math.max(most, track), 0));
   return (
@@ -148,11 +174,17 @@ function Axis({ view }: { readonly view: View }): JSX.Element {
   );
 }
 
-function Lanes({ rows, machines, view, zoomTo }: ViewProps & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
+function Lanes({
+  rows,
+  machines,
+  view,
+  zoomTo,
+}: ViewProps & Pick<Mesh, 'rows' | 'machines'>): JSX.Element {
   const names = machines.map(({ id, name }) => `${id} ${name}`).join();
   return useMemo(() => {
     const byNode = new Map<string | null, Row[]>();
-    for (const row of rows) if (byNode.get(row.node)?.push(row) === undefined) byNode.set(row.node, [row]);
+    for (const row of rows)
+      if (byNode.get(row.node)?.push(row) === undefined) byNode.set(row.node, [row]);
     const placeless = byNode.get(null) ?? [];
     return (
       <>
@@ -178,15 +210,23 @@ function Lanes({ rows, machines, view, zoomTo }: ViewProps & Pick<Mesh, 'rows' |
 
 /** The Tab key skips the bars, since there may be a thousand. The up and down keys go through them. */
 function focusNextBar(event: KeyboardEvent, step: 1 | -1): void {
-  const bars = [...(event.currentTarget as HTMLElement).querySelectorAll<HTMLElement>('a.bar, button.bar')];
+  const bars = [
+    ...(event.currentTarget as HTMLElement).querySelectorAll<HTMLElement>('a.bar, button.bar'),
+  ];
   const next = bars[bars.indexOf(event.target as HTMLElement) + step];
   if (next === undefined) return;
   event.preventDefault();
   next.focus();
 }
 
-function usePanZoom(view: View, setSpan: (span: Span) => void, axis: { readonly current: HTMLElement | null }) {
-  const drag = useRef<{ readonly x: number; readonly toMs: number; hasMoved: boolean } | null>(null);
+function usePanZoom(
+  view: View,
+  setSpan: (span: Span) => void,
+  axis: { readonly current: HTMLElement | null },
+) {
+  const drag = useRef<{ readonly x: number; readonly toMs: number; hasMoved: boolean } | null>(
+    null,
+  );
   const { fromMs, toMs, widthPx, nowMs } = view;
   const spanMs = toMs - fromMs;
   /** Scales the visible span. @param at the point that stays fixed: 0 is the left edge, 1 the right one */
@@ -194,7 +234,8 @@ function usePanZoom(view: View, setSpan: (span: Span) => void, axis: { readonly 
     const { ms } = spanOf(spanMs * factor, toMs, nowMs);
     setSpan(spanOf(ms, toMs + (ms - spanMs) * (1 - at), nowMs));
   };
-  const move = (px: number, from = toMs): void => setSpan(spanOf(spanMs, from + (px / widthPx) * spanMs, nowMs));
+  const move = (px: number, from = toMs): void =>
+    setSpan(spanOf(spanMs, from + (px / widthPx) * spanMs, nowMs));
   const keys: Readonly<Record<string, (event: KeyboardEvent) => void>> = {
     ArrowDown: (event) => focusNextBar(event, 1),
     ArrowUp: (event) => focusNextBar(event, -1),
@@ -205,10 +246,12 @@ function usePanZoom(view: View, setSpan: (span: Span) => void, axis: { readonly 
     ArrowRight: () => move(widthPx / 4),
   };
   const handlers = {
-    onPointerDown: (event: PointerEvent): void => void (drag.current = { x: event.clientX, toMs, hasMoved: false }),
+    onPointerDown: (event: PointerEvent): void =>
+      void (drag.current = { x: event.clientX, toMs, hasMoved: false }),
     onPointerMove(event: PointerEvent): void {
       const from = event.buttons === 0 ? null : drag.current;
-      if (from === null || (!from.hasMoved && Math.abs(event.clientX - from.x) < DRAG_PX_MIN)) return;
+      if (from === null || (!from.hasMoved && Math.abs(event.clientX - from.x) < DRAG_PX_MIN))
+        return;
       // Capturing the pointer keeps the click at the end of the drag from opening a bar.
       if (!from.hasMoved) (event.currentTarget as HTMLElement).setPointerCapture(event.pointerId);
       from.hasMoved = true;
@@ -277,7 +320,10 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const view = { fromMs: toMs - ms, toMs, widthPx, nowMs };
   const { zoom, handlers } = usePanZoom(view, setSpan, axis);
   const zoomTo = (some: readonly Row[]): void => {
-    const [fromMs, endMs] = [Math.min(...some.map(beginOf)), Math.max(...some.map((row) => row.endMs ?? nowMs))];
+    const [fromMs, endMs] = [
+      Math.min(...some.map(beginOf)),
+      Math.max(...some.map((row) => row.endMs ?? nowMs)),
+    ];
     const span = spanOf((endMs - fromMs) * 1.2, endMs + (endMs - fromMs) * 0.1, nowMs);
     // If zooming in would hardly separate the jobs, they are shown as a list.
     if (span.ms >= ms * 0.7) return list(some);

@@ -20,7 +20,9 @@ const recorded = (cwd: string, input: object) => ({
 });
 
 /** A home and a project in it, with these files. */
-function machine(files: Readonly<Record<string, string>> = { '.claude/settings.json': ALLOWS_MAKE }) {
+function machine(
+  files: Readonly<Record<string, string>> = { '.claude/settings.json': ALLOWS_MAKE },
+) {
   const home = realpathSync(folder());
   const project = join(home, 'app');
   mkdirSync(join(project, 'sub'), { recursive: true });
@@ -74,8 +76,14 @@ it.each([
   ['has no input', {}, { tool_input: undefined }],
   ['has no mode', {}, { permission_mode: undefined }],
   ['leaves the project', { command: 'cd .. && make' }, {}],
-  ['goes to a folder that is not there', { command: 'cd nowhere && make' }, { permission_mode: 'bypassPermissions' }],
-])('a call that %s stays as it is', (_, input, more) => expect(machine().ask(input, more)).toBeNull());
+  [
+    'goes to a folder that is not there',
+    { command: 'cd nowhere && make' },
+    { permission_mode: 'bypassPermissions' },
+  ],
+])('a call that %s stays as it is', (_, input, more) =>
+  expect(machine().ask(input, more)).toBeNull(),
+);
 
 it('a link leads out of the project, too', () => {
   const { home, project, ask } = machine();
@@ -84,7 +92,8 @@ it('a link leads out of the project, too', () => {
 });
 
 describe('settings', () => {
-  const trust = (folderOf: string) => JSON.stringify({ projects: { [folderOf]: { hasTrustDialogAccepted: true } } });
+  const trust = (folderOf: string) =>
+    JSON.stringify({ projects: { [folderOf]: { hasTrustDialogAccepted: true } } });
 
   it('are empty where there is no file', () => expect(machine({}).ask()).toBeNull());
 
@@ -95,7 +104,9 @@ describe('settings', () => {
     ['deny meshwork', '{"permissions": {"deny": ["Bash(meshwork *)"]}}'],
     ['ask about the command', '{"permissions": {"ask": ["Bash(make)"]}}'],
   ])('of a project that %s leave it to Claude Code', (_, text) => {
-    expect(machine({ '.claude/settings.json': ALLOWS_MAKE, 'app/.claude/settings.json': text }).ask()).toBeNull();
+    expect(
+      machine({ '.claude/settings.json': ALLOWS_MAKE, 'app/.claude/settings.json': text }).ask(),
+    ).toBeNull();
   });
 
   it('of a project allow nothing until the user trusts it', () => {
@@ -120,16 +131,27 @@ describe('settings', () => {
 
 it('functions of the session are found in the copy that Claude Code made of its shell', () => {
   const copy = '# Functions\nmake () {\n\tcommand make -j3 "$@"\n}\n';
-  const files = { '.claude/settings.json': ALLOWS_MAKE, '.claude/shell-snapshots/snapshot-bash-x.sh': copy };
+  const files = {
+    '.claude/settings.json': ALLOWS_MAKE,
+    '.claude/shell-snapshots/snapshot-bash-x.sh': copy,
+  };
   expect(machine(files).ask()).toBeNull();
 });
 
 it('a field of another shape is noted once, and nothing where there is no node', () => {
   const home = folder();
   const file = join(home, 'agents.log');
-  const tell = () => answerClaude({ ...recorded(home, {}), cwd: 5 }, {}, process.pid, noteUnknown('Claude Code', file));
+  const tell = () =>
+    answerClaude(
+      { ...recorded(home, {}), cwd: 5 },
+      {},
+      process.pid,
+      noteUnknown('Claude Code', file),
+    );
   expect([tell(), tell()]).toEqual(['', '']);
-  expect(readFileSync(file, 'utf8')).toMatch(/^\S+Z Claude Code gives its hook `cwd` in a shape .*\n$/);
+  expect(readFileSync(file, 'utf8')).toMatch(
+    /^\S+Z Claude Code gives its hook `cwd` in a shape .*\n$/,
+  );
   expect(() => noteUnknown('Codex', join(home, 'none/agents.log'))('cwd')).not.toThrow();
 });
 

@@ -3,7 +3,11 @@ import { runsUnasked } from '../../../src/agents/claude-hook.ts';
 import { readShellCall } from '../../../src/agents/shell-call.ts';
 
 /** What is expected here was seen of Claude Code 2.1.356, or is stricter. No line is run. */
-function runs(line: string, rules: { allow?: string[]; stop?: string[] } = {}, mode = 'default'): boolean {
+function runs(
+  line: string,
+  rules: { allow?: string[]; stop?: string[] } = {},
+  mode = 'default',
+): boolean {
   const call = readShellCall(line, false);
   if (call === null) throw new Error(`${line} is read`);
   const { allow = ['Bash(make *)', 'Bash(npm test:*)', 'Bash(cat *)'], stop = [] } = rules;
@@ -70,7 +74,13 @@ describe('a rule that denies or asks', () => {
 
 describe('modes', () => {
   it('bypassPermissions runs all but what removes much', () => {
-    const lines = ['make | tee log', 'make && rm -rf dist', 'make && rm -rf ~', 'make && rm -rf "/"', 'make; rm -r $X'];
+    const lines = [
+      'make | tee log',
+      'make && rm -rf dist',
+      'make && rm -rf ~',
+      'make && rm -rf "/"',
+      'make; rm -r $X',
+    ];
     expect(lines.map((line) => runs(line, { allow: [] }, 'bypassPermissions'))).toEqual([
       true,
       true,
@@ -83,7 +93,13 @@ describe('modes', () => {
   it('auto has no use for rules that allow any code', () => {
     const allow = ['Bash', 'Bash(npm *)', 'Bash(npm run *)', 'Bash(make *)', 'Bash(npm test)'];
     const lines = ['make all', 'npm test', 'npm test -- x', 'npm run build', 'tsc'];
-    expect(lines.map((line) => runs(line, { allow }, 'auto'))).toEqual([true, true, false, false, false]);
+    expect(lines.map((line) => runs(line, { allow }, 'auto'))).toEqual([
+      true,
+      true,
+      false,
+      false,
+      false,
+    ]);
   });
 
   it.each(['plan', 'of-a-newer-version'])('%s is left to Claude Code', (mode) =>

@@ -17,13 +17,25 @@ const isRewritten = (line: string): boolean =>
   rewriteLine(line, '/', () => ({ isZsh: false, defines: () => false })) !== null;
 
 /** Gives each line to the filter, as Codex does. @returns those for which it starts Node.js */
-function asked(lines: readonly string[], [shell = 'sh', ...flags]: readonly string[] = [], cwd = '/make'): string[] {
+function asked(
+  lines: readonly string[],
+  [shell = 'sh', ...flags]: readonly string[] = [],
+  cwd = '/make',
+): string[] {
   const filter = codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8'));
-  const telling = filter.replace(/^ask_node\(\) \{.*?^\}/ms, `ask_node() { printf '%s\\n' "$call"; exit; }`);
+  const telling = filter.replace(
+    /^ask_node\(\) \{.*?^\}/ms,
+    `ask_node() { printf '%s\\n' "$call"; exit; }`,
+  );
   const file = join(folder(), 'filter-each.sh');
   writeFileSync(file, `while IFS= read -r event; do (\n${telling}) <<END\n$event\nEND\ndone\n`);
-  const calls = lines.map((command) => JSON.stringify({ cwd, tool_input: { command }, tool_use_id: 'make' }));
-  const said = execFileSync(shell, [...flags, file], { input: `${calls.join('\n')}\n`, encoding: 'utf8' });
+  const calls = lines.map((command) =>
+    JSON.stringify({ cwd, tool_input: { command }, tool_use_id: 'make' }),
+  );
+  const said = execFileSync(shell, [...flags, file], {
+    input: `${calls.join('\n')}\n`,
+    encoding: 'utf8',
+  });
   return said
     .split('\n')
     .filter(Boolean)
@@ -45,17 +57,22 @@ it.skipIf(lacks('busybox'))('works under BusyBox', () => {
 
 it('matches no pattern while IFS has a wildcard, which bash 3.2 would take for a plain character', () => {
   const script = readFileSync('src/agents/codex-hook.sh', 'utf8');
-  const untilNextIfs = [...script.matchAll(/IFS='[^'\n]*[*?[][^'\n]*'(.*?)(?=IFS=|$)/gs)].map(([, lines]) => lines);
+  const untilNextIfs = [...script.matchAll(/IFS='[^'\n]*[*?[][^'\n]*'(.*?)(?=IFS=|$)/gs)].map(
+    ([, lines]) => lines,
+  );
   expect(untilNextIfs).toEqual([expect.not.stringContaining('case ')]);
 });
 
-it.runIf(thorough)('no command of the table of heavy programs is passed over, by any of its names', () => {
-  const heavy = defaultClassPatterns.heavy.map((pattern) => pattern.replace(/ \$$/, ''));
-  const others = [...ALIASES].flatMap(([other, name]) =>
-    heavy.filter((line) => line.split(' ')[0] === name).map((line) => line.replace(name, other)),
-  );
-  expect(missed([...heavy, ...others, ...COMMAND_TABLE.map(({ line }) => line)])).toEqual([]);
-});
+it.runIf(thorough)(
+  'no command of the table of heavy programs is passed over, by any of its names',
+  () => {
+    const heavy = defaultClassPatterns.heavy.map((pattern) => pattern.replace(/ \$$/, ''));
+    const others = [...ALIASES].flatMap(([other, name]) =>
+      heavy.filter((line) => line.split(' ')[0] === name).map((line) => line.replace(name, other)),
+    );
+    expect(missed([...heavy, ...others, ...COMMAND_TABLE.map(({ line }) => line)])).toEqual([]);
+  },
+);
 
 it.runIf(thorough)('nor any that is quoted, wrapped or joined in another way', () => {
   const words = `make ma ke gcc-12 aarch64-linux-gnu-gcc python3.12 -m build pytest npm run test node --test cat echo git rg
@@ -83,7 +100,9 @@ it.runIf(thorough)('nor any that is quoted, wrapped or joined in another way', (
     'é',
   ];
   const part = constantFrom(...words.split(/\s+/).flatMap((word) => [word, `${word} `]), ...signs);
-  const lines = sample(array(part, { minLength: 1, maxLength: 9 }), 2_000).map((parts) => parts.join(''));
+  const lines = sample(array(part, { minLength: 1, maxLength: 9 }), 2_000).map((parts) =>
+    parts.join(''),
+  );
   expect(missed([...new Set(lines), 'build |-m\\\\\nmake test'])).toEqual([]);
 });
 
@@ -108,7 +127,11 @@ it('`meshwork` answers where `node` can not', () => {
   writeScript(join(place, 'bin/node'), 'echo "SyntaxError" >&2; exit 1');
   writeScript(join(place, 'bin/meshwork'), 'echo "$*: $(/bin/cat)"');
   const call = JSON.stringify({ tool_input: { command: 'make "a b" $HOME' } });
-  const ran = spawnSync(filter, { input: call, env: { PATH: join(place, 'bin') }, encoding: 'utf8' });
+  const ran = spawnSync(filter, {
+    input: call,
+    env: { PATH: join(place, 'bin') },
+    encoding: 'utf8',
+  });
   expect(ran).toMatchObject({ status: 0, stdout: `hook codex: ${call}\n`, stderr: '' });
 });
 
@@ -118,7 +141,11 @@ it('what has another shape is left to Node.js, which notes it', () => {
 
 it('asks about every line in a project with settings, which may give it a lock', () => {
   const root = join(folder(), 'an app');
-  writeTree(root, { '.meshwork.toml': 'locks.db = ["migrate"]\n', 'sub/file': '', 'clone/.git/HEAD': '' });
+  writeTree(root, {
+    '.meshwork.toml': 'locks.db = ["migrate"]\n',
+    'sub/file': '',
+    'clone/.git/HEAD': '',
+  });
   const lines = ['./migrate', 'git push'];
   expect(asked(lines, ['sh'], join(root, 'sub'))).toEqual(lines);
   expect(asked(lines, ['sh'], join(root, 'clone'))).toEqual([]);

@@ -9,7 +9,11 @@ const folder = temporaryFolders();
 /** As Codex 0.177.3 begins a turn in its record of a session. */
 function turn(policy?: string, profile?: string): string {
   const typed = (type?: string) => (type === undefined ? undefined : { type });
-  const payload = { approval_policy: 'never', permission_profile: typed(profile), sandbox_policy: typed(policy) };
+  const payload = {
+    approval_policy: 'never',
+    permission_profile: typed(profile),
+    sandbox_policy: typed(policy),
+  };
   return `${JSON.stringify({ type: 'turn_context', payload })}\n`;
 }
 const FULL_ACCESS = turn('danger-full-access');
@@ -22,7 +26,10 @@ interface Call {
 }
 
 /** What the hook makes of a call, and what it did not know. */
-function ask(command: unknown, { record = FULL_ACCESS, files = {}, event = {}, env = {} }: Call = {}) {
+function ask(
+  command: unknown,
+  { record = FULL_ACCESS, files = {}, event = {}, env = {} }: Call = {},
+) {
   const home = realpathSync(folder());
   writeTree(home, { 'record.jsonl': record, 'app/Makefile': '', ...files });
   const unknown: string[] = [];
@@ -34,7 +41,9 @@ function ask(command: unknown, { record = FULL_ACCESS, files = {}, event = {}, e
     transcript_path: join(home, 'record.jsonl'),
     ...event,
   };
-  const answer = answerCodex(given, { HOME: home, SHELL: '/bin/bash', ...env }, (field) => unknown.push(field));
+  const answer = answerCodex(given, { HOME: home, SHELL: '/bin/bash', ...env }, (field) =>
+    unknown.push(field),
+  );
   return { output: answer === '' ? null : JSON.parse(answer).hookSpecificOutput, unknown };
 }
 
@@ -55,9 +64,12 @@ it('MESHWORK=off passes meshwork only for a line that has just failed on another
   expect(ask('MESHWORK=off make', { env }).output).toBeNull();
 });
 
-it.each([turn(undefined, 'disabled'), turn('danger-full-access', 'disabled')])('so does one after %s', (record) => {
-  expect(ask('make', { record }).output).not.toBeNull();
-});
+it.each([turn(undefined, 'disabled'), turn('danger-full-access', 'disabled')])(
+  'so does one after %s',
+  (record) => {
+    expect(ask('make', { record }).output).not.toBeNull();
+  },
+);
 
 it.each<[string, unknown, Call]>([
   ['has a profile with a sandbox', 'make', { record: turn(undefined, 'managed') }],
@@ -67,10 +79,26 @@ it.each<[string, unknown, Call]>([
   ['runs in a sandbox', 'make', { record: turn('workspace-write') }],
   ['runs in a sandbox since this turn', 'make', { record: FULL_ACCESS + turn('read-only') }],
   ['belongs to a session without a record', 'make', { event: { transcript_path: null } }],
-  ['has a rule of the user', 'make', { files: { '.codex/rules/default.rules': 'prefix_rule(pattern=["make"])' } }],
-  ['has a rule of the project', 'make', { files: { 'app/.codex/rules/x.rules': 'prefix_rule(pattern=["make"])' } }],
-  ['is a function there', 'make', { files: { '.codex/shell_snapshots/a.sh': '# Functions\nmake () \n{ :\n}\n' } }],
-  ['is an alias there', 'make', { files: { '.codex/shell_snapshots/a.sh': "# aliases\nalias make='make -j'\n" } }],
+  [
+    'has a rule of the user',
+    'make',
+    { files: { '.codex/rules/default.rules': 'prefix_rule(pattern=["make"])' } },
+  ],
+  [
+    'has a rule of the project',
+    'make',
+    { files: { 'app/.codex/rules/x.rules': 'prefix_rule(pattern=["make"])' } },
+  ],
+  [
+    'is a function there',
+    'make',
+    { files: { '.codex/shell_snapshots/a.sh': '# Functions\nmake () \n{ :\n}\n' } },
+  ],
+  [
+    'is an alias there',
+    'make',
+    { files: { '.codex/shell_snapshots/a.sh': "# aliases\nalias make='make -j'\n" } },
+  ],
 ])('a command that %s stays as it is', (_, command, call) => {
   expect(ask(command, call)).toEqual({ output: null, unknown: [] });
 });
@@ -90,7 +118,10 @@ it.each([
   ['git status', false],
   ['cd .. && ./migrate up', false],
 ])('in a project with locks, %s goes through meshwork: %s', (command, isRewritten) => {
-  const files = { 'app/.meshwork.toml': 'locks = { db = ["migrate", "git push"] }\n', 'app/sub/file': '' };
+  const files = {
+    'app/.meshwork.toml': 'locks = { db = ["migrate", "git push"] }\n',
+    'app/sub/file': '',
+  };
   expect(ask(command, { files }).output !== null).toBe(isRewritten);
 });
 

@@ -17,7 +17,9 @@ describe('a heavy line', () => {
     ['cd /x && npm test', "cd /x && meshwork run --auto -- 'npm test'"],
     ['cd "a b" && make || true', 'cd "a b" && meshwork run --auto -- \'make || true\''],
     ['cd /home/me/meshwork && make', "cd /home/me/meshwork && meshwork run --auto -- 'make'"],
-  ])('%j changes the directory of the shell itself', (line, command) => expect(rewritten(line)).toBe(command));
+  ])('%j changes the directory of the shell itself', (line, command) =>
+    expect(rewritten(line)).toBe(command),
+  );
 });
 
 it.each([
@@ -44,5 +46,10 @@ it('functions and aliases of the session stay in its shell', () => {
 
 it('what zsh reads in another way than bash stays in zsh', () => {
   const lines = ['eslint src/**/*.ts', 'gcc $FLAGS x.c', 'gcc "$FLAGS" x.c', 'make -j$(nproc)'];
-  expect(lines.map((line) => rewritten(line, true) !== undefined)).toEqual([false, false, true, true]);
+  expect(lines.map((line) => rewritten(line, true) !== undefined)).toEqual([
+    false,
+    false,
+    true,
+    true,
+  ]);
 });

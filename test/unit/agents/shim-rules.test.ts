@@ -2,7 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { canonicalName } from '../../../src/settings/rules/command-pattern.ts';
-import { defaultClassPatterns, smallSteps } from '../../../src/commands/rules/default-class-patterns.ts';
+import {
+  defaultClassPatterns,
+  smallSteps,
+} from '../../../src/commands/rules/default-class-patterns.ts';
 import { shimParts } from '../../../src/agents/shims/rules.ts';
 
 const { rules, script } = shimParts(readFileSync('src/agents/shims/shim.sh', 'utf8'));
@@ -24,7 +27,13 @@ it('hands on every heavy command of the lists but the small steps', () => {
 });
 
 it('hands on what launchers and options lead to', () => {
-  const calls = ['npx vitest@3 run', 'python3.12 -m pytest', 'cargo +nightly test', 'node --run=build', 'make -C x'];
+  const calls = [
+    'npx vitest@3 run',
+    'python3.12 -m pytest',
+    'cargo +nightly test',
+    'node --run=build',
+    'make -C x',
+  ];
   expect(handedOn(calls)).toEqual(calls);
 });
 

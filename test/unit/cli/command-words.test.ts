@@ -20,7 +20,10 @@ test.each([
   ['--home logs run npm test --json', '--home logs run | npm test --json'],
   ['run --json git checkout -- file', 'run --json | git checkout -- file'],
   ['run --priority -5 --env A=1 ls --on c', 'run --priority -5 --env A=1 | ls --on c'],
-  ['run --need tool:git label:a=b gpu make', 'run --need tool:git --need label:a=b --need gpu | make'],
+  [
+    'run --need tool:git label:a=b gpu make',
+    'run --need tool:git --need label:a=b --need gpu | make',
+  ],
   ['run --need=gpu tool:x', 'run --need=gpu | tool:x'],
   ['run --out a b --local -- c', 'run --out a b --local | c'],
   ['map -j 4 echo ::: 1', 'map -j 4 | echo ::: 1'],

@@ -74,7 +74,9 @@ describe("a job's options", () => {
       submitter: `cli:${process.ppid}`,
     });
     expect(spec({ local: true }).target).toEqual({ kind: 'local' });
-    expect(spec({ retry: '3', priority: '-7', idempotent: true, merge: true, background: true })).toMatchObject({
+    expect(
+      spec({ retry: '3', priority: '-7', idempotent: true, merge: true, background: true }),
+    ).toMatchObject({
       retries: 3,
       priority: -7,
       idempotent: true,
@@ -111,28 +113,65 @@ describe("a job's options", () => {
   test('need a command', () => {
     expect(refusalOf(() => jobSpecOf([], {}, false))).toMatchObject({ code: 'bad_command' });
     const eaten = refusalOf(() => jobSpecOf([], { exclude: ['docs', 'make'] }, false));
-    expect(eaten).toMatchObject({ code: 'bad_command', message: expect.stringContaining('--exclude take all words') });
+    expect(eaten).toMatchObject({
+      code: 'bad_command',
+      message: expect.stringContaining('--exclude take all words'),
+    });
   });
 
   test.each(['cd', 'export', 'source', '.'])('take `%s` in a shell line alone', (word) => {
-    const message = expect.stringContaining(`${word} works only in a shell line: put the whole`) as string;
-    expect(refusalOf(() => jobSpecOf([word, 'src'], {}, false))).toMatchObject({ code: 'bad_command', message });
-    expect(jobSpecOf([`${word} src`], {}, false).command).toEqual({ kind: 'line', line: `${word} src` });
+    const message = expect.stringContaining(
+      `${word} works only in a shell line: put the whole`,
+    ) as string;
+    expect(refusalOf(() => jobSpecOf([word, 'src'], {}, false))).toMatchObject({
+      code: 'bad_command',
+      message,
+    });
+    expect(jobSpecOf([`${word} src`], {}, false).command).toEqual({
+      kind: 'line',
+      line: `${word} src`,
+    });
   });
 
   test('pass on the variables that every job gets, and those that --env names', () => {
-    for (const name of ['LANG', 'LC_ALL', 'TZ', 'TERM', 'CI', 'NODE_ENV', 'SECRET', 'MINE', 'MESHWORK_HOME', 'LC_'])
+    for (const name of [
+      'LANG',
+      'LC_ALL',
+      'TZ',
+      'TERM',
+      'CI',
+      'NODE_ENV',
+      'SECRET',
+      'MINE',
+      'MESHWORK_HOME',
+      'LC_',
+    ])
       vi.stubEnv(name, `${name} here`);
     const { env } = spec({ env: ['MINE', 'GIVEN=a=b', 'TZ=UTC', 'EMPTY='] });
-    expect(env).toMatchObject({ LANG: 'LANG here', LC_ALL: 'LC_ALL here', TERM: 'TERM here', CI: 'CI here' });
-    expect(env).toMatchObject({ NODE_ENV: 'NODE_ENV here', MINE: 'MINE here', GIVEN: 'a=b', TZ: 'UTC', EMPTY: '' });
-    for (const name of ['SECRET', 'MESHWORK_HOME', 'LC_', 'PATH', 'HOME']) expect(env).not.toHaveProperty(name);
+    expect(env).toMatchObject({
+      LANG: 'LANG here',
+      LC_ALL: 'LC_ALL here',
+      TERM: 'TERM here',
+      CI: 'CI here',
+    });
+    expect(env).toMatchObject({
+      NODE_ENV: 'NODE_ENV here',
+      MINE: 'MINE here',
+      GIVEN: 'a=b',
+      TZ: 'UTC',
+      EMPTY: '',
+    });
+    for (const name of ['SECRET', 'MESHWORK_HOME', 'LC_', 'PATH', 'HOME'])
+      expect(env).not.toHaveProperty(name);
   });
 });
 
 describe('options on the command line', () => {
   const parse = async (kind: 'run' | 'map', words: string[]): Promise<unknown> => {
-    const program = addJobOptions(new Command().exitOverride().configureOutput({ writeErr: () => undefined }), kind);
+    const program = addJobOptions(
+      new Command().exitOverride().configureOutput({ writeErr: () => undefined }),
+      kind,
+    );
     program.argument('[command...]').action(() => undefined);
     return program.parseAsync(words, { from: 'user' }).then(
       () => null,
@@ -163,7 +202,9 @@ describe('options on the command line', () => {
       '-5',
     ];
     expect(await parse('run', [...now, '--background', '--merge', '--tty', '--trace'])).toBeNull();
-    expect(await parse('run', [...now, '--env', 'A=b', '--cwd', '/', '--local', '--no-sync'])).toBeNull();
+    expect(
+      await parse('run', [...now, '--env', 'A=b', '--cwd', '/', '--local', '--no-sync']),
+    ).toBeNull();
     expect(await parse('map', now)).toBeNull();
     expect(await parse('map', ['--trace'])).toMatchObject({ code: 'commander.unknownOption' });
   });

@@ -28,7 +28,14 @@ const record = (facts: Partial<JobRecord>): JobRecord =>
   });
 
 const ended = (facts: Partial<JobRecord>): JobRecord =>
-  record({ state: 'finished', finished_ms: NOW_MS, reason: 'exited', return_code: 0, duration_ms: 12_300, ...facts });
+  record({
+    state: 'finished',
+    finished_ms: NOW_MS,
+    reason: 'exited',
+    return_code: 0,
+    duration_ms: 12_300,
+    ...facts,
+  });
 
 const lost = (message: string): JobRecord =>
   ended({ reason: 'lost', return_code: null, error: { code: 'lost', message } });
@@ -56,10 +63,22 @@ describe('a job in a word or two', () => {
 describe('the table of jobs', () => {
   test('is read at a glance, and keeps its columns when jobs have waited', () => {
     const jobs = [
-      record({ state: 'queued', queue_position: 2, executed_on: null, command: 'make\n-j8', queue_ms: 65_000 }),
-      ended({ job: '01JD8Z3KBBBBBBBBBBBBBBBBBB' as JobRecord['job'], origin: 'tower', queue_ms: 20_000 }),
+      record({
+        state: 'queued',
+        queue_position: 2,
+        executed_on: null,
+        command: 'make\n-j8',
+        queue_ms: 65_000,
+      }),
+      ended({
+        job: '01JD8Z3KBBBBBBBBBBBBBBBBBB' as JobRecord['job'],
+        origin: 'tower',
+        queue_ms: 20_000,
+      }),
     ];
-    expect(jobsView({ jobs, more: 3, notices: ['attic did not answer'] }, NOW_MS, null, false)).toBe(
+    expect(
+      jobsView({ jobs, more: 3, notices: ['attic did not answer'] }, NOW_MS, null, false),
+    ).toBe(
       [
         'JOB        STATE      NODE          AGE    TOOK  FROM   COMMAND',
         '01JD8Z3KA  queued #2  -       1 min 5 s       -  desk   make -j8',
@@ -72,9 +91,16 @@ describe('the table of jobs', () => {
 
   test('says of a job that waits behind which, and whose they are', () => {
     const jobs = [
-      { ...record({ state: 'queued', queue_position: 1, executed_on: null }), waits_for: ['01JD8Z3KB', '01JD8Z3KC'] },
+      {
+        ...record({ state: 'queued', queue_position: 1, executed_on: null }),
+        waits_for: ['01JD8Z3KB', '01JD8Z3KC'],
+      },
       record({ job: '01JD8Z3KBBBBBBBBBBBBBBBBBB' as JobRecord['job'] }),
-    ].map((job, at) => ({ ...job, project: ['/w/web', '/'][at], session: ['claude:3f2a19c0-1', 'pts/3'][at] }));
+    ].map((job, at) => ({
+      ...job,
+      project: ['/w/web', '/'][at],
+      session: ['claude:3f2a19c0-1', 'pts/3'][at],
+    }));
     const view = (columns: number | null): string[] =>
       jobsView({ jobs, more: 0, notices: [] }, NOW_MS, columns, false).split('\n');
     expect(view(null)).toEqual([
@@ -82,7 +108,9 @@ describe('the table of jobs', () => {
       '01JD8Z3KA  queued #1  after 01JD8Z3KB +1       1 ms     -  desk  web      claude 3f2a19  npm test',
       '01JD8Z3KB  running    laptop              1 min 5 s     -  desk  /        pts/3          npm test',
     ]);
-    expect(view(80)[0]).toBe('JOB        STATE      NODE                FROM  PROJECT  SESSION        COMMAND');
+    expect(view(80)[0]).toBe(
+      'JOB        STATE      NODE                FROM  PROJECT  SESSION        COMMAND',
+    );
   });
 
   test('cuts the command to the terminal, and shows what a terminal would obey', () => {
@@ -94,16 +122,28 @@ describe('the table of jobs', () => {
 
   test('is no wider than a narrow terminal, however long its states', () => {
     const jobs = [
-      { ...record({ state: 'queued', queue_position: 56, executed_on: null }), waits_for: ['01JD8Z3KBBBBB', 'x'] },
-      ended({ return_code: 127, late: true, executed_on: 'a-long-name-of-a-node', command: 'x'.repeat(500) }),
+      {
+        ...record({ state: 'queued', queue_position: 56, executed_on: null }),
+        waits_for: ['01JD8Z3KBBBBB', 'x'],
+      },
+      ended({
+        return_code: 127,
+        late: true,
+        executed_on: 'a-long-name-of-a-node',
+        command: 'x'.repeat(500),
+      }),
     ];
     const lines = jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 60, false).split('\n');
     expect(Math.max(...lines.map((line) => line.length))).toBe(60);
   });
 
   test('shows a part of a split suite by its title, not by its script', () => {
-    const jobs = [record({ command: `${partTitle('npm test', 'part 1, 2 files')}\nmw=$(mktemp -d)` })];
-    expect(jobsView({ jobs, more: 0, notices: [] }, NOW_MS, null, false)).toMatch(/ npm test \(part 1, 2 files\)$/m);
+    const jobs = [
+      record({ command: `${partTitle('npm test', 'part 1, 2 files')}\nmw=$(mktemp -d)` }),
+    ];
+    expect(jobsView({ jobs, more: 0, notices: [] }, NOW_MS, null, false)).toMatch(
+      / npm test \(part 1, 2 files\)$/m,
+    );
   });
 
   test('says how to see the others at a node whose home is elsewhere', () => {
@@ -115,8 +155,14 @@ describe('the table of jobs', () => {
 
   test('names for a while a job whose changes did not come home', () => {
     const { job } = record({});
-    const jobs = [ended({ return_code: 4, error: { code: 'incomplete', message: `\`meshwork apply ${job}\`` } })];
-    const shownAt = (nowMs: number): string => jobsView({ jobs, more: 0, notices: [] }, nowMs, null, false);
+    const jobs = [
+      ended({
+        return_code: 4,
+        error: { code: 'incomplete', message: `\`meshwork apply ${job}\`` },
+      }),
+    ];
+    const shownAt = (nowMs: number): string =>
+      jobsView({ jobs, more: 0, notices: [] }, nowMs, null, false);
     expect(shownAt(NOW_MS)).toContain(
       `exit 4; its changes did not come home then: \`meshwork apply ${job.slice(0, 14)}\``,
     );
@@ -140,7 +186,12 @@ describe('the table of jobs', () => {
 describe('the run object of a record', () => {
   test('has its keys in the order of docs/cli.md, and says what to call while it is unfinished', () => {
     const object = runObjectOf(record({}));
-    expect(object).toMatchObject({ state: 'running', return_code: null, success: null, reason: null });
+    expect(object).toMatchObject({
+      state: 'running',
+      return_code: null,
+      success: null,
+      reason: null,
+    });
     expect(object.next).toMatch(/meshwork wait 01JD8Z3K/);
     expect(Object.keys(object).slice(0, 8)).toEqual([
       'notices',
@@ -156,7 +207,9 @@ describe('the run object of a record', () => {
   });
 
   test('of one that has ended tells how', () => {
-    const object = runObjectOf(ended({ return_code: 3, late: true, error: { code: 'x', message: 'y' } }));
+    const object = runObjectOf(
+      ended({ return_code: 3, late: true, error: { code: 'x', message: 'y' } }),
+    );
     expect(object).toMatchObject({
       return_code: 3,
       success: false,
@@ -169,12 +222,17 @@ describe('the run object of a record', () => {
 });
 
 describe('the last line of a run on a terminal', () => {
-  const ran = (facts: object) => runObject({ executed_on: 'laptop', duration_ms: 12_300, ...facts });
+  const ran = (facts: object) =>
+    runObject({ executed_on: 'laptop', duration_ms: 12_300, ...facts });
 
   test.each([
     [ran({}), null, 'ran on laptop in 12.3 s'],
     [ran({}), 'laptop', 'ran here in 12.3 s'],
-    [ran({ here_ms: 60_000 }), 'desk', 'ran on laptop in 12.3 s; here it takes about 1 min: saved 47.7 s'],
+    [
+      ran({ here_ms: 60_000 }),
+      'desk',
+      'ran on laptop in 12.3 s; here it takes about 1 min: saved 47.7 s',
+    ],
     [ran({ here_ms: 13_000 }), 'desk', 'ran on laptop in 12.3 s'],
     [ran({}), 'desk', 'ran on laptop in 12.3 s'],
     [ran({ reason: 'timeout' }), 'desk', 'timed out on laptop after 12.3 s'],

@@ -5,7 +5,10 @@ import type { ApiClient } from '../../../src/client/api-client.ts';
 import type { CliContext } from '../../../src/cli/command-context.ts';
 import type { LogsIo, LogsRequest } from '../../../src/client/logs.ts';
 
-vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
+vi.mock('node:fs', async (original) => ({
+  ...(await original<typeof fs>()),
+  writeSync: vi.fn<typeof fs.writeSync>(),
+}));
 
 let printed: Record<number, string>;
 let asked: LogsRequest[];
@@ -48,7 +51,14 @@ const logs = (options: LogsOptions, json: boolean): Promise<number> =>
           logs: async (request: LogsRequest, io: LogsIo) => {
             asked.push(request);
             await play(io);
-            return { job: 'WHOLE-ID', attempt: 2, run_again: null, from: 0, next_offset: 5, ended: true };
+            return {
+              job: 'WHOLE-ID',
+              attempt: 2,
+              run_again: null,
+              from: 0,
+              next_offset: 5,
+              ended: true,
+            };
           },
           close: () => undefined,
         } as unknown as ApiClient),
@@ -62,7 +72,9 @@ describe('logs', () => {
     expect(await logs({ follow: true, stream: 'stdout', sinceOffset: '3' }, false)).toBe(0);
     expect(asked).toEqual([{ job: 'WHOLE', stream: 'stdout', offset: 3, follow: true }]);
     expect(Buffer.from(printed[1] ?? '', 'latin1').toString()).toBe('aü€tailagain');
-    expect(printed[2]).toMatch(/^meshwork: bytes 6 to 1000 of stdout were dropped.*\nmeshwork: .*attempt 2.*\n$/);
+    expect(printed[2]).toMatch(
+      /^meshwork: bytes 6 to 1000 of stdout were dropped.*\nmeshwork: .*attempt 2.*\n$/,
+    );
   });
 
   test('with --json are lines with whole characters and their offsets', async () => {
@@ -71,7 +83,12 @@ describe('logs', () => {
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line) as object);
-    const at = (offset: number, text: string) => ({ stream: 'merged', offset, bytes: Buffer.byteLength(text), text });
+    const at = (offset: number, text: string) => ({
+      stream: 'merged',
+      offset,
+      bytes: Buffer.byteLength(text),
+      text,
+    });
     expect(lines).toEqual([
       at(0, 'a'),
       at(1, 'ü'),

@@ -15,7 +15,10 @@ import {
 import type { ApiClient } from '../../../src/client/api-client.ts';
 import type { CliContext, Connect } from '../../../src/cli/command-context.ts';
 
-vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
+vi.mock('node:fs', async (original) => ({
+  ...(await original<typeof fs>()),
+  writeSync: vi.fn<typeof fs.writeSync>(),
+}));
 
 const NONE = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 let printed: string;
@@ -53,7 +56,8 @@ const daemon =
       close: () => (closed += 1),
     } as unknown as ApiClient);
 
-const contextOf = (connect: Connect, json: boolean): CliContext => ({ connect, json }) as CliContext;
+const contextOf = (connect: Connect, json: boolean): CliContext =>
+  ({ connect, json }) as CliContext;
 
 describe('apply', () => {
   test('tells what was applied, and ends with 1 where a file changed here too', async () => {
@@ -78,29 +82,42 @@ describe('apply', () => {
     const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
     expect(await applyCommand(contextOf(daemon(report), false), '01J', ['a', '/p/b'])).toBe(0);
     expect(printed).toBe('! its changes are here already\n');
-    expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd(), paths: [`${process.cwd()}/a`, '/p/b'] }]]);
+    expect(asked).toEqual([
+      ['apply', { job: '01J', cwd: process.cwd(), paths: [`${process.cwd()}/a`, '/p/b'] }],
+    ]);
   });
 
   test('passes a refusal on', async () => {
     const nothing = new MeshError('nothing_to_apply', 'job 01J has not finished');
-    await expect(applyCommand(contextOf(daemon(nothing), false), '01J', [])).rejects.toThrow(nothing);
+    await expect(applyCommand(contextOf(daemon(nothing), false), '01J', [])).rejects.toThrow(
+      nothing,
+    );
     expect(closed).toBe(1);
   });
 });
 
 describe('undo', () => {
   const cwd = process.cwd();
-  const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['a\n'], deleted: ['b'] }, notices: [] };
+  const report = {
+    job: '01JWHOLE',
+    changes: { ...NONE, returned: ['a\n'], deleted: ['b'] },
+    notices: [],
+  };
 
   test('names each file, and says what makes the changes again', async () => {
     expect(await undoCommand(contextOf(daemon(report), false), [])).toBe(0);
-    expect(printed).toBe('put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n');
+    expect(printed).toBe(
+      'put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n',
+    );
   });
 
   test('ends with 1 if something could not be taken back', async () => {
-    expect(await undoCommand(contextOf(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), false), [])).toBe(
-      1,
-    );
+    expect(
+      await undoCommand(
+        contextOf(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), false),
+        [],
+      ),
+    ).toBe(1);
     expect(printed).toBe('conflict    a\n');
   });
 
@@ -113,11 +130,17 @@ describe('undo', () => {
   ])('tells a job from a path in %j', async (words, params) => {
     await undoCommand(contextOf(daemon(report), true), words);
     expect(asked).toEqual([['undo', { ...params, cwd }]]);
-    expect(JSON.parse(printed)).toEqual({ job_id: '01JWHOLE', changes: report.changes, notices: [] });
+    expect(JSON.parse(printed)).toEqual({
+      job_id: '01JWHOLE',
+      changes: report.changes,
+      notices: [],
+    });
   });
 
   test('refuses an empty word, which would mean all files', async () => {
-    await expect(undoCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(/a path is empty/);
+    await expect(undoCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(
+      /a path is empty/,
+    );
     expect(asked).toEqual([]);
   });
 });
@@ -142,24 +165,40 @@ describe('diff', () => {
     expect(asked.map(([, params]) => params)).toEqual([{ cwd }, ...later]);
     expect(printed.replaceAll(/^#.*\n/gm, '')).toBe(files.map(({ patch }) => patch).join(''));
     expect(printed.match(/^# [^:]*/gm)).toEqual(['# held back', '# lost a conflict', '# undone']);
-    const read = execFileSync('git', ['apply', '--numstat'], { input: printed, cwd: tmpdir(), encoding: 'utf8' });
+    const read = execFileSync('git', ['apply', '--numstat'], {
+      input: printed,
+      cwd: tmpdir(),
+      encoding: 'utf8',
+    });
     expect(read).toBe(files.map(({ path }) => `1\t1\t${path}\n`).join(''));
     expect(errors).toBe('meshwork: main moved\nmeshwork: look\n');
   });
 
   test('as JSON is one document', async () => {
     await diffCommand(contextOf(daemon(...parts), true), '01J');
-    expect(JSON.parse(printed)).toEqual({ job_id: '01JWHOLE', notices: ['look'], git: ['main moved'], files });
+    expect(JSON.parse(printed)).toEqual({
+      job_id: '01JWHOLE',
+      notices: ['look'],
+      git: ['main moved'],
+      files,
+    });
   });
 
   test('says so if the job changed nothing', async () => {
-    await diffCommand(contextOf(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), false), '01J');
+    await diffCommand(
+      contextOf(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), false),
+      '01J',
+    );
     expect([printed, errors]).toEqual(['', 'meshwork: job 01J changed no sources\n']);
   });
 
   test('at a terminal has colours, and no control characters', () => {
-    const lines = diffView('01J', fileOf('held'), (colour, text) => `${colour} ${text}`).split('\n');
-    expect(lines.map((line) => line.split(' ')[0]).join(' ')).toBe('yellow bold bold bold dim red green');
+    const lines = diffView('01J', fileOf('held'), (colour, text) => `${colour} ${text}`).split(
+      '\n',
+    );
+    expect(lines.map((line) => line.split(' ')[0]).join(' ')).toBe(
+      'yellow bold bold bold dim red green',
+    );
     expect(lines.at(-1)).toBe('green +\\u001b[2J\\u000d');
   });
 });
@@ -168,7 +207,9 @@ describe('workspaces', () => {
   test('are listed', async () => {
     const report = { notices: ['a disk is full'], workspaces: [], store_bytes: 0 };
     await workspacesCommand(contextOf(daemon(report), false));
-    expect(printed).toBe('no workspaces: nothing is kept here of the projects of others\n! a disk is full\n');
+    expect(printed).toBe(
+      'no workspaces: nothing is kept here of the projects of others\n! a disk is full\n',
+    );
     printed = '';
     await workspacesCommand(contextOf(daemon(report), true));
     expect(JSON.parse(printed)).toEqual(report);
@@ -179,13 +220,20 @@ describe('workspaces', () => {
     expect(await removeWorkspacesCommand(contextOf(daemon(report), false), ['app'])).toBe(0);
     expect(printed).toBe('removed app\n2.0 KiB are free again\n');
     printed = '';
-    expect(await removeWorkspacesCommand(contextOf(daemon({ ...report, removed: [], bytes: 0 }), false), [])).toBe(0);
+    expect(
+      await removeWorkspacesCommand(
+        contextOf(daemon({ ...report, removed: [], bytes: 0 }), false),
+        [],
+      ),
+    ).toBe(0);
     expect(printed).toBe('nothing was removed\n');
     expect(asked.map(([, params]) => params)).toEqual([{ names: ['app'] }, { names: [] }]);
-    await expect(removeWorkspacesCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(/name is empty/);
-    await expect(removeWorkspacesCommand(contextOf(daemon(report), false), Array(65).fill('x'))).rejects.toThrow(
-      /at most 64/,
+    await expect(removeWorkspacesCommand(contextOf(daemon(report), false), [''])).rejects.toThrow(
+      /name is empty/,
     );
+    await expect(
+      removeWorkspacesCommand(contextOf(daemon(report), false), Array(65).fill('x')),
+    ).rejects.toThrow(/at most 64/);
   });
 });
 

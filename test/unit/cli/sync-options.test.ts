@@ -5,7 +5,10 @@ import { SHIPPED } from '../../fixtures/plain-spec.ts';
 
 /** The job that `run` with these words would submit, or its error. */
 async function given(...words: string[]): Promise<unknown> {
-  const program = addJobOptions(new Command().exitOverride().configureOutput({ writeErr: () => undefined }), 'run');
+  const program = addJobOptions(
+    new Command().exitOverride().configureOutput({ writeErr: () => undefined }),
+    'run',
+  );
   try {
     await program.parseAsync(words, { from: 'user' });
     return jobSpecOf(['true'], program.opts<JobOptions>(), false);
@@ -55,7 +58,10 @@ describe("how a project's files travel", () => {
     [['--sync', ''], '--sync is empty'],
     [['--out', ''], '--out is empty'],
     [['--exclude', 'x'.repeat(1025)], '--exclude: a pattern has at most 1024 characters'],
-    [Array.from({ length: 65 }, () => ['--out', 'x']).flat(), '--out is given 65 times: at most 64'],
+    [
+      Array.from({ length: 65 }, () => ['--out', 'x']).flat(),
+      '--out is given 65 times: at most 64',
+    ],
   ])('%j is a bad argument, and nothing is run', async (words, message) => {
     expect(await given(...words)).toMatchObject({
       code: 'bad_argument',

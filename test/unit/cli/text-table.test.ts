@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { cutToWidth, displayWidth, fitted, painter, textTable } from '../../../src/cli/text-table.ts';
+import {
+  cutToWidth,
+  displayWidth,
+  fitted,
+  painter,
+  textTable,
+} from '../../../src/cli/text-table.ts';
 
 describe('the cells of a terminal', () => {
   test.each([
@@ -35,7 +41,13 @@ test('columns stand below each other whatever their characters, and the last one
     [{ text: 'plain' }, { text: '語'.repeat(30) }],
     [{ text: 'é' }, { text: 'ls' }],
   ];
-  const table = textTable(fitted(rows, 30, { charsMin: 5, kept: 'start' }), painter(false)).split('\n');
-  expect(table).toEqual([`日本   ${'make '.repeat(4)}ma…`, `plain  ${'語'.repeat(11)}…`, 'é      ls']);
+  const table = textTable(fitted(rows, 30, { charsMin: 5, kept: 'start' }), painter(false)).split(
+    '\n',
+  );
+  expect(table).toEqual([
+    `日本   ${'make '.repeat(4)}ma…`,
+    `plain  ${'語'.repeat(11)}…`,
+    'é      ls',
+  ]);
   expect(table.map(displayWidth).every((cells) => cells <= 30)).toBe(true);
 });

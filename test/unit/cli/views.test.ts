@@ -28,7 +28,10 @@ const node = (changes: Partial<NodeReport>): NodeReport => ({
   roles: ['submit', 'run'],
   ...changes,
 });
-const status = (nodes: readonly NodeReport[], changes: Partial<StatusReport> = {}): StatusReport => ({
+const status = (
+  nodes: readonly NodeReport[],
+  changes: Partial<StatusReport> = {},
+): StatusReport => ({
   mesh_id: 'm'.repeat(52),
   local_node: 'b'.repeat(52),
   daemon_pid: 1,
@@ -37,14 +40,20 @@ const status = (nodes: readonly NodeReport[], changes: Partial<StatusReport> = {
   nearby: [],
   ...changes,
 });
-const lineOf = (view: string, name: string): string => view.split('\n').find((line) => line.includes(name)) ?? '';
+const lineOf = (view: string, name: string): string =>
+  view.split('\n').find((line) => line.includes(name)) ?? '';
 // oxlint-disable-next-line no-control-regex -- they are what must not be there
 const CONTROLS = /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u202a-\u202e]/;
 
 describe('the table of status', () => {
   test('has one line a node, this one first and marked, the others by name', () => {
     const local = node({ id: 'b'.repeat(52), name: 'zeta' });
-    const view = statusView(status([node({ name: 'beta' }), node({ name: 'alfa' }), local]), [], null, false);
+    const view = statusView(
+      status([node({ name: 'beta' }), node({ name: 'alfa' }), local]),
+      [],
+      null,
+      false,
+    );
     const [header, ...rows] = view.split('\n');
     expect(header).toMatch(/NODE +STATE +CPU/);
     expect(rows.map((row) => row.slice(0, 6))).toEqual(['* zeta', '  alfa', '  beta']);
@@ -53,7 +62,13 @@ describe('the table of status', () => {
   test('says what matters of each', () => {
     const rows = [
       node({}),
-      node({ name: 'busy', status: 'overloaded', reachable: false, roles: ['submit', 'admin'], facts: 'overridden' }),
+      node({
+        name: 'busy',
+        status: 'overloaded',
+        reachable: false,
+        roles: ['submit', 'admin'],
+        facts: 'overridden',
+      }),
       node({ name: 'gone', state: 'dead' }),
       node({
         name: 'new',
@@ -70,22 +85,34 @@ describe('the table of status', () => {
     expect(lineOf(view, 'desk')).toMatch(
       /alive +12% +50% +0\.50 +1\/4 \+2 queued +linux\/x64 8c +aaaaaaaa +10\.0\.0\.1$/,
     );
-    expect(lineOf(view, 'busy')).toMatch(/overloaded .*no link, admin, submits only, facts overridden$/);
+    expect(lineOf(view, 'busy')).toMatch(
+      /overloaded .*no link, admin, submits only, facts overridden$/,
+    );
     expect(lineOf(view, 'gone')).toMatch(/unreachable +- +- +- +- /);
     expect(lineOf(view, 'new')).toMatch(/alive +- +50% +- +1\/\? /);
   });
 
   test('fits a narrow terminal, and leaves out what matters least', () => {
-    const rows = [node({ name: 'desktop-home', status: 'overloaded', roles: ['submit', 'run', 'admin'] })];
-    const widest = (view: string): number => Math.max(...view.split('\n').map((line) => line.length));
+    const rows = [
+      node({ name: 'desktop-home', status: 'overloaded', roles: ['submit', 'run', 'admin'] }),
+    ];
+    const widest = (view: string): number =>
+      Math.max(...view.split('\n').map((line) => line.length));
     expect(widest(statusView(status(rows), [], null, false))).toBeGreaterThan(94);
     const narrow = statusView(status(rows), [], 80, false);
     expect(widest(narrow)).toBeLessThanOrEqual(80);
     expect(narrow).toMatch(/STATE +CPU +MEM +1M +JOBS +PLATFORM +NOTES\n.*linux\/x64 8c +admin$/);
-    expect(statusView(status(rows), [], 92, false)).toMatch(/PLATFORM +ADDRESS +NOTES\n.*10\.0\.0\.1 +admin$/);
+    expect(statusView(status(rows), [], 92, false)).toMatch(
+      /PLATFORM +ADDRESS +NOTES\n.*10\.0\.0\.1 +admin$/,
+    );
     const namesakes = [...rows, node({ id: 'c'.repeat(52), name: 'desktop-home' })];
     expect(statusView(status(namesakes), [], 80, false)).toMatch(/ cccccccc/);
-    const labelled = statusView(status([node({ labels: { purpose: 'x'.repeat(90) } })]), [], 80, false);
+    const labelled = statusView(
+      status([node({ labels: { purpose: 'x'.repeat(90) } })]),
+      [],
+      80,
+      false,
+    );
     expect(widest(labelled)).toBe(80);
     expect(labelled).toMatch(/purpose=x+…$/);
   });
@@ -95,8 +122,15 @@ describe('the table of status', () => {
       node({ name: 'desktop-home', status: 'overloaded', reachable: false, roles: ['admin'] }),
       node({ name: 'n'.repeat(63), jobs_queued: 12 }),
     ];
-    const notices = ['the node nas was refused: it speaks no version of the protocol that this node knows'];
-    const view = statusView(status(rows, { notices, nearby: [{ name: 'tv', address: '10.0.0.9' }] }), [], 60, false);
+    const notices = [
+      'the node nas was refused: it speaks no version of the protocol that this node knows',
+    ];
+    const view = statusView(
+      status(rows, { notices, nearby: [{ name: 'tv', address: '10.0.0.9' }] }),
+      [],
+      60,
+      false,
+    );
     for (const line of view.split('\n')) expect(line.length, line).toBeLessThanOrEqual(60);
     expect(view.replaceAll(/\n */g, ' ')).toContain(`! ${notices[0]}`);
   });
@@ -105,7 +139,10 @@ describe('the table of status', () => {
     const nearby = [{ name: 'tv', address: '10.0.0.9' }];
     const said = (roles: readonly string[]): string => {
       const own = node({ id: 'b'.repeat(52), name: 'own', roles });
-      return lineOf(statusView(status([node({ roles: ['admin'] }), own], { nearby }), [], null, false), 'Nearby');
+      return lineOf(
+        statusView(status([node({ roles: ['admin'] }), own], { nearby }), [], null, false),
+        'Nearby',
+      );
     };
     expect(said(['admin'])).toContain('invite one with `meshwork invite`, then');
     expect(said(['run'])).toContain('invite one with `meshwork invite` on desk, then');
@@ -180,8 +217,15 @@ describe('the text of explain', () => {
   };
 
   test('shows the speed of a link that adds to the score', () => {
-    const speed = { terms: { run: 1, sync: 3.3, rtt: 0.24 }, rtt_ms: 60.2, link_bytes_per_s: 2 ** 20 };
-    const view = explainView({ ...report, candidates: report.candidates.map((one) => ({ ...one, ...speed })) });
+    const speed = {
+      terms: { run: 1, sync: 3.3, rtt: 0.24 },
+      rtt_ms: 60.2,
+      link_bytes_per_s: 2 ** 20,
+    };
+    const view = explainView({
+      ...report,
+      candidates: report.candidates.map((one) => ({ ...one, ...speed })),
+    });
     expect(view).toContain(
       '240 ms on the network  (3.0 MiB of files to send)  (link: 60 ms there and back, 1.0 MiB/s)',
     );
@@ -198,14 +242,20 @@ describe('the text of explain', () => {
         { code: 'full' as const, text: 'is full' },
       ],
     }));
-    const view = explainView({ ...report, route: `here: \`make\` is heavy, but stays here because ${text}`, rejected });
+    const view = explainView({
+      ...report,
+      route: `here: \`make\` is heavy, but stays here because ${text}`,
+      rejected,
+    });
     expect(view.split(text)).toHaveLength(2);
     expect(view).toMatch(/ lap {2}see above; is full\n +tower {2}see above; is full$/m);
   });
 
   test('names the class, the place, every candidate with its terms, and every reason', () => {
     const view = explainView(report);
-    expect(view).toMatch(/^This command runs on desk: the best of 2\.\n\nclass +heavy \(cargo build\)\ntools +cargo\n/);
+    expect(view).toMatch(
+      /^This command runs on desk: the best of 2\.\n\nclass +heavy \(cargo build\)\ntools +cargo\n/,
+    );
     expect(view).toContain('> desk  done in about 1.2 s  (3.0 MiB of files to send)');
     expect(view).toContain(
       '  lap  done in about 2.0 s: 1.5 s waiting, 500 ms running  (takes 5 × as long as here)  (has the files)',
@@ -225,7 +275,10 @@ describe('the text of explain', () => {
     };
     expect(explainView(nowhere)).toContain('runs on no node: none has a gpu.');
     expect(explainView(nowhere)).not.toContain('candidates');
-    const listed = { ...nowhere, error: { code: 'x', message: 'none can, so nothing ran:\n  desk: has no gpu' } };
+    const listed = {
+      ...nowhere,
+      error: { code: 'x', message: 'none can, so nothing ran:\n  desk: has no gpu' },
+    };
     expect(explainView(listed)).toMatch(/^This command runs on no node: none can\.\n\nclass/);
   });
 });

@@ -6,7 +6,11 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { FrameSocket } from '../../../src/processes/frame-socket.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { silentLogger } from '../../../src/util/log.ts';
-import { connectDaemon, connectNextDaemon, type ApiClient } from '../../../src/client/api-client.ts';
+import {
+  connectDaemon,
+  connectNextDaemon,
+  type ApiClient,
+} from '../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../src/daemon/control/server.ts';
 import type { JobEvent, RunObject } from '../../../src/protocol/control-socket.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/version.ts';
@@ -61,29 +65,39 @@ function collect() {
   return { got, events, io };
 }
 
-const jobsAsked = (count = 1) => vi.waitFor(() => expect(daemon.jobs).toHaveLength(count), { timeout: 60_000 });
-const logsAsked = (count = 1) => vi.waitFor(() => expect(daemon.logs).toHaveLength(count), { timeout: 60_000 });
+const jobsAsked = (count = 1) =>
+  vi.waitFor(() => expect(daemon.jobs).toHaveLength(count), { timeout: 60_000 });
+const logsAsked = (count = 1) =>
+  vi.waitFor(() => expect(daemon.logs).toHaveLength(count), { timeout: 60_000 });
 
 test('a job is ended where the rest of its stdin cannot be read: the command would take that for its end', async () => {
   const stdin = new PassThrough();
   const job = api.submit(SPEC, { ...collect().io, stdin });
   await jobsAsked();
   stdin.destroy(new Error('EIO'));
-  await vi.waitFor(() => expect(new Set(daemon.cancelled)).toEqual(new Set([daemon.jobs[0]?.job])), {
-    timeout: 60_000,
-  });
+  await vi.waitFor(
+    () => expect(new Set(daemon.cancelled)).toEqual(new Set([daemon.jobs[0]?.job])),
+    {
+      timeout: 60_000,
+    },
+  );
   const { stdout, stderr } = daemon.outputs(0);
   stdout.end();
   stderr.end();
   daemon.jobs[0]?.resolve({ ...RESULT, reason: 'cancelled' });
-  await expect(job.result).rejects.toMatchObject({ code: 'io', message: expect.stringContaining('EIO') as string });
+  await expect(job.result).rejects.toMatchObject({
+    code: 'io',
+    message: expect.stringContaining('EIO') as string,
+  });
 });
 
 test('a daemon that does not know a command yet is called older, with the remedy', async () => {
   const call = api.call('a_later_command' as 'status', {});
   await expect(call).rejects.toMatchObject({
     code: 'protocol_mismatch',
-    message: expect.stringMatching(/version 1\.0\.0.* is older than this program.*`meshwork restart`/) as string,
+    message: expect.stringMatching(
+      /version 1\.0\.0.* is older than this program.*`meshwork restart`/,
+    ) as string,
   });
 });
 
@@ -97,17 +111,24 @@ test('a daemon that would drop the paths of `apply`, --live, a lock or --no-reco
   await new Promise<void>((resolve) => earlier.listen(`${path}.0`, resolve));
   const client = await connectDaemon(`${path}.0`);
   const spec = { ...SPEC, sync: { ...SHIPPED, live: true } };
-  const older = { code: 'protocol_mismatch', message: expect.stringContaining('`meshwork restart`') as string };
+  const older = {
+    code: 'protocol_mismatch',
+    message: expect.stringContaining('`meshwork restart`') as string,
+  };
   await expect(client.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject(older);
   await expect(client.call('explain', { spec })).rejects.toMatchObject(older);
   await expect(client.submit(spec, collect().io).result).rejects.toMatchObject(older);
   for (const more of [{ locks: ['db'] }, { unrecorded: true }, { forward: { port_there: 80 } }])
-    await expect(client.submit({ ...SPEC, ...more }, collect().io).result).rejects.toMatchObject(older);
+    await expect(client.submit({ ...SPEC, ...more }, collect().io).result).rejects.toMatchObject(
+      older,
+    );
   client.close();
   await new Promise((resolve) => earlier.close(resolve));
   expect(asked.join()).not.toContain('request');
   // The daemon of this release is asked, and the fake one has no projects.
-  await expect(api.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject({ code: 'later_stage' });
+  await expect(api.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject({
+    code: 'later_stage',
+  });
 });
 
 describe('a job under way when its daemon is restarted', () => {
@@ -118,11 +139,16 @@ describe('a job under way when its daemon is restarted', () => {
     const first = daemon.outputs(0);
     first.stdout.write(Buffer.from('before '));
     first.stderr.write(Buffer.from('e'));
-    await vi.waitFor(() => expect(got).toEqual({ stdout: 'before ', stderr: 'e' }), { timeout: 60_000 });
+    await vi.waitFor(() => expect(got).toEqual({ stdout: 'before ', stderr: 'e' }), {
+      timeout: 60_000,
+    });
     const id = await job.job;
     await restart();
     await jobsAsked();
-    expect(daemon.jobs[0]).toMatchObject({ job: id, attached: { stdout_offset: 7, stderr_offset: 1 } });
+    expect(daemon.jobs[0]).toMatchObject({
+      job: id,
+      attached: { stdout_offset: 7, stderr_offset: 1 },
+    });
     const second = daemon.outputs(0);
     second.stdout.write(Buffer.from('after'));
     daemon.jobs[0]?.resolve(RESULT);
@@ -131,7 +157,9 @@ describe('a job under way when its daemon is restarted', () => {
     expect(await job.result).toEqual(RESULT);
     expect(got).toEqual({ stdout: 'before after', stderr: 'e' });
     expect(events.filter(({ kind }) => kind === 'accepted')).toHaveLength(1);
-    expect(events.some((event) => event.kind === 'state' && event.detail.includes('went away'))).toBe(true);
+    expect(
+      events.some((event) => event.kind === 'state' && event.detail.includes('went away')),
+    ).toBe(true);
   });
 
   test('shares one new connection with the others, and with what is asked meanwhile', async () => {
@@ -160,7 +188,9 @@ describe('a job under way when its daemon is restarted', () => {
     await jobsAsked();
     job.cancel();
     // Maybe once more with the answer to its submission, if that was under way.
-    await vi.waitFor(() => expect(new Set(daemon.cancelled)).toEqual(new Set([id])), { timeout: 60_000 });
+    await vi.waitFor(() => expect(new Set(daemon.cancelled)).toEqual(new Set([id])), {
+      timeout: 60_000,
+    });
     const { stdout, stderr } = daemon.outputs(0);
     stdout.end();
     stderr.end();
@@ -179,7 +209,9 @@ describe('a job under way when its daemon is restarted', () => {
     const { mux, stdin: id } = daemon.jobs[0]?.streams ?? {};
     const taken = new Promise<void>((resolve) => {
       const ignore = (): void => undefined;
-      mux?.openIncoming(id ?? 0, 0, { onData: () => resolve(), onEnd: ignore, onAbort: ignore }).grant(100);
+      mux
+        ?.openIncoming(id ?? 0, 0, { onData: () => resolve(), onEnd: ignore, onAbort: ignore })
+        .grant(100);
     });
     stdin.write('half');
     await job.job;
@@ -234,7 +266,10 @@ describe('a job that is submitted while its daemon is restarted', () => {
       const onData = (bytes: Uint8Array): void => void (input += Buffer.from(bytes).toString());
       daemon.handlers.submit = (params, streams, ...rest) => {
         if (streams.stdin === null) resolve();
-        else streams.mux.openIncoming(streams.stdin, 0, { onData, onEnd: resolve, onAbort: resolve }).grant(100);
+        else
+          streams.mux
+            .openIncoming(streams.stdin, 0, { onData, onEnd: resolve, onAbort: resolve })
+            .grant(100);
         return submit(params, streams, ...rest);
       };
     });
@@ -255,13 +290,19 @@ describe('a job that is submitted while its daemon is restarted', () => {
     await api.call('status', {});
   }
 
-  test.each(['', 'hello'])('goes to the next daemon with its stdin %j if this one turns it away', async (input) => {
-    const refused = turnedAway();
-    const job = api.submit({ ...SPEC, stdin: true }, { ...collect().io, stdin: new PassThrough().end(input) });
-    await refused;
-    await restart();
-    expect(await Promise.all([job.result, served()])).toEqual([RESULT, input]);
-  });
+  test.each(['', 'hello'])(
+    'goes to the next daemon with its stdin %j if this one turns it away',
+    async (input) => {
+      const refused = turnedAway();
+      const job = api.submit(
+        { ...SPEC, stdin: true },
+        { ...collect().io, stdin: new PassThrough().end(input) },
+      );
+      await refused;
+      await restart();
+      expect(await Promise.all([job.result, served()])).toEqual([RESULT, input]);
+    },
+  );
 
   test('goes to the next daemon alone if this one had said goodbye before it read the request', async () => {
     const job = api.submit(SPEC, collect().io);
@@ -273,7 +314,10 @@ describe('a job that is submitted while its daemon is restarted', () => {
   test('goes to the next daemon if the connection had ended already', async () => {
     await restart();
     await api.whenClosed;
-    expect(await Promise.all([api.submit(SPEC, collect().io).result, served()])).toEqual([RESULT, '']);
+    expect(await Promise.all([api.submit(SPEC, collect().io).result, served()])).toEqual([
+      RESULT,
+      '',
+    ]);
   });
 
   test('is not submitted again if this daemon may have taken it without saying so yet', async () => {
@@ -283,7 +327,9 @@ describe('a job that is submitted while its daemon is restarted', () => {
         return { job: JOB, result: new Promise(() => undefined) };
       };
     });
-    const settled = expect(api.submit(SPEC, collect().io).result).rejects.toMatchObject({ code: 'lost' });
+    const settled = expect(api.submit(SPEC, collect().io).result).rejects.toMatchObject({
+      code: 'lost',
+    });
     await taken;
     await restart();
     await settled;
@@ -388,7 +434,11 @@ describe('logs', () => {
 
   test('tell of gaps and go on behind them', async () => {
     const { done, told, text } = read({ follow: false });
-    const serve = async (index: number, bytes: string, end: Partial<typeof answer>): Promise<void> => {
+    const serve = async (
+      index: number,
+      bytes: string,
+      end: Partial<typeof answer>,
+    ): Promise<void> => {
       await logsAsked(index + 1);
       const asked = daemon.logs[index];
       asked?.stream.write(Buffer.from(bytes));
@@ -412,7 +462,12 @@ describe('logs', () => {
     for (let index = 0; index < 65; index++) {
       await logsAsked(index + 1);
       daemon.logs[index]?.stream.end();
-      daemon.logs[index]?.resolve({ ...answer, from: index + 1, next_offset: index + 1, ended: false });
+      daemon.logs[index]?.resolve({
+        ...answer,
+        from: index + 1,
+        next_offset: index + 1,
+        ended: false,
+      });
     }
     await failure;
     expect(told).toHaveLength(65);

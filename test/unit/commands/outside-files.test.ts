@@ -15,14 +15,28 @@ const folder = temporaryFolders();
 /** A project `app` with a folder `app/sub`, beside other ones. */
 function project(files: Readonly<Record<string, string>> = {}): string {
   const base = realpathSync(folder());
-  writeTree(base, { 'app/sub/a.c': '', 'lib/x.h': '', 'foo/x': '', 'common.mk': '', notes: '', ...files });
+  writeTree(base, {
+    'app/sub/a.c': '',
+    'lib/x.h': '',
+    'foo/x': '',
+    'common.mk': '',
+    notes: '',
+    ...files,
+  });
   return join(base, 'app');
 }
 
 async function reasonFor(root: string, line: string, cwd = root): Promise<string | null> {
-  const classified = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
+  const classified = classify(
+    { kind: 'line', line },
+    { lists: defaultClassLists, scripts: () => null },
+  );
   const reader = new SmallFileReader();
-  const env = { HOME: join(root, '../home'), MAVEN_OPTS: `-Duser.home=${root}/../home`, SSH_AUTH_SOCK: '/agent' };
+  const env = {
+    HOME: join(root, '../home'),
+    MAVEN_OPTS: `-Duser.home=${root}/../home`,
+    SSH_AUTH_SOCK: '/agent',
+  };
   const calls = await callsOf(classified.invocations, cwd, reader);
   const changed = await whatItChanges({ roots: [root], cwd }, classified);
   if (changed !== null) return changed.reason.text;
@@ -140,7 +154,13 @@ describe('no reason to stay here', () => {
     const root = project();
     symlinkSync(root, join(root, '../link'));
     const words = `${root}/sub/a.c ${root} ${join(root, '../link/new')} "$HOME/../${root}/x"`;
-    expect(await reasonFor(root, `cd ${root}/sub && wc ${words} ../new > ${root}/n`, join(root, '../link'))).toBeNull();
+    expect(
+      await reasonFor(
+        root,
+        `cd ${root}/sub && wc ${words} ../new > ${root}/n`,
+        join(root, '../link'),
+      ),
+    ).toBeNull();
   });
 });
 
@@ -160,7 +180,10 @@ it.each<[string, string]>([
 });
 
 it.each<[string, string]>([
-  ['rm -rf /opt/old; touch /nowhere/new/x', 'it removes /opt/old and writes /nowhere/new/x, outside the project'],
+  [
+    'rm -rf /opt/old; touch /nowhere/new/x',
+    'it removes /opt/old and writes /nowhere/new/x, outside the project',
+  ],
   ['cd /usr && rm -rf old', 'it removes /usr/old, outside the project'],
   ['tar xf a.tar -C /', 'it writes /, outside the project'],
   ['chmod 600 /etc/x', 'it changes the mode of /etc/x, outside the project'],
@@ -174,7 +197,10 @@ it.each<[string, string]>([
   ['cd /usr/share && make', 'it may change /usr/share, outside the project'],
   ['rm -rf "$(cat dir.txt)"', 'it changes a path that is known only when it runs ($(…))'],
   ['cd "$(cat dir.txt)" && make', 'it changes a path that is known only when it runs (.)'],
-  ['eval "$(cat steps)"', 'it runs a command that is known only when it runs, and may change any file'],
+  [
+    'eval "$(cat steps)"',
+    'it runs a command that is known only when it runs, and may change any file',
+  ],
   ['make (x', 'the line is not understood, and may change any file'],
   ['rm etc; cat etc/passwd; chmod 700 sub', ''],
   ['frob /usr/bin/env /proc/cpuinfo /dev/null /api/users; pytest -k /etc/x', ''],
@@ -188,7 +214,12 @@ it.each<[string, string]>([
 });
 
 const DEPENDS: readonly (readonly [file: string, text: string, line: string, needs: string])[] = [
-  ['Cargo.toml', '[dependencies]\ndep = { version = "1", path = "../lib" }', 'cargo test', '../lib'],
+  [
+    'Cargo.toml',
+    '[dependencies]\ndep = { version = "1", path = "../lib" }',
+    'cargo test',
+    '../lib',
+  ],
   ['package.json', '{"dependencies": {"x": "file:../lib"}}', 'npm test', '../lib'],
   ['package.json', '{"dependencies": {"x": "link:../lib"}}', 'pnpm exec vitest', '../lib'],
   ['package.json', '{"workspaces": ["a", "../lib/*"]}', 'yarn build', '../lib'],
@@ -198,7 +229,12 @@ const DEPENDS: readonly (readonly [file: string, text: string, line: string, nee
   ['Makefile', 'CFLAGS = -O2 -I$(CURDIR)/../lib', 'make -j8', '../lib'],
   ['requirements.txt', 'pytest==8\n-e ../lib[extra]', 'python -m pytest', '../lib'],
   ['requirements.txt', 'x @ file:../lib', '.venv/bin/pytest', '../lib'],
-  ['pyproject.toml', '[tool.uv.sources]\nx = { path = "../lib", editable = true }', 'uv run pytest', '../lib'],
+  [
+    'pyproject.toml',
+    '[tool.uv.sources]\nx = { path = "../lib", editable = true }',
+    'uv run pytest',
+    '../lib',
+  ],
   ['CMakeLists.txt', 'add_subdirectory(../lib lib)', 'cmake --build build', '../lib'],
   ['settings.gradle.kts', 'includeBuild("../lib")', './gradlew build', '../lib'],
 ];
@@ -215,7 +251,9 @@ describe('a project that needs a folder outside', () => {
   });
 
   it('is none for what a recipe does with folders that are there on every node, or after a cd', async () => {
-    const root = project({ 'app/Makefile': 'x:\n\ttar xf x.tar -C /tmp\n\tcd sub && $(CC) -I.. -I$(X)/../lib a.c\n' });
+    const root = project({
+      'app/Makefile': 'x:\n\ttar xf x.tar -C /tmp\n\tcd sub && $(CC) -I.. -I$(X)/../lib a.c\n',
+    });
     expect(await reasonFor(root, 'make')).toBeNull();
   });
 
@@ -238,10 +276,13 @@ const READS_FLAGS = 'cargo reads ../.cargo/config.toml';
 const LFS = { 'app/.gitattributes': '*.bin filter=lfs diff=lfs -text' };
 const REPOSITORY = 'home/.m2/repository/org/x/lib';
 const SNAPSHOT = { [`${REPOSITORY}/1-SNAPSHOT/lib-1-SNAPSHOT.jar`]: '' };
-const INSTALLED = { [`${REPOSITORY}/maven-metadata-local.xml`]: '<versions><version>2.0</version></versions>' };
+const INSTALLED = {
+  [`${REPOSITORY}/maven-metadata-local.xml`]: '<versions><version>2.0</version></versions>',
+};
 const named = (name: string, version: string): string =>
   `<groupId>org.x</groupId><artifactId>${name}</artifactId><version>${version}</version>`;
-const pom = (name: string, more = ''): string => `<project>${named(name, '1-SNAPSHOT')}${more}</project>`;
+const pom = (name: string, more = ''): string =>
+  `<project>${named(name, '1-SNAPSHOT')}${more}</project>`;
 const needsLib = (version: string): string => `<dependency>${named('lib', version)}</dependency>`;
 const REACTOR = {
   ...SNAPSHOT,
@@ -258,23 +299,47 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
     { '.cargo/config.toml': '[source.crates-io]\nreplace-with = "v"\n[source.v]\ndirectory = "v"' },
   ],
   ['cargo build', READS_FLAGS, { '.cargo/config.toml': '[source."a.b"]\nlocal-registry = "v"' }],
-  ['cargo build', READS_FLAGS, { '.cargo/config.toml': `${'# a remark\n'.repeat(100_000)}${FLAGS}` }],
-  ['cargo build', '.cargo/config.toml names ../lib', { 'app/.cargo/config.toml': '[source.v]\ndirectory = "../lib"' }],
+  [
+    'cargo build',
+    READS_FLAGS,
+    { '.cargo/config.toml': `${'# a remark\n'.repeat(100_000)}${FLAGS}` },
+  ],
+  [
+    'cargo build',
+    '.cargo/config.toml names ../lib',
+    { 'app/.cargo/config.toml': '[source.v]\ndirectory = "../lib"' },
+  ],
   ...['make -sC sub b', 'make -Csub b', 'make -ksCsub', 'make -sf sub/Makefile'].map(
     (line) => [line, READS_FLAGS, { ...FLAGGED, 'app/sub/Makefile': 'b: ; cargo b' }] as const,
   ),
   ['cargo xt', 'cargo reads ../.cargo/config', { '.cargo/config': '[alias]\nxt = "test"' }],
-  ['make -j 4', READS_FLAGS, { ...FLAGGED, 'app/Makefile': 'CARGO ?= cargo\nall: a\na:\n\t@$(CARGO) \\\n\t  build' }],
-  ['make', READS_FLAGS, { ...FLAGGED, 'app/Makefile': 'a:\n\t$(MAKE) -C sub b', 'app/sub/Makefile': 'b: ; cargo b' }],
+  [
+    'make -j 4',
+    READS_FLAGS,
+    { ...FLAGGED, 'app/Makefile': 'CARGO ?= cargo\nall: a\na:\n\t@$(CARGO) \\\n\t  build' },
+  ],
   [
     'make',
     READS_FLAGS,
-    { ...FLAGGED, 'app/Makefile': 'a:\n\tnpm run b', 'app/package.json': '{"scripts":{"b":"cargo b"}}' },
+    { ...FLAGGED, 'app/Makefile': 'a:\n\t$(MAKE) -C sub b', 'app/sub/Makefile': 'b: ; cargo b' },
+  ],
+  [
+    'make',
+    READS_FLAGS,
+    {
+      ...FLAGGED,
+      'app/Makefile': 'a:\n\tnpm run b',
+      'app/package.json': '{"scripts":{"b":"cargo b"}}',
+    },
   ],
   ['./build', READS_FLAGS, { ...FLAGGED, 'app/build': '#!/bin/sh\nset -e\ncargo build' }],
   ['bash sub/b.sh', READS_FLAGS, { ...FLAGGED, 'app/sub/b.sh': 'cargo build' }],
   ['make', 'it runs a tool in ../lib', { 'app/Makefile': 'a:\n\tcd ../lib && cargo build' }],
-  ['cargo test', 'cargo reads ../Cargo.toml', { ...CRATE, 'Cargo.toml': '[workspace]\nmembers = ["app"]' }],
+  [
+    'cargo test',
+    'cargo reads ../Cargo.toml',
+    { ...CRATE, 'Cargo.toml': '[workspace]\nmembers = ["app"]' },
+  ],
   ['cargo test', 'cargo reads ../rust-toolchain.toml', { ...CRATE, 'rust-toolchain.toml': '' }],
   ['cargo fmt', 'cargo reads ../rustfmt.toml', { ...CRATE, 'rustfmt.toml': '' }],
   [
@@ -285,14 +350,30 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
       'app/crates/a/Cargo.toml': 'x = { path = "../../../lib" }',
     },
   ],
-  ['cargo test --manifest-path sub/Cargo.toml', 'sub/Cargo.toml names', { 'app/sub/Cargo.toml': 'path = "../../lib"' }],
+  [
+    'cargo test --manifest-path sub/Cargo.toml',
+    'sub/Cargo.toml names',
+    { 'app/sub/Cargo.toml': 'path = "../../lib"' },
+  ],
   ['go test ./...', 'go reads ../go.work', { 'app/go.mod': '', 'go.work': 'use ./app' }],
-  ['go test ./...', 'sub/go.mod names', { 'app/go.work': 'use ./sub', 'app/sub/go.mod': 'replace a.b/c => ../../lib' }],
-  ['tsc', 'tsconfig.json names ../base.json', { 'app/tsconfig.json': '{"extends": "../base"}', 'base.json': '{}' }],
+  [
+    'go test ./...',
+    'sub/go.mod names',
+    { 'app/go.work': 'use ./sub', 'app/sub/go.mod': 'replace a.b/c => ../../lib' },
+  ],
+  [
+    'tsc',
+    'tsconfig.json names ../base.json',
+    { 'app/tsconfig.json': '{"extends": "../base"}', 'base.json': '{}' },
+  ],
   [
     'tsc',
     'b.json names ../base.json',
-    { 'app/tsconfig.json': '{"extends": ["./b"]}', 'app/b.json': '{"extends": "../base.json"}', 'base.json': '{}' },
+    {
+      'app/tsconfig.json': '{"extends": ["./b"]}',
+      'app/b.json': '{"extends": "../base.json"}',
+      'base.json': '{}',
+    },
   ],
   ['node a.js', 'node reads ../node_modules', { 'node_modules/x/index.js': '' }],
   [
@@ -304,20 +385,40 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
       'node_modules/x/a': '',
     },
   ],
-  ['npm test', 'npm reads ../package.json', { 'app/package.json': '{}', 'package.json': '{"workspaces": ["app"]}' }],
+  [
+    'npm test',
+    'npm reads ../package.json',
+    { 'app/package.json': '{}', 'package.json': '{"workspaces": ["app"]}' },
+  ],
   ['yarn test', 'yarn reads ../.npmrc', { '.npmrc': 'script-shell=/bin/bash' }],
   ['python -m pytest', 'pytest reads ../conftest.py', { 'conftest.py': '' }],
   ['pytest', 'pytest reads ../pyproject.toml', { 'pyproject.toml': '[tool.pytest.ini_options]' }],
-  ['npx prettier -c .', 'prettier reads ../.editorconfig', { 'app/.editorconfig': '[*]', '.editorconfig': '[*.js]' }],
+  [
+    'npx prettier -c .',
+    'prettier reads ../.editorconfig',
+    { 'app/.editorconfig': '[*]', '.editorconfig': '[*.js]' },
+  ],
   ['clang-format-18 a.c', 'reads ../.clang-format', { '.clang-format': '' }],
   [
     'clang-format a.c',
     'reads ../.clang-format',
     { '.clang-format': '', 'app/.clang-format': 'BasedOnStyle: InheritParentConfig' },
   ],
-  ['mvn test', 'mvn reads ../pom.xml', { 'pom.xml': pom('up'), 'app/pom.xml': `<parent>${named('up', '1')}</parent>` }],
-  ['mvn -o verify', 'needs org.x:lib:1-SNAPSHOT', { ...SNAPSHOT, 'app/pom.xml': pom('a', needsLib('1-SNAPSHOT')) }],
-  ['./mvnw test', 'needs org.x:lib:2.0', { ...INSTALLED, 'app/pom.xml': pom('a', `<v>2.0</v>${needsLib('${v}')}`) }],
+  [
+    'mvn test',
+    'mvn reads ../pom.xml',
+    { 'pom.xml': pom('up'), 'app/pom.xml': `<parent>${named('up', '1')}</parent>` },
+  ],
+  [
+    'mvn -o verify',
+    'needs org.x:lib:1-SNAPSHOT',
+    { ...SNAPSHOT, 'app/pom.xml': pom('a', needsLib('1-SNAPSHOT')) },
+  ],
+  [
+    './mvnw test',
+    'needs org.x:lib:2.0',
+    { ...INSTALLED, 'app/pom.xml': pom('a', `<v>2.0</v>${needsLib('${v}')}`) },
+  ],
   ['mvn test -pl sub', 'needs org.x:lib:1-SNAPSHOT', REACTOR],
   ['cd sub && mvn test', 'needs org.x:lib:1-SNAPSHOT', REACTOR],
   [
@@ -335,8 +436,16 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
     { ...LFS, 'app/Makefile': 'a:\nold:\n\tgit checkout HEAD~1 -- a.bin' },
   ],
   ['cargo test', 'ssh agent', { 'app/Cargo.toml': 'x = { git = "ssh://git@example.test/x" }' }],
-  ['npm test', 'ssh agent', { 'app/package.json': '{"dependencies": {"a": "1", "x": "git@example.test:x.git"}}' }],
-  ['uv run pytest', 'ssh agent', { 'app/pyproject.toml': 'dependencies = ["x @ git+ssh://example.test/x"]' }],
+  [
+    'npm test',
+    'ssh agent',
+    { 'app/package.json': '{"dependencies": {"a": "1", "x": "git@example.test:x.git"}}' },
+  ],
+  [
+    'uv run pytest',
+    'ssh agent',
+    { 'app/pyproject.toml': 'dependencies = ["x @ git+ssh://example.test/x"]' },
+  ],
   ['make', 'ssh agent', { 'app/Makefile': 'a:\n\tgit clone git@example.test:x.git' }],
   [
     'go build',
@@ -353,7 +462,10 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
   [
     'cargo test',
     'a mirror above',
-    { '.cargo/config.toml': '[source.crates-io]\nreplace-with = "m"\n[source.m]\nregistry = "https://example.test"' },
+    {
+      '.cargo/config.toml':
+        '[source.crates-io]\nreplace-with = "m"\n[source.m]\nregistry = "https://example.test"',
+    },
   ],
   [
     'cargo test',
@@ -379,7 +491,11 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
     'a tool of another goal',
     { ...FLAGGED, ...LFS, 'app/Makefile': 'a:\n\tcc a.c\nb:\n\tcargo b; git checkout x' },
   ],
-  ['make', 'git that only reads', { ...LFS, 'app/Makefile': 'V := $(shell git describe)\na:\n\tgit status' }],
+  [
+    'make',
+    'git that only reads',
+    { ...LFS, 'app/Makefile': 'V := $(shell git describe)\na:\n\tgit status' },
+  ],
   [
     'npm test',
     'stray files above',
@@ -393,16 +509,32 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
     },
   ],
   ['pytest', 'settings of its own', { 'app/pytest.ini': '', 'pytest.ini': '', 'conftest.py': '' }],
-  ['prettier -c .', 'a root of its own', { 'app/.editorconfig': 'root = true', '.editorconfig': '[*]' }],
+  [
+    'prettier -c .',
+    'a root of its own',
+    { 'app/.editorconfig': 'root = true', '.editorconfig': '[*]' },
+  ],
   ['mvn verify', 'modules that it builds', REACTOR],
   ['mvn verify -pl sub -am', 'modules that it builds', REACTOR],
   [
     'mvn test',
     'a downloaded version, and another pom above',
-    { ...INSTALLED, 'pom.xml': pom('other'), 'app/pom.xml': `<parent>${named('up', '1')}</parent>${needsLib('1.0')}` },
+    {
+      ...INSTALLED,
+      'pom.xml': pom('other'),
+      'app/pom.xml': `<parent>${named('up', '1')}</parent>${needsLib('1.0')}`,
+    },
   ],
-  ['gradle test', 'no mavenLocal', { ...INSTALLED, 'app/build.gradle': "// mavenLocal()\napi 'org.x:lib:2.0'" }],
-  ['make', 'files that name each other', { 'app/Makefile': 'include Makefile\nA = $(A)$(A)\na: a\n\t$(A)\n\tmake a' }],
+  [
+    'gradle test',
+    'no mavenLocal',
+    { ...INSTALLED, 'app/build.gradle': "// mavenLocal()\napi 'org.x:lib:2.0'" },
+  ],
+  [
+    'make',
+    'files that name each other',
+    { 'app/Makefile': 'include Makefile\nA = $(A)$(A)\na: a\n\t$(A)\n\tmake a' },
+  ],
   [
     'cargo test',
     'files that are no TOML',
@@ -413,11 +545,23 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
 describe('what tools read besides the project', () => {
   it('counts no file of a folder that `--sync` sends along', async () => {
     const root = project(FLAGGED);
-    const [reader, command] = [new SmallFileReader(), { kind: 'line', line: 'cargo build' } as const];
-    const calls = await callsOf(walkCommand(command, { scripts: () => null }).invocations, root, reader);
+    const [reader, command] = [
+      new SmallFileReader(),
+      { kind: 'line', line: 'cargo build' } as const,
+    ];
+    const calls = await callsOf(
+      walkCommand(command, { scripts: () => null }).invocations,
+      root,
+      reader,
+    );
     const place = { roots: [root, join(root, '../.cargo')], cwd: root };
     expect(
-      await whatIsOutside(place, [], { calls, reader, env: {}, machine: { os: 'linux', arch: 'x64' } }),
+      await whatIsOutside(place, [], {
+        calls,
+        reader,
+        env: {},
+        machine: { os: 'linux', arch: 'x64' },
+      }),
     ).toBeNull();
   });
 
@@ -425,7 +569,10 @@ describe('what tools read besides the project', () => {
     expect(await reasonFor(project(files), line)).toContain(reason);
   });
 
-  const targets = Array.from({ length: 20_000 }, (_, at) => `t${at}: $(A)\n\t$(A) ${at}\n$(A): t${at}\n`).join('');
+  const targets = Array.from(
+    { length: 20_000 },
+    (_, at) => `t${at}: $(A)\n\t$(A) ${at}\n$(A): t${at}\n`,
+  ).join('');
   it.runIf(thorough).each([
     ['cargo test', 'Cargo.toml', 'a\r'.repeat(400_000)],
     ['cargo test', 'Cargo.toml', 'a\u2028'.repeat(200_000)],

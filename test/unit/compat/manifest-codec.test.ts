@@ -29,12 +29,16 @@ import { sized, soak } from '../../fixtures/soak.ts';
 import { sha256 } from '../../fixtures/sent-project.ts';
 
 const RUNS = sized(10_000, 500);
-const hashOf = (byte: number): ObjectHash => byte.toString(16).padStart(2, '0').repeat(32) as ObjectHash;
+const hashOf = (byte: number): ObjectHash =>
+  byte.toString(16).padStart(2, '0').repeat(32) as ObjectHash;
 const MiB = 1024 * 1024;
 
 /** No check: what a hostile sender could write. */
 const at = (path: string): TreePath => path as TreePath;
-const file = (path: string, more: Partial<Extract<ManifestEntry, { kind: 'file' }>> = {}): ManifestEntry => ({
+const file = (
+  path: string,
+  more: Partial<Extract<ManifestEntry, { kind: 'file' }>> = {},
+): ManifestEntry => ({
   kind: 'file',
   path: at(path),
   size: 5,
@@ -44,7 +48,11 @@ const file = (path: string, more: Partial<Extract<ManifestEntry, { kind: 'file' 
   chunks: null,
   ...more,
 });
-const link = (path: string, target: string): ManifestEntry => ({ kind: 'link', path: at(path), target });
+const link = (path: string, target: string): ManifestEntry => ({
+  kind: 'link',
+  path: at(path),
+  target,
+});
 const folder = (path: string): ManifestEntry => ({ kind: 'folder', path: at(path) });
 const sorted = (...entries: ManifestEntry[]): Manifest => ({ entries: sortEntries(entries) });
 const refusal = (manifest: Manifest): string => {
@@ -74,7 +82,9 @@ const PARTS = [
   'refs',
 ];
 const anyPath = fc.oneof(
-  fc.array(fc.constantFrom(...PARTS), { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/')),
+  fc
+    .array(fc.constantFrom(...PARTS), { minLength: 1, maxLength: 4 })
+    .map((parts) => parts.join('/')),
   fc.string({ unit: anyCharacter, maxLength: 8 }),
 );
 const anyEntry: fc.Arbitrary<ManifestEntry> = fc.oneof(
@@ -113,7 +123,9 @@ function expectInside(entries: readonly ManifestEntry[], isManifest: boolean): v
     // The folder of hooks, which is empty, and nothing that would be run.
     if (isManifest && kind !== 'folder') expect(path).not.toMatch(/(^|\/)\.git\/hooks/);
     if (isManifest) expect(path).not.toMatch(/(^|\/)\.git\/(hooks\/|logs)/);
-    parts.slice(1).forEach((_, index) => expect(paths.has(parts.slice(0, index + 1).join('/'))).toBe(false));
+    parts
+      .slice(1)
+      .forEach((_, index) => expect(paths.has(parts.slice(0, index + 1).join('/'))).toBe(false));
   }
 }
 
@@ -141,7 +153,10 @@ describe('manifests in binary', () => {
 
   it('come back as they were, from one encoding only', () => {
     expect(decodeManifest(encodeManifest(whole))).toEqual({ ok: true, value: whole });
-    expect(decodeManifest(encodeManifest({ entries: [] }))).toEqual({ ok: true, value: { entries: [] } });
+    expect(decodeManifest(encodeManifest({ entries: [] }))).toEqual({
+      ok: true,
+      value: { entries: [] },
+    });
   });
 
   it.each([
@@ -156,15 +171,21 @@ describe('manifests in binary', () => {
   });
 
   it('are refused with what lies below a file or link, wherever that is in the list', () => {
-    expect(refusal(sorted(link('a', 'b'), file('a/x')))).toMatch(/^a manifest is malformed: a\/x lies below/);
-    expect(refusal(sorted(file('a'), file('a-b'), file('a-c'), file('a/x')))).toMatch(/a\/x lies below/);
+    expect(refusal(sorted(link('a', 'b'), file('a/x')))).toMatch(
+      /^a manifest is malformed: a\/x lies below/,
+    );
+    expect(refusal(sorted(file('a'), file('a-b'), file('a-c'), file('a/x')))).toMatch(
+      /a\/x lies below/,
+    );
     expect(refusal(sorted(folder('a/b'), file('a/b-'), file('a/b/c/d')))).toMatch(/lies below/);
     expect(refusal(sorted(file('a'), file('a-b/c'), file('ab/c')))).toBe('taken');
   });
 
   it('are refused with duplicates and out of order', () => {
     expect(refusal({ entries: [file('b'), file('a')] })).toMatch(/a is out of order/);
-    expect(refusal({ entries: [file('a'), file('a')] })).toMatch(/a is out of order or there twice/);
+    expect(refusal({ entries: [file('a'), file('a')] })).toMatch(
+      /a is out of order or there twice/,
+    );
     expect(refusal({ entries: [file('ab'), file('a')] })).toMatch(/a is out of order/);
   });
 
@@ -172,9 +193,9 @@ describe('manifests in binary', () => {
     expect(refusal(sorted(file('a', { mode: 0o4755 })))).toMatch(/more than 511/);
     expect(refusal(sorted(link('a/b', '../../c')))).toMatch(/leads out of the project/);
     expect(refusal(sorted(link('.git/HEAD', 'x')))).toMatch(/is a link within \.git/);
-    expect(refusal(sorted(file('a', { size: 3 * MiB, chunks: [{ hash: hashOf(1), size: 3 * MiB }] })))).toMatch(
-      /more than 2097152/,
-    );
+    expect(
+      refusal(sorted(file('a', { size: 3 * MiB, chunks: [{ hash: hashOf(1), size: 3 * MiB }] }))),
+    ).toMatch(/more than 2097152/);
     expect(
       refusal(
         sorted(
@@ -195,12 +216,14 @@ describe('manifests in binary', () => {
     for (let length = 0; length < bytes.length; length++)
       expect(decodeManifest(bytes.subarray(0, length)).ok).toBe(false);
     expect(decodeManifest(new Uint8Array([...bytes, 0])).ok).toBe(false);
-    expect(decodeManifest(new Uint8Array([...'MWMF'].map((c) => c.charCodeAt(0)).concat(1, 0xff, 0xff, 0x0f)))).toEqual(
-      {
-        ok: false,
-        error: 'a manifest is malformed: 262143 items in 0 bytes',
-      },
-    );
+    expect(
+      decodeManifest(
+        new Uint8Array([...'MWMF'].map((c) => c.charCodeAt(0)).concat(1, 0xff, 0xff, 0x0f)),
+      ),
+    ).toEqual({
+      ok: false,
+      error: 'a manifest is malformed: 262143 items in 0 bytes',
+    });
   });
 
   it.runIf(soak)('are refused with more folders or paths than memory holds', () => {
@@ -223,22 +246,25 @@ describe('manifests in binary', () => {
     expect(objectsOf(whole.entries)).toContainEqual({ hash: hashOf(2), size: MiB });
   });
 
-  it.each(seeds)(`never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`, (seed) => {
-    let taken = 0;
-    fc.assert(
-      fc.property(anyEntries, damage, (entries, changes) => {
-        const bytes = damaged(encodeManifest({ entries }), changes);
-        const decoded = decodeManifest(bytes);
-        if (!decoded.ok) return;
-        taken++;
-        expectInside(decoded.value.entries, true);
-        expect(Buffer.compare(encodeManifest(decoded.value), bytes)).toBe(0);
-      }),
-      { numRuns: RUNS, seed },
-    );
-    // Or else the runs would show nothing.
-    expect(taken).toBeGreaterThan(RUNS / 50);
-  });
+  it.each(seeds)(
+    `never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`,
+    (seed) => {
+      let taken = 0;
+      fc.assert(
+        fc.property(anyEntries, damage, (entries, changes) => {
+          const bytes = damaged(encodeManifest({ entries }), changes);
+          const decoded = decodeManifest(bytes);
+          if (!decoded.ok) return;
+          taken++;
+          expectInside(decoded.value.entries, true);
+          expect(Buffer.compare(encodeManifest(decoded.value), bytes)).toBe(0);
+        }),
+        { numRuns: RUNS, seed },
+      );
+      // Or else the runs would show nothing.
+      expect(taken).toBeGreaterThan(RUNS / 50);
+    },
+  );
 });
 
 describe('lists of changes', () => {
@@ -266,38 +292,70 @@ describe('lists of changes', () => {
   });
 
   it('are refused with a path that is changed and deleted', () => {
-    const bytes = encodeChangeList({ changed: [file('a')], deleted: [at('a')], earlier: [], ignored: [] });
+    const bytes = encodeChangeList({
+      changed: [file('a')],
+      deleted: [at('a')],
+      earlier: [],
+      ignored: [],
+    });
     expect(decodeChangeList(bytes.subarray(CHANGE_HEAD_BYTES))).toMatchObject({
       ok: false,
       error: expect.stringMatching(/: a is changed and deleted/),
     });
-    const stray = encodeChangeList({ changed: [file('a')], deleted: [], earlier: [at('b')], ignored: [] });
+    const stray = encodeChangeList({
+      changed: [file('a')],
+      deleted: [],
+      earlier: [at('b')],
+      ignored: [],
+    });
     expect(decodeChangeList(stray.subarray(CHANGE_HEAD_BYTES))).toMatchObject({ ok: false });
   });
 
-  it.each(seeds)(`never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`, (seed) => {
-    fc.assert(
-      fc.property(anyEntries, fc.array(anyPath, { maxLength: 4 }), damage, (changed, deleted, changes) => {
-        const earlier = changed.slice(0, 1).map(({ path }) => path);
-        const bytes = damaged(
-          encodeChangeList({ changed, deleted: deleted.toSorted().map(at), earlier, ignored: [] }),
-          changes,
-        );
-        expect(typeof decodeChangeHead(bytes.subarray(0, CHANGE_HEAD_BYTES)).ok).toBe('boolean');
-        const decoded = decodeChangeList(bytes.subarray(CHANGE_HEAD_BYTES));
-        if (!decoded.ok) return;
-        expectInside(decoded.value.changed, false);
-        for (const path of decoded.value.deleted) expect(resolve('/r', path)).toBe(`/r/${path}`);
-      }),
-      { numRuns: RUNS, seed },
-    );
-  });
+  it.each(seeds)(
+    `never lead out of the root, whatever the bytes (${RUNS} runs, seed %i)`,
+    (seed) => {
+      fc.assert(
+        fc.property(
+          anyEntries,
+          fc.array(anyPath, { maxLength: 4 }),
+          damage,
+          (changed, deleted, changes) => {
+            const earlier = changed.slice(0, 1).map(({ path }) => path);
+            const bytes = damaged(
+              encodeChangeList({
+                changed,
+                deleted: deleted.toSorted().map(at),
+                earlier,
+                ignored: [],
+              }),
+              changes,
+            );
+            expect(typeof decodeChangeHead(bytes.subarray(0, CHANGE_HEAD_BYTES)).ok).toBe(
+              'boolean',
+            );
+            const decoded = decodeChangeList(bytes.subarray(CHANGE_HEAD_BYTES));
+            if (!decoded.ok) return;
+            expectInside(decoded.value.changed, false);
+            for (const path of decoded.value.deleted)
+              expect(resolve('/r', path)).toBe(`/r/${path}`);
+          },
+        ),
+        { numRuns: RUNS, seed },
+      );
+    },
+  );
 });
 
 describe('packs', () => {
-  const objectOf = (bytes: Uint8Array): PackedObject => ({ hash: sha256(bytes), bytes: Buffer.from(bytes) });
+  const objectOf = (bytes: Uint8Array): PackedObject => ({
+    hash: sha256(bytes),
+    bytes: Buffer.from(bytes),
+  });
   const compressedBlock = (objects: readonly PackedObject[], content: Uint8Array): Buffer => {
-    const heads = encodeBlock(objects).subarray(0, BLOCK_HEAD_BYTES + objects.length * OBJECT_HEAD_BYTES);
+    const heads = encodeBlock(objects).subarray(
+      0,
+      BLOCK_HEAD_BYTES + objects.length * OBJECT_HEAD_BYTES,
+    );
     const body = brotliCompressSync(content, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
     heads.writeUInt8(1, 0);
     heads.writeUInt32LE(body.length, 5);
@@ -311,19 +369,25 @@ describe('packs', () => {
     const large = objectOf(Buffer.alloc(2 * MiB));
     const block = compressedBlock([large], large.bytes);
     expect(decodePack(block).ok).toBe(true);
-    expect(decodePack(Buffer.concat([block, block]))).toMatchObject({ error: expect.stringMatching(/too large/) });
+    expect(decodePack(Buffer.concat([block, block]))).toMatchObject({
+      error: expect.stringMatching(/too large/),
+    });
   });
 
-  it.each(seeds)(`give objects that fit their hashes or are refused (${RUNS} runs, seed %i)`, (seed) => {
-    const block = fc.array(fc.uint8Array({ maxLength: 40 }).map(objectOf), { maxLength: 4 });
-    fc.assert(
-      fc.property(fc.array(block, { maxLength: 4 }), damage, (blocks, changes) => {
-        const bytes = Buffer.concat(blocks.map(encodeBlock));
-        expect(decodePack(bytes)).toEqual({ ok: true, value: blocks.flat() });
-        const pack = decodePack(damaged(bytes, changes));
-        for (const object of pack.ok ? pack.value : []) expect(object.hash).toBe(sha256(object.bytes));
-      }),
-      { numRuns: RUNS, seed },
-    );
-  });
+  it.each(seeds)(
+    `give objects that fit their hashes or are refused (${RUNS} runs, seed %i)`,
+    (seed) => {
+      const block = fc.array(fc.uint8Array({ maxLength: 40 }).map(objectOf), { maxLength: 4 });
+      fc.assert(
+        fc.property(fc.array(block, { maxLength: 4 }), damage, (blocks, changes) => {
+          const bytes = Buffer.concat(blocks.map(encodeBlock));
+          expect(decodePack(bytes)).toEqual({ ok: true, value: blocks.flat() });
+          const pack = decodePack(damaged(bytes, changes));
+          for (const object of pack.ok ? pack.value : [])
+            expect(object.hash).toBe(sha256(object.bytes));
+        }),
+        { numRuns: RUNS, seed },
+      );
+    },
+  );
 });

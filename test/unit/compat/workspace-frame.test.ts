@@ -1,6 +1,10 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { encodeFrameHeader, fileFrameReader, type FrameKind } from '../../../src/compat/packs/workspace-frame.ts';
+import {
+  encodeFrameHeader,
+  fileFrameReader,
+  type FrameKind,
+} from '../../../src/compat/packs/workspace-frame.ts';
 import { MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/protocol/sync/tree-session.ts';
 
 const frame = (kind: FrameKind, payload: Uint8Array = new Uint8Array()): Uint8Array =>
@@ -25,7 +29,9 @@ describe('frames with the files of a project', () => {
           let at = 0;
           for (const size of [...cuts, bytes.length])
             expect(
-              reader.push(bytes.subarray(at, (at += size)), ({ kind }, body) => came.push([kind, body])),
+              reader.push(bytes.subarray(at, (at += size)), ({ kind }, body) =>
+                came.push([kind, body]),
+              ),
             ).toBeNull();
           expect(came).toEqual(sent);
         },
@@ -39,11 +45,16 @@ describe('frames with the files of a project', () => {
     ['a second manifest', [frame('manifest'), frame('manifest')]],
     ['a pack before the manifest', [frame('pack')]],
     ['a frame after the end', [frame('manifest'), frame('end'), frame('pack')]],
-    ['a pack that is too large', [frame('manifest'), encodeFrameHeader('pack', PACK_BYTES_MAX + 1)]],
+    [
+      'a pack that is too large',
+      [frame('manifest'), encodeFrameHeader('pack', PACK_BYTES_MAX + 1)],
+    ],
     ['a manifest that is too large', [encodeFrameHeader('manifest', MANIFEST_BYTES_MAX + 1)]],
     ['an end with a payload', [frame('manifest'), encodeFrameHeader('end', 1)]],
   ])('refuse %s by its head', (_, frames) => {
-    expect(fileFrameReader(() => null).push(Buffer.concat(frames), () => undefined)).toBeTypeOf('string');
+    expect(fileFrameReader(() => null).push(Buffer.concat(frames), () => undefined)).toBeTypeOf(
+      'string',
+    );
   });
 
   it('refuse a manifest for which there is no room', () => {

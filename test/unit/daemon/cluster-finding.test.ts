@@ -34,7 +34,9 @@ describe('a look at a cluster', () => {
       ok: false,
       found: expect.stringContaining('Invalid account'),
     });
-    expect(await slurmFinding(refusing('Requested nodes are busy'), home)).toMatchObject({ ok: true });
+    expect(await slurmFinding(refusing('Requested nodes are busy'), home)).toMatchObject({
+      ok: true,
+    });
   });
 
   it('waits in the queue for as long as it takes', async () => {
@@ -44,10 +46,19 @@ describe('a look at a cluster', () => {
 
   it('finds a hidden partition of another cluster, which the login names', async () => {
     const bin = temporaryFolder();
-    writeScript(join(bin, 'sinfo'), `case "$*" in --clusters=far*--all*) echo 'c1|hidden|0/4/0/4|4000|||30:00';; esac`);
+    writeScript(
+      join(bin, 'sinfo'),
+      `case "$*" in --clusters=far*--all*) echo 'c1|hidden|0/4/0/4|4000|||30:00';; esac`,
+    );
     writeScript(join(bin, 'srun'), ':');
-    const client = new SlurmClient({ PATH: bin, SLURM_PARTITION: 'hidden', SLURM_CLUSTERS: 'far' }, ['-A', 'lab']);
-    expect(await client.machines()).toMatchObject({ ok: true, value: [{ cpus: 4, minutesMax: 30 }] });
+    const client = new SlurmClient(
+      { PATH: bin, SLURM_PARTITION: 'hidden', SLURM_CLUSTERS: 'far' },
+      ['-A', 'lab'],
+    );
+    expect(await client.machines()).toMatchObject({
+      ok: true,
+      value: [{ cpus: 4, minutesMax: 30 }],
+    });
     expect(client.options).toEqual(['--partition=hidden', '--clusters=far', '-A', 'lab']);
   });
 
@@ -71,6 +82,11 @@ it.each<[string, Partial<JobNeeds>, string]>([
 ])('srun with the settings "%s" and the wishes %j gets %s', (settings, wishes, expected) => {
   const request = { job: 'j', timeout_ms: null, terminal: null } as Launchable;
   const all = { cpus: null, memoryBytes: null, needsGpu: false, features: [], ...wishes };
-  const words = srunWords(request, all, { options: settings.split(' ').filter(Boolean), minutesMax: 60 }, '/');
+  const words = srunWords(
+    request,
+    all,
+    { options: settings.split(' ').filter(Boolean), minutesMax: 60 },
+    '/',
+  );
   expect(words.join(' ').replace(/.* srun| --nodes.*fd\/3/g, '')).toBe(` ${expected}`);
 });

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
 import type { MeshId, NodeId } from '../../../src/util/ids.ts';
-import { type DataLeftBehindOptions, settleDataLeftBehind } from '../../../src/daemon/data-left-behind.ts';
+import {
+  type DataLeftBehindOptions,
+  settleDataLeftBehind,
+} from '../../../src/daemon/data-left-behind.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 import { fakeNode } from '../../fixtures/this-node.ts';
 
@@ -12,7 +15,8 @@ const [SELF, DESK, TOWER, GONE] = ['s', 'd', 't', 'g'].map((char) => char.repeat
   NodeId,
 ];
 const NAMES: Readonly<Record<string, string>> = { [DESK]: 'desk', [TOWER]: 'tower' };
-const ranOn = (node: NodeId) => jobRecord({ ...ended, mesh: MESH, origin_id: SELF, executed_on_id: node });
+const ranOn = (node: NodeId) =>
+  jobRecord({ ...ended, mesh: MESH, origin_id: SELF, executed_on_id: node });
 
 function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
   const asked: NodeId[] = [];
@@ -25,7 +29,9 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
       config: { jobs: { keep_days: 7 } },
     }),
     originJobs: { records: () => [ranOn(SELF), ranOn(DESK), ranOn(GONE)] },
-    executorJobs: { records: () => [jobRecord({ ...ended, mesh: MESH, origin_id: DESK }), ranOn(SELF)] },
+    executorJobs: {
+      records: () => [jobRecord({ ...ended, mesh: MESH, origin_id: DESK }), ranOn(SELF)],
+    },
     projects: { sentTo: [TOWER] },
     files: { list: async () => ({ workspaces: [{ origin: TOWER, bytes: 2048 } as never] }) },
     jobs: {
@@ -59,9 +65,15 @@ test('with --purge the others remove it, and who does not is named with the reas
 });
 
 test('says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
-  const none = { originJobs: { records: () => [] }, projects: { sentTo: [] }, executorJobs: { records: () => [] } };
+  const none = {
+    originJobs: { records: () => [] },
+    projects: { sentTo: [] },
+    executorJobs: { records: () => [] },
+  };
   const empty = { list: async () => ({ workspaces: [] }) };
   expect(await dataLeftBehind({ ...none, files: empty }).settle(false)).toEqual([]);
   const broken = { list: () => Promise.reject(new Error('EIO')) };
-  expect(await dataLeftBehind({ files: broken }).settle(false)).toEqual([expect.stringMatching(/could not.*EIO/)]);
+  expect(await dataLeftBehind({ files: broken }).settle(false)).toEqual([
+    expect.stringMatching(/could not.*EIO/),
+  ]);
 });

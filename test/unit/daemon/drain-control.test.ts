@@ -28,7 +28,10 @@ function rig(
   const audit: AuditEntry[] = [];
   const asked: string[] = [];
   let told = 0;
-  const members = [...NAMES].map(([node, name]) => [node, { node, name, roles: node === SELF ? roles : ['submit'] }]);
+  const members = [...NAMES].map(([node, name]) => [
+    node,
+    { node, name, roles: node === SELF ? roles : ['submit'] },
+  ]);
   const links = [
     { id: DESK, protocol: 2 },
     { id: OLD, protocol: 1 },
@@ -60,12 +63,19 @@ function rig(
 describe('this node', () => {
   test('is drained by anybody at it, once, and stays so when its daemon starts again', async () => {
     const { options, control, home, audit, told } = rig(['submit', 'run']);
-    expect(await control.change({ drain: true })).toMatchObject({ name: 'here', draining: true, changed: true });
+    expect(await control.change({ drain: true })).toMatchObject({
+      name: 'here',
+      draining: true,
+      changed: true,
+    });
     expect(await control.change({ drain: true })).toMatchObject({ draining: true, changed: false });
     expect([control.isDrained, told(), audit.length]).toEqual([true, 1, 1]);
     const next = new DrainControl(options);
     expect(next.isDrained).toBe(true);
-    expect(await next.change({ node: 'here', drain: false })).toMatchObject({ changed: true, notices: [] });
+    expect(await next.change({ node: 'here', drain: false })).toMatchObject({
+      changed: true,
+      notices: [],
+    });
     expect([next.isDrained, existsSync(home.drained)]).toEqual([false, false]);
     expect(await next.change({ drain: false })).toMatchObject({ changed: false });
     expect(audit).toMatchObject([
@@ -76,14 +86,22 @@ describe('this node', () => {
 
   test('does what an admin of its own trust set asks, and nobody else', () => {
     const { options, control, audit } = rig();
-    const members = options.mesh().trust.members as unknown as Map<NodeId, { roles: readonly Role[] }>;
+    const members = options.mesh().trust.members as unknown as Map<
+      NodeId,
+      { roles: readonly Role[] }
+    >;
     const byDesk = new DrainControl({
       ...options,
       mesh: () => ({ trust: { members: members.set(DESK, { roles: ['admin'] }) } }) as never,
     });
-    expect(control.answer(DESK, { kind: 'drain', drain: true })).toMatchObject({ code: 'not_permitted' });
+    expect(control.answer(DESK, { kind: 'drain', drain: true })).toMatchObject({
+      code: 'not_permitted',
+    });
     expect([control.isDrained, audit]).toEqual([false, []]);
-    expect(byDesk.answer(DESK, { kind: 'drain', drain: true })).toEqual({ kind: 'drain', changed: true });
+    expect(byDesk.answer(DESK, { kind: 'drain', drain: true })).toEqual({
+      kind: 'drain',
+      changed: true,
+    });
     expect([byDesk.isDrained, audit[0]?.by]).toEqual([true, DESK]);
   });
 });
@@ -93,9 +111,13 @@ describe('another node', () => {
     const { control, asked } = rig();
     const report = await control.change({ node: 'desk', drain: true });
     expect(report).toMatchObject({ node: DESK, name: 'desk', draining: true, changed: true });
-    expect(report.notices).toEqual([expect.stringMatching(/^1 queued job waits.*`meshwork undrain desk`.*cancel/)]);
+    expect(report.notices).toEqual([
+      expect.stringMatching(/^1 queued job waits.*`meshwork undrain desk`.*cancel/),
+    ]);
     expect([asked, control.isDrained]).toEqual([['drain desk'], false]);
-    expect((await control.change({ drain: true })).notices).toEqual([expect.stringContaining('1 queued job')]);
+    expect((await control.change({ drain: true })).notices).toEqual([
+      expect.stringContaining('1 queued job'),
+    ]);
     expect(asked).toEqual(['drain desk', 'stranded desk']);
   });
 
@@ -121,19 +143,31 @@ describe('another node', () => {
     const { control, asked } = rig(['submit', 'run']);
     await expect(control.change({ node: 'desk', drain: true })).rejects.toMatchObject({
       code: 'not_permitted',
-      message: expect.stringMatching(/only an admin.*none is left.*`meshwork leave`.*nothing was changed/),
+      message: expect.stringMatching(
+        /only an admin.*none is left.*`meshwork leave`.*nothing was changed/,
+      ),
     });
     expect(asked).toEqual([]);
   });
 
   test('that refuses with a code that this release does not know', async () => {
     const { control } = rig(undefined, () => ({ kind: 'error', code: 'of_later', message: 'no' }));
-    await expect(control.change({ node: 'desk', drain: true })).rejects.toMatchObject({ code: 'refused' });
+    await expect(control.change({ node: 'desk', drain: true })).rejects.toMatchObject({
+      code: 'refused',
+    });
   });
 
   test.each<[string, JobAnswer, RegExp]>([
-    ['refuses', { kind: 'error', code: 'not_permitted', message: 'no' }, /desk refused: no; nothing was changed/],
-    ['is silent', { kind: 'error', code: 'job_unreachable', message: 'gone' }, /gone, so it may be drained or not/],
+    [
+      'refuses',
+      { kind: 'error', code: 'not_permitted', message: 'no' },
+      /desk refused: no; nothing was changed/,
+    ],
+    [
+      'is silent',
+      { kind: 'error', code: 'job_unreachable', message: 'gone' },
+      /gone, so it may be drained or not/,
+    ],
   ])('says so where that node %s', async (_, answer, message) => {
     const { control } = rig(undefined, () => answer);
     await expect(control.change({ node: 'desk', drain: true })).rejects.toThrow(message);

@@ -1,11 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import { silentLogger, type LogFields } from '../../../src/util/log.ts';
-import { limitLog, LOG_KINDS_MAX, LOG_LINES_PER_WINDOW_MAX, LOG_WINDOW_MS } from '../../../src/daemon/daemon-log.ts';
+import {
+  limitLog,
+  LOG_KINDS_MAX,
+  LOG_LINES_PER_WINDOW_MAX,
+  LOG_WINDOW_MS,
+} from '../../../src/daemon/daemon-log.ts';
 
 function limited() {
   const lines: { readonly message: string; readonly fields: LogFields | undefined }[] = [];
   let now = 0;
-  const sink = { ...silentLogger, warn: (message: string, fields?: LogFields) => void lines.push({ message, fields }) };
+  const sink = {
+    ...silentLogger,
+    warn: (message: string, fields?: LogFields) => void lines.push({ message, fields }),
+  };
   const { log, flush } = limitLog(sink, () => now);
   return { lines, log, flush, pass: (ms: number) => (now += ms) };
 }
@@ -17,7 +25,11 @@ describe('a limited log', () => {
     expect(lines.length).toBe(LOG_LINES_PER_WINDOW_MAX);
     pass(LOG_WINDOW_MS);
     log.warn('malformed', { peer: 'a', what: 'x' });
-    expect(lines.at(-1)?.fields).toEqual({ peer: 'a', what: 'x', suppressed: 50 - LOG_LINES_PER_WINDOW_MAX });
+    expect(lines.at(-1)?.fields).toEqual({
+      peer: 'a',
+      what: 'x',
+      suppressed: 50 - LOG_LINES_PER_WINDOW_MAX,
+    });
     log.warn('malformed', { peer: 'a' });
     expect(lines.at(-1)?.fields).toEqual({ peer: 'a' });
   });

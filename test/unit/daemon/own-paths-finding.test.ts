@@ -10,7 +10,13 @@ it('names AppArmor where it forbids views, with a remedy that outlasts a reboot'
   expect(remedy).toContain(`echo ${key}=0 | sudo tee -a /etc/sysctl.d/`);
 });
 
-it.runIf(process.platform === 'linux')("advises util-linux where unshare is BusyBox's", async () => {
-  const { remedy } = await noViewsFinding("unshare: unrecognized option '--map-current-user'", () => undefined);
-  expect(remedy).toMatch(/^sudo .* util-linux$/);
-});
+it.runIf(process.platform === 'linux')(
+  "advises util-linux where unshare is BusyBox's",
+  async () => {
+    const { remedy } = await noViewsFinding(
+      "unshare: unrecognized option '--map-current-user'",
+      () => undefined,
+    );
+    expect(remedy).toMatch(/^sudo .* util-linux$/);
+  },
+);

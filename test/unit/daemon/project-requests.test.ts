@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
 import { ok } from '../../../src/util/result.ts';
-import { ProjectRequests, type ProjectRequestsOptions } from '../../../src/daemon/project-requests.ts';
+import {
+  ProjectRequests,
+  type ProjectRequestsOptions,
+} from '../../../src/daemon/project-requests.ts';
 import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 import { jobId } from '../jobs/rules/scheduling/origin-world.ts';
 
@@ -19,7 +22,10 @@ test('apply drops the advice that it has just followed, and tells what still has
       returns: { catchUp: async () => late },
       service: { scanRequest: () => ({}), noteApplied: () => undefined },
     },
-    originJobs: { find: () => [{ job: JOB, state: 'finished', error: null }], noteApplied: () => undefined },
+    originJobs: {
+      find: () => [{ job: JOB, state: 'finished', error: null }],
+      noteApplied: () => undefined,
+    },
   };
   const requests = new ProjectRequests(options as unknown as ProjectRequestsOptions);
   const applied = await requests.apply({ job: JOB }, new AbortController().signal);

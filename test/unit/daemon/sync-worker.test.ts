@@ -42,56 +42,62 @@ function started(): SyncThread {
   });
 }
 
-it.runIf(thorough)('finds a project, surveys it, and fills a tree that the same thread serves meanwhile', async () => {
-  const root = temporaryFolder();
-  writeTree(root, { '.meshwork.toml': '', 'a/b': 'content', c: 'c' });
-  const large = Buffer.alloc(5_000_000, 'large ');
-  writeFileSync(join(root, 'large'), large);
-  const [node, job] = ['a'.repeat(52) as NodeId, makeJobId(1, new Uint8Array(16))];
-  const thread = started();
-  try {
-    const found = await thread.files.findProject(root, root);
-    if (!found.ok || found.value === null) throw new Error('The folder was not taken for a project.');
-    const project = found.value;
-    const ship = { include: [], exclude: [], ignored: [], git: true };
-    const scan = { project, ship, secrets: {}, filesMax: 1000, bytesMax: 1e9 };
-    expect(await thread.files.survey({ scan, isBusy: false, budget: null, warm: [] })).toMatchObject({
-      value: { cold: { alike: { bytes: 5_000_008 } } },
-    });
-    const opened = await thread.files.open({
-      job,
-      attempt: 1,
-      origin: node,
-      project: project.key,
-      label: 'p',
-      root,
-      isPrivate: false,
-    });
-    if (!opened.ok) throw new Error(opened.error.message);
-    const request: RoundRequest = {
-      scan,
-      node,
-      nodeName: 'there',
-      tree: opened.value.name,
-      isFar: true,
-      isSamePlace: true,
-      kind: 'full',
-      isPeriodic: false,
-      isThorough: false,
-      isSecondCopy: false,
-      jobs: [],
-      starting: [job],
-      budget: null,
-      prepared: [],
-      newerThere: [],
-      bytesMax: 1e9,
-      shelfBytesMax: 1e9,
-      conflicts: temporaryFolder(),
-    };
-    const outcome = await thread.files.round(request, (call) => thread.files.serve(node, call));
-    expect(outcome).toMatchObject({ fault: null, sent: { files: 4 } });
-    expect(readFileSync(join(opened.value.tree, 'large')).equals(large)).toBe(true);
-  } finally {
-    await thread.stop();
-  }
-});
+it.runIf(thorough)(
+  'finds a project, surveys it, and fills a tree that the same thread serves meanwhile',
+  async () => {
+    const root = temporaryFolder();
+    writeTree(root, { '.meshwork.toml': '', 'a/b': 'content', c: 'c' });
+    const large = Buffer.alloc(5_000_000, 'large ');
+    writeFileSync(join(root, 'large'), large);
+    const [node, job] = ['a'.repeat(52) as NodeId, makeJobId(1, new Uint8Array(16))];
+    const thread = started();
+    try {
+      const found = await thread.files.findProject(root, root);
+      if (!found.ok || found.value === null)
+        throw new Error('The folder was not taken for a project.');
+      const project = found.value;
+      const ship = { include: [], exclude: [], ignored: [], git: true };
+      const scan = { project, ship, secrets: {}, filesMax: 1000, bytesMax: 1e9 };
+      expect(
+        await thread.files.survey({ scan, isBusy: false, budget: null, warm: [] }),
+      ).toMatchObject({
+        value: { cold: { alike: { bytes: 5_000_008 } } },
+      });
+      const opened = await thread.files.open({
+        job,
+        attempt: 1,
+        origin: node,
+        project: project.key,
+        label: 'p',
+        root,
+        isPrivate: false,
+      });
+      if (!opened.ok) throw new Error(opened.error.message);
+      const request: RoundRequest = {
+        scan,
+        node,
+        nodeName: 'there',
+        tree: opened.value.name,
+        isFar: true,
+        isSamePlace: true,
+        kind: 'full',
+        isPeriodic: false,
+        isThorough: false,
+        isSecondCopy: false,
+        jobs: [],
+        starting: [job],
+        budget: null,
+        prepared: [],
+        newerThere: [],
+        bytesMax: 1e9,
+        shelfBytesMax: 1e9,
+        conflicts: temporaryFolder(),
+      };
+      const outcome = await thread.files.round(request, (call) => thread.files.serve(node, call));
+      expect(outcome).toMatchObject({ fault: null, sent: { files: 4 } });
+      expect(readFileSync(join(opened.value.tree, 'large')).equals(large)).toBe(true);
+    } finally {
+      await thread.stop();
+    }
+  },
+);

@@ -26,8 +26,15 @@ function report(entries: readonly BatchEntry[]): {
   readonly path: string;
 } {
   const folder = temporary();
-  const document = batchDocument(entries, { wallMs: 12.3, openFile: () => new OutputFiles(folder).create('batch') });
-  return { batch: document as unknown as Batch, chars: JSON.stringify(document).length, path: join(folder, 'batch') };
+  const document = batchDocument(entries, {
+    wallMs: 12.3,
+    openFile: () => new OutputFiles(folder).create('batch'),
+  });
+  return {
+    batch: document as unknown as Batch,
+    chars: JSON.stringify(document).length,
+    path: join(folder, 'batch'),
+  };
 }
 
 const passed = (index: number, stdout: string, command = `echo ${index}`): BatchEntry => ({
@@ -44,15 +51,25 @@ const broken = (index: number, stdout: string, stderr: string): BatchEntry => ({
 describe('the document of a batch', () => {
   it('has whole run objects with their commands where they fit, in order', () => {
     const { batch } = report([passed(0, 'a\n'), broken(1, '', 'no\n'), passed(2, 'c\n')]);
-    expect(batch).toMatchObject({ notices: [], succeeded: 2, failed: 1, wall_ms: 12, ran_on: { desk: 3 } });
-    expect(batch.results.map((entry) => Object.keys(entry))).toEqual([0, 1, 2].map(() => ['command', ...RUN_KEYS]));
+    expect(batch).toMatchObject({
+      notices: [],
+      succeeded: 2,
+      failed: 1,
+      wall_ms: 12,
+      ran_on: { desk: 3 },
+    });
+    expect(batch.results.map((entry) => Object.keys(entry))).toEqual(
+      [0, 1, 2].map(() => ['command', ...RUN_KEYS]),
+    );
     expect(batch.results.map((entry) => entry['command'])).toEqual(['echo 0', 'test 1', 'echo 2']);
   });
 
   it('keeps the output of failures first', () => {
     const noise = 'passed\n'.repeat(3000);
     const trace = 'trace\n'.repeat(500);
-    const entries = [...Array(10).keys()].map((at) => (at === 7 ? broken(at, '', trace) : passed(at, noise)));
+    const entries = [...Array(10).keys()].map((at) =>
+      at === 7 ? broken(at, '', trace) : passed(at, noise),
+    );
     const { batch, chars, path } = report(entries);
     expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(batch.results).toHaveLength(10);
@@ -73,14 +90,17 @@ describe('the document of a batch', () => {
     expect(chars).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(batch.succeeded).toBe(1000);
     expect(batch.results).toHaveLength(1000);
-    expect(batch.results.every((entry, at) => entry['command'] === `echo ${at}` && entry['return_code'] === 0)).toBe(
-      true,
-    );
+    expect(
+      batch.results.every(
+        (entry, at) => entry['command'] === `echo ${at}` && entry['return_code'] === 0,
+      ),
+    ).toBe(true);
     expect(batch.notices).toHaveLength(1);
   });
 
   it('leaves entries out, failures last, where a thousand long commands do not fit, and says how many', () => {
-    const long = (at: number): string => `node --test test/unit/some/where/quite/deep/number-${at}.test.ts`;
+    const long = (at: number): string =>
+      `node --test test/unit/some/where/quite/deep/number-${at}.test.ts`;
     const entries = [...Array(1000).keys()].map((at) =>
       at % 100 === 99 ? broken(at, '', `failure ${at}\n`) : passed(at, 'ok\n'.repeat(50), long(at)),
     );
@@ -97,7 +117,9 @@ describe('the document of a batch', () => {
 
   it('is bounded whatever the commands print', () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 200 });
-    const output = fc.tuple(text, fc.integer({ min: 0, max: 100 })).map(([part, times]) => part.repeat(times));
+    const output = fc
+      .tuple(text, fc.integer({ min: 0, max: 100 }))
+      .map(([part, times]) => part.repeat(times));
     const entry = fc.record({ command: text, stdout: output, stderr: output, ok: fc.boolean() });
     fc.assert(
       fc.property(fc.array(entry, { maxLength: 120 }), (given) => {

@@ -21,7 +21,11 @@ const HUGE: Changes = {
 
 describe('changes for a model', () => {
   it('are as they are where they are short', () => {
-    const changes = { ...NONE, returned: ['a.c'], left_there: [{ path: 'build/', files: 2, bytes: 3 }] };
+    const changes = {
+      ...NONE,
+      returned: ['a.c'],
+      left_there: [{ path: 'build/', files: 2, bytes: 3 }],
+    };
     expect(briefChanges(changes)).toEqual(changes);
   });
 
@@ -45,11 +49,17 @@ describe('changes for a model', () => {
     const openFile = () => {
       throw new Error('a full disk');
     };
-    expect(jsonChars(batchDocument(entries, { wallMs: 1, openFile }))).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+    expect(jsonChars(batchDocument(entries, { wallMs: 1, openFile }))).toBeLessThanOrEqual(
+      RESULT_CHARS_MAX,
+    );
   });
 
   it('stand in the compact form of a batch only where there are any', () => {
-    const entry = { index: 0, command: 'make', outcome: outcomeOf({ changes: { ...NONE, conflicts: ['a'] } }) };
+    const entry = {
+      index: 0,
+      command: 'make',
+      outcome: outcomeOf({ changes: { ...NONE, conflicts: ['a'] } }),
+    };
     expect(bareEntry(entry, 'compact')).toMatchObject({ changes: { conflicts: ['a'] } });
     expect(bareEntry({ ...entry, outcome: outcomeOf() }, 'compact')).not.toHaveProperty('changes');
   });
@@ -62,7 +72,9 @@ describe('changes for a model', () => {
   });
 
   it('are announced in the instructions, which clients cut', () => {
-    expect(INSTRUCTIONS).toContain('files go along, uncommitted edits included, and what the command changes');
+    expect(INSTRUCTIONS).toContain(
+      'files go along, uncommitted edits included, and what the command changes',
+    );
     expect(INSTRUCTIONS.length).toBeLessThanOrEqual(2048);
   });
 });

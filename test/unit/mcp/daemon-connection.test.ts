@@ -45,7 +45,10 @@ function rig(startAgain: (api: ReconnectingDaemon) => FakeDaemon) {
     opened.push(next);
     return next;
   };
-  const connection = new DaemonConnection(open, { startAfterMs: 5, warn: (text) => warnings.push(text) });
+  const connection = new DaemonConnection(open, {
+    startAfterMs: 5,
+    warn: (text) => warnings.push(text),
+  });
   return { api, opened, warnings, connection };
 }
 

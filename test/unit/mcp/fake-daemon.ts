@@ -28,7 +28,9 @@ export const RUNNING = {
   reason: null,
 } as RunObject;
 
-type Answers = { readonly [M in keyof ApiResults]?: (params: never) => ApiResults[M] | Promise<ApiResults[M]> };
+type Answers = {
+  readonly [M in keyof ApiResults]?: (params: never) => ApiResults[M] | Promise<ApiResults[M]>;
+};
 type Submitted = (spec: JobSpec, io: JobIo) => Promise<RunObject>;
 
 /** A daemon that answers as it is told; every submitted job is handed to `onSubmit`. */
@@ -92,7 +94,10 @@ export class FakeDaemon implements DaemonApi {
 }
 
 /** A log of one stream, as the daemon reads it out: in chunks, until the reader stops. */
-export function logOf(bytes: Uint8Array, options: { ended: boolean; from?: number; chunkBytes?: number }) {
+export function logOf(
+  bytes: Uint8Array,
+  options: { ended: boolean; from?: number; chunkBytes?: number },
+) {
   return async (request: LogsRequest, io: LogsIo): Promise<ApiResults['logs']> => {
     const from = Math.max(request.offset, options.from ?? 0);
     let at = from;

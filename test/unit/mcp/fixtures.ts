@@ -24,16 +24,24 @@ export function outcomeOf(
     route: 'here: the only capable node',
     ...fields,
   };
-  return { run, stdout: captured(outputs.stdout, openFile), stderr: captured(outputs.stderr, openFile) };
+  return {
+    run,
+    stdout: captured(outputs.stdout, openFile),
+    stderr: captured(outputs.stderr, openFile),
+  };
 }
 
 let captures = 0;
 
-export function captured(text = '', openFile: (name: string) => OutputFile | null = () => null): OutputCapture {
+export function captured(
+  text = '',
+  openFile: (name: string) => OutputFile | null = () => null,
+): OutputCapture {
   captures += 1;
   const name = `job-${captures}`;
   const capture = new OutputCapture(64 * 1024, () => openFile(name));
   const bytes = Buffer.from(text);
-  for (let at = 0; at < bytes.byteLength; at += 16_384) capture.push(bytes.subarray(at, at + 16_384));
+  for (let at = 0; at < bytes.byteLength; at += 16_384)
+    capture.push(bytes.subarray(at, at + 16_384));
   return capture;
 }

@@ -19,13 +19,21 @@ describe('job_output', () => {
     let text = '';
     let offset = 0;
     for (let calls = 0; calls < 50; calls++) {
-      const { document, isError } = await jobOutput(of(daemon)).run({ job_id: ID, offset }, quiet());
+      const { document, isError } = await jobOutput(of(daemon)).run(
+        { job_id: ID, offset },
+        quiet(),
+      );
       expect(isError).toBe(false);
       expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
       expect(document['offset']).toBe(offset);
       text += document['output'] as string;
       offset = document['next_offset'] as number;
-      expect(document).toMatchObject({ state: 'finished', return_code: 3, success: false, job_id: ID });
+      expect(document).toMatchObject({
+        state: 'finished',
+        return_code: 3,
+        success: false,
+        job_id: ID,
+      });
       if (document['at_end'] === true) {
         expect(document['next']).toBeUndefined();
         break;
@@ -40,7 +48,12 @@ describe('job_output', () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('é€x'), { ended: false });
     const at = async (offset: number, max_bytes: number) =>
-      (await jobOutput(of(daemon)).run({ job_id: ID, offset, max_bytes, stream: 'stdout' }, quiet())).document;
+      (
+        await jobOutput(of(daemon)).run(
+          { job_id: ID, offset, max_bytes, stream: 'stdout' },
+          quiet(),
+        )
+      ).document;
     expect(await at(0, 1)).toMatchObject({ output: 'é', next_offset: 2, stream: 'stdout' });
     expect(await at(2, 2)).toMatchObject({ output: '€', next_offset: 5 });
     expect(await at(0, 4)).toMatchObject({ output: 'é', next_offset: 2 });
@@ -50,7 +63,10 @@ describe('job_output', () => {
   it('fits what grows when it is escaped', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.alloc(200_000, 27), { ended: false });
-    const { document } = await jobOutput(of(daemon)).run({ job_id: ID, max_bytes: 100_000 }, quiet());
+    const { document } = await jobOutput(of(daemon)).run(
+      { job_id: ID, max_bytes: 100_000 },
+      quiet(),
+    );
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(document['next_offset']).toBe((document['output'] as string).length / '\\u001b'.length);
   });
@@ -63,8 +79,16 @@ describe('job_output', () => {
       return logOf(grown, { ended: false })(request, io);
     };
     // The wait is longer than the test's time limit, so only the new output can end it.
-    const { document } = await jobOutput(of(daemon)).run({ job_id: ID, offset: 6, wait_s: 600 }, quiet());
-    expect(document).toMatchObject({ output: 'second\n', next_offset: 13, state: 'running', return_code: null });
+    const { document } = await jobOutput(of(daemon)).run(
+      { job_id: ID, offset: 6, wait_s: 600 },
+      quiet(),
+    );
+    expect(document).toMatchObject({
+      output: 'second\n',
+      next_offset: 13,
+      state: 'running',
+      return_code: null,
+    });
     expect(document['next']).toContain('do not start it again');
     expect(document['next']).toContain('offset 13, until "end" and wait_s 45');
   });
@@ -72,7 +96,10 @@ describe('job_output', () => {
   it('returns when its wait is over, with nothing new', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('all\n'), { ended: false });
-    const { document } = await jobOutput(of(daemon)).run({ job_id: ID, offset: 4, wait_s: 0.1 }, quiet());
+    const { document } = await jobOutput(of(daemon)).run(
+      { job_id: ID, offset: 4, wait_s: 0.1 },
+      quiet(),
+    );
     expect(document).toMatchObject({ output: '', next_offset: 4, at_end: false, state: 'running' });
   });
 
@@ -90,7 +117,12 @@ describe('job_output', () => {
     const daemon = daemonWith(recordOf(), recordOf(FINISHED));
     daemon.onLogs = logOf(Buffer.from('out\n'), { ended: true });
     const { document } = await jobOutput(of(daemon)).run({ job_id: ID, wait_s: 60 }, quiet());
-    expect(document).toMatchObject({ output: 'out\n', at_end: true, state: 'finished', return_code: 3 });
+    expect(document).toMatchObject({
+      output: 'out\n',
+      at_end: true,
+      state: 'finished',
+      return_code: 3,
+    });
     expect(daemon.calls.map(({ method }) => method)).toEqual(['settings', 'wait']);
   });
 
@@ -106,7 +138,9 @@ describe('job_output', () => {
       output: '',
     });
     const error = { code: 'no_capable_node', message: 'none has docker' };
-    const refused = daemonWith(recordOf({ state: 'finished', reason: 'refused', attempts: 0, error }));
+    const refused = daemonWith(
+      recordOf({ state: 'finished', reason: 'refused', attempts: 0, error }),
+    );
     refused.onLogs = logOf(Buffer.from(''), { ended: true });
     const { document } = await jobOutput(of(refused)).run({ job_id: ID }, quiet());
     expect(document).toMatchObject({ state: 'finished', reason: 'refused', success: false, error });
@@ -118,14 +152,21 @@ describe('job_output', () => {
     daemon.onLogs = () => Promise.reject(new MeshError('job_unreachable', 'tower is away'));
     expect(await jobOutput(of(daemon)).run({ job_id: ID }, quiet())).toMatchObject({
       isError: true,
-      document: { state: 'finished', return_code: 3, output: '', error: { code: 'job_unreachable' } },
+      document: {
+        state: 'finished',
+        return_code: 3,
+        output: '',
+        error: { code: 'job_unreachable' },
+      },
     });
   });
 
   it('tells what was dropped, before and behind', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('0123456789'), { ended: false, from: 6 });
-    expect((await jobOutput(of(daemon)).run({ job_id: ID, offset: 2 }, quiet())).document).toMatchObject({
+    expect(
+      (await jobOutput(of(daemon)).run({ job_id: ID, offset: 2 }, quiet())).document,
+    ).toMatchObject({
       offset: 6,
       output: '6789',
       next_offset: 10,
@@ -135,7 +176,14 @@ describe('job_output', () => {
       await io.onBytes(Buffer.from('head'));
       io.onGap?.(4, 90);
       await io.onBytes(Buffer.from('tail'));
-      return { job: ID, attempt: 1, run_again: null, from: request.offset, next_offset: 94, ended: true };
+      return {
+        job: ID,
+        attempt: 1,
+        run_again: null,
+        from: request.offset,
+        next_offset: 94,
+        ended: true,
+      };
     };
     expect((await jobOutput(of(daemon)).run({ job_id: ID }, quiet())).document).toMatchObject({
       output: 'head',
@@ -148,11 +196,14 @@ describe('job_output', () => {
   it('goes on behind what was dropped, where a read ends there', async () => {
     const daemon = daemonWith();
     daemon.onLogs = async (request, io) => {
-      if (request.offset >= 6) return logOf(Buffer.from('0123456789'), { ended: true })(request, io);
+      if (request.offset >= 6)
+        return logOf(Buffer.from('0123456789'), { ended: true })(request, io);
       io.onGap?.(request.offset, 6);
       return { job: ID, attempt: 1, run_again: null, from: 6, next_offset: 6, ended: false };
     };
-    expect((await jobOutput(of(daemon)).run({ job_id: ID, offset: 2 }, quiet())).document).toMatchObject({
+    expect(
+      (await jobOutput(of(daemon)).run({ job_id: ID, offset: 2 }, quiet())).document,
+    ).toMatchObject({
       offset: 6,
       output: '6789',
       next_offset: 10,
@@ -169,7 +220,10 @@ describe('job_output', () => {
       await io.onBytes(Buffer.from('new\n'));
       return { job: ID, attempt: 2, run_again: null, from: 0, next_offset: 4, ended: true };
     };
-    const { document } = await jobOutput(of(daemon)).run({ job_id: ID, offset: 4, wait_s: 60 }, quiet());
+    const { document } = await jobOutput(of(daemon)).run(
+      { job_id: ID, offset: 4, wait_s: 60 },
+      quiet(),
+    );
     expect(document).toMatchObject({ output: '', next_offset: 0, at_end: false });
     expect((document['notices'] as string[])[0]).toContain('attempt 2');
   });
@@ -194,7 +248,12 @@ describe('job_output', () => {
     daemon.onLogs = logOf(Buffer.from(''), { ended: true });
     await jobOutput(of(daemon)).run({ job_id: `meshwork://jobs/${ID}` }, quiet());
     expect(daemon.reads[0]?.job).toBe(ID);
-    for (const args of [{}, { job_id: '' }, { job_id: ID, offset: 1.5 }, { job_id: ID, stream: 'both' }]) {
+    for (const args of [
+      {},
+      { job_id: '' },
+      { job_id: ID, offset: 1.5 },
+      { job_id: ID, stream: 'both' },
+    ]) {
       expect(await jobOutput(of(daemon)).run(args, quiet())).toMatchObject({
         isError: true,
         document: { error: { code: 'bad_argument' } },
@@ -229,7 +288,9 @@ describe('job_cancel', () => {
     let asked = 0;
     const heardOnce = () => {
       asked += 1;
-      throw asked === 1 ? new MeshError('lost', 'gone') : new MeshError('job_finished', 'it was cancelled');
+      throw asked === 1
+        ? new MeshError('lost', 'gone')
+        : new MeshError('job_finished', 'it was cancelled');
     };
     const daemon = new FakeDaemon(undefined, { cancel: heardOnce, wait: () => gone });
     expect(await jobCancel(of(daemon)).run({ job_id: '01JOB' }, quiet())).toMatchObject({
@@ -240,7 +301,8 @@ describe('job_cancel', () => {
   });
 
   it('is an error of a job that has finished', async () => {
-    const finished = () => Promise.reject(new MeshError('job_finished', 'it exited with 0 a minute ago'));
+    const finished = () =>
+      Promise.reject(new MeshError('job_finished', 'it exited with 0 a minute ago'));
     const daemon = new FakeDaemon(undefined, { cancel: finished });
     expect(await jobCancel(of(daemon)).run({ job_id: ID }, quiet())).toMatchObject({
       isError: true,
@@ -251,17 +313,25 @@ describe('job_cancel', () => {
 
 describe('job_list', () => {
   it('is bounded and says how many are left out', async () => {
-    const jobs = Array.from({ length: 500 }, (_, at) => recordOf({ command: `echo ${'x'.repeat(300)} ${at}` }));
+    const jobs = Array.from({ length: 500 }, (_, at) =>
+      recordOf({ command: `echo ${'x'.repeat(300)} ${at}` }),
+    );
     const daemon = new FakeDaemon(undefined, {
       jobs: () => ({ notices: ['tower did not answer\u001b'], jobs, more: 7 }),
     });
-    expect((await jobList(of(daemon)).run({}, quiet())).document).toMatchObject({ jobs_left_out: 497 });
+    expect((await jobList(of(daemon)).run({}, quiet())).document).toMatchObject({
+      jobs_left_out: 497,
+    });
     const { document } = await jobList(of(daemon)).run({ limit: 500 }, quiet());
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const shown = document['jobs'] as Record<string, unknown>[];
     expect(shown.length).toBeGreaterThan(50);
     expect(document['jobs_left_out']).toBe(507 - shown.length);
-    expect(shown[0]).toMatchObject({ job_id: ID, state: 'running', submitted: '1970-01-01T00:00:00.000Z' });
+    expect(shown[0]).toMatchObject({
+      job_id: ID,
+      state: 'running',
+      submitted: '1970-01-01T00:00:00.000Z',
+    });
     expect(document['notices']).toEqual(['tower did not answer\\u001b']);
   });
 });
@@ -281,11 +351,17 @@ describe('a job as a resource', () => {
     const document = await resources.read(`meshwork://jobs/${ID}`);
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     expect(document['output']).toMatch(/line 19999 é\n$/);
-    expect(document).toMatchObject({ state: 'finished', return_code: 3, next_offset: lines.byteLength });
+    expect(document).toMatchObject({
+      state: 'finished',
+      return_code: 3,
+      next_offset: lines.byteLength,
+    });
   });
 
   it('has no other addresses', async () => {
     const resources = new JobResources(of(daemonWith()));
-    await expect(resources.read('file:///etc/passwd')).rejects.toMatchObject({ code: 'bad_argument' });
+    await expect(resources.read('file:///etc/passwd')).rejects.toMatchObject({
+      code: 'bad_argument',
+    });
   });
 });

@@ -1,4 +1,12 @@
-import { mkdirSync, readdirSync, readFileSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
@@ -29,7 +37,9 @@ describe('an output capture', () => {
   it('keeps the whole of a long output in a file, byte for byte, and its ends in memory', () => {
     const files = new OutputFiles(join(temporary(), 'outputs'));
     const capture = new OutputCapture(100, () => files.create('job.stdout'));
-    const bytes = Buffer.from(Array.from({ length: 1000 }, (_, at) => `line ${at} \u001b é\n`).join(''));
+    const bytes = Buffer.from(
+      Array.from({ length: 1000 }, (_, at) => `line ${at} \u001b é\n`).join(''),
+    );
     for (let at = 0; at < bytes.byteLength; at += 7) capture.push(bytes.subarray(at, at + 7));
     const whole = capture.saveToFile();
     capture.close();

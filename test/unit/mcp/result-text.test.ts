@@ -6,13 +6,17 @@ const told = (document: Record<string, unknown>): unknown => JSON.parse(resultTe
 
 describe('the text of a result', () => {
   it('leaves out what is empty, and keeps what is nought or false', () => {
-    expect(told({ notices: [], return_code: 0, success: false, stderr: '', signal: null, tools: {} })).toEqual({
+    expect(
+      told({ notices: [], return_code: 0, success: false, stderr: '', signal: null, tools: {} }),
+    ).toEqual({
       return_code: 0,
       success: false,
     });
     const none = { returned: [], deleted: [], conflicts: [] };
     expect(told({ changes: none })).toEqual({});
-    expect(told({ changes: { ...none, returned: ['a'] } })).toEqual({ changes: { returned: ['a'] } });
+    expect(told({ changes: { ...none, returned: ['a'] } })).toEqual({
+      changes: { returned: ['a'] },
+    });
     expect(told({ nodes: [{ name: 'desk', labels: { gpu: '' }, reachable: false }] })).toEqual({
       nodes: [{ name: 'desk', labels: { gpu: '' }, reachable: false }],
     });
@@ -21,7 +25,9 @@ describe('the text of a result', () => {
   it('names jobs shortly where it names them, and changes no path or output', () => {
     const file = `all of it is in /home/jobs/${JOB}.stdout; job_output with job_id "${JOB}" reads on`;
     const short = JOB.slice(0, 14);
-    expect(told({ notices: [file], job_id: JOB, stdout: `job_id "${JOB}"`, next: `job_id "${JOB}"` })).toEqual({
+    expect(
+      told({ notices: [file], job_id: JOB, stdout: `job_id "${JOB}"`, next: `job_id "${JOB}"` }),
+    ).toEqual({
       notices: [file.replace(`"${JOB}"`, `"${short}"`)],
       job_id: short,
       stdout: `job_id "${JOB}"`,
@@ -30,6 +36,9 @@ describe('the text of a result', () => {
   });
 
   it('says how long a command waited where somebody noticed', () => {
-    expect(told({ queue_ms: 12, sync_ms: 4000, attempts: 2 })).toEqual({ sync_ms: 4000, attempts: 2 });
+    expect(told({ queue_ms: 12, sync_ms: 4000, attempts: 2 })).toEqual({
+      sync_ms: 4000,
+      attempts: 2,
+    });
   });
 });

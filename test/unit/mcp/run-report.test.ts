@@ -18,13 +18,20 @@ describe('the run object of a tool', () => {
   it('has the keys of docs/cli.md, in their order, with the output', () => {
     const document = runDocument(outcomeOf({}, { stdout: 'out\n', stderr: 'err\n' }));
     expect(Object.keys(document)).toEqual([...RUN_KEYS]);
-    expect(document).toMatchObject({ stdout: 'out\n', stderr: 'err\n', truncated: false, notices: [] });
+    expect(document).toMatchObject({
+      stdout: 'out\n',
+      stderr: 'err\n',
+      truncated: false,
+      notices: [],
+    });
   });
 
   it('is bounded, keeps both ends, and names the file that holds all', () => {
     const files = new OutputFiles(temporary());
     const text = Array.from({ length: 50_000 }, (_, at) => `line ${at}\n`).join('');
-    const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) => files.create(name));
+    const outcome = outcomeOf({}, { stdout: text, stderr: 'short\n' }, (name) =>
+      files.create(name),
+    );
     const document = runDocument(outcome);
     outcome.stdout.close();
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
@@ -52,7 +59,9 @@ describe('the run object of a tool', () => {
       for (let spare = 0; spare < 24; spare += sized(1, 5)) {
         for (const unit of ['"', '\u001b', '\u009b"x\\', '\ufffd\u0007', 'x\u2028']) {
           const long = unit.repeat(Math.floor(70_000 / unit.length));
-          const document = runDocument(outcomeOf({ route: 'r'.repeat(spare) }, { stdout: long, stderr: `y${long}` }));
+          const document = runDocument(
+            outcomeOf({ route: 'r'.repeat(spare) }, { stdout: long, stderr: `y${long}` }),
+          );
           expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
           expect(JSON.stringify(document).length).toBeGreaterThan(RESULT_CHARS_MAX - 1000);
         }
@@ -62,14 +71,27 @@ describe('the run object of a tool', () => {
 
   it('is bounded whatever the output and whatever other nodes say', () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 3000 });
-    const long = fc.tuple(text, fc.integer({ min: 1, max: 60 })).map(([part, times]) => part.repeat(times));
+    const long = fc
+      .tuple(text, fc.integer({ min: 1, max: 60 }))
+      .map(([part, times]) => part.repeat(times));
     fc.assert(
-      fc.property(long, long, fc.array(long, { maxLength: 20 }), long, (stdout, stderr, notices, message) => {
-        const fields = { notices, route: message, executed_on: 'desk\u001b', error: { code: 'refused', message } };
-        const document = runDocument(outcomeOf(fields, { stdout, stderr }));
-        expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-        expect(JSON.stringify(document)).toBe(JSON.stringify(escapeDeep(document)));
-      }),
+      fc.property(
+        long,
+        long,
+        fc.array(long, { maxLength: 20 }),
+        long,
+        (stdout, stderr, notices, message) => {
+          const fields = {
+            notices,
+            route: message,
+            executed_on: 'desk\u001b',
+            error: { code: 'refused', message },
+          };
+          const document = runDocument(outcomeOf(fields, { stdout, stderr }));
+          expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+          expect(JSON.stringify(document)).toBe(JSON.stringify(escapeDeep(document)));
+        },
+      ),
       { seed: 11, numRuns: 30 },
     );
   });
@@ -83,14 +105,23 @@ describe('what counts as an error of meshwork', () => {
     ['a refusal', refusalReport(new MeshError('no_capable_node', 'none'), '/'), true],
     ['a lost daemon', refusalReport(new MeshError('lost', 'gone'), '/'), true],
     ['an unknown outcome', outcomeOf({ reason: 'unknown', success: false }).run, true],
-    ['a job that was cancelled by others', outcomeOf({ reason: 'cancelled', success: false }).run, true],
+    [
+      'a job that was cancelled by others',
+      outcomeOf({ reason: 'cancelled', success: false }).run,
+      true,
+    ],
   ])('%s', (_, run, expected) => {
     expect(meshworkFailed(run)).toBe(expected);
   });
 
   it('says of a lost daemon that the command may have run', () => {
     const run = refusalReport(new MeshError('lost', 'gone'), '/');
-    expect(run).toMatchObject({ reason: 'lost', error: { code: 'lost' }, return_code: null, success: false });
+    expect(run).toMatchObject({
+      reason: 'lost',
+      error: { code: 'lost' },
+      return_code: null,
+      success: false,
+    });
     expect(run.notices[0]).toContain('may have run');
   });
 });

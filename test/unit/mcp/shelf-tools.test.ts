@@ -41,34 +41,53 @@ describe('job_diff', () => {
 
   it('cuts a patch that is too long, beside the longest notices, and says where the rest is', async () => {
     const long = '\u001B'.repeat(50_000);
-    const daemon = daemonWith([{ path: long, state: 'held', patch: long }], Array<string>(20).fill(long));
+    const daemon = daemonWith(
+      [{ path: long, state: 'held', patch: long }],
+      Array<string>(20).fill(long),
+    );
     const { document } = await jobDiff(of(daemon)).run({ job_id: 'meshwork://jobs/01J' }, quiet());
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
-    expect(document['files']).toMatchObject([{ patch: expect.stringContaining('`meshwork diff 01JWHOLE`') as string }]);
+    expect(document['files']).toMatchObject([
+      { patch: expect.stringContaining('`meshwork diff 01JWHOLE`') as string },
+    ]);
     expect((document['files'] as DiffFile[])[0]?.patch).not.toContain('\u001B');
-    expect(daemon.calls.at(-1)).toEqual({ method: 'diff', params: { job: '01J', cwd: OUTSIDE_GIT, offset: 0 } });
+    expect(daemon.calls.at(-1)).toEqual({
+      method: 'diff',
+      params: { job: '01J', cwd: OUTSIDE_GIT, offset: 0 },
+    });
   });
 });
 
 describe('job_undo', () => {
   it('says first that something could not be taken back', async () => {
     const changes = { ...NONE, returned: ['a'], conflicts: ['b'] };
-    const daemon = new FakeDaemon(undefined, { undo: () => ({ job: '01JWHOLE', changes, notices: [] }) });
+    const daemon = new FakeDaemon(undefined, {
+      undo: () => ({ job: '01JWHOLE', changes, notices: [] }),
+    });
     expect(await jobUndo(of(daemon)).run({}, quiet())).toEqual({
       isError: false,
-      document: { notices: [expect.stringContaining('not all could be taken back')], job_id: '01JWHOLE', changes },
+      document: {
+        notices: [expect.stringContaining('not all could be taken back')],
+        job_id: '01JWHOLE',
+        changes,
+      },
     });
     expect(daemon.calls.at(-1)).toEqual({ method: 'undo', params: { cwd: OUTSIDE_GIT } });
   });
 
   it('does not ask again after a lost connection', async () => {
     const daemon = new FakeDaemon();
-    expect(await jobUndo(of(daemon)).run({}, quiet())).toMatchObject({ document: { error: { code: 'lost' } } });
+    expect(await jobUndo(of(daemon)).run({}, quiet())).toMatchObject({
+      document: { error: { code: 'lost' } },
+    });
     expect(daemon.calls.filter(({ method }) => method === 'undo')).toHaveLength(1);
   });
 });
 
 it.each([jobDiff, jobUndo])('a cwd outside the project is refused', async (toolOf) => {
   const refused = await toolOf(of(new FakeDaemon())).run({ cwd: '/' }, quiet());
-  expect(refused).toMatchObject({ isError: true, document: { error: { code: 'cwd_not_allowed' } } });
+  expect(refused).toMatchObject({
+    isError: true,
+    document: { error: { code: 'cwd_not_allowed' } },
+  });
 });

@@ -1,20 +1,34 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { clip, fitText, prefixWithin, jsonChars, escaped, escapeDeep, textChars } from '../../../src/mcp/shown-text.ts';
+import {
+  clip,
+  fitText,
+  prefixWithin,
+  jsonChars,
+  escaped,
+  escapeDeep,
+  textChars,
+} from '../../../src/mcp/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });
 
 describe('what a model reads', () => {
   it('shows control characters and escape sequences, and keeps lines and columns', () => {
-    expect(escaped('a\u001b[31mred\r\n\tb\u0007\u009b\u202e')).toBe('a\\u001b[31mred\\u000d\n\tb\\u0007\\u009b\\u202e');
+    expect(escaped('a\u001b[31mred\r\n\tb\u0007\u009b\u202e')).toBe(
+      'a\\u001b[31mred\\u000d\n\tb\\u0007\\u009b\\u202e',
+    );
     expect(escapeDeep({ 'k\u001b': ['\u0000', 1, null, { deep: '\u001b' }] })).toEqual({
       'k\\u001b': ['\\u0000', 1, null, { deep: '\\u001b' }],
     });
   });
 
   it('is whole where it fits', () => {
-    expect(fitText('all of it', null, '...', 9)).toEqual({ text: 'all of it', cut: false, headChars: 9 });
+    expect(fitText('all of it', null, '...', 9)).toEqual({
+      text: 'all of it',
+      cut: false,
+      headChars: 9,
+    });
   });
 
   it('keeps the beginning and the end where it does not', () => {
@@ -25,16 +39,25 @@ describe('what a model reads', () => {
   });
 
   it('marks a middle that is missing already', () => {
-    expect(fitText('head', 'tail', '|', 100)).toEqual({ text: 'head|tail', cut: true, headChars: 4 });
+    expect(fitText('head', 'tail', '|', 100)).toEqual({
+      text: 'head|tail',
+      cut: true,
+      headChars: 4,
+    });
   });
 
   it('never takes more room within JSON than it has, whatever the text', () => {
     fc.assert(
-      fc.property(anyText, fc.option(anyText), fc.integer({ min: -5, max: 300 }), (head, tail, room) => {
-        const { text, cut } = fitText(head, tail, '[cut]', room);
-        expect(jsonChars(text) - 2).toBeLessThanOrEqual(Math.max(0, room));
-        if (!cut) expect(text).toBe(escaped(head));
-      }),
+      fc.property(
+        anyText,
+        fc.option(anyText),
+        fc.integer({ min: -5, max: 300 }),
+        (head, tail, room) => {
+          const { text, cut } = fitText(head, tail, '[cut]', room);
+          expect(jsonChars(text) - 2).toBeLessThanOrEqual(Math.max(0, room));
+          if (!cut) expect(text).toBe(escaped(head));
+        },
+      ),
       { seed: 7 },
     );
   });

@@ -19,7 +19,9 @@ const fault = (args: unknown): string => {
 
 describe('the arguments of a call', () => {
   it('are refused by name where they are unknown, missing or of another type', () => {
-    expect(fault({ command: 'ls', comand: 'x' })).toBe('bad_argument: unknown argument `comand`; nothing was run');
+    expect(fault({ command: 'ls', comand: 'x' })).toBe(
+      'bad_argument: unknown argument `comand`; nothing was run',
+    );
     expect(fault({})).toBe('bad_argument: `command` is missing; nothing was run');
     expect(fault(undefined)).toContain('`command` is missing');
     expect(fault({ command: ['ls'] })).toContain('`command`: ');
@@ -62,7 +64,9 @@ describe('the arguments of a call', () => {
 describe('halt', () => {
   it('is read as GNU parallel writes it', () => {
     for (const halt of ['now,fail=1', 'soon,fail=20'])
-      expect(parseArguments(batchArguments, { commands: ['ls'], halt })).toMatchObject({ ok: true });
+      expect(parseArguments(batchArguments, { commands: ['ls'], halt })).toMatchObject({
+        ok: true,
+      });
     for (const halt of ['now', 'fail=1', 'now,fail=0', 'now,fail=1 ', 'never,fail=1']) {
       expect(parseArguments(batchArguments, { commands: ['ls'], halt })).toMatchObject({
         ok: false,
@@ -76,9 +80,18 @@ describe('a job from the arguments', () => {
   const from = {
     directory: new WorkingDirectory(OUTSIDE_GIT, '/nobody'),
     settings: { timeout_s: 300, wait_s: 0, roots: [] },
-    env: { LANG: 'C.UTF-8', LC_ALL: 'C', TZ: 'UTC', NODE_ENV: 'test', SECRET: 's', GIVEN: 'here', MESHWORK_HOME: '/x' },
+    env: {
+      LANG: 'C.UTF-8',
+      LC_ALL: 'C',
+      TZ: 'UTC',
+      NODE_ENV: 'test',
+      SECRET: 's',
+      GIVEN: 'here',
+      MESHWORK_HOME: '/x',
+    },
   };
-  const template = (args: Parameters<typeof requestedJob>[0]) => requestedJob(args, { kind: 'bash' }, from);
+  const template = (args: Parameters<typeof requestedJob>[0]) =>
+    requestedJob(args, { kind: 'bash' }, from);
   const inherited = { LANG: 'C.UTF-8', LC_ALL: 'C', TZ: 'UTC', NODE_ENV: 'test' };
 
   it('has the defaults of docs/mcp.md', async () => {
@@ -98,15 +111,25 @@ describe('a job from the arguments', () => {
   });
 
   it('brings back what outputs names', async () => {
-    expect(await template({ outputs: ['dist/**'] })).toMatchObject({ sync: { outputs: ['dist/**'] } });
+    expect(await template({ outputs: ['dist/**'] })).toMatchObject({
+      sync: { outputs: ['dist/**'] },
+    });
     expect(fault({ command: 'ls', outputs: 'dist' })).toContain('`outputs`: ');
     expect(fault({ command: 'ls', outputs: [''] })).toContain('`outputs.0`: ');
   });
 
   it('knows the other names of platforms', async () => {
     expect(
-      await template({ requires_os: 'macos', requires_arch: 'aarch64', requires: ['gpu'], timeout_s: 0.5 }),
-    ).toMatchObject({ requires: { os: 'darwin', arch: 'arm64', capabilities: ['gpu'] }, timeout_ms: 500 });
+      await template({
+        requires_os: 'macos',
+        requires_arch: 'aarch64',
+        requires: ['gpu'],
+        timeout_s: 0.5,
+      }),
+    ).toMatchObject({
+      requires: { os: 'darwin', arch: 'arm64', capabilities: ['gpu'] },
+      timeout_ms: 500,
+    });
   });
 
   it('passes on the variables that are named, with a value or by name', async () => {
@@ -118,10 +141,13 @@ describe('a job from the arguments', () => {
     });
   });
 
-  it.each([[['UNSET']], [['1A=x']], [{ 'A B': 'x' }], [{ MESHWORK_JOB_ID: 'x' }], [['MESHWORK_HOME']]])(
-    'refuses %j',
-    async (env) => {
-      await expect(template({ env })).rejects.toMatchObject({ code: 'bad_argument' });
-    },
-  );
+  it.each([
+    [['UNSET']],
+    [['1A=x']],
+    [{ 'A B': 'x' }],
+    [{ MESHWORK_JOB_ID: 'x' }],
+    [['MESHWORK_HOME']],
+  ])('refuses %j', async (env) => {
+    await expect(template({ env })).rejects.toMatchObject({ code: 'bad_argument' });
+  });
 });

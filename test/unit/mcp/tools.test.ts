@@ -3,7 +3,12 @@ import { MeshError } from '../../../src/util/errors.ts';
 import { clusterStatus, explainDocument, statusDocument } from '../../../src/mcp/mesh-tools.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
-import type { ExplainReport, NodeReport, RunObject, StatusReport } from '../../../src/client/types.ts';
+import type {
+  ExplainReport,
+  NodeReport,
+  RunObject,
+  StatusReport,
+} from '../../../src/client/types.ts';
 import { ENDED, FakeDaemon, of, partsOf, quiet } from './fake-daemon.ts';
 import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
@@ -46,7 +51,10 @@ describe('cluster_bash', () => {
 
   it('submits nothing where the call was cancelled before', async () => {
     const daemon = new FakeDaemon();
-    const result = await clusterBash(of(daemon)).run({ command: 'make' }, quiet(AbortSignal.abort()));
+    const result = await clusterBash(of(daemon)).run(
+      { command: 'make' },
+      quiet(AbortSignal.abort()),
+    );
     expect(result).toMatchObject({ isError: true, document: { reason: 'cancelled' } });
     expect(daemon.specs).toEqual([]);
   });
@@ -97,13 +105,18 @@ describe('parallel_execute', () => {
       open -= 1;
       return ENDED;
     });
-    const commands = Array.from({ length: 300 }, (_, at) => (at === 5 ? '' : at === 6 ? 6 : `echo ${at}`));
+    const commands = Array.from({ length: 300 }, (_, at) =>
+      at === 5 ? '' : at === 6 ? 6 : `echo ${at}`,
+    );
     const { document, isError } = await parallelExecute(of(daemon)).run({ commands }, quiet());
     expect({ isError, most }).toEqual({ isError: false, most: 64 });
     expect(document).toMatchObject({ succeeded: 298, failed: 2 });
     const results = document['results'] as { command: string; error?: { code: string } }[];
     expect(results.map(({ command }) => command)).toEqual(commands.map((command) => `${command}`));
-    expect([results[5]?.error?.code, results[6]?.error?.code]).toEqual(['bad_command', 'bad_command']);
+    expect([results[5]?.error?.code, results[6]?.error?.code]).toEqual([
+      'bad_command',
+      'bad_command',
+    ]);
     expect(daemon.specs.every(({ target }) => target.kind === 'any')).toBe(true);
   });
 
@@ -120,7 +133,10 @@ describe('parallel_execute', () => {
       daemon.closed = true;
       return Promise.reject(new MeshError('lost', 'gone'));
     });
-    const { document } = await parallelExecute(of(daemon)).run({ commands: Array(100).fill('true') }, quiet());
+    const { document } = await parallelExecute(of(daemon)).run(
+      { commands: Array(100).fill('true') },
+      quiet(),
+    );
     expect(daemon.specs.length).toBeLessThanOrEqual(64);
     expect(document).toMatchObject({ failed: 100 });
   });

@@ -4,14 +4,19 @@ import { bytesOfText, textSlice } from '../../../src/mcp/shown-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
-const decoded = (bytes: Uint8Array): string => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
+const decoded = (bytes: Uint8Array): string =>
+  new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
 /** Also what is no UTF-8: characters, cut ones and any bytes. */
 const anyBytes = fc
   .array(
     fc.oneof(
       fc.string({ unit: anyCharacter, maxLength: 6 }).map(utf8),
       fc.uint8Array({ maxLength: 4 }),
-      fc.constantFrom(utf8('é').subarray(0, 1), utf8('€').subarray(0, 2), utf8('😀').subarray(0, 3)),
+      fc.constantFrom(
+        utf8('é').subarray(0, 1),
+        utf8('€').subarray(0, 2),
+        utf8('😀').subarray(0, 3),
+      ),
     ),
     { maxLength: 12 },
   )
@@ -34,7 +39,10 @@ describe('text cut from bytes', () => {
   it('keeps a byte order mark, and holds back what may become a character', () => {
     expect(textSlice(utf8('\uFEFFa'), 99, true)).toEqual({ text: '\uFEFFa', bytes: 4 });
     expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, false)).toEqual({ text: 'a', bytes: 1 });
-    expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, true)).toEqual({ text: 'a\uFFFD', bytes: 3 });
+    expect(textSlice(Uint8Array.of(0x61, 0xe2, 0x82), 99, true)).toEqual({
+      text: 'a\uFFFD',
+      bytes: 3,
+    });
     expect(bytesOfText(Uint8Array.of(0xe2, 0x61), 1)).toBe(1);
   });
 

@@ -17,7 +17,9 @@ function slowDaemon(onStart: (spec: JobSpec, io: JobIo) => void = () => undefine
       onStart(spec, io);
       const unfinished: RunObject = { ...RUNNING, job_id: job };
       if (spec.durable) return Promise.resolve(unfinished);
-      return new Promise((resolve) => daemon.onDetach.push((one) => one === job && resolve(unfinished)));
+      return new Promise((resolve) =>
+        daemon.onDetach.push((one) => one === job && resolve(unfinished)),
+      );
     },
     { wait: () => recordOf(), cancel: () => ({ cancelled: true, job: '' }) },
   );
@@ -68,13 +70,21 @@ describe('a call that waits no longer', () => {
     ]) {
       expect(next).toContain(part);
     }
-    expect({ detached: daemon.detached, cancelled: daemon.cancelled }).toEqual({ detached: 1, cancelled: 0 });
+    expect({ detached: daemon.detached, cancelled: daemon.cancelled }).toEqual({
+      detached: 1,
+      cancelled: 0,
+    });
     expect(daemon.specs[0]?.durable).toBe(false);
   });
 
   it('keeps the end where a job ends at that very moment', async () => {
-    const daemon = new FakeDaemon(() => new Promise((resolve) => daemon.onDetach.push(() => resolve(ENDED))));
-    const { document } = await clusterBash(of(daemon)).run({ command: 'make', wait_s: 0.05 }, quiet());
+    const daemon = new FakeDaemon(
+      () => new Promise((resolve) => daemon.onDetach.push(() => resolve(ENDED))),
+    );
+    const { document } = await clusterBash(of(daemon)).run(
+      { command: 'make', wait_s: 0.05 },
+      quiet(),
+    );
     expect(document).toMatchObject({ state: 'finished', return_code: 0 });
     expect(document['next']).toBeUndefined();
   });
@@ -89,10 +99,15 @@ describe('a call that waits no longer', () => {
 
   it('says of a long output from which offset job_output reads on, and names no file that holds a part', async () => {
     const daemon = slowDaemon((_, io) => void io.onStdout(Buffer.alloc(60_000, 'x')));
-    const { document } = await clusterBash(of(daemon)).run({ command: 'make', wait_s: 0.05 }, quiet());
+    const { document } = await clusterBash(of(daemon)).run(
+      { command: 'make', wait_s: 0.05 },
+      quiet(),
+    );
     const shownFirst = /^x+/.exec(String(document['stdout']))?.[0].length ?? 0;
     const notice = (document['notices'] as string[])[0] ?? '';
-    expect(notice).toContain(`job_output with job_id "JOB1", stream "stdout" and offset ${shownFirst} reads on`);
+    expect(notice).toContain(
+      `job_output with job_id "JOB1", stream "stdout" and offset ${shownFirst} reads on`,
+    );
     expect(notice).not.toContain('on this machine');
   });
 });
@@ -100,8 +115,15 @@ describe('a call that waits no longer', () => {
 describe('background', () => {
   it('submits a durable job and returns its id', async () => {
     const daemon = slowDaemon();
-    const result = await clusterBash(of(daemon)).run({ command: 'make', background: true }, quiet());
-    expect(result).toMatchObject({ isError: false, job: 'JOB1', document: { state: 'running', job_id: 'JOB1' } });
+    const result = await clusterBash(of(daemon)).run(
+      { command: 'make', background: true },
+      quiet(),
+    );
+    expect(result).toMatchObject({
+      isError: false,
+      job: 'JOB1',
+      document: { state: 'running', job_id: 'JOB1' },
+    });
     expect(result.document['next']).toContain('offset 0');
     expect(daemon.specs[0]?.durable).toBe(true);
   });
@@ -114,8 +136,12 @@ describe('background', () => {
 
   it('says at once that no node can take it', async () => {
     const error = { code: 'no_capable_node', message: 'none has docker' };
-    const daemon = new FakeDaemon(() => Promise.resolve({ ...ENDED, success: false, reason: 'refused', error }));
-    expect(await clusterBash(of(daemon)).run({ command: 'x', background: true }, quiet())).toMatchObject({
+    const daemon = new FakeDaemon(() =>
+      Promise.resolve({ ...ENDED, success: false, reason: 'refused', error }),
+    );
+    expect(
+      await clusterBash(of(daemon)).run({ command: 'x', background: true }, quiet()),
+    ).toMatchObject({
       isError: true,
       document: { state: 'finished', reason: 'refused', error },
     });
@@ -132,7 +158,9 @@ describe('a batch', () => {
     });
     const commands = Array.from({ length: 300 }, (_, at) => `make ${at}`);
     await parallelExecute(of(daemon)).run({ commands, background: true }, quiet(controller.signal));
-    const ended = daemon.calls.filter(({ method }) => method === 'cancel').map(({ params }) => params);
+    const ended = daemon.calls
+      .filter(({ method }) => method === 'cancel')
+      .map(({ params }) => params);
     expect(ended).toHaveLength(daemon.specs.length);
     expect(daemon.specs.length).toBeLessThan(300);
   });
@@ -141,22 +169,36 @@ describe('a batch', () => {
     const controller = new AbortController();
     const daemon = slowDaemon();
     const commands = Array.from({ length: 100 }, (_, at) => `make ${at}`);
-    const call = parallelExecute(of(daemon)).run({ commands, wait_s: 110 }, quiet(controller.signal));
+    const call = parallelExecute(of(daemon)).run(
+      { commands, wait_s: 110 },
+      quiet(controller.signal),
+    );
     await expect.poll(() => daemon.specs.length).toBe(64);
     controller.abort('SdkError: Request timed out');
     await expect.poll(() => daemon.detached).toBe(64);
-    for (let job = 1; job <= 64; job++) for (const detached of daemon.onDetach) detached(`JOB${job}`);
+    for (let job = 1; job <= 64; job++)
+      for (const detached of daemon.onDetach) detached(`JOB${job}`);
     await call;
     expect(daemon.specs).toHaveLength(100);
-    expect(daemon.cancelled + daemon.calls.filter(({ method }) => method === 'cancel').length).toBe(0);
+    expect(daemon.cancelled + daemon.calls.filter(({ method }) => method === 'cancel').length).toBe(
+      0,
+    );
   });
 
   it('says of a command that could never have run that it is none, also after a halt', async () => {
-    const daemon = new FakeDaemon(() => Promise.resolve({ ...ENDED, return_code: 1, success: false }));
+    const daemon = new FakeDaemon(() =>
+      Promise.resolve({ ...ENDED, return_code: 1, success: false }),
+    );
     const commands = [...Array.from({ length: 100 }, () => 'false'), ' ', 'true'];
-    const { document } = await parallelExecute(of(daemon)).run({ commands, halt: 'now,fail=1' }, quiet());
+    const { document } = await parallelExecute(of(daemon)).run(
+      { commands, halt: 'now,fail=1' },
+      quiet(),
+    );
     const results = document['results'] as { error?: { code: string } }[];
-    expect(results.slice(100).map(({ error }) => error?.code)).toEqual(['bad_command', 'cancelled']);
+    expect(results.slice(100).map(({ error }) => error?.code)).toEqual([
+      'bad_command',
+      'cancelled',
+    ]);
   });
 
   it('hands out what is not done, each command with its own id', async () => {
@@ -167,7 +209,9 @@ describe('a batch', () => {
       return started <= 10 ? Promise.resolve(ENDED) : slow.submit(spec, io).result;
     });
     daemon.onDetach.push(() =>
-      slow.onDetach.forEach((detached) => Array.from({ length: 300 }, (_, at) => detached(`JOB${at}`))),
+      slow.onDetach.forEach((detached) =>
+        Array.from({ length: 300 }, (_, at) => detached(`JOB${at}`)),
+      ),
     );
     const commands = Array.from({ length: 200 }, (_, at) => `sleep ${at}`);
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
@@ -182,7 +226,8 @@ describe('a batch', () => {
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const results = document['results'] as Record<string, unknown>[];
     expect(results.map(({ command }) => command)).toEqual(commands);
-    for (const entry of results.slice(10)) expect(entry).toMatchObject({ state: 'running', return_code: null });
+    for (const entry of results.slice(10))
+      expect(entry).toMatchObject({ state: 'running', return_code: null });
     expect(new Set(results.slice(10).map(({ job_id }) => job_id)).size).toBe(190);
     // What was under way is detached; what had not begun is durable from its start.
     expect(daemon.specs.filter(({ durable }) => durable)).toHaveLength(200 - 10 - 64);
@@ -191,7 +236,10 @@ describe('a batch', () => {
 
   it('in the background waits for none', async () => {
     const daemon = slowDaemon();
-    const { document } = await parallelExecute(of(daemon)).run({ commands: ['a', 'b'], background: true }, quiet());
+    const { document } = await parallelExecute(of(daemon)).run(
+      { commands: ['a', 'b'], background: true },
+      quiet(),
+    );
     expect(document).toMatchObject({ succeeded: 0, failed: 0, unfinished: 2 });
     expect(daemon.specs.every(({ durable }) => durable)).toBe(true);
   });
@@ -201,12 +249,18 @@ describe('a batch', () => {
     const seconds = [1, null, 9, 4];
     const ask = daemon.call;
     daemon.call = ((method: string, params: never) =>
-      method === 'estimate' ? Promise.resolve({ seconds }) : ask(method as 'status', params)) as typeof ask;
+      method === 'estimate'
+        ? Promise.resolve({ seconds })
+        : ask(method as 'status', params)) as typeof ask;
     const commands = ['one', 'unknown', 'nine', 'four'];
     const { document } = await parallelExecute(of(daemon)).run({ commands }, quiet());
-    const started = daemon.specs.map(({ command }) => (command.kind === 'line' ? command.line : ''));
+    const started = daemon.specs.map(({ command }) =>
+      command.kind === 'line' ? command.line : '',
+    );
     expect(started).toEqual(['nine', 'unknown', 'four', 'one']);
-    expect((document['results'] as { command: string }[]).map(({ command }) => command)).toEqual(commands);
+    expect((document['results'] as { command: string }[]).map(({ command }) => command)).toEqual(
+      commands,
+    );
   });
 
   it.each([
@@ -227,7 +281,9 @@ describe('a batch', () => {
     const submit = daemon.submit.bind(daemon);
     daemon.submit = (spec, io) => {
       const handle = submit(spec, io);
-      queueMicrotask(() => io.onEvent?.({ kind: 'state', state: 'running', node: 'desk', detail: '' }));
+      queueMicrotask(() =>
+        io.onEvent?.({ kind: 'state', state: 'running', node: 'desk', detail: '' }),
+      );
       const end = ends.at(-1);
       const cancel = (): void => {
         cancelled += 1;
@@ -235,7 +291,13 @@ describe('a batch', () => {
       };
       return { ...handle, cancel };
     };
-    const commands = ['sleep 1', 'exit 1', 'exit 1', 'exit 1', ...Array.from({ length: 200 }, (_, at) => `late ${at}`)];
+    const commands = [
+      'sleep 1',
+      'exit 1',
+      'exit 1',
+      'exit 1',
+      ...Array.from({ length: 200 }, (_, at) => `late ${at}`),
+    ];
     const call = parallelExecute(of(daemon)).run({ commands, halt }, quiet());
     if (ended === 0) {
       await expect.poll(() => open).toBeGreaterThan(0);
@@ -247,7 +309,11 @@ describe('a batch', () => {
     expect(daemon.specs.length).toBeLessThanOrEqual(64 + 3);
     const results = document['results'] as Record<string, unknown>[];
     const last = results.at(-1);
-    expect(last).toMatchObject({ return_code: null, reason: 'cancelled', error: { code: 'cancelled' } });
+    expect(last).toMatchObject({
+      return_code: null,
+      reason: 'cancelled',
+      error: { code: 'cancelled' },
+    });
     expect(JSON.stringify(last)).toContain('not started');
     expect(cancelled > 0).toBe(ended === 1);
     expect(document['succeeded']).toBe(ended === 1 ? 0 : open);
@@ -255,6 +321,8 @@ describe('a batch', () => {
 
   it('says why nothing could be run where the daemon is lost', async () => {
     const daemon = new FakeDaemon(() => Promise.reject(new MeshError('lost', 'gone')));
-    expect(await parallelExecute(of(daemon)).run({ commands: ['a'] }, quiet())).toMatchObject({ isError: true });
+    expect(await parallelExecute(of(daemon)).run({ commands: ['a'] }, quiet())).toMatchObject({
+      isError: true,
+    });
   });
 });

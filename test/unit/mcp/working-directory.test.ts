@@ -17,11 +17,16 @@ beforeEach(() => {
   root = realpathSync(temporary());
   home = join(root, 'home');
   project = join(home, 'project');
-  for (const folder of [join(project, 'src'), join(root, 'elsewhere')]) mkdirSync(folder, { recursive: true });
+  for (const folder of [join(project, 'src'), join(root, 'elsewhere')])
+    mkdirSync(folder, { recursive: true });
 });
 
 /** A repository as git lays it out, with linked work trees (gitrepository-layout(5)). */
-function repository(top: string, linked: Readonly<Record<string, string>>, relativePaths = false): void {
+function repository(
+  top: string,
+  linked: Readonly<Record<string, string>>,
+  relativePaths = false,
+): void {
   writeTree(top, { '.git/HEAD': 'ref: refs/heads/main\n' });
   for (const [name, path] of Object.entries(linked)) {
     const entry = join(top, '.git/worktrees', name);
@@ -34,8 +39,14 @@ function repository(top: string, linked: Readonly<Record<string, string>>, relat
   }
 }
 
-const resolved = async (base: string, cwd: string | undefined, roots: readonly string[] = []): Promise<string> => {
-  const result = await new WorkingDirectory(base, home).resolve(cwd, roots).then(ok, (error: MeshError) => err(error));
+const resolved = async (
+  base: string,
+  cwd: string | undefined,
+  roots: readonly string[] = [],
+): Promise<string> => {
+  const result = await new WorkingDirectory(base, home)
+    .resolve(cwd, roots)
+    .then(ok, (error: MeshError) => err(error));
   return result.ok ? result.value : result.error.code;
 };
 
@@ -72,12 +83,18 @@ describe('the directory of a command', () => {
     symlinkSync(join(root, 'elsewhere'), join(project, 'out'));
     expect(await resolved(project, join(project, 'out'))).toBe('cwd_not_allowed');
     symlinkSync(join(project, 'src'), join(root, 'elsewhere', 'in'));
-    expect(await resolved(project, join(root, 'elsewhere', 'in'))).toBe(join(root, 'elsewhere', 'in'));
+    expect(await resolved(project, join(root, 'elsewhere', 'in'))).toBe(
+      join(root, 'elsewhere', 'in'),
+    );
   });
 
   it('may lie in the roots of the settings', async () => {
-    expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'elsewhere')])).toBe(join(root, 'elsewhere'));
-    expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'gone')])).toBe('cwd_not_allowed');
+    expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'elsewhere')])).toBe(
+      join(root, 'elsewhere'),
+    );
+    expect(await resolved(project, join(root, 'elsewhere'), [join(root, 'gone')])).toBe(
+      'cwd_not_allowed',
+    );
   });
 
   it('is refused where it is not absolute, does not exist or is a file', async () => {
@@ -87,13 +104,16 @@ describe('the directory of a command', () => {
     expect(await resolved(project, join(project, 'file'))).toBe('cwd_missing');
   });
 
-  it.each(['/', 'home', 'above'])('%s is no project: what lies in it is not allowed for that', async (which) => {
-    const base = { '/': '/', home, above: root }[which] ?? '';
-    expect(await resolved(base, undefined)).toBe(base);
-    expect(await resolved(base, base)).toBe(base);
-    expect(await resolved(base, project)).toBe('cwd_not_allowed');
-    expect(await resolved(base, project, [home])).toBe(project);
-  });
+  it.each(['/', 'home', 'above'])(
+    '%s is no project: what lies in it is not allowed for that',
+    async (which) => {
+      const base = { '/': '/', home, above: root }[which] ?? '';
+      expect(await resolved(base, undefined)).toBe(base);
+      expect(await resolved(base, base)).toBe(base);
+      expect(await resolved(base, project)).toBe('cwd_not_allowed');
+      expect(await resolved(base, project, [home])).toBe(project);
+    },
+  );
 });
 
 describe('a repository with linked work trees', () => {
@@ -116,7 +136,9 @@ describe('a repository with linked work trees', () => {
     repository(project, { linked });
     const directory = new WorkingDirectory(home, home);
     directory.setClientRoots(Promise.resolve([pathToFileURL(project).href]));
-    expect(await directory.resolve(undefined, []).then(ok, (error: MeshError) => err(error))).toMatchObject({
+    expect(
+      await directory.resolve(undefined, []).then(ok, (error: MeshError) => err(error)),
+    ).toMatchObject({
       ok: false,
       error: { code: 'worktree_ambiguous' },
     });
@@ -125,7 +147,9 @@ describe('a repository with linked work trees', () => {
       value: linked,
     });
     expect(
-      await directory.resolve(join(root, 'elsewhere'), []).then(ok, (error: MeshError) => err(error)),
+      await directory
+        .resolve(join(root, 'elsewhere'), [])
+        .then(ok, (error: MeshError) => err(error)),
     ).toMatchObject({ ok: false });
   });
 
@@ -151,7 +175,10 @@ describe('a repository with linked work trees', () => {
 
   it('takes a submodule for a repository of its own', async () => {
     repository(project, { linked: join(root, 'linked') });
-    writeTree(project, { '.git/modules/sub/HEAD': 'x\n', 'sub/.git': 'gitdir: ../.git/modules/sub\n' });
+    writeTree(project, {
+      '.git/modules/sub/HEAD': 'x\n',
+      'sub/.git': 'gitdir: ../.git/modules/sub\n',
+    });
     expect(await repositoryAround(join(project, 'sub'))).toEqual({
       top: join(project, 'sub'),
       worktrees: [join(project, 'sub')],

@@ -5,7 +5,8 @@ import { KnownAddresses, ADDRESSES_MAX, isOwnHost } from '../../../src/mesh/know
 
 const NODE = base32(new Uint8Array(33).fill(1)).slice(0, 52) as NodeId;
 const at = (host: number, port = 47470) => ({ host: `203.0.113.${host}`, port });
-const many = (from: number, count: number) => Array.from({ length: count }, (_, index) => at(from + index));
+const many = (from: number, count: number) =>
+  Array.from({ length: count }, (_, index) => at(from + index));
 
 test('what a node says of itself again and again leaves room for where it is next', () => {
   const book = new KnownAddresses();
@@ -98,9 +99,13 @@ describe('the addresses where a last link may have stood', () => {
 });
 
 test('addresses of this machine are known as such, others are not', () => {
-  const own = Object.values(networkInterfaces()).flatMap((all) => (all ?? []).map(({ address }) => address));
-  for (const host of ['127.0.0.1', '127.5.0.1', '::1', ...own]) expect(isOwnHost(host), host).toBe(true);
-  for (const host of ['192.0.2.1', '2001:db8::1', 'localhost.example']) expect(isOwnHost(host), host).toBe(false);
+  const own = Object.values(networkInterfaces()).flatMap((all) =>
+    (all ?? []).map(({ address }) => address),
+  );
+  for (const host of ['127.0.0.1', '127.5.0.1', '::1', ...own])
+    expect(isOwnHost(host), host).toBe(true);
+  for (const host of ['192.0.2.1', '2001:db8::1', 'localhost.example'])
+    expect(isOwnHost(host), host).toBe(false);
 });
 
 test('a way through ssh stays, however many other addresses are learned or worked', () => {

@@ -5,7 +5,12 @@ import { seededRandom } from '../../../src/util/random.ts';
 import { err, ok, type Result } from '../../../src/util/result.ts';
 import { KnownAddresses } from '../../../src/mesh/known-addresses.ts';
 import { LinkTable, type Peer } from '../../../src/mesh/link-table.ts';
-import type { Address, DialFailure, PeerLink, PeerLinkHandlers } from '../../../src/mesh/transport/link-interface.ts';
+import type {
+  Address,
+  DialFailure,
+  PeerLink,
+  PeerLinkHandlers,
+} from '../../../src/mesh/transport/link-interface.ts';
 import { PROTOCOLS } from '../../../src/protocol/version.ts';
 
 const A = 'a'.repeat(52) as NodeId;
@@ -78,7 +83,11 @@ class FakeLink implements PeerLink {
   }
 }
 
-function pairOfLinks(dialler: NodeId, listener: NodeId, incarnations: readonly [number, number] = [1, 1]) {
+function pairOfLinks(
+  dialler: NodeId,
+  listener: NodeId,
+  incarnations: readonly [number, number] = [1, 1],
+) {
   const atDialler = new FakeLink(listener, incarnations[1], true);
   const atListener = new FakeLink(dialler, incarnations[0], false);
   atDialler.other = atListener;
@@ -88,7 +97,11 @@ function pairOfLinks(dialler: NodeId, listener: NodeId, incarnations: readonly [
 
 const REFUSED: DialFailure = { kind: 'refused', message: 'nobody listens' };
 
-type Dial = (address: Address, expected: NodeId | null, signal: AbortSignal) => Promise<Result<PeerLink, DialFailure>>;
+type Dial = (
+  address: Address,
+  expected: NodeId | null,
+  signal: AbortSignal,
+) => Promise<Result<PeerLink, DialFailure>>;
 
 function newTable(self: NodeId, dial: Dial) {
   const events: string[] = [];
@@ -118,7 +131,8 @@ function newTable(self: NodeId, dial: Dial) {
 
 const never: Dial = () => new Promise(() => undefined);
 const until = (what: () => void) => vi.waitFor(what, { timeout: 60_000, interval: 5 });
-const settled = () => new Promise((resolve) => setImmediate(() => setImmediate(() => setImmediate(resolve))));
+const settled = () =>
+  new Promise((resolve) => setImmediate(() => setImmediate(() => setImmediate(resolve))));
 
 describe('the link table', () => {
   test.each([
@@ -126,27 +140,36 @@ describe('the link table', () => {
     ["each the other's first", ['other', 'other']],
     ['one own, one other', ['own', 'other']],
     ['one other, one own', ['other', 'own']],
-  ])('keeps one and the same link on both ends where both dial: %s', async (_what, [first, second]) => {
-    const [a, b] = [newTable(A, never), newTable(B, never)];
-    const byA = pairOfLinks(A, B);
-    const byB = pairOfLinks(B, A);
-    const orders = { own: [byA.atDialler, byB.atListener], other: [byB.atListener, byA.atDialler] } as const;
-    const ordersB = { own: [byB.atDialler, byA.atListener], other: [byA.atListener, byB.atDialler] } as const;
-    for (const link of orders[first as 'own']) a.table.accept(link);
-    for (const link of ordersB[second as 'own']) b.table.accept(link);
-    await settled();
-    expect([byA.atDialler.closedWith, byA.atListener.closedWith]).toEqual([null, null]);
-    expect([byB.atDialler.closedWith, byB.atListener.closedWith]).not.toContain(null);
-    expect([a.table.peers.length, b.table.peers.length]).toEqual([1, 1]);
-    expect(a.table.get(B)?.send({ hello: 1 })).toBe(true);
-    await until(() => expect(b.events.at(-1)).toBe('a said {"hello":1}'));
-    for (const { events } of [a, b]) {
-      const ups = events.filter((event) => event.startsWith('up')).length;
-      expect(events.filter((event) => event.startsWith('down'))).toHaveLength(ups - 1);
-    }
-    a.table.stop('test');
-    b.table.stop('test');
-  });
+  ])(
+    'keeps one and the same link on both ends where both dial: %s',
+    async (_what, [first, second]) => {
+      const [a, b] = [newTable(A, never), newTable(B, never)];
+      const byA = pairOfLinks(A, B);
+      const byB = pairOfLinks(B, A);
+      const orders = {
+        own: [byA.atDialler, byB.atListener],
+        other: [byB.atListener, byA.atDialler],
+      } as const;
+      const ordersB = {
+        own: [byB.atDialler, byA.atListener],
+        other: [byA.atListener, byB.atDialler],
+      } as const;
+      for (const link of orders[first as 'own']) a.table.accept(link);
+      for (const link of ordersB[second as 'own']) b.table.accept(link);
+      await settled();
+      expect([byA.atDialler.closedWith, byA.atListener.closedWith]).toEqual([null, null]);
+      expect([byB.atDialler.closedWith, byB.atListener.closedWith]).not.toContain(null);
+      expect([a.table.peers.length, b.table.peers.length]).toEqual([1, 1]);
+      expect(a.table.get(B)?.send({ hello: 1 })).toBe(true);
+      await until(() => expect(b.events.at(-1)).toBe('a said {"hello":1}'));
+      for (const { events } of [a, b]) {
+        const ups = events.filter((event) => event.startsWith('up')).length;
+        expect(events.filter((event) => event.startsWith('down'))).toHaveLength(ups - 1);
+      }
+      a.table.stop('test');
+      b.table.stop('test');
+    },
+  );
 
   test('dials a wanted node by its id until it is linked, and again when the link goes', async () => {
     const links: FakeLink[] = [];
@@ -199,7 +222,10 @@ describe('the link table', () => {
     );
     const anys = vi.spyOn(AbortSignal, 'any');
     const listening = (): number[] =>
-      spies.map((spy) => spy.mock.calls.filter(([type, listener]) => type === 'abort' && listener !== null).length);
+      spies.map(
+        (spy) =>
+          spy.mock.calls.filter(([type, listener]) => type === 'abort' && listener !== null).length,
+      );
     let [waiting, answer] = [0, (): void => undefined];
     const together = new Promise<void>((resolve) => (answer = resolve));
     const { table, dials } = newTable(A, async (_address, _expected, signal) => {
@@ -243,14 +269,17 @@ describe('the link table', () => {
     const other: DialFailure = { kind: 'wrong_key', message: 'another node' };
     const [before, now, elsewhere] = [AT_B, { ...AT_B, port: 3 }, AT_B_TOO];
     const known = (...each: readonly DialFailure[]) =>
-      new Map([before, now, elsewhere].map(({ host, port }, index) => [`${host}:${port}`, each[index]]));
+      new Map(
+        [before, now, elsewhere].map(({ host, port }, index) => [`${host}:${port}`, each[index]]),
+      );
     let failures = known(REFUSED, silent, REFUSED);
     const tried: Address[] = [];
     const { table, events } = newTable(A, (address) => {
       tried.push(address);
       return Promise.resolve(err(failures.get(`${address.host}:${address.port}`) ?? REFUSED));
     });
-    const rounds = (count: number) => until(() => expect(tried.length).toBeGreaterThanOrEqual(3 * count));
+    const rounds = (count: number) =>
+      until(() => expect(tried.length).toBeGreaterThanOrEqual(3 * count));
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
     table.want(B, [before, now, elsewhere]);
@@ -298,12 +327,21 @@ describe('the link table', () => {
   test('lets a newer run of a node replace its links, and turns away an older one', () => {
     const { table, events } = newTable(A, never);
     const [old, fresh, stale] = [1, 7, 3].map((run) => pairOfLinks(B, A, [run, 1]).atListener);
-    if (old === undefined || fresh === undefined || stale === undefined) throw new Error('three links');
+    if (old === undefined || fresh === undefined || stale === undefined)
+      throw new Error('three links');
     table.accept(old);
     table.accept(fresh);
     table.accept(stale);
-    expect(events).toEqual(['up b 1', 'down b: replaced by another link of the same node', 'up b 7']);
-    expect([old.closedWith === null, fresh.closedWith, stale.closedWith === null]).toEqual([false, null, false]);
+    expect(events).toEqual([
+      'up b 1',
+      'down b: replaced by another link of the same node',
+      'up b 7',
+    ]);
+    expect([old.closedWith === null, fresh.closedWith, stale.closedWith === null]).toEqual([
+      false,
+      null,
+      false,
+    ]);
     table.stop('test');
   });
 
@@ -312,7 +350,9 @@ describe('the link table', () => {
     const link = pairOfLinks(B, A).atListener;
     table.accept(link);
     link.bulk(new Uint8Array([9, 0, 0, 0, 1]));
-    await until(() => expect(events.at(-1)).toMatch(/^down b: protocol violation: an unknown stream frame kind/));
+    await until(() =>
+      expect(events.at(-1)).toMatch(/^down b: protocol violation: an unknown stream frame kind/),
+    );
     expect(last()?.send({})).toBe(false);
     table.stop('test');
   });
@@ -342,7 +382,8 @@ describe('the address book', () => {
   test('puts first where packets came from, then where a dial worked, then what was said', () => {
     const book = new KnownAddresses();
     const [said, worked, packet] = [1, 2, 3].map((n) => ({ host: `192.0.2.${n}`, port: n }));
-    if (said === undefined || worked === undefined || packet === undefined) throw new Error('three addresses');
+    if (said === undefined || worked === undefined || packet === undefined)
+      throw new Error('three addresses');
     book.learn(B, [said, worked, packet]);
     book.dialWorked(B, worked);
     expect(book.addressesOf(B)[0]).toEqual(worked);

@@ -1,7 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { NearbyMachines } from '../../../src/mesh/nearby.ts';
 
-const hint = (id: string, host: string) => ({ claimedId: id, claimedName: null, host, port: 47_470 });
+const hint = (id: string, host: string) => ({
+  claimedId: id,
+  claimedName: null,
+  host,
+  port: 47_470,
+});
 
 describe('machines nearby', () => {
   test('whoever had an address before, with another key, is not nearby any more', () => {

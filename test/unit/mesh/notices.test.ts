@@ -24,14 +24,23 @@ test('says whether a mesh is left without an admin', () => {
 test('says when the membership of this node ends, or has ended', () => {
   const DAY_MS = 86_400_000;
   const self = 'self' as NodeId;
-  const saidAt = (day: number, expiresWallMs: number | null, isRevoked = false, says?: string): string | null => {
+  const saidAt = (
+    day: number,
+    expiresWallMs: number | null,
+    isRevoked = false,
+    says?: string,
+  ): string | null => {
     const members = day > 90 || isRevoked ? new Map() : new Map([[self, { expiresWallMs }]]);
     const trust = { members, revoked: new Set(isRevoked ? [self] : []) } as unknown as TrustSet;
     return expiryNotice(trust, self, day * DAY_MS, says);
   };
   expect([saidAt(1, null), saidAt(45, 90 * DAY_MS)]).toEqual([null, null]);
-  expect(saidAt(88, 90 * DAY_MS)).toMatch(/member until 1970-04-01; admins that it is linked with renew that/);
-  expect(saidAt(91, 90 * DAY_MS)).toMatch(/no member .* any more: the time .* has ended.*meshwork join/);
+  expect(saidAt(88, 90 * DAY_MS)).toMatch(
+    /member until 1970-04-01; admins that it is linked with renew that/,
+  );
+  expect(saidAt(91, 90 * DAY_MS)).toMatch(
+    /no member .* any more: the time .* has ended.*meshwork join/,
+  );
   expect(saidAt(1, null, true)).toMatch(/was revoked.*meshwork leave/);
   // A node that is revoked has a grant that holds, since nobody sends it the revocation.
   expect(saidAt(88, 90 * DAY_MS, false, 'desk')).toMatch(
@@ -46,6 +55,10 @@ test('an error names admins as they are called now, and a member leaves before i
     [admin, { node: admin, name: 'desk', roles: ['admin'] }],
   ]);
   const mesh = { trust: { members } as unknown as TrustSet, nameOf: () => 'desk2' };
-  expect(() => requireAdmin(mesh, self, 'invite')).toThrow('only an admin can invite (desk2); nothing was changed');
-  expect(secondAdminAdvice(['laptop'])).toBe('`meshwork promote laptop` makes laptop an admin, too');
+  expect(() => requireAdmin(mesh, self, 'invite')).toThrow(
+    'only an admin can invite (desk2); nothing was changed',
+  );
+  expect(secondAdminAdvice(['laptop'])).toBe(
+    '`meshwork promote laptop` makes laptop an admin, too',
+  );
 });

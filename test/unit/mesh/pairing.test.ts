@@ -28,7 +28,11 @@ function joined(submitOnly: boolean, roles: Role[]) {
   const grant = signGrant(inviter, { kind: 'grant', node: joiner.nodeId, spki, roles, ...by });
   const value = { t: 'pair.granted', statements: [genesis.statement, grant.statement], peers: [] };
   const address = { host: '127.0.0.1', port: 1 };
-  const token = { mesh: meshId, inviter: inviter.nodeId, addresses: [address] } as unknown as InviteToken;
+  const token = {
+    mesh: meshId,
+    inviter: inviter.nodeId,
+    addresses: [address],
+  } as unknown as InviteToken;
   const mesh = { pair: () => Promise.resolve({ ok: true as const, value }) };
   return joinMesh(mesh, joiner, token, { name: 'laptop', submitOnly, addresses: [] });
 }

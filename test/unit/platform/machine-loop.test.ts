@@ -6,7 +6,10 @@ import { onMonotonicClock } from '../../../src/mesh/trust-service.ts';
 const START_WALL_MS = 1_700_000_000_000;
 
 beforeEach(() => {
-  vi.useFakeTimers({ now: START_WALL_MS, toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] });
+  vi.useFakeTimers({
+    now: START_WALL_MS,
+    toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'],
+  });
 });
 afterEach(() => {
   vi.restoreAllMocks();
@@ -21,7 +24,8 @@ class Recorder implements Machine<string, string> {
 
   step(input: string, nowMs: number): readonly string[] {
     this.steps.push(input === 'timer' ? `timer at ${Math.round(nowMs)}` : input);
-    if (input === 'timer' && this.deadlineMs !== null && this.deadlineMs <= nowMs) this.deadlineMs = null;
+    if (input === 'timer' && this.deadlineMs !== null && this.deadlineMs <= nowMs)
+      this.deadlineMs = null;
     return this.onStep(input);
   }
 
@@ -201,7 +205,11 @@ describe('trust on both clocks', () => {
       },
     };
     const { loop } = newLoop();
-    const { post } = loop.add(onMonotonicClock(trust as unknown as TrustMachine), { kind: 'tick' }, () => undefined);
+    const { post } = loop.add(
+      onMonotonicClock(trust as unknown as TrustMachine),
+      { kind: 'tick' },
+      () => undefined,
+    );
     post({ kind: 'tick' });
     vi.advanceTimersByTime(89_000);
     expect(expiry).not.toBeNull();

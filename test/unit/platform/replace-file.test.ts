@@ -12,7 +12,10 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 it.each([
   ['at once', (path: string, content: string) => replaceFile(path, content)],
-  ['forced to the disk', (path: string, content: string) => replaceFile(path, content, { flush: true })],
+  [
+    'forced to the disk',
+    (path: string, content: string) => replaceFile(path, content, { flush: true }),
+  ],
   ['meanwhile', replaceFileAsync],
 ])('puts a private file in place whole, or leaves all as it was: %s', async (_how, replace) => {
   const path = join(folder, 'file');
@@ -24,7 +27,9 @@ it.each([
   const taken = join(folder, 'taken');
   mkdirSync(taken);
   await expect((async () => replace(taken, 'text'))()).rejects.toThrow(/EISDIR/);
-  await expect((async () => replace(join(folder, 'missing/file'), 'text'))()).rejects.toThrow(/ENOENT/);
+  await expect((async () => replace(join(folder, 'missing/file'), 'text'))()).rejects.toThrow(
+    /ENOENT/,
+  );
   expect(readdirSync(folder).toSorted()).toEqual(['file', 'taken']);
 });
 

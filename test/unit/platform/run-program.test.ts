@@ -10,7 +10,13 @@ const folder = temporaryFolders();
 afterEach(() => void vi.useRealTimers());
 const sh = (
   line: string,
-  limits: { timeoutMs?: number; outputBytesMax?: number; cwd?: string; isUrgent?: boolean; signal?: AbortSignal } = {},
+  limits: {
+    timeoutMs?: number;
+    outputBytesMax?: number;
+    cwd?: string;
+    isUrgent?: boolean;
+    signal?: AbortSignal;
+  } = {},
 ) =>
   runProgram({
     file: '/bin/sh',
@@ -32,7 +38,8 @@ describe('runProgram', () => {
     const end = await sh('cat; echo "$GIVEN$SECRET_OF_THE_TEST"; echo err >&2; exit 3');
     delete process.env['SECRET_OF_THE_TEST'];
     expect(end).toMatchObject({ kind: 'exited', code: 3 });
-    if (end.kind === 'exited') expect([String(end.stdout), String(end.stderr)]).toEqual(['yes\n', 'err\n']);
+    if (end.kind === 'exited')
+      expect([String(end.stdout), String(end.stderr)]).toEqual(['yes\n', 'err\n']);
   });
 
   it('ends the whole group at the time-out', async () => {
@@ -53,7 +60,9 @@ describe('runProgram', () => {
     const deaf = `sh -c 'trap "" TERM; echo $$ > ${pidFile}; while :; do sleep 1; done' & ${tidy}; wait`;
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const ending = sh(deaf);
-    await turnsUntil(() => existsSync(lock) && existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'));
+    await turnsUntil(
+      () => existsSync(lock) && existsSync(pidFile) && readFileSync(pidFile, 'utf8').endsWith('\n'),
+    );
     vi.advanceTimersByTime(60_000);
     await turnsUntil(() => !existsSync(lock));
     vi.advanceTimersByTime(10_000);
@@ -80,7 +89,9 @@ describe('runProgram', () => {
 
   it('takes what ended in time for that, also where this process was held up meanwhile', async () => {
     const marker = join(folder(), 'ended');
-    const ending = sh(`echo done; echo $$ > ${marker}.new; mv ${marker}.new ${marker}; exit 4`, { timeoutMs: 10 });
+    const ending = sh(`echo done; echo $$ > ${marker}.new; mv ${marker}.new ${marker}; exit 4`, {
+      timeoutMs: 10,
+    });
     do Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
     while (!hasEnded(marker));
     expect(await ending).toMatchObject({ kind: 'exited', code: 4 });
@@ -98,11 +109,21 @@ describe('runProgram', () => {
 
   it.each([
     ['a missing program', { file: '/no/such/program' }, /ENOENT/],
-    ['a folder that is gone', { cwd: '/no/such/folder' }, /^there is no folder \/no\/such\/folder$/],
+    [
+      'a folder that is gone',
+      { cwd: '/no/such/folder' },
+      /^there is no folder \/no\/such\/folder$/,
+    ],
     ['arguments that no program can have', { args: ['a\0b'] }, /null bytes/],
     ['arguments that are too long', { args: ['x'.repeat(4_000_000)] }, /E2BIG/],
   ])('says why it could not be started: %s', async (_name, wrong, says) => {
-    const end = await runProgram({ file: '/bin/echo', args: [], env: {}, timeoutMs: 60_000, ...wrong });
+    const end = await runProgram({
+      file: '/bin/echo',
+      args: [],
+      env: {},
+      timeoutMs: 60_000,
+      ...wrong,
+    });
     expect(end).toEqual({ kind: 'not_started', message: expect.stringMatching(says) });
   });
 });

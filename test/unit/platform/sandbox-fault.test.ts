@@ -3,7 +3,8 @@ import { fileFault } from '../../../src/platform/file-fault.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
-const TOOLS = 'keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list.';
+const TOOLS =
+  'keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list.';
 
 it.each([
   [
@@ -19,7 +20,8 @@ it.each([
     `a sandbox ${TOOLS} Commands share slots only outside of the sandbox: see sandbox.excludedCommands of Claude Code, sandbox_mode of Codex (EPERM)`,
   ],
 ])('a connection that is not permitted names the sandbox, with %s', (name, message) => {
-  for (const sign of ['SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED']) vi.stubEnv(sign, '');
+  for (const sign of ['SANDBOX_RUNTIME', 'CODEX_SANDBOX', 'CODEX_SANDBOX_NETWORK_DISABLED'])
+    vi.stubEnv(sign, '');
   vi.stubEnv(name, '1');
   const refused = Object.assign(new Error('connect EPERM'), { code: 'EPERM', syscall: 'connect' });
   expect(fileFault(refused, '/home/control.sock')?.message).toBe(message);

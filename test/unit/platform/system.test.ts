@@ -12,10 +12,14 @@ import { temporaryFolders, writeScript, writeTree } from '../../fixtures/tempora
 
 const folder = temporaryFolders();
 const IS_LINUX = process.platform === 'linux';
-const adapterOn = (mac: ImitatedMac): Macos => new Macos((program) => join(mac.folder, 'bin', basename(program)));
+const adapterOn = (mac: ImitatedMac): Macos =>
+  new Macos((program) => join(mac.folder, 'bin', basename(program)));
 
 function sleeper(...fds: readonly number[]) {
-  const child = spawn('sleep', ['98764'], { stdio: ['ignore', 'ignore', 'ignore', ...fds], detached: true });
+  const child = spawn('sleep', ['98764'], {
+    stdio: ['ignore', 'ignore', 'ignore', ...fds],
+    detached: true,
+  });
   onTestFinished(() => void child.kill('SIGKILL'));
   return { child, pid: child.pid ?? 0 };
 }
@@ -28,29 +32,45 @@ describe.each([
     const { child, pid } = sleeper();
     const row = system.process(pid) ?? expect.unreachable();
     expect(row).toMatchObject({ pid, ppid: process.pid, pgid: pid, sid: pid });
-    expect([system.isStillRunning(pid, row.startTag), system.isStillRunning(pid, '1'), system.mayBeAlive(row)]).toEqual(
-      [true, false, true],
-    );
+    expect([
+      system.isStillRunning(pid, row.startTag),
+      system.isStillRunning(pid, '1'),
+      system.mayBeAlive(row),
+    ]).toEqual([true, false, true]);
     const { rows, bytesOf } = await system.processes();
     expect(rows).toContainEqual(row);
     expect([bytesOf(process.pid) > 2 ** 20, bytesOf(2 ** 30)]).toEqual([true, 0]);
     expect(system.commandLineOf(pid).trim()).toBe('sleep 98764');
-    expect(system.ownCommandLines()).toContainEqual({ pid, line: expect.stringMatching(/^sleep 98764/) });
+    expect(system.ownCommandLines()).toContainEqual({
+      pid,
+      line: expect.stringMatching(/^sleep 98764/),
+    });
     child.kill('SIGKILL');
     await once(child, 'exit');
-    expect([system.process(pid), system.mayBeAlive(row), system.commandLineOf(pid)]).toEqual([null, false, '']);
+    expect([system.process(pid), system.mayBeAlive(row), system.commandLineOf(pid)]).toEqual([
+      null,
+      false,
+      '',
+    ]);
     expect((await system.processes()).rows).not.toContainEqual(row);
   });
 
   it('tells the variables of a process from its words', async () => {
-    const child = spawn(process.execPath, ['-e', 'console.log(); process.stdin.resume()', 'WORD=1'], {
-      env: { FIRST: 'a', LAST: 'b' },
-    });
+    const child = spawn(
+      process.execPath,
+      ['-e', 'console.log(); process.stdin.resume()', 'WORD=1'],
+      {
+        env: { FIRST: 'a', LAST: 'b' },
+      },
+    );
     onTestFinished(() => void child.kill('SIGKILL'));
     // Linux shows no variables until it has loaded the program.
     await once(child.stdout, 'data');
     const environmentOf = await system.environments();
-    expect([environmentOf(child.pid ?? 0), environmentOf(2 ** 30)]).toEqual(['\0FIRST=a\0LAST=b\0', '']);
+    expect([environmentOf(child.pid ?? 0), environmentOf(2 ** 30)]).toEqual([
+      '\0FIRST=a\0LAST=b\0',
+      '',
+    ]);
   });
 
   it('names the boot', () => expect(system.bootId()).toMatch(/^[\da-f-]{36}$/i));
@@ -68,24 +88,34 @@ describe.each([
     expect(system.filesBeingWritten(files)).toEqual(files.slice(0, 1));
   });
 
-  it.skipIf(lacks('python3'))('finds a file that another process has mapped, after it closed the file', async () => {
-    const root = folder();
-    writeTree(root, { mapped: 'some text', closed: '' });
-    const files = ['mapped', 'closed'].map((name) => ({ path: join(root, name), stat: statSync(join(root, name)) }));
-    const program = join(import.meta.dirname, '../../fixtures/write-mapped.py');
-    const child = spawn('python3', [program, 'mapped'], { cwd: root });
-    onTestFinished(() => void child.kill('SIGKILL'));
-    child.stdin.write('word\n');
-    await once(child.stdout, 'data');
-    expect(system.filesBeingWritten(files, { countsUnclear: true })).toEqual(files.slice(0, 1));
-  });
+  it.skipIf(lacks('python3'))(
+    'finds a file that another process has mapped, after it closed the file',
+    async () => {
+      const root = folder();
+      writeTree(root, { mapped: 'some text', closed: '' });
+      const files = ['mapped', 'closed'].map((name) => ({
+        path: join(root, name),
+        stat: statSync(join(root, name)),
+      }));
+      const program = join(import.meta.dirname, '../../fixtures/write-mapped.py');
+      const child = spawn('python3', [program, 'mapped'], { cwd: root });
+      onTestFinished(() => void child.kill('SIGKILL'));
+      child.stdin.write('word\n');
+      await once(child.stdout, 'data');
+      expect(system.filesBeingWritten(files, { countsUnclear: true })).toEqual(files.slice(0, 1));
+    },
+  );
 
   it('finds the ports that something listens on now', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
     expect(await system.listeningPorts()).toContain(port);
-    expect(await system.listenersOf([process.pid])).toContainEqual({ pid: process.pid, port, on: 'ipv4' });
+    expect(await system.listenersOf([process.pid])).toContainEqual({
+      pid: process.pid,
+      port,
+      on: 'ipv4',
+    });
     expect(await system.listenersOf([1])).not.toContainEqual(expect.objectContaining({ port }));
     const client = connect(port, '127.0.0.1');
     await once(client, 'connect');
@@ -103,12 +133,19 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     const mac = new ImitatedMac({ timezone: 'NPT-5:45' });
     const system = adapterOn(mac);
     const tag = system.process(process.pid)?.startTag ?? '';
-    const ps = spawn(join(mac.folder, 'bin/ps'), ['-p', String(process.pid), '-o', 'lstart='], { env: {} });
+    const ps = spawn(join(mac.folder, 'bin/ps'), ['-p', String(process.pid), '-o', 'lstart='], {
+      env: {},
+    });
     const local = String(await once(ps.stdout, 'data')).trim();
     mac.set({ timezone: 'PST8' });
     const otherSecond = local.replace(/\d(?= \d{4}$)/, (digit) => String((Number(digit) + 1) % 10));
     const tags = [tag, local, otherSecond, `${local} UTC`];
-    expect(tags.map((written) => system.isStillRunning(process.pid, written))).toEqual([true, true, false, false]);
+    expect(tags.map((written) => system.isStillRunning(process.pid, written))).toEqual([
+      true,
+      true,
+      false,
+      false,
+    ]);
   });
 
   it('takes no process for dead because ps fails', () => {
@@ -120,9 +157,9 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
     (line) => {
       const path = join(folder(), 'lsof');
       writeScript(path, line);
-      expect(() => new Macos(() => path).filesBeingWritten([{ path, stat: statSync(path) }])).toThrow(
-        /lsof has failed/,
-      );
+      expect(() =>
+        new Macos(() => path).filesBeingWritten([{ path, stat: statSync(path) }]),
+      ).toThrow(/lsof has failed/);
     },
   );
 

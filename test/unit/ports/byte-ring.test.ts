@@ -5,14 +5,19 @@ import { STREAM_CHUNK_BYTES_MAX } from '../../../src/protocol/stream-frame.ts';
 import { TUNNEL_WINDOW_BYTES } from '../../../src/protocol/ports.ts';
 
 it('a copy stays as it is for a whole window, and for the piece after that', () => {
-  const size = fc.oneof(fc.integer({ min: 1, max: STREAM_CHUNK_BYTES_MAX }), fc.constant(STREAM_CHUNK_BYTES_MAX));
+  const size = fc.oneof(
+    fc.integer({ min: 1, max: STREAM_CHUNK_BYTES_MAX }),
+    fc.constant(STREAM_CHUNK_BYTES_MAX),
+  );
   fc.assert(
     fc.property(fc.array(size, { minLength: 30, maxLength: 60 }), (sizes) => {
       const ring = new ByteRing(TUNNEL_WINDOW_BYTES);
       let kept: { copy: Buffer; value: number; after: number }[] = [];
       for (const [value, bytes] of sizes.entries()) {
         kept.push({ copy: ring.copyOf(Buffer.alloc(bytes, value)), value, after: -bytes });
-        expect(kept.every((one) => one.copy.equals(Buffer.alloc(one.copy.length, one.value)))).toBe(true);
+        expect(kept.every((one) => one.copy.equals(Buffer.alloc(one.copy.length, one.value)))).toBe(
+          true,
+        );
         kept = kept.filter((one) => (one.after += bytes) <= TUNNEL_WINDOW_BYTES);
       }
     }),

@@ -14,7 +14,12 @@ it('admits no connection to a port that the job has closed, even if its origin h
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5173 };
   const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
   const ports = new ExecutorPorts(
-    { ...ACCEPTING, running: () => [tree], config: { exec: { mode: 'shell', deny: [] } }, user: null },
+    {
+      ...ACCEPTING,
+      running: () => [tree],
+      config: { exec: { mode: 'shell', deny: [] } },
+      user: null,
+    },
     new Tunnels({ log, link: () => null, admit: () => null }),
   );
   onTestFinished(() => {
@@ -22,8 +27,13 @@ it('admits no connection to a port that the job has closed, even if its origin h
     vi.restoreAllMocks();
   });
   vi.spyOn(system, 'listenersMark').mockResolvedValue('');
-  const listeners = vi.spyOn(system, 'listenersOf').mockResolvedValue([{ pid: process.ppid, port: 5173, on: 'ipv4' }]);
-  await ports.answer(asked.node, { t: 'port.ask', jobs: [{ job: asked.job, attempt: 1, back: [] }] });
+  const listeners = vi
+    .spyOn(system, 'listenersOf')
+    .mockResolvedValue([{ pid: process.ppid, port: 5173, on: 'ipv4' }]);
+  await ports.answer(asked.node, {
+    t: 'port.ask',
+    jobs: [{ job: asked.job, attempt: 1, back: [] }],
+  });
   expect(ports.admit(asked)).toEqual(['127.0.0.1']);
   listeners.mockResolvedValue([]);
   await expect.poll(() => ports.admit(asked), { timeout: 15_000 }).toBeNull();
@@ -74,18 +84,37 @@ it.each([
     const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
     const send = vi.fn(() => true);
     const ports = new ExecutorPorts(
-      { ...ACCEPTING, running: () => [tree], config: { exec: { mode: 'shell', deny } }, user: null },
-      new Tunnels({ log, link: () => ({ protocol: 4, send, mux: {} as StreamMux }), admit: () => null }),
+      {
+        ...ACCEPTING,
+        running: () => [tree],
+        config: { exec: { mode: 'shell', deny } },
+        user: null,
+      },
+      new Tunnels({
+        log,
+        link: () => ({ protocol: 4, send, mux: {} as StreamMux }),
+        admit: () => null,
+      }),
     );
     onTestFinished(() => {
       ports.stop();
       vi.restoreAllMocks();
     });
-    const many = Array.from({ length: 40 }, (_, at) => ({ pid: process.ppid, port: 7000 + at, on: 'ipv4' as const }));
+    const many = Array.from({ length: 40 }, (_, at) => ({
+      pid: process.ppid,
+      port: 7000 + at,
+      on: 'ipv4' as const,
+    }));
     vi.spyOn(system, 'listenersOf').mockResolvedValue(many);
-    await ports.answer(asked.node, { t: 'port.ask', jobs: [{ job: asked.job, attempt: 1, back: [], forward: 5432 }] });
+    await ports.answer(asked.node, {
+      t: 'port.ask',
+      jobs: [{ job: asked.job, attempt: 1, back: [], forward: 5432 }],
+    });
     const unlisted = deny.length === 0 ? undefined : 7032;
-    expect(send).toHaveBeenCalledWith({ t: 'port.list', jobs: [expect.objectContaining({ listens, unlisted })] });
+    expect(send).toHaveBeenCalledWith({
+      t: 'port.list',
+      jobs: [expect.objectContaining({ listens, unlisted })],
+    });
     expect(ports.admit(asked) !== null).toBe(deny.length === 0);
     expect(ports.admit({ ...asked, node: 'another' as NodeId })).toBeNull();
     expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
@@ -111,7 +140,9 @@ it('logs the one port that a job forwards, and closes it when its origin loses a
   onTestFinished(() => ports.stop());
   for (const forward of [5432, 5433])
     await ports.answer(asked.node, { t: 'port.ask', jobs: [{ ...key, back: [], forward }] });
-  expect(append.mock.calls).toEqual([[{ event: 'port', ...key, by: asked.node, port: 5432, outcome: 'opened' }]]);
+  expect(append.mock.calls).toEqual([
+    [{ event: 'port', ...key, by: asked.node, port: 5432, outcome: 'opened' }],
+  ]);
   expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
   expect(ports.admit(asked)).not.toBeNull();
   refusal = 'does not let this origin submit (no role submit)';

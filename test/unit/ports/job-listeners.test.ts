@@ -10,7 +10,9 @@ it('finds the server of a job that has replaced another one, although the number
   vi.useFakeTimers({ toFake: ['performance', 'hrtime'] });
   onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
   vi.spyOn(system, 'listenersMark').mockResolvedValue('the same');
-  vi.spyOn(system, 'listenersOf').mockResolvedValue([{ pid: process.ppid, port: 5173, on: 'ipv4' }]);
+  vi.spyOn(system, 'listenersOf').mockResolvedValue([
+    { pid: process.ppid, port: 5173, on: 'ipv4' },
+  ]);
   let running: JobTree[] = [];
   const listeners = new JobListeners(() => running);
   for (const job of ['first', 'second']) {

@@ -20,8 +20,19 @@ it.each([true, false])(
       server.close();
     });
     const [node, job] = ['tower' as NodeId, 'job' as JobId];
-    ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [], notify: () => undefined });
-    await ports.receive(node, { t: 'port.list', jobs: [{ job, attempt: 1, back: [], listens: [port] }] });
+    ports.watch({
+      job,
+      attempt: 1,
+      node,
+      name: 'tower',
+      comeHere: true,
+      back: [],
+      notify: () => undefined,
+    });
+    await ports.receive(node, {
+      t: 'port.list',
+      jobs: [{ job, attempt: 1, back: [], listens: [port] }],
+    });
     expect(ports.isForwardedTo(node, port)).toBe(isHere);
     expect(ports.isForwardedTo('another' as NodeId, port)).toBe(false);
   },
@@ -32,7 +43,15 @@ it('admits a node to a port that leads back while any of its jobs has that port,
   onTestFinished(() => ports.stop());
   const [node, ended, running] = ['tower' as NodeId, 'ended' as JobId, 'running' as JobId];
   for (const job of [running, ended])
-    ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [6000], notify: () => undefined });
+    ports.watch({
+      job,
+      attempt: 1,
+      node,
+      name: 'tower',
+      comeHere: true,
+      back: [6000],
+      notify: () => undefined,
+    });
   ports.forget(ended);
   const asked = { node, job: ended, port: 6000 };
   expect(ports.admit(asked)).not.toBeNull();
@@ -46,7 +65,15 @@ it('takes no port below 1024 unasked, says how to free one, and says once which 
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
   const [node, job, lines] = ['tower' as NodeId, 'job' as JobId, [] as string[]];
-  ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [], notify: (line) => lines.push(line) });
+  ports.watch({
+    job,
+    attempt: 1,
+    node,
+    name: 'tower',
+    comeHere: true,
+    back: [],
+    notify: (line) => lines.push(line),
+  });
   const jobs = [{ job, attempt: 1, back: [], listens: [443], unlisted: 7033 }];
   for (let times = 0; times < 2; times++) await ports.receive(node, { t: 'port.list', jobs });
   expect(lines).toEqual([

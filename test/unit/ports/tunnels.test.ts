@@ -10,7 +10,11 @@ import { OriginPorts } from '../../../src/ports/origin-ports.ts';
 import { Tunnel } from '../../../src/ports/tunnel.ts';
 import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
 import { StreamMux } from '../../../src/protocol/stream-mux.ts';
-import { TUNNEL_WINDOW_BYTES, type TunnelMessage, type TunnelMessageOf } from '../../../src/protocol/ports.ts';
+import {
+  TUNNEL_WINDOW_BYTES,
+  type TunnelMessage,
+  type TunnelMessageOf,
+} from '../../../src/protocol/ports.ts';
 import { messageFor } from '../../../src/protocol/version.ts';
 
 const [NODE, JOB] = ['peer' as NodeId, 'job' as JobId];
@@ -63,7 +67,9 @@ async function rig(
     for (const side of sides) side.linkUp(NODE);
   };
   relink();
-  const here = await listen((socket) => sides[0]?.forward(socket, { node: NODE, job: JOB, port: there }));
+  const here = await listen((socket) =>
+    sides[0]?.forward(socket, { node: NODE, job: JOB, port: there }),
+  );
   onTestFinished(() => sides.forEach((side) => side.resetAll()));
   return {
     sides,
@@ -84,7 +90,9 @@ it.each([1, 2, 3, Date.now() % 100_000])(
       isLost: () => random.next() < 0.02,
       protocol: 3 + (seed % 2),
     });
-    const sent = [0, 1, 70_000, 3_000_000].map((size) => Buffer.alloc(size, `${size} of seed ${seed}`));
+    const sent = [0, 1, 70_000, 3_000_000].map((size) =>
+      Buffer.alloc(size, `${size} of seed ${seed}`),
+    );
     const echoes = await Promise.all(sent.map((bytes) => buffer(dial().end(bytes))));
     expect(echoes.map(hashOf)).toEqual(sent.map(hashOf));
     await expect.poll(streamsOpen).toEqual([0, 0]);
@@ -97,7 +105,9 @@ it.each([
 ])('%s', async (_, protocol, wide) => {
   const opened = vi.spyOn(StreamMux.prototype, 'openOutgoing');
   onTestFinished(() => opened.mockRestore());
-  const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'), { protocol });
+  const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'), {
+    protocol,
+  });
   const clients = Array.from({ length: 34 }, () => dial().on('error', () => undefined));
   await Promise.all(clients.map((client) => once(client, 'data')));
   const credits = opened.mock.calls.map(([, creditBytes]) => creditBytes);
@@ -107,7 +117,9 @@ it.each([
 
 it('a server may end its half first, and still gets all', async () => {
   let got = '';
-  const { dial } = await rig((socket) => socket.end('first').on('data', (chunk) => (got += String(chunk))));
+  const { dial } = await rig((socket) =>
+    socket.end('first').on('data', (chunk) => (got += String(chunk))),
+  );
   const client = dial();
   await once(client.resume(), 'end');
   client.end('later');
@@ -118,10 +130,15 @@ it.each([
   ['the other node does not admit it', { admits: false }],
   ['its server resets it', {}],
 ])('a connection is reset if %s', async (_, options) => {
-  const { dial, streamsOpen } = await rig((socket) => socket.once('data', () => socket.resetAndDestroy()), options);
+  const { dial, streamsOpen } = await rig(
+    (socket) => socket.once('data', () => socket.resetAndDestroy()),
+    options,
+  );
   const client = dial();
   client.write('hello');
-  await expect(buffer(client)).rejects.toMatchObject({ code: expect.stringMatching(/ECONNRESET|EPIPE/) });
+  await expect(buffer(client)).rejects.toMatchObject({
+    code: expect.stringMatching(/ECONNRESET|EPIPE/),
+  });
   await expect.poll(streamsOpen).toEqual([0, 0]);
 });
 
@@ -131,7 +148,9 @@ function withFakeTimeouts(): void {
 }
 
 it('a connection is forgotten although its last message was lost with the link', async () => {
-  const { dial, streamsOpen, relink } = await rig((socket) => socket.pipe(socket), { losesDone: true });
+  const { dial, streamsOpen, relink } = await rig((socket) => socket.pipe(socket), {
+    losesDone: true,
+  });
   const resets = vi.spyOn(Tunnel.prototype, 'reset');
   onTestFinished(() => resets.mockRestore());
   await buffer(dial().end('hello'));
@@ -147,10 +166,16 @@ it('new streams for a connection that is not read add nothing to what waits for 
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   await once(socket, 'connect');
   socket.cork();
-  const tunnel = new Tunnel(socket, TUNNEL_WINDOW_BYTES, { sendDone: () => undefined, onClosed: () => undefined });
+  const tunnel = new Tunnel(socket, TUNNEL_WINDOW_BYTES, {
+    sendDone: () => undefined,
+    onClosed: () => undefined,
+  });
   onTestFinished(() => void socket.destroy());
   const mux = new StreamMux(() => undefined, 'first');
-  const theirs = new StreamMux((head, bytes) => mux.receive(Buffer.concat([head, bytes ?? Buffer.of()])), 'second');
+  const theirs = new StreamMux(
+    (head, bytes) => mux.receive(Buffer.concat([head, bytes ?? Buffer.of()])),
+    'second',
+  );
   for (let links = 0; links < 10; links++) {
     const [forth, back] = [theirs.nextId(), theirs.nextId()];
     tunnel.answer(mux, back, forth, 0);
@@ -163,7 +188,9 @@ it('new streams for a connection that is not read add nothing to what waits for 
 });
 
 it('the origin ends connections to its server after the last job that names it, whatever the executor does', async () => {
-  const { dial, sides, there, streamsOpen } = await rig((socket) => socket.on('error', () => undefined).pipe(socket));
+  const { dial, sides, there, streamsOpen } = await rig((socket) =>
+    socket.on('error', () => undefined).pipe(socket),
+  );
   const origin = new OriginPorts(sides[1] as Tunnels, silentLogger);
   const client = dial();
   client.write('hello');
@@ -203,7 +230,9 @@ it('half-closed connections give way at the limit, those of the port that has mo
   onTestFinished(() => kept.forEach((socket) => socket.destroy()));
   const { dial, sides, streamsOpen } = await rig(keep);
   const slow = await listen(keep);
-  const here = await listen((socket) => sides[0]?.forward(socket, { node: NODE, job: JOB, port: slow }));
+  const here = await listen((socket) =>
+    sides[0]?.forward(socket, { node: NODE, job: JOB, port: slow }),
+  );
   const answer = buffer(connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }).end());
   await expect.poll(() => ends).toBe(1);
   for (let clients = 53; clients <= 530; clients += 53) {

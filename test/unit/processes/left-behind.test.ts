@@ -15,7 +15,9 @@ it.skipIf(process.platform !== 'linux')(
     const { pid: leader } = spawnSync('true');
     spawnSync('true');
     const scan = async (from = 1, to = Number.POSITIVE_INFINITY) => {
-      const found = started.flatMap(({ pid = 0 }) => (pid >= from && pid <= to ? [system.process(pid)] : []));
+      const found = started.flatMap(({ pid = 0 }) =>
+        pid >= from && pid <= to ? [system.process(pid)] : [],
+      );
       if (started.length === 0) started.push(spawn('sleep', ['1000'], { stdio: 'ignore' }));
       return found.filter((row) => row !== null);
     };

@@ -25,6 +25,8 @@ it.runIf(thorough && process.platform === 'linux').each([
   onTestFinished(() => terminal.kill('SIGKILL'));
   await new Promise((resolve) => terminal.onData(resolve));
   const { ptsName } = terminal as unknown as { ptsName: string };
-  await expect.poll(() => readFileSync(`/proc/${terminal.pid}/stat`, 'latin1'), POLL).toContain(') S ');
+  await expect
+    .poll(() => readFileSync(`/proc/${terminal.pid}/stat`, 'latin1'), POLL)
+    .toContain(') S ');
   await expect.poll(() => isTerminalRead(ptsName, [terminal.pid]), POLL).toBe(wantsKeys);
 });

@@ -13,7 +13,10 @@ import {
 import { numbered } from './joined-muxes.ts';
 
 function encoded(frames: readonly SocketFrame[]): Uint8Array {
-  const parts = frames.flatMap(({ channel, body }) => [encodeFramePrefix(channel, body.byteLength), body]);
+  const parts = frames.flatMap(({ channel, body }) => [
+    encodeFramePrefix(channel, body.byteLength),
+    body,
+  ]);
   return Buffer.concat(parts);
 }
 
@@ -30,7 +33,9 @@ function decoded(chunks: Iterable<Uint8Array>): SocketFrame[] | string {
   const reader = new FrameReader(SOCKET_FRAMES);
   const frames: SocketFrame[] = [];
   for (const chunk of chunks) {
-    const wrong = reader.push(chunk, ({ channel }, body) => frames.push({ channel, body: Uint8Array.from(body) }));
+    const wrong = reader.push(chunk, ({ channel }, body) =>
+      frames.push({ channel, body: Uint8Array.from(body) }),
+    );
     if (wrong !== null) return wrong;
   }
   return frames;
@@ -69,8 +74,12 @@ describe('the frame decoder', () => {
     const taken = decoded([encoded([largest])]);
     // Vitest compares a megabyte number by number, in ten seconds.
     expect(taken).toHaveLength(1);
-    expect(Buffer.compare(Buffer.from((taken[0] as typeof largest).body), Buffer.from(largest.body))).toBe(0);
-    expect(decoded([encodeFramePrefix(CHANNEL_DATA, FRAME_BYTES_MAX)])).toMatch(/a frame of 1048577/);
+    expect(
+      Buffer.compare(Buffer.from((taken[0] as typeof largest).body), Buffer.from(largest.body)),
+    ).toBe(0);
+    expect(decoded([encodeFramePrefix(CHANNEL_DATA, FRAME_BYTES_MAX)])).toMatch(
+      /a frame of 1048577/,
+    );
   });
 
   test.each([

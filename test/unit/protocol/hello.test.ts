@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { base32, type MeshId } from '../../../src/util/ids.ts';
-import { type Hello, HELLO_CHARS_MAX, readHello, readHelloAnswer } from '../../../src/protocol/hello.ts';
+import {
+  type Hello,
+  HELLO_CHARS_MAX,
+  readHello,
+  readHelloAnswer,
+} from '../../../src/protocol/hello.ts';
 
 const MESH = base32(new Uint8Array(32).fill(1)) as MeshId;
 const OTHER = base32(new Uint8Array(32).fill(2)) as MeshId;
@@ -19,7 +24,10 @@ describe('a hello', () => {
   });
 
   test('may hold fields of a later version', () => {
-    expect(readHello(JSON.stringify({ ...HELLO, roles: ['admin'] }), MESH, 2)).toEqual({ ok: true, value: HELLO });
+    expect(readHello(JSON.stringify({ ...HELLO, roles: ['admin'] }), MESH, 2)).toEqual({
+      ok: true,
+      value: HELLO,
+    });
   });
 
   test('of another version is told by its version, whatever else it holds', () => {

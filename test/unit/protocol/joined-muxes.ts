@@ -10,8 +10,14 @@ export class JoinedMuxes {
   readonly #toSecond: Uint8Array[] = [];
 
   constructor() {
-    this.first = new StreamMux((header, payload) => this.#toSecond.push(frameOf(header, payload)), 'first');
-    this.second = new StreamMux((header, payload) => this.#toFirst.push(frameOf(header, payload)), 'second');
+    this.first = new StreamMux(
+      (header, payload) => this.#toSecond.push(frameOf(header, payload)),
+      'first',
+    );
+    this.second = new StreamMux(
+      (header, payload) => this.#toFirst.push(frameOf(header, payload)),
+      'second',
+    );
   }
 
   /** Delivers one frame to that side. @returns false where none is under way */
@@ -42,5 +48,8 @@ export function frameOf(header: Uint8Array, payload: Uint8Array | null): Uint8Ar
 
 /** Bytes that tell their own place: any loss, doubling or reordering shows. */
 export function numbered(from: number, count: number): Uint8Array {
-  return Uint8Array.from({ length: count }, (_, i) => ((from + i) * 31 + ((from + i) >>> 8)) & 0xff);
+  return Uint8Array.from(
+    { length: count },
+    (_, i) => ((from + i) * 31 + ((from + i) >>> 8)) & 0xff,
+  );
 }

@@ -31,6 +31,8 @@ test('both sides use the newest version that both speak', () => {
 });
 
 test('without a common version the older side is named', () => {
-  expect(mismatchText({ oldest: 8, newest: 9 })).toMatch(/speaks protocol 8-9, .*this node is the older one: .* here/);
+  expect(mismatchText({ oldest: 8, newest: 9 })).toMatch(
+    /speaks protocol 8-9, .*this node is the older one: .* here/,
+  );
   expect(mismatchText({ oldest: 0, newest: 0 })).toMatch(/it is the older one: .* there/);
 });

@@ -11,7 +11,10 @@ import { A, B, item, load } from '../mesh/rules/membership/fixtures.ts';
 const times = <T>(count: number, one: T): T[] => Array.from({ length: count }, () => one);
 const entry = { id: A, incarnation: 1, version: 1, state: 'alive', age_ms: 0 };
 const heartbeat = { t: 'member.heartbeat', incarnation: 1, version: 1, seq: 0, load: load() };
-const records = (changes: object) => ({ t: 'member.records', items: [{ ...item(B, 1), ...changes }] });
+const records = (changes: object) => ({
+  t: 'member.records',
+  items: [{ ...item(B, 1), ...changes }],
+});
 const record = (changes: object) => records({ record: { ...item(B, 1).record, ...changes } });
 
 test.each([
@@ -20,7 +23,10 @@ test.each([
   ['a digest', { t: 'member.digest', reply: true, entries: [entry] }],
   ['an empty digest', { t: 'member.digest', reply: false, entries: [] }],
   ['records', records({})],
-  ['a record with an IPv6 address and zone', record({ addresses: [{ host: 'fe80::1%eth0', port: 1 }] })],
+  [
+    'a record with an IPv6 address and zone',
+    record({ addresses: [{ host: 'fe80::1%eth0', port: 1 }] }),
+  ],
   ['an accusation', { t: 'member.accuse', incarnation: 1, state: 'suspect' }],
 ])('%s is read as it was written', (_, msg) => {
   expect(memberMessageSchema.parse(JSON.parse(JSON.stringify(msg)))).toEqual(msg);
@@ -30,7 +36,10 @@ test.each([
   ['an unknown type', { t: 'member.other' }],
   ['a negative incarnation', { ...heartbeat, incarnation: -1 }],
   ['an incarnation that 1 cannot be added to', { ...heartbeat, incarnation: INCARNATION_MAX + 1 }],
-  ['an id that is none', { t: 'member.digest', reply: true, entries: [{ ...entry, id: '../../etc/passwd' }] }],
+  [
+    'an id that is none',
+    { t: 'member.digest', reply: true, entries: [{ ...entry, id: '../../etc/passwd' }] },
+  ],
   ['too many entries', { t: 'member.digest', reply: true, entries: times(MEMBERS_MAX + 1, entry) }],
   [
     'an age above the tombstone',

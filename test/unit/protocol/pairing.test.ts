@@ -47,7 +47,10 @@ describe('an invitation token', () => {
         const text = encodeToken(value);
         expect(text).toMatch(/^mw1[A-Za-z0-9_-]+$/);
         expect(decodeToken(text)).toEqual({ ok: true, value });
-        expect(decodeToken(`  ${text.slice(0, 40)}\n   ${text.slice(40)}\n`)).toEqual({ ok: true, value });
+        expect(decodeToken(`  ${text.slice(0, 40)}\n   ${text.slice(40)}\n`)).toEqual({
+          ok: true,
+          value,
+        });
       }),
     );
   });
@@ -62,7 +65,9 @@ describe('an invitation token', () => {
 
   it('carries at most eight addresses, and none that could not be one', () => {
     const addresses = Array.from({ length: 20 }, (_, n) => ({ host: `10.0.0.${n}`, port: 1 }));
-    const decoded = decodeToken(encodeToken({ ...sample, addresses: [{ host: 'a b', port: 1 }, ...addresses] }));
+    const decoded = decodeToken(
+      encodeToken({ ...sample, addresses: [{ host: 'a b', port: 1 }, ...addresses] }),
+    );
     expect(decoded.ok && decoded.value.addresses).toEqual(addresses.slice(0, TOKEN_ADDRESSES_MAX));
     const none = decodeToken(encodeToken({ ...sample, addresses: [{ host: 'x', port: 70_000 }] }));
     expect(none.ok && none.value.addresses).toEqual([]);
@@ -78,7 +83,18 @@ describe('an invitation token', () => {
     }
   });
 
-  const garbled = ['', '   ', 'mw', 'mw1', 'mw1A', 'hello', '-oProxyCommand=x', '../etc/passwd', 'mw1\0', 'mw1ööö'];
+  const garbled = [
+    '',
+    '   ',
+    'mw',
+    'mw1',
+    'mw1A',
+    'hello',
+    '-oProxyCommand=x',
+    '../etc/passwd',
+    'mw1\0',
+    'mw1ööö',
+  ];
   it.each([...garbled, `mw1${'A'.repeat(5000)}`])('%j is refused as bad_token', (text) => {
     const decoded = decodeToken(text);
     expect(decoded).toMatchObject({ ok: false, error: { code: 'bad_token' } });
@@ -138,7 +154,11 @@ describe('pairing messages', () => {
   });
 
   it('a refusal has a known code', () => {
-    expect(pairReplySchema.safeParse({ t: 'pair.refused', code: 'token_used', message: 'x' }).success).toBe(true);
-    expect(pairReplySchema.safeParse({ t: 'pair.refused', code: 'other', message: 'x' }).success).toBe(false);
+    expect(
+      pairReplySchema.safeParse({ t: 'pair.refused', code: 'token_used', message: 'x' }).success,
+    ).toBe(true);
+    expect(
+      pairReplySchema.safeParse({ t: 'pair.refused', code: 'other', message: 'x' }).success,
+    ).toBe(false);
   });
 });

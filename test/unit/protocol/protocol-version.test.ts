@@ -7,7 +7,11 @@ import { queryMessageSchema } from '../../../src/protocol/job-query.ts';
 import { jobMessageSchema } from '../../../src/protocol/jobs.ts';
 import { LATER_FIELDS } from '../../../src/protocol/version.ts';
 import { memberMessageSchema } from '../../../src/protocol/membership.ts';
-import { pairHeadSchema, pairReplySchema, pairRequestSchema } from '../../../src/protocol/pairing.ts';
+import {
+  pairHeadSchema,
+  pairReplySchema,
+  pairRequestSchema,
+} from '../../../src/protocol/pairing.ts';
 import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
 import { trustMessageSchema } from '../../../src/protocol/trust.ts';
 import { treeMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
@@ -134,7 +138,9 @@ const FAMILIES: Record<keyof typeof FIRST_RELEASE, readonly z.ZodType[]> = {
  * place in it.
  */
 function shapeOf(schemas: readonly z.ZodType[]): string {
-  const shapes = schemas.map((schema) => z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' }));
+  const shapes = schemas.map((schema) =>
+    z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' }),
+  );
   const known = shapes.map((shape) => withoutLater(shape, ''));
   return createHash('sha256').update(JSON.stringify(known, inOrder)).digest('hex').slice(0, 16);
 }
@@ -142,25 +148,33 @@ function shapeOf(schemas: readonly z.ZodType[]): string {
 /** @param message the `t` of the message that `shape` lies in, with the way to it */
 function withoutLater(shape: unknown, message: string, request: unknown = null): unknown {
   if (Array.isArray(shape)) {
-    const known = shape.filter((item: { properties?: Record<string, { const?: unknown }> } | null) => {
-      const { method, kind, t } = item?.properties ?? {};
-      const isLater = LATER_METHODS.has(method?.const) || LATER_QUESTIONS.has(kind?.const);
-      return !isLater && !LATER_REASONS.has(item) && !LATER_MESSAGES.has(t?.const);
-    });
+    const known = shape.filter(
+      (item: { properties?: Record<string, { const?: unknown }> } | null) => {
+        const { method, kind, t } = item?.properties ?? {};
+        const isLater = LATER_METHODS.has(method?.const) || LATER_QUESTIONS.has(kind?.const);
+        return !isLater && !LATER_REASONS.has(item) && !LATER_MESSAGES.has(t?.const);
+      },
+    );
     return known.map((item) => withoutLater(item, message));
   }
   if (typeof shape !== 'object' || shape === null) return shape;
   const { properties, ...rest } = shape as { properties?: Record<string, { const?: unknown }> };
-  const others = Object.fromEntries(Object.entries(rest).map(([name, value]) => [name, withoutLater(value, message)]));
+  const others = Object.fromEntries(
+    Object.entries(rest).map(([name, value]) => [name, withoutLater(value, message)]),
+  );
   if (properties === undefined) return others;
   const type = properties['t']?.const;
   const at = typeof type === 'string' ? `${type}:` : message;
   const called = properties['method']?.const ?? request;
   const ways = [at, at.replace('request', String(called))];
-  const kept = Object.entries(properties).filter(([name]) => !ways.some((way) => LATER.has(way + name)));
+  const kept = Object.entries(properties).filter(
+    ([name]) => !ways.some((way) => LATER.has(way + name)),
+  );
   return {
     ...others,
-    properties: Object.fromEntries(kept.map(([name, value]) => [name, withoutLater(value, `${at}${name}.`, called)])),
+    properties: Object.fromEntries(
+      kept.map(([name, value]) => [name, withoutLater(value, `${at}${name}.`, called)]),
+    ),
   };
 }
 
@@ -177,7 +191,9 @@ function inOrder(key: string, value: unknown): unknown {
   if (key === 'required' && Array.isArray(value)) return value.toSorted();
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   const ignored = new Set(['readOnly', 'additionalProperties']);
-  const entries = Object.entries(value).filter(([name, of]) => !ignored.has(name) || typeof of === 'object');
+  const entries = Object.entries(value).filter(
+    ([name, of]) => !ignored.has(name) || typeof of === 'object',
+  );
   return Object.fromEntries(entries.toSorted(([one], [other]) => (one < other ? -1 : 1)));
 }
 
@@ -185,6 +201,8 @@ const HOW = `A message changed. Nodes of the first release must go on understand
 entry in LATER_FIELDS of src/protocol/version.ts, by which those nodes do not get it. Nothing that they send may be refused.`;
 
 test('without its later fields each message is as in the first release', () => {
-  const shapes = Object.fromEntries(Object.entries(FAMILIES).map(([family, schemas]) => [family, shapeOf(schemas)]));
+  const shapes = Object.fromEntries(
+    Object.entries(FAMILIES).map(([family, schemas]) => [family, shapeOf(schemas)]),
+  );
   expect(shapes, HOW).toEqual(FIRST_RELEASE);
 });

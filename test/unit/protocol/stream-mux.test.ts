@@ -11,7 +11,12 @@ import {
   STREAM_CHUNK_BYTES_MAX,
   STREAM_LARGE_CHUNK_BYTES_MAX,
 } from '../../../src/protocol/stream-frame.ts';
-import { joinStreams, STREAM_WINDOW_BYTES, StreamMux, STREAMS_MAX } from '../../../src/protocol/stream-mux.ts';
+import {
+  joinStreams,
+  STREAM_WINDOW_BYTES,
+  StreamMux,
+  STREAMS_MAX,
+} from '../../../src/protocol/stream-mux.ts';
 import { frameOf, JoinedMuxes, numbered } from './joined-muxes.ts';
 import { thorough } from '../../fixtures/soak.ts';
 
@@ -47,12 +52,27 @@ type Action =
   | { readonly kind: 'deliver'; readonly to: 'first' | 'second' };
 
 const action: fc.Arbitrary<Action> = fc.oneof(
-  { weight: 4, arbitrary: fc.record({ kind: fc.constant('write' as const), bytes: fc.integer({ min: 0, max: 300 }) }) },
+  {
+    weight: 4,
+    arbitrary: fc.record({
+      kind: fc.constant('write' as const),
+      bytes: fc.integer({ min: 0, max: 300 }),
+    }),
+  },
   {
     weight: 3,
-    arbitrary: fc.record({ kind: fc.constant('consume' as const), bytes: fc.integer({ min: 0, max: 500 }) }),
+    arbitrary: fc.record({
+      kind: fc.constant('consume' as const),
+      bytes: fc.integer({ min: 0, max: 500 }),
+    }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('grant' as const), bytes: fc.integer({ min: -5, max: 50 }) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({
+      kind: fc.constant('grant' as const),
+      bytes: fc.integer({ min: -5, max: 50 }),
+    }),
+  },
   {
     weight: 6,
     arbitrary: fc.record({
@@ -63,48 +83,55 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 );
 
 describe('one stream between two muxes', () => {
-  test.runIf(thorough)('delivers every byte in order, within its credit, and its end once, under any schedule', () => {
-    fc.assert(
-      fc.property(fc.integer({ min: 0, max: 400 }), fc.array(action, { maxLength: 120 }), (windowBytes, actions) => {
-        const { wire, told, received, incoming, outgoing, sent } = rig(windowBytes);
-        let allowed = windowBytes;
-        let written = 0;
-        let consumed = 0;
-        const consume = (bytes: number): void => {
-          const some = Math.min(bytes, received.length - consumed);
-          consumed += some;
-          allowed += some;
-          incoming.consumed(some);
-        };
-        for (const one of actions) {
-          if (one.kind === 'write') {
-            outgoing.write(numbered(written, one.bytes));
-            written += one.bytes;
-          } else if (one.kind === 'deliver') wire.deliver(one.to);
-          else if (one.kind === 'consume') consume(one.bytes);
-          else {
-            allowed += Math.max(0, one.bytes);
-            incoming.grant(one.bytes);
-          }
-          expect(sent()).toBeLessThanOrEqual(allowed);
-          expect(outgoing.queuedBytes).toBe(written - sent());
-        }
-        outgoing.end();
-        outgoing.end();
-        incoming.grant(1);
-        for (let before = -1; before !== received.length || wire.underWay > 0;) {
-          before = received.length;
-          wire.deliverAll();
-          consume(received.length);
-        }
-        expect(wire.violations).toEqual([]);
-        expect(Uint8Array.from(received)).toEqual(numbered(0, written));
-        expect(told).toEqual(['ended', 'end']);
-        expect([wire.first.size, wire.second.size]).toEqual([0, 0]);
-      }),
-      { numRuns: 200 },
-    );
-  });
+  test.runIf(thorough)(
+    'delivers every byte in order, within its credit, and its end once, under any schedule',
+    () => {
+      fc.assert(
+        fc.property(
+          fc.integer({ min: 0, max: 400 }),
+          fc.array(action, { maxLength: 120 }),
+          (windowBytes, actions) => {
+            const { wire, told, received, incoming, outgoing, sent } = rig(windowBytes);
+            let allowed = windowBytes;
+            let written = 0;
+            let consumed = 0;
+            const consume = (bytes: number): void => {
+              const some = Math.min(bytes, received.length - consumed);
+              consumed += some;
+              allowed += some;
+              incoming.consumed(some);
+            };
+            for (const one of actions) {
+              if (one.kind === 'write') {
+                outgoing.write(numbered(written, one.bytes));
+                written += one.bytes;
+              } else if (one.kind === 'deliver') wire.deliver(one.to);
+              else if (one.kind === 'consume') consume(one.bytes);
+              else {
+                allowed += Math.max(0, one.bytes);
+                incoming.grant(one.bytes);
+              }
+              expect(sent()).toBeLessThanOrEqual(allowed);
+              expect(outgoing.queuedBytes).toBe(written - sent());
+            }
+            outgoing.end();
+            outgoing.end();
+            incoming.grant(1);
+            for (let before = -1; before !== received.length || wire.underWay > 0;) {
+              before = received.length;
+              wire.deliverAll();
+              consume(received.length);
+            }
+            expect(wire.violations).toEqual([]);
+            expect(Uint8Array.from(received)).toEqual(numbered(0, written));
+            expect(told).toEqual(['ended', 'end']);
+            expect([wire.first.size, wire.second.size]).toEqual([0, 0]);
+          },
+        ),
+        { numRuns: 200 },
+      );
+    },
+  );
 
   test.each(['sender', 'receiver'] as const)(
     'is aborted by its %s at any moment, which the other side hears once',
@@ -165,8 +192,14 @@ describe('one stream between two muxes', () => {
   test('keeps its bytes although the writer reuses none of them before they are sent, and a reply may come at once', () => {
     // A wire without any delay: credit comes back from inside the write that used it.
     const received: number[] = [];
-    const second: StreamMux = new StreamMux((header, payload) => first.receive(frameOf(header, payload)), 'second');
-    const first: StreamMux = new StreamMux((header, payload) => second.receive(frameOf(header, payload)), 'first');
+    const second: StreamMux = new StreamMux(
+      (header, payload) => first.receive(frameOf(header, payload)),
+      'second',
+    );
+    const first: StreamMux = new StreamMux(
+      (header, payload) => second.receive(frameOf(header, payload)),
+      'first',
+    );
     let ended = 0;
     const incoming = second.openIncoming(1, 7, {
       ...IGNORE,
@@ -189,7 +222,9 @@ describe('one stream between two muxes', () => {
 describe('a mux', () => {
   test('gives odd ids to the first side, even ones to the second, and none that is open', () => {
     const { first, second } = new JoinedMuxes();
-    expect([first.nextId(), first.nextId(), second.nextId(), second.nextId()]).toEqual([1, 3, 2, 4]);
+    expect([first.nextId(), first.nextId(), second.nextId(), second.nextId()]).toEqual([
+      1, 3, 2, 4,
+    ]);
     first.openOutgoing(5, 0, {});
     first.openIncoming(7, 0, IGNORE);
     expect(first.nextId()).toBe(9);
@@ -226,11 +261,13 @@ describe('a mux', () => {
 
   test('reports a sender beyond its credit, and frames that are none', () => {
     const { wire, id, received } = rig(4, 1000);
-    expect(wire.second.receive(frameOf(encodeStreamHeader(FRAME_DATA, id), new Uint8Array(5)))).toMatch(
-      /more than its credit/,
-    );
+    expect(
+      wire.second.receive(frameOf(encodeStreamHeader(FRAME_DATA, id), new Uint8Array(5))),
+    ).toMatch(/more than its credit/);
     expect(received).toEqual([]);
-    expect(wire.second.receive(new Uint8Array([9, 0, 0, 0, 1]))).toMatch(/unknown stream frame kind/);
+    expect(wire.second.receive(new Uint8Array([9, 0, 0, 0, 1]))).toMatch(
+      /unknown stream frame kind/,
+    );
   });
 
   test('opens no id twice, and no more streams than its bound, all or none', () => {
@@ -258,7 +295,9 @@ describe('joined streams', () => {
       onEnd: () => ends.push('reader end'),
       onAbort: () => ends.push('reader abort'),
     });
-    const source = left.first.openOutgoing(1, windowBytes, { onAbort: () => ends.push('source abort') });
+    const source = left.first.openOutgoing(1, windowBytes, {
+      onAbort: () => ends.push('source abort'),
+    });
     const join = () =>
       joinStreams(
         { mux: left.second, id: 1, grantedBytes: windowBytes },
@@ -294,8 +333,16 @@ describe('joined streams', () => {
   });
 
   test.each([
-    ['the source aborts', ({ source }: ReturnType<typeof chain>) => source.abort(), ['source_lost', 'reader abort']],
-    ['the reader aborts', ({ reader }: ReturnType<typeof chain>) => reader.abort(), ['sink_lost', 'source abort']],
+    [
+      'the source aborts',
+      ({ source }: ReturnType<typeof chain>) => source.abort(),
+      ['source_lost', 'reader abort'],
+    ],
+    [
+      'the reader aborts',
+      ({ reader }: ReturnType<typeof chain>) => reader.abort(),
+      ['sink_lost', 'source abort'],
+    ],
     [
       'the source is cut off',
       ({ left }: ReturnType<typeof chain>) => left.second.close(),
@@ -353,7 +400,9 @@ describe('a stream frame', () => {
     buffer.set(encodeStreamHeader(FRAME_DATA, 0x7fff_ffff), 10);
     const whole = decodeStreamFrame(buffer.subarray(10, 10 + 5 + STREAM_LARGE_CHUNK_BYTES_MAX));
     expect(whole).toMatchObject({ kind: FRAME_DATA, streamId: 0x7fff_ffff });
-    expect(decodeStreamFrame(buffer.subarray(10, 10 + 6 + STREAM_LARGE_CHUNK_BYTES_MAX))).toBeTypeOf('string');
+    expect(
+      decodeStreamFrame(buffer.subarray(10, 10 + 6 + STREAM_LARGE_CHUNK_BYTES_MAX)),
+    ).toBeTypeOf('string');
   });
 });
 
@@ -363,7 +412,9 @@ test('a reader that lags and takes small pieces gets no small frames', () => {
   const sizes: number[] = [];
   const onData = (bytes: Uint8Array): void => void sizes.push(bytes.length);
   const incoming = wire.second.openIncoming(id, STREAM_WINDOW_BYTES, { ...IGNORE, onData });
-  wire.first.openOutgoing(id, STREAM_WINDOW_BYTES, {}).write(new Uint8Array(2 * STREAM_WINDOW_BYTES));
+  wire.first
+    .openOutgoing(id, STREAM_WINDOW_BYTES, {})
+    .write(new Uint8Array(2 * STREAM_WINDOW_BYTES));
   for (let read = 0; read <= STREAM_WINDOW_BYTES; read += 4096) {
     wire.deliverAll();
     incoming.consumed(4096);

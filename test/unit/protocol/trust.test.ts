@@ -27,7 +27,15 @@ const grant = {
   at: 1_700_000_000_000,
   sig: `${'A'.repeat(86)}==`,
 };
-const revoke = { kind: 'revoke', mesh: MESH, node: NODE, by: OTHER, at: 1, kept: [NODE], sig: grant.sig };
+const revoke = {
+  kind: 'revoke',
+  mesh: MESH,
+  node: NODE,
+  by: OTHER,
+  at: 1,
+  kept: [NODE],
+  sig: grant.sig,
+};
 
 describe('what is signed', () => {
   it('is pinned: a change of it needs a new domain line and protocol version', () => {
@@ -45,7 +53,9 @@ describe('what is signed', () => {
     const { kind, ...rest } = grant;
     const backwards = Object.fromEntries(Object.entries(rest).toReversed());
     const shuffled = { ...backwards, roles: ['run', 'submit'], kind };
-    expect(signedText(statementSchema.parse(shuffled))).toBe(signedText(statementSchema.parse(grant)));
+    expect(signedText(statementSchema.parse(shuffled))).toBe(
+      signedText(statementSchema.parse(grant)),
+    );
   });
 });
 
@@ -75,8 +85,12 @@ describe('a statement', () => {
   it('of revocation names a mesh, and a bounded list of grants that stay', () => {
     expect(statementSchema.safeParse(revoke).success).toBe(true);
     expect(statementSchema.safeParse({ ...revoke, mesh: '' }).success).toBe(false);
-    expect(statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX).fill(NODE) }).success).toBe(true);
-    expect(statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX + 1).fill(NODE) }).success).toBe(false);
+    expect(statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX).fill(NODE) }).success).toBe(
+      true,
+    );
+    expect(
+      statementSchema.safeParse({ ...revoke, kept: Array(KEPT_MAX + 1).fill(NODE) }).success,
+    ).toBe(false);
   });
 });
 
@@ -86,9 +100,14 @@ describe('trust messages', () => {
     const hash = 'a'.repeat(DIGEST_CHARS);
     expect(trustMessageSchema.safeParse({ ...digest, have: [hash] }).success).toBe(true);
     expect(trustMessageSchema.safeParse({ ...digest, have: [NODE] }).success).toBe(false);
-    expect(trustMessageSchema.safeParse({ ...digest, have: Array(STATEMENTS_MAX + 1).fill(hash) }).success).toBe(false);
+    expect(
+      trustMessageSchema.safeParse({ ...digest, have: Array(STATEMENTS_MAX + 1).fill(hash) })
+        .success,
+    ).toBe(false);
     const page = { t: 'trust.statements', mesh: MESH };
-    expect(trustMessageSchema.safeParse({ ...page, statements: [grant, revoke] }).success).toBe(true);
+    expect(trustMessageSchema.safeParse({ ...page, statements: [grant, revoke] }).success).toBe(
+      true,
+    );
     expect(trustMessageSchema.safeParse({ ...page, statements: [] }).success).toBe(false);
     const many = Array.from({ length: STATEMENTS_PER_PAGE_MAX + 1 }, () => grant);
     expect(trustMessageSchema.safeParse({ ...page, statements: many }).success).toBe(false);

@@ -67,7 +67,9 @@ describe('the daemon lock', () => {
   });
 
   it('is not taken from another machine that shares the folder', async () => {
-    await expect(acquireLock(lockFile({ boot: 'other', host: 'other-host', is_shared: true }))).rejects.toMatchObject({
+    await expect(
+      acquireLock(lockFile({ boot: 'other', host: 'other-host', is_shared: true })),
+    ).rejects.toMatchObject({
       code: 'already_running',
       message: expect.stringContaining('on other-host'),
     });
@@ -75,7 +77,9 @@ describe('the daemon lock', () => {
 
   it('is taken after a reboot under another host name, unless the disk is a shared one or the holder answers', async () => {
     const path = lockFile({ boot: 'other', host: 'name-in-another-network' });
-    await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toThrow('already runs');
+    await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toThrow(
+      'already runs',
+    );
     const isOwnDisk = vi.spyOn(system, 'isOwnDisk').mockReturnValue(false);
     onTestFinished(() => isOwnDisk.mockRestore());
     await expect(acquireLock(path)).rejects.toThrow('on name-in-another-network');
@@ -95,7 +99,10 @@ describe('the daemon lock', () => {
   it('is never guessed about when the file is not a lock', async () => {
     const path = join(folder(), 'daemon.lock');
     writeFileSync(path, '12345\n');
-    await expect(acquireLock(path)).rejects.toMatchObject({ code: 'io', message: expect.stringContaining(path) });
+    await expect(acquireLock(path)).rejects.toMatchObject({
+      code: 'io',
+      message: expect.stringContaining(path),
+    });
     expect(readFileSync(path, 'utf8')).toBe('12345\n');
   });
 
@@ -149,7 +156,10 @@ describe.runIf(thorough)('the daemon lock between processes', () => {
       const answers = await Promise.all(
         contenders.map(async (child) => String((await once(child.stdout, 'data'))[0]).trim()),
       );
-      expect(answers.toSorted()).toEqual([...Array.from({ length: 5 }, () => 'already_running'), 'held']);
+      expect(answers.toSorted()).toEqual([
+        ...Array.from({ length: 5 }, () => 'already_running'),
+        'held',
+      ]);
       const exits = contenders.map((child) => once(child, 'exit'));
       // The holder leaves its file behind, as in a crash.
       for (const child of contenders) child.kill('SIGKILL');

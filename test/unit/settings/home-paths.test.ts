@@ -1,4 +1,12 @@
-import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +31,8 @@ describe('MESHWORK_HOME', () => {
     expect(resolveHome('relative', {}).path).toBe(join(process.cwd(), 'relative'));
     const byDefault = resolveHome(undefined, { MESHWORK_HOME: '' }).path;
     expect(byDefault.endsWith('/meshwork')).toBe(true);
-    if (process.env['XDG_DATA_HOME'] === undefined) expect(byDefault.startsWith(homedir())).toBe(true);
+    if (process.env['XDG_DATA_HOME'] === undefined)
+      expect(byDefault.startsWith(homedir())).toBe(true);
     expect(() => resolveHome('', {})).toThrow(expect.objectContaining({ code: 'bad_argument' }));
   });
 
@@ -40,12 +49,21 @@ describe('MESHWORK_HOME', () => {
     ensureHome(homeAt(path));
     expect(statSync(path).mode & 0o777).toBe(0o755);
     chmodSync(path, 0o1777);
-    expect(() => ensureHome(homeAt(path))).toThrow(expect.objectContaining({ code: 'home_not_writable' }));
+    expect(() => ensureHome(homeAt(path))).toThrow(
+      expect.objectContaining({ code: 'home_not_writable' }),
+    );
   });
 
   it('is removed with each file that a node may own', () => {
     const home = homeAt(join(folder(), 'home'));
-    for (const path of [home.identity, home.suites, home.trees, home.conflicts, home.gitIdentities, home.shims])
+    for (const path of [
+      home.identity,
+      home.suites,
+      home.trees,
+      home.conflicts,
+      home.gitIdentities,
+      home.shims,
+    ])
       mkdirSync(path, { recursive: true });
     for (const path of Object.values(home)) if (!existsSync(path)) writeFileSync(path, '');
     saveName(home.config, 'desk');
@@ -54,11 +72,25 @@ describe('MESHWORK_HOME', () => {
   });
 
   it.each([
-    ['a node', ['identity/key.pem', 'state.json', 'jobs/origin.journal', `workspaces/projects/${'a'.repeat(32)}/x`]],
+    [
+      'a node',
+      [
+        'identity/key.pem',
+        'state.json',
+        'jobs/origin.journal',
+        `workspaces/projects/${'a'.repeat(32)}/x`,
+      ],
+    ],
     ['no node', []],
   ])('loses none of the files of a user if it is their folder, with %s', (_, ours) => {
     const path = folder();
-    const theirs = ['agents.md', 'identity/passport', 'jobs/cv.txt', 'workspaces/app/x', 'workspaces/projects/b/x'];
+    const theirs = [
+      'agents.md',
+      'identity/passport',
+      'jobs/cv.txt',
+      'workspaces/app/x',
+      'workspaces/projects/b/x',
+    ];
     if (ours.length === 0) theirs.push('config.toml', 'state.json');
     writeTree(path, Object.fromEntries([...ours, ...theirs].map((name) => [name, ''])));
     expect(removeHome(homeAt(path))).toMatch(/^other files are in it \(agents.md, /);
@@ -70,17 +102,26 @@ describe('MESHWORK_HOME', () => {
     writeFileSync(file, '');
     for (const path of [file, join(file, 'home')]) {
       expect(() => ensureHome(homeAt(path))).toThrow(
-        expect.objectContaining({ code: 'home_not_writable', message: expect.stringContaining(path) }),
+        expect.objectContaining({
+          code: 'home_not_writable',
+          message: expect.stringContaining(path),
+        }),
       );
     }
     expect(readFileSync(file, 'utf8')).toBe('');
   });
 
-  it.runIf(process.platform === 'linux')('is refused at once where the system makes no folders', () => {
-    expect(() => ensureHome(homeAt('/proc/meshwork/home'))).toThrow(
-      expect.objectContaining({ code: 'home_not_writable', message: expect.stringContaining('ENOENT') }),
-    );
-  });
+  it.runIf(process.platform === 'linux')(
+    'is refused at once where the system makes no folders',
+    () => {
+      expect(() => ensureHome(homeAt('/proc/meshwork/home'))).toThrow(
+        expect.objectContaining({
+          code: 'home_not_writable',
+          message: expect.stringContaining('ENOENT'),
+        }),
+      );
+    },
+  );
 });
 
 const listenAt = (address: string) =>
@@ -129,6 +170,8 @@ describe('socketAddress', () => {
     const code = process.platform === 'linux' ? 'daemon_not_running' : 'limit';
     expect(() => socketAddress(path)).toThrow(expect.objectContaining({ code }));
     if (process.platform !== 'linux') return context.skip('only Linux takes long folders');
-    expect(() => socketAddress(join(folder(), 'x'.repeat(150)))).toThrow(expect.objectContaining({ code: 'limit' }));
+    expect(() => socketAddress(join(folder(), 'x'.repeat(150)))).toThrow(
+      expect.objectContaining({ code: 'limit' }),
+    );
   });
 });

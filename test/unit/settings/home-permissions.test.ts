@@ -19,7 +19,9 @@ const primaryGroups = new Set(fieldsOf('/etc/passwd').map(([, , , group]) => gro
 /** The number of a group without members. */
 const lonelyGroup =
   process.platform === 'linux'
-    ? fieldsOf('/etc/group').find(([, , id, members]) => members === '' && !primaryGroups.has(id))?.[2]
+    ? fieldsOf('/etc/group').find(
+        ([, , id, members]) => members === '' && !primaryGroups.has(id),
+      )?.[2]
     : undefined;
 
 /** A folder with `mode` and `owner`, in which MESHWORK_HOME is to be. */
@@ -33,7 +35,10 @@ function above(mode: number, owner?: number): string {
 
 function expectRefused(path: string, who: RegExp): void {
   expect(() => ensureHome(homeAt(path))).toThrow(
-    expect.objectContaining({ code: 'home_not_writable', message: expect.stringMatching(who) as string }),
+    expect.objectContaining({
+      code: 'home_not_writable',
+      message: expect.stringMatching(who) as string,
+    }),
   );
   expect(existsSync(path)).toBe(false);
 }
@@ -61,21 +66,30 @@ describe('a new MESHWORK_HOME', () => {
     expectRefused(join(link, 'home'), /every account may write to .*above/);
   });
 
-  it.skipIf(lacks('root'))('is refused below a folder of another account or group, a sticky one too', () => {
-    expectRefused(join(above(0o755, STRANGER), 'home'), /account 54321 owns .*above/);
-    expectRefused(join(above(0o1777, STRANGER), 'home'), /account 54321 owns .*above/);
-    const path = above(0o775);
-    chownSync(path, 0, STRANGER);
-    expectRefused(join(path, 'home'), /group 54321 may write to .*above/);
-  });
+  it.skipIf(lacks('root'))(
+    'is refused below a folder of another account or group, a sticky one too',
+    () => {
+      expectRefused(join(above(0o755, STRANGER), 'home'), /account 54321 owns .*above/);
+      expectRefused(join(above(0o1777, STRANGER), 'home'), /account 54321 owns .*above/);
+      const path = above(0o775);
+      chownSync(path, 0, STRANGER);
+      expectRefused(join(path, 'home'), /group 54321 may write to .*above/);
+    },
+  );
 
-  const lacksGroup = isLacking('a group without members', lonelyGroup === undefined ? 'add one to /etc/group' : null);
-  it.skipIf(lacks('root') || lacksGroup)('is made where only a group that nobody else is in writes', () => {
-    const open = above(0o775);
-    chownSync(open, 0, Number(lonelyGroup));
-    ensureHome(homeAt(join(open, 'home')));
-    expect(existsSync(join(open, 'home'))).toBe(true);
-  });
+  const lacksGroup = isLacking(
+    'a group without members',
+    lonelyGroup === undefined ? 'add one to /etc/group' : null,
+  );
+  it.skipIf(lacks('root') || lacksGroup)(
+    'is made where only a group that nobody else is in writes',
+    () => {
+      const open = above(0o775);
+      chownSync(open, 0, Number(lonelyGroup));
+      ensureHome(homeAt(join(open, 'home')));
+      expect(existsSync(join(open, 'home'))).toBe(true);
+    },
+  );
 });
 
 describe('a MESHWORK_HOME that exists', () => {
@@ -93,6 +107,8 @@ describe('a MESHWORK_HOME that exists', () => {
     const path = above(0o700, STRANGER);
     expect(homeNotice(path)).toContain(`run \`sudo chown -R 0 '${path}'\``);
     mkdirSync(join(path, 'home'));
-    expect(homeNotice(join(path, 'home'))).toMatch(/account 54321 owns .*move it into a folder of your own/);
+    expect(homeNotice(join(path, 'home'))).toMatch(
+      /account 54321 owns .*move it into a folder of your own/,
+    );
   });
 });

@@ -9,7 +9,12 @@ import {
   SECTION_NAMES,
   SETTINGS,
 } from '../../../src/settings/config-schema.ts';
-import { type ConfigFlags, loadConfig, nodeName, slotCount } from '../../../src/settings/load-config.ts';
+import {
+  type ConfigFlags,
+  loadConfig,
+  nodeName,
+  slotCount,
+} from '../../../src/settings/load-config.ts';
 import { nearestOf } from '../../../src/settings/toml-file.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
@@ -33,12 +38,17 @@ function failure(toml: string, env: Record<string, string> = {}, flags: ConfigFl
 }
 
 describe('config/meshwork.example.toml', () => {
-  const text = readFileSync(new URL('../../../config/meshwork.example.toml', import.meta.url), 'utf8');
+  const text = readFileSync(
+    new URL('../../../config/meshwork.example.toml', import.meta.url),
+    'utf8',
+  );
   const example = parse(text);
 
   it('names exactly the settings there are', () => {
     const named = Object.entries(example).flatMap(([key, value]) =>
-      SECTION_NAMES.includes(key) ? Object.keys(Object(value)).map((inner) => `${key}.${inner}`) : [key],
+      SECTION_NAMES.includes(key)
+        ? Object.keys(Object(value)).map((inner) => `${key}.${inner}`)
+        : [key],
     );
     expect(named.sort()).toEqual([...SETTINGS.keys()].sort());
   });
@@ -52,7 +62,9 @@ describe('config/meshwork.example.toml', () => {
     const blocks = text.split(/\n\n+/);
     for (const [name, setting] of SETTINGS) {
       const key = setting.path.at(-1) ?? '';
-      const block = blocks.find((candidate) => new RegExp(`^(${key} =|\\[${key}\\])`, 'm').test(candidate)) ?? '';
+      const block =
+        blocks.find((candidate) => new RegExp(`^(${key} =|\\[${key}\\])`, 'm').test(candidate)) ??
+        '';
       expect(block, name).toMatch(/Default/);
       expect(setting.accepts, name).not.toBe('');
     }
@@ -108,10 +120,16 @@ describe('settings', () => {
 
   it.each([
     ['slotz = 3', 'slotz is not a setting; did you mean slots?'],
-    ['[exec]\ntimeout_s_max = 3', 'exec.timeout_s_max is not a setting; did you mean exec.timeout_max_s?'],
+    [
+      '[exec]\ntimeout_s_max = 3',
+      'exec.timeout_s_max is not a setting; did you mean exec.timeout_max_s?',
+    ],
     ['cpu_percent = 40', 'cpu_percent is not a setting; did you mean overloaded.cpu_percent?'],
     ['[audits]\nsegments = 2', 'audits is not a setting; did you mean audit?'],
-    ['[overloaded]\ncpu_percent = 140', 'overloaded.cpu_percent = 140: must be a number from 1 to 100'],
+    [
+      '[overloaded]\ncpu_percent = 140',
+      'overloaded.cpu_percent = 140: must be a number from 1 to 100',
+    ],
     ['slots = -1', 'slots = -1: must be "auto"'],
     ['slots = 1.5', 'slots = 1.5: must be'],
     ['mdns = "perhaps"', 'mdns = "perhaps": must be true or false'],
@@ -158,24 +176,33 @@ describe('settings', () => {
 
   it('that are no TOML are refused with the line, and with the form that is accepted', () => {
     expect(failure('name = "a"\nslots = = 2')).toMatch(/config\.toml, line 2, column \d+: [^"]*$/);
-    expect(failure('mdns = false\nname = desk')).toMatch(/line 2, column \d+: .*A text needs quotes: name = "desk"/);
+    expect(failure('mdns = false\nname = desk')).toMatch(
+      /line 2, column \d+: .*A text needs quotes: name = "desk"/,
+    );
     expect(failure('mdns = off')).toContain('A text needs quotes: mdns = "off"');
     expect(failure('name = “desk”')).toMatch(/A text needs quotes: name = "desk"\. /);
-    expect(failure('name = ”the desk“ # mine')).toMatch(/A text needs quotes: name = "the desk"\. /);
+    expect(failure('name = ”the desk“ # mine')).toMatch(
+      /A text needs quotes: name = "the desk"\. /,
+    );
     expect(load('mdns = "off"').config.mdns).toBe(false);
   });
 
-  it.each(['slots = 4\nslots = 5', 'name = "a"\nname = "b"', '[jobs]\nkeep_days = 60d\nkeep_days = 30d'])(
-    'that are there twice are refused as such: %j',
-    (text) => {
-      const line = text.split('\n').length;
-      expect(failure(text)).toMatch(new RegExp(`line ${line}, .*This is set above already: remove one of the two\\.`));
-    },
-  );
+  it.each([
+    'slots = 4\nslots = 5',
+    'name = "a"\nname = "b"',
+    '[jobs]\nkeep_days = 60d\nkeep_days = 30d',
+  ])('that are there twice are refused as such: %j', (text) => {
+    const line = text.split('\n').length;
+    expect(failure(text)).toMatch(
+      new RegExp(`line ${line}, .*This is set above already: remove one of the two\\.`),
+    );
+  });
 
   it('are checked where they are given, so that the message names the variable or the flag', () => {
     expect(failure('', { MESHWORK_SLOTS: 'many' })).toContain('MESHWORK_SLOTS = "many": must be');
-    expect(failure('', { MESHWORK_EXEC_TIMEOUT_MAX_S: '' })).toContain('MESHWORK_EXEC_TIMEOUT_MAX_S = "": must be');
+    expect(failure('', { MESHWORK_EXEC_TIMEOUT_MAX_S: '' })).toContain(
+      'MESHWORK_EXEC_TIMEOUT_MAX_S = "": must be',
+    );
     expect(failure('', {}, { slots: 5000 })).toContain('--slots = 5000: must be');
     expect(failure('', {}, { name: 'a/b' })).toContain('--name = "a/b": must be');
     expect(failure('', {}, { labels: { 'a b': 'x' } })).toContain('--label');
@@ -203,9 +230,12 @@ describe('what settings become', () => {
     if (text.includes('0')) expect(formatHostPort(address)).toBe(text);
   });
 
-  it.each(['', ':80', 'a:b', 'a:70000', '::1', 'a b:1', '[::1', 'http://a:1', '[x]:1'])('%j is no address', (text) => {
-    expect(parseHostPort(text).ok).toBe(false);
-  });
+  it.each(['', ':80', 'a:b', 'a:70000', '::1', 'a b:1', '[::1', 'http://a:1', '[x]:1'])(
+    '%j is no address',
+    (text) => {
+      expect(parseHostPort(text).ok).toBe(false);
+    },
+  );
 
   it('peers may be reached through ssh, which no port to listen at is', () => {
     const { config } = load('peers = ["ssh://ada@box:2222", "10.0.0.1:80"]');
@@ -225,7 +255,9 @@ describe('what settings become', () => {
   });
 
   it('the nearest name', () => {
-    expect(nearestOf('exec.timout', ['mcp.timeout_s', 'exec.timeout_max_s', 'exec.mode'])).toBe('mcp.timeout_s');
+    expect(nearestOf('exec.timout', ['mcp.timeout_s', 'exec.timeout_max_s', 'exec.mode'])).toBe(
+      'mcp.timeout_s',
+    );
     expect(nearestOf('route.arch', ['prepare.run', 'route.os', 'ship.git'])).toBe('route.os');
     expect(nearestOf('anything', [])).toBeNull();
   });

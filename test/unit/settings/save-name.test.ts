@@ -14,7 +14,11 @@ it.each([
   ['a byte-order mark', '\uFEFFslots = 2\n', '\uFEFFname = "new"\nslots = 2\n'],
   ['a quoted key', '"name" = "old"\n', 'name = "new"\n'],
   ['line ends of Windows', 'slots = 2\r\nname = "old"\r\n', 'slots = 2\r\nname = "new"\r\n'],
-  ['UTF-16', Buffer.from('\uFEFF# für mich\nname = "old"\n', 'utf16le'), '# für mich\nname = "new"\n'],
+  [
+    'UTF-16',
+    Buffer.from('\uFEFF# für mich\nname = "old"\n', 'utf16le'),
+    '# für mich\nname = "new"\n',
+  ],
   [
     'the same name',
     '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',

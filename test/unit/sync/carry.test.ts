@@ -25,21 +25,30 @@ async function copiedOver(linkBytes: number): Promise<number[][]> {
     links.push([]);
     let left = linkBytes;
     const from: Partial<Endpoint> = {
-      read: async (pieces) => pieces.map(({ size }) => ((left -= size) < 0 ? null : ZEROS.subarray(0, size))),
+      read: async (pieces) =>
+        pieces.map(({ size }) => ((left -= size) < 0 ? null : ZEROS.subarray(0, size))),
     };
     const file = { path: 'a', offset: 0, size: FILE_BYTES, name: 'a', like: null };
-    await copyLarge({ ...file, from: from as Endpoint, to: to as Endpoint, onBytes: () => undefined });
+    await copyLarge({
+      ...file,
+      from: from as Endpoint,
+      to: to as Endpoint,
+      onBytes: () => undefined,
+    });
   }
   expect(staged).toBe(FILE_BYTES);
   return links;
 }
 
-it.each([1.5, 3, 7, 20])('loses little of a large file to a link that breaks every %d MiB', async (mib) => {
-  for (const pieces of (await copiedOver(mib * MIB)).slice(0, -1)) {
-    const lost = mib * MIB - pieces.reduce((sum, size) => sum + size, 0);
-    expect(lost).toBeLessThanOrEqual(Math.max(BATCH_BYTES, (mib * MIB) / 8));
-  }
-});
+it.each([1.5, 3, 7, 20])(
+  'loses little of a large file to a link that breaks every %d MiB',
+  async (mib) => {
+    for (const pieces of (await copiedOver(mib * MIB)).slice(0, -1)) {
+      const lost = mib * MIB - pieces.reduce((sum, size) => sum + size, 0);
+      expect(lost).toBeLessThanOrEqual(Math.max(BATCH_BYTES, (mib * MIB) / 8));
+    }
+  },
+);
 
 it('carries a large file in large pieces while the link holds', async () => {
   const [pieces = []] = await copiedOver(Infinity);

@@ -17,7 +17,13 @@ import { sh } from '../../fixtures/round-trips.ts';
 import { soak, someOf, thorough } from '../../fixtures/soak.ts';
 import type { Editor } from '../../fixtures/written-lines.ts';
 
-const FAILURES: readonly Failure[] = ['kill here', 'kill there', 'full disk here', 'full disk there', 'cut link'];
+const FAILURES: readonly Failure[] = [
+  'kill here',
+  'kill there',
+  'full disk here',
+  'full disk there',
+  'cut link',
+];
 const ONLY = process.env['MESHWORK_CUT'] ?? '';
 const IS_ONE = /\d$/.test(ONLY);
 /** Files that no round under test changes. They also keep its deletions from being most of the project. */
@@ -34,13 +40,18 @@ type Edit = (editor: Editor, path: string, isHere: boolean) => void;
 const SEQUELS: Readonly<Record<string, Edit | null>> = {
   'other files are edited': null,
   'lines are overwritten': (editor, path, isHere) => editor.change(path, isHere ? 1 : 9),
-  'lines are added': (editor, path, isHere) => (isHere ? editor.append(path) : editor.change(path, 1, 'insert')),
+  'lines are added': (editor, path, isHere) =>
+    isHere ? editor.append(path) : editor.change(path, 1, 'insert'),
   'lines are added the other way': (editor, path, isHere) =>
     isHere ? editor.change(path, 1, 'insert') : editor.append(path),
-  'the changed line is changed again': (editor, path, isHere) => (isHere ? editor.change(path, 5, 'save') : undefined),
+  'the changed line is changed again': (editor, path, isHere) =>
+    isHere ? editor.change(path, 5, 'save') : undefined,
 };
 
-async function withProject<T>(round: CutRound, work: (project: CutProject) => Promise<T>): Promise<T> {
+async function withProject<T>(
+  round: CutRound,
+  work: (project: CutProject) => Promise<T>,
+): Promise<T> {
   const project = new CutProject(round);
   try {
     for (const path of [...round.files, ...BYSTANDERS]) project.here.create(path);
@@ -56,7 +67,8 @@ async function withProject<T>(round: CutRound, work: (project: CutProject) => Pr
 async function editBothSides(project: CutProject, edit: Edit | null): Promise<void> {
   const editAll = (editor: Editor, isHere: boolean): void => {
     if (edit === null) editor.append(isHere ? 'x-here' : 'x-there');
-    else for (const path of editor.files) if (!BYSTANDERS.includes(path)) edit(editor, path, isHere);
+    else
+      for (const path of editor.files) if (!BYSTANDERS.includes(path)) edit(editor, path, isHere);
   };
   editAll(project.here, true);
   if (project.job === null) await project.begin();
@@ -70,7 +82,9 @@ function outcomeOf(project: CutProject): Record<string, unknown> {
   return {
     ...files,
     'hard links': project.here.files.filter((path) => names(path) > 1),
-    'the shelf': [...new Set(project.waiting().map(({ path, after }) => `${path} ${after}`))].toSorted(),
+    'the shelf': [
+      ...new Set(project.waiting().map(({ path, after }) => `${path} ${after}`)),
+    ].toSorted(),
   };
 }
 
@@ -80,7 +94,9 @@ const answersOf = ({ here, there }: CutProject, { asked }: CutRound): string[] =
 /** Runs the round without a failure. */
 function rehearse(round: CutRound) {
   return withProject(round, async (project) => {
-    expect(await project.nodes.during(null, () => round.round(project))).toMatchObject({ status: 'fulfilled' });
+    expect(await project.nodes.during(null, () => round.round(project))).toMatchObject({
+      status: 'fulfilled',
+    });
     const points = new Map(project.nodes.points);
     await editBothSides(project, null);
     expect(await project.faults(), project.steps.join('\n')).toEqual([]);
@@ -89,7 +105,12 @@ function rehearse(round: CutRound) {
 }
 
 /** @returns a report if a law is broken */
-function tryCut(round: CutRound, whole: Awaited<ReturnType<typeof rehearse>>, point: Point, turn: number) {
+function tryCut(
+  round: CutRound,
+  whole: Awaited<ReturnType<typeof rehearse>>,
+  point: Point,
+  turn: number,
+) {
   const [sequel, edit = null] = Object.entries(SEQUELS)[turn % Object.keys(SEQUELS).length] ?? [];
   return withProject(round, async (project) => {
     const goOn = async (): Promise<string[]> => {
@@ -99,45 +120,60 @@ function tryCut(round: CutRound, whole: Awaited<ReturnType<typeof rehearse>>, po
       if (round.isRepeated === true) await round.round(project);
       await editBothSides(project, edit);
       const faults = await project.faults();
-      const [outcome, answers] = [edit === null ? outcomeOf(project) : whole.outcome, answersOf(project, round)];
+      const [outcome, answers] = [
+        edit === null ? outcomeOf(project) : whole.outcome,
+        answersOf(project, round),
+      ];
       for (const key of Object.keys({ ...outcome, ...whole.outcome })) {
         if (!isDeepStrictEqual(outcome[key], whole.outcome[key]))
-          faults.push(`not as without the failure: ${key} is ${JSON.stringify(outcome[key])?.slice(0, 300)}`);
+          faults.push(
+            `not as without the failure: ${key} is ${JSON.stringify(outcome[key])?.slice(0, 300)}`,
+          );
       }
-      return isDeepStrictEqual(answers, whole.answers) ? faults : [...faults, `git says ${JSON.stringify(answers)}`];
+      return isDeepStrictEqual(answers, whole.answers)
+        ? faults
+        : [...faults, `git says ${JSON.stringify(answers)}`];
     };
-    const faults = await goOn().catch((error: unknown) => [`a later round fails: ${messageOf(error)}`]);
+    const faults = await goOn().catch((error: unknown) => [
+      `a later round fails: ${messageOf(error)}`,
+    ]);
     const title = `MESHWORK_CUT='${point.failure} ${point.at}' (${project.nodes.failed}), then ${sequel}: ${faults[0]}`;
-    return faults.length === 0 ? [] : [{ title, story: [title, ...project.steps, ...faults].join('\n  ') }];
+    return faults.length === 0
+      ? []
+      : [{ title, story: [title, ...project.steps, ...faults].join('\n  ') }];
   });
 }
 
-describe.runIf(thorough)('no line is lost, doubled or stale, at whichever call a round fails', () => {
-  it.each(Object.entries(CUT_ROUNDS))(
-    '%s',
-    async (_, round) => {
-      const whole = await rehearse(round);
-      const points = FAILURES.flatMap((failure) =>
-        (whole.points.get(failure) ?? []).map((__, at) => ({ failure, at })),
-      );
-      expect(points.length).toBeGreaterThan(10);
-      const turns = Array.from({ length: 2 * Object.keys(SEQUELS).length }, (__, turn) => turn);
-      const named = points.filter(({ failure, at }) =>
-        IS_ONE ? `${failure} ${at}` === ONLY : failure.startsWith(ONLY),
-      );
-      const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
-      const trials = tried
-        .flatMap((point, at) => (soak || IS_ONE ? turns : [at]).map((turn) => ({ point, turn })))
-        .values();
-      const broken: { title: string; story: string }[] = [];
-      const work = async (): Promise<void> => {
-        for (const { point, turn } of trials) broken.push(...(await tryCut(round, whole, point, turn)));
-      };
-      await Promise.all(Array.from({ length: round.asked === undefined ? AT_ONCE : 1 }, work));
-      const stories = broken.slice(0, FAULTS_SHOWN_MAX).map(({ story }) => story);
-      const report = [`${points.length} points`, ...broken.map(({ title }) => title), ...stories];
-      expect(broken.length, report.join('\n')).toBe(0);
-    },
-    TEST_MS_MAX,
-  );
-});
+describe.runIf(thorough)(
+  'no line is lost, doubled or stale, at whichever call a round fails',
+  () => {
+    it.each(Object.entries(CUT_ROUNDS))(
+      '%s',
+      async (_, round) => {
+        const whole = await rehearse(round);
+        const points = FAILURES.flatMap((failure) =>
+          (whole.points.get(failure) ?? []).map((__, at) => ({ failure, at })),
+        );
+        expect(points.length).toBeGreaterThan(10);
+        const turns = Array.from({ length: 2 * Object.keys(SEQUELS).length }, (__, turn) => turn);
+        const named = points.filter(({ failure, at }) =>
+          IS_ONE ? `${failure} ${at}` === ONLY : failure.startsWith(ONLY),
+        );
+        const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
+        const trials = tried
+          .flatMap((point, at) => (soak || IS_ONE ? turns : [at]).map((turn) => ({ point, turn })))
+          .values();
+        const broken: { title: string; story: string }[] = [];
+        const work = async (): Promise<void> => {
+          for (const { point, turn } of trials)
+            broken.push(...(await tryCut(round, whole, point, turn)));
+        };
+        await Promise.all(Array.from({ length: round.asked === undefined ? AT_ONCE : 1 }, work));
+        const stories = broken.slice(0, FAULTS_SHOWN_MAX).map(({ story }) => story);
+        const report = [`${points.length} points`, ...broken.map(({ title }) => title), ...stories];
+        expect(broken.length, report.join('\n')).toBe(0);
+      },
+      TEST_MS_MAX,
+    );
+  },
+);

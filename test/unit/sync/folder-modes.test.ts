@@ -74,7 +74,10 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       typed(begun.tree, 'chmod 711 full; mkdir -m 711 both');
       typed(root, 'chmod 750 full; mkdir -m 750 both');
       await begun.end();
-      expect([root, begun.tree].map((top) => modesIn(top, 'full', 'both'))).toEqual(['750 750', '750 750']);
+      expect([root, begun.tree].map((top) => modesIn(top, 'full', 'both'))).toEqual([
+        '750 750',
+        '750 750',
+      ]);
     });
 
     it.runIf(thorough)('do not depend on the umask of the daemons', async () => {
@@ -116,7 +119,10 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       const folders = new TreeFolders(root, null, 'theirs');
       folders.setMode('full', 0o755);
       folders.close();
-      expect([modesIn(root, 'full'), isUnlockedForNow(statSync(join(root, 'full')))]).toEqual(['755', false]);
+      expect([modesIn(root, 'full'), isUnlockedForNow(statSync(join(root, 'full')))]).toEqual([
+        '755',
+        false,
+      ]);
     });
 
     it('are unlocked for the next job of an older origin, which knows none', async () => {
@@ -125,33 +131,40 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       reader.statAt('full/in/b');
       await reader.unlockForGood(['full/in', 'full', 'empty', 'gone']);
       reader.close();
-      expect(modesIn(root, 'full', 'full/in', 'empty')).toBe(who === 'root' ? '644 0 555' : '744 700 755');
+      expect(modesIn(root, 'full', 'full/in', 'empty')).toBe(
+        who === 'root' ? '644 0 555' : '744 700 755',
+      );
     });
 
-    it.runIf(thorough).each(['555', '500', '600', '300', '0'])('such as %s break no later round', async (mode) => {
-      const lock = `chmod ${mode} full/in full`;
-      const open = 'chmod 755 full; chmod 755 full/in';
-      await run(
-        `echo 2 > full/in/b; echo new > full/c; mkdir made; echo 1 > made/m; ln full/c made/twin; ln full/in/b made/b; chmod ${mode} made; ${lock}`,
-      );
-      expect(modesIn(root, 'full', 'made')).toBe(`${mode} ${mode}`);
-      mesh.restart();
-      const fresh = await mesh.begin(root, { ...ALL, node: 'other' });
-      await fresh.end();
-      expect(modesIn(fresh.tree, 'full', 'made')).toBe(`${mode} ${mode}`);
-      const idle = await run(':');
-      expect([idle.returned, modesIn(idle.tree, 'full')]).toEqual([[], mode]);
-      const { job } = await run(`${open}; rm full/a; echo 3 >> full/in/b; mkdir full/sub; ${lock}`);
-      expect(modesIn(root, 'full')).toBe(mode);
-      typed(
-        root,
-        `${open}; test ! -e full/a; test -d full/sub; grep -q 3 full/in/b; echo 4 > full/in/d; rm full/c; ${lock}`,
-      );
-      await run(`${open}; grep -q 4 full/in/d; test ! -e full/c; ${lock}`);
-      expect((await mesh.take(root, 'undo', job)).changes.conflicts).toEqual([]);
-      await run(`${open}; test -e full/a; chmod 755 made; rm -r made`);
-      expect(modesIn(root, 'full', 'full/in')).toBe('755 755');
-      typed(root, 'test ! -e made');
-    });
+    it.runIf(thorough).each(['555', '500', '600', '300', '0'])(
+      'such as %s break no later round',
+      async (mode) => {
+        const lock = `chmod ${mode} full/in full`;
+        const open = 'chmod 755 full; chmod 755 full/in';
+        await run(
+          `echo 2 > full/in/b; echo new > full/c; mkdir made; echo 1 > made/m; ln full/c made/twin; ln full/in/b made/b; chmod ${mode} made; ${lock}`,
+        );
+        expect(modesIn(root, 'full', 'made')).toBe(`${mode} ${mode}`);
+        mesh.restart();
+        const fresh = await mesh.begin(root, { ...ALL, node: 'other' });
+        await fresh.end();
+        expect(modesIn(fresh.tree, 'full', 'made')).toBe(`${mode} ${mode}`);
+        const idle = await run(':');
+        expect([idle.returned, modesIn(idle.tree, 'full')]).toEqual([[], mode]);
+        const { job } = await run(
+          `${open}; rm full/a; echo 3 >> full/in/b; mkdir full/sub; ${lock}`,
+        );
+        expect(modesIn(root, 'full')).toBe(mode);
+        typed(
+          root,
+          `${open}; test ! -e full/a; test -d full/sub; grep -q 3 full/in/b; echo 4 > full/in/d; rm full/c; ${lock}`,
+        );
+        await run(`${open}; grep -q 4 full/in/d; test ! -e full/c; ${lock}`);
+        expect((await mesh.take(root, 'undo', job)).changes.conflicts).toEqual([]);
+        await run(`${open}; test -e full/a; chmod 755 made; rm -r made`);
+        expect(modesIn(root, 'full', 'full/in')).toBe('755 755');
+        typed(root, 'test ! -e made');
+      },
+    );
   },
 );

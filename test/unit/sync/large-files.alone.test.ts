@@ -22,7 +22,9 @@ vi.mock('node:fs', async (original) => {
 });
 
 const temporaryFolder = temporaryFolders();
-const OLD = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(9 * MIB));
+const OLD = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(
+  Buffer.alloc(9 * MIB),
+);
 const NEW = Buffer.concat([OLD.subarray(0, 4 * MIB), Buffer.from('x'), OLD.subarray(4 * MIB)]);
 
 /** Sends OLD, restarts both nodes, and saves `edited`. `send` starts the next job, and checks the file in its tree. */
@@ -37,7 +39,9 @@ async function afterEdit(edited: Buffer) {
   mesh.restart();
   writeFileSync(join(root, 'new'), edited);
   renameSync(join(root, 'new'), join(root, 'image'));
-  const [list = ''] = readdirSync(home, { recursive: true, encoding: 'utf8' }).filter((one) => /chunks\/./.test(one));
+  const [list = ''] = readdirSync(home, { recursive: true, encoding: 'utf8' }).filter((one) =>
+    /chunks\/./.test(one),
+  );
   const send = async () => {
     counted.readBytes = 0;
     const { tree, sentBytes } = await mesh.begin(root);

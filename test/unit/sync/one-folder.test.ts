@@ -126,7 +126,10 @@ const SEQUENCES = {
   },
   'a second command ends while a file of the first is there for a while': async (world) => {
     await world.here('mkdir tmp');
-    const job = await world.begin('echo 1 > brief; echo 2 > tmp/brief; "$HOLD" made; rm brief tmp/brief', ['made']);
+    const job = await world.begin(
+      'echo 1 > brief; echo 2 > tmp/brief; "$HOLD" made; rm brief tmp/brief',
+      ['made'],
+    );
     await world.there('true');
     await job.end();
     await world.here('ls -R');
@@ -143,7 +146,10 @@ const SEQUENCES = {
   'a second command brings the edit after the build read the old file': async (world, project) => {
     await world.there(project.build);
     edit(world, project, 2);
-    const job = await world.begin(`"$HOLD" start; ${project.build}; "$HOLD" built`, ['start', 'built']);
+    const job = await world.begin(`"$HOLD" start; ${project.build}; "$HOLD" built`, [
+      'start',
+      'built',
+    ]);
     edit(world, project, 3);
     await job.to('built');
     await world.there('true');
@@ -253,7 +259,10 @@ const SPECIAL: readonly (readonly [string, BuildProject, Sequence])[] = [
       await other.end();
       await both(world, project);
       world.edit('b.c', 'b2\n');
-      const [again, between] = [await world.begin('make -s b.o', ['b.o'], node), await world.begin('make -s a.o', [])];
+      const [again, between] = [
+        await world.begin('make -s b.o', ['b.o'], node),
+        await world.begin('make -s a.o', []),
+      ];
       await between.end();
       await again.end();
       await world.there(`${project.build}; ${project.show}`, { node });
@@ -279,7 +288,10 @@ const SPECIAL: readonly (readonly [string, BuildProject, Sequence])[] = [
     'a folder is a target',
     {
       ...make,
-      files: { 'a.c': 'a1\n', Makefile: 'out: a.c\n\t@echo CC out; mkdir -p out; cp a.c out/x; touch out\n' },
+      files: {
+        'a.c': 'a1\n',
+        Makefile: 'out: a.c\n\t@echo CC out; mkdir -p out; cp a.c out/x; touch out\n',
+      },
     },
     async (world, project) => {
       await world.there(project.build);
@@ -367,7 +379,11 @@ const SLOW: readonly (readonly [BuildProject, readonly (keyof typeof SEQUENCES)[
   [cargoWithBuildScript, ['build there, edit, build here']],
   [
     cmake,
-    ['build there, edit, build here', 'build here, edit, build there', 'edit while it builds there, then build here'],
+    [
+      'build there, edit, build here',
+      'build here, edit, build there',
+      'edit while it builds there, then build here',
+    ],
   ],
 ];
 
@@ -391,17 +407,29 @@ const NINJA_USUALLY = new Set<string>([
 const SPARE: Readonly<Record<string, readonly string[]>> = {
   'ninja: touch on either side': ['ninja; cat app: more work: GEN g.c'],
   // When a command ends, sources that arrived while it ran are raised above the newest product there.
-  'make: an older build is put back while a command runs there': ['make -s; cat build/p: more work: CC p'],
-  'cargo with a build.rs: build there, edit, build here': [`${cargo.build}; ${cargo.show}: more work: Compiling app`],
+  'make: an older build is put back while a command runs there': [
+    'make -s; cat build/p: more work: CC p',
+  ],
+  'cargo with a build.rs: build there, edit, build here': [
+    `${cargo.build}; ${cargo.show}: more work: Compiling app`,
+  ],
 };
 
 const CASES: readonly (readonly [string, BuildProject, Sequence])[] = [
   ...Object.entries(SEQUENCES).flatMap(([name, play]) =>
-    [make, ninja].map((project): readonly [string, BuildProject, Sequence] => [name, project, play]),
+    [make, ninja].map((project): readonly [string, BuildProject, Sequence] => [
+      name,
+      project,
+      play,
+    ]),
   ),
   ...SPECIAL,
   ...SLOW.flatMap(([project, names]) =>
-    names.map((name): readonly [string, BuildProject, Sequence] => [name, project, SEQUENCES[name]]),
+    names.map((name): readonly [string, BuildProject, Sequence] => [
+      name,
+      project,
+      SEQUENCES[name],
+    ]),
   ),
 ];
 
@@ -413,7 +441,11 @@ const temporaryFolder = temporaryFolders();
 describe('a project in several folders is as one folder', () => {
   afterEach(() => views.close());
 
-  async function played(mode: 'one folder' | 'several', project: BuildProject, play: Sequence): Promise<SharedProject> {
+  async function played(
+    mode: 'one folder' | 'several',
+    project: BuildProject,
+    play: Sequence,
+  ): Promise<SharedProject> {
     const env = project.isSlow ? { HOME: process.env['HOME'] ?? '' } : {};
     const world = new SharedProject(temporaryFolder(), mode, views, env);
     begin(world, project);
@@ -421,7 +453,9 @@ describe('a project in several folders is as one folder', () => {
     return world;
   }
 
-  const quick = CASES.filter(([name, project]) => !project.isSlow && (project !== ninja || NINJA_USUALLY.has(name)));
+  const quick = CASES.filter(
+    ([name, project]) => !project.isSlow && (project !== ninja || NINJA_USUALLY.has(name)),
+  );
   const drawn = someOf(quick, 20);
   for (const sequence of CASES) {
     const [name, project, play] = sequence;
@@ -431,7 +465,9 @@ describe('a project in several folders is as one folder', () => {
       const one = await played('one folder', project, play);
       const several = await played('several', project, play);
       const spare = SPARE[title] ?? [];
-      expect(differences(one.said, several.said).filter((found) => !spare.includes(found))).toEqual([]);
+      expect(differences(one.said, several.said).filter((found) => !spare.includes(found))).toEqual(
+        [],
+      );
     });
   }
 
@@ -456,18 +492,25 @@ describe('a project in several folders is as one folder', () => {
     });
   });
 
-  it.skipIf(hasNoViews)('takes of a cancelled command what git ignores, and builds by the sources here', async () => {
-    const world = await played('several', make, async (several, { build, show }) => {
-      await several.here(build);
-      const job = await several.begin('echo a9 > a.c; make -s a.o; "$HOLD" x', ['x']);
-      await job.cancel();
-      await several.here(show);
-      await several.here(`${build}; ${show}`);
-      await several.there(`${build}; ${show}`);
-    });
-    expect(world.held).toEqual(['a.c']);
-    const app = 'a1\nh1\nb1\nh1\n';
-    // A source that is withdrawn gets a new time, and newer ones, here the header, move along with it.
-    expect(world.said.slice(1).map(({ text }) => text)).toEqual([app, `CC a\nCC b\nLINK\n${app}`, app]);
-  });
+  it.skipIf(hasNoViews)(
+    'takes of a cancelled command what git ignores, and builds by the sources here',
+    async () => {
+      const world = await played('several', make, async (several, { build, show }) => {
+        await several.here(build);
+        const job = await several.begin('echo a9 > a.c; make -s a.o; "$HOLD" x', ['x']);
+        await job.cancel();
+        await several.here(show);
+        await several.here(`${build}; ${show}`);
+        await several.there(`${build}; ${show}`);
+      });
+      expect(world.held).toEqual(['a.c']);
+      const app = 'a1\nh1\nb1\nh1\n';
+      // A source that is withdrawn gets a new time, and newer ones, here the header, move along with it.
+      expect(world.said.slice(1).map(({ text }) => text)).toEqual([
+        app,
+        `CC a\nCC b\nLINK\n${app}`,
+        app,
+      ]);
+    },
+  );
 });

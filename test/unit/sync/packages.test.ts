@@ -2,7 +2,11 @@ import { mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readInstall } from '../../../src/sync/packages/read-install.ts';
-import { fixUpCommand, differencesOf, differencesText } from '../../../src/sync/rules/package-differences.ts';
+import {
+  fixUpCommand,
+  differencesOf,
+  differencesText,
+} from '../../../src/sync/rules/package-differences.ts';
 import type { PrepareStep } from '../../../src/protocol/sync/tree-session.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -11,8 +15,20 @@ const folder = temporaryFolders();
 /** A text that begins with `->` is the target of a link. */
 type Files = Readonly<Record<string, string>>;
 
-const NPM: PrepareStep = { folder: '', run: 'npm ci', tool: 'npm', inputs: [], makes: ['node_modules'] };
-const PIP: PrepareStep = { folder: '', run: 'pip', tool: 'python3', inputs: ['requirements.txt'], makes: ['.venv'] };
+const NPM: PrepareStep = {
+  folder: '',
+  run: 'npm ci',
+  tool: 'npm',
+  inputs: [],
+  makes: ['node_modules'],
+};
+const PIP: PrepareStep = {
+  folder: '',
+  run: 'pip',
+  tool: 'python3',
+  inputs: ['requirements.txt'],
+  makes: ['.venv'],
+};
 const ELF = '\x7fELF';
 
 function rootWith(files: Files): string {
@@ -36,11 +52,15 @@ function read(files: Files, step = NPM, npm = '10.0.0', isTree = false) {
 }
 
 const differences = async (here: Files, there: Files, step = NPM): Promise<string> =>
-  differencesText(differencesOf((await read(here, step)).packages, (await read(there, step)).packages));
+  differencesText(
+    differencesOf((await read(here, step)).packages, (await read(there, step)).packages),
+  );
 
 const pkg = (path: string, manifest: object = {}, files: Files = {}): Files => ({
   [`node_modules/${path}/package.json`]: JSON.stringify({ version: '1', ...manifest }),
-  ...Object.fromEntries(Object.entries(files).map(([name, text]) => [`node_modules/${path}/${name}`, text])),
+  ...Object.fromEntries(
+    Object.entries(files).map(([name, text]) => [`node_modules/${path}/${name}`, text]),
+  ),
 });
 const SCRIPT = { scripts: { install: 'build' } };
 
@@ -49,7 +69,11 @@ describe('node_modules', () => {
     [
       'another layout',
       { ...pkg('a'), ...pkg('a/node_modules/@s/b') },
-      { ...pkg('@s/b'), ...pkg('.pnpm/a@1/node_modules/a'), 'node_modules/a': '->.pnpm/a@1/node_modules/a' },
+      {
+        ...pkg('@s/b'),
+        ...pkg('.pnpm/a@1/node_modules/a'),
+        'node_modules/a': '->.pnpm/a@1/node_modules/a',
+      },
     ],
     [
       'packages of one platform, and what they need',
@@ -58,7 +82,10 @@ describe('node_modules', () => {
     ],
     [
       'what npm installs for a package that it leaves out',
-      { ...pkg('b'), 'node_modules/.package-lock.json': '{"packages":{"node_modules/b":{"optional":true}}}' },
+      {
+        ...pkg('b'),
+        'node_modules/.package-lock.json': '{"packages":{"node_modules/b":{"optional":true}}}',
+      },
       {},
     ],
     [
@@ -81,8 +108,14 @@ describe('node_modules', () => {
       { 'node_modules/.prisma/mac': ELF, 'node_modules/.prisma/i.js': 'mac' },
       { 'node_modules/.prisma/linux': ELF },
     ],
-    ['a link to the same folder of the project', { 'node_modules/a': '->../a' }, { 'node_modules/a': '->/project/a' }],
-  ])('do not differ by %s', async (_, here, there) => expect(await differences(here, there)).toBe(''));
+    [
+      'a link to the same folder of the project',
+      { 'node_modules/a': '->../a' },
+      { 'node_modules/a': '->/project/a' },
+    ],
+  ])('do not differ by %s', async (_, here, there) =>
+    expect(await differences(here, there)).toBe(''),
+  );
 
   it.each<[string, Files, Files]>([
     ['a 1 is missing here', {}, pkg('a')],
@@ -93,14 +126,26 @@ describe('node_modules', () => {
       { ...pkg('a'), ...pkg('b') },
     ],
     ['mac is 1 here and 2 there', pkg('mac', { os: [] }), pkg('mac', { os: [], version: '2' })],
-    ['a is a link out of the project here and 1 there', { 'node_modules/a': '->../../a' }, pkg('a')],
+    [
+      'a is a link out of the project here and 1 there',
+      { 'node_modules/a': '->../../a' },
+      pkg('a'),
+    ],
     [
       'node_modules/@made/a has other files there',
       { 'node_modules/@made/a/i.js': '1' },
       { 'node_modules/@made/a/i.js': '2' },
     ],
-    ['node_modules/a is generated here and missing there', { 'node_modules/a/package.json': '{broken' }, {}],
-    ['the install script of a has left other files there', pkg('a', SCRIPT, { 'a.node': ELF }), pkg('a', SCRIPT)],
+    [
+      'node_modules/a is generated here and missing there',
+      { 'node_modules/a/package.json': '{broken' },
+      {},
+    ],
+    [
+      'the install script of a has left other files there',
+      pkg('a', SCRIPT, { 'a.node': ELF }),
+      pkg('a', SCRIPT),
+    ],
   ])('differ: %s', async (text, here, there) => expect(await differences(here, there)).toBe(text));
 
   it('are read again where a file was rewritten in place', async () => {
@@ -122,7 +167,10 @@ describe('node_modules', () => {
 describe('install scripts', () => {
   const bare = { ...pkg('a', SCRIPT), ...pkg('b', SCRIPT) };
   const built = { ...bare, 'node_modules/a/a.node': ELF };
-  const allowing = (allowScripts: object): Files => ({ ...bare, 'package.json': JSON.stringify({ allowScripts }) });
+  const allowing = (allowScripts: object): Files => ({
+    ...bare,
+    'package.json': JSON.stringify({ allowScripts }),
+  });
 
   it.each<[string, Files, string]>([
     ['10.0.0', bare, 'npm ci'],
@@ -139,10 +187,17 @@ describe('install scripts', () => {
     ['12.0.0', built, '12.0.0', 'a'],
     ['10.0.0', bare, '12.0.0', undefined],
     ['10.0.0', built, '10.0.0', undefined],
-  ])('of npm %s here are made up for if they have run (%#)', async (npm, files, npmThere, names) => {
-    const line = fixUpCommand(NPM, (await read(files, NPM, npm)).packages, (await read(bare, NPM, npmThere)).packages);
-    expect(line?.split('scripts ').at(-1)).toBe(names);
-  });
+  ])(
+    'of npm %s here are made up for if they have run (%#)',
+    async (npm, files, npmThere, names) => {
+      const line = fixUpCommand(
+        NPM,
+        (await read(files, NPM, npm)).packages,
+        (await read(bare, NPM, npmThere)).packages,
+      );
+      expect(line?.split('scripts ').at(-1)).toBe(names);
+    },
+  );
 });
 
 describe('virtual environments', () => {
@@ -171,8 +226,19 @@ describe('virtual environments', () => {
       ...dist('pip-1'),
       ...dist('app-1', editable('/project')),
     };
-    const there = { ...dist('nope-1'), ...dist('n-2'), ...dist('torch-2+cpu'), ...dist('app-2', editable('/project')) };
-    expect(await differences({ ...listed, ...needing, ...here }, { ...listed, ...needing, ...there }, PIP)).toBe('');
+    const there = {
+      ...dist('nope-1'),
+      ...dist('n-2'),
+      ...dist('torch-2+cpu'),
+      ...dist('app-2', editable('/project')),
+    };
+    expect(
+      await differences(
+        { ...listed, ...needing, ...here },
+        { ...listed, ...needing, ...there },
+        PIP,
+      ),
+    ).toBe('');
   });
 
   it('of pip get the versions and the editable folders here, and no package that their lists do not name', async () => {

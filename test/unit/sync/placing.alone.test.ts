@@ -30,7 +30,13 @@ vi.mock('node:fs', async (original) => {
       if (disk.isDead) throw new Error('the process is dead');
       fs.futimesSync(fd, atime, mtime);
     },
-    writeSync: (fd: number, bytes: Uint8Array, at: number, length: number, position: number | null) => {
+    writeSync: (
+      fd: number,
+      bytes: Uint8Array,
+      at: number,
+      length: number,
+      position: number | null,
+    ) => {
       change(fd, () => fs.writeSync(fd, bytes, at, length >> 1, position));
       return fs.writeSync(fd, bytes, at, length, position);
     },
@@ -45,7 +51,14 @@ function folderWith(files: Record<string, string>) {
   writeTree(root, files);
   const start = (): FolderEndpoint => {
     const memory = scannerThere({ root, memory: join(own, 'look') });
-    return new FolderEndpoint({ side: 'there', root, own, memory, owner: null, isQuiet: () => false });
+    return new FolderEndpoint({
+      side: 'there',
+      root,
+      own,
+      memory,
+      owner: null,
+      isQuiet: () => false,
+    });
   };
   const side = start();
   const placingOf = async (path: string, text: string): Promise<Placing> => {
@@ -57,9 +70,16 @@ function folderWith(files: Record<string, string>) {
 }
 
 it('leaves what may be an only copy, and changes the rest', async () => {
-  const { root, side, placingOf } = folderWith({ only: 'only', spare: 'spare', 'kept/a': 'a', 'cache/b': 'b' });
+  const { root, side, placingOf } = folderWith({
+    only: 'only',
+    spare: 'spare',
+    'kept/a': 'a',
+    'cache/b': 'b',
+  });
   const whyExpendable = (path: string) => (['spare', 'cache'].includes(path) ? 'agreed' : null);
-  const placings = await Promise.all(['only', 'spare', 'new'].map((path) => placingOf(path, path.toUpperCase())));
+  const placings = await Promise.all(
+    ['only', 'spare', 'new'].map((path) => placingOf(path, path.toUpperCase())),
+  );
   const placed = await placeOn(
     side,
     { placings, body: Buffer.from('ONLYSPARENEW'), areClocksApart: false },
@@ -127,7 +147,9 @@ describe('a write in place', () => {
       disk.ino = 0;
       appendFileSync(file, 'meanwhile\n');
     };
-    expect(await side.place([await placingOf('f', text)], Buffer.from(text), false)).toEqual([true]);
+    expect(await side.place([await placingOf('f', text)], Buffer.from(text), false)).toEqual([
+      true,
+    ]);
     expect(readFileSync(file, 'utf8')).toBe(`${text}meanwhile\n`);
   });
 });

@@ -59,7 +59,8 @@ class Sequence {
     else if (draw < 80) await this.#cut();
     else if (draw < 90) await this.#round()();
     else if (draw < 93) project.restart(side);
-    else if (project.hasBackup(side)) await project.restore(side, this.#one(['in place', 'as new folders'] as const));
+    else if (project.hasBackup(side))
+      await project.restore(side, this.#one(['in place', 'as new folders'] as const));
     else project.backUp(side);
   }
 
@@ -82,7 +83,12 @@ class Sequence {
     if (draw < 4) return editor.create(`build/f${++this.#names}`, 3, { isProgram: true });
     if (path === undefined || draw < 15) return editor.create(this.#newPath(), 1 + this.#below(12));
     if (draw < 35) return editor.append(path);
-    if (draw < 75) return editor.change(path, this.#below(12), this.#one(['insert', 'overwrite', 'save'] as const));
+    if (draw < 75)
+      return editor.change(
+        path,
+        this.#below(12),
+        this.#one(['insert', 'overwrite', 'save'] as const),
+      );
     if (draw < 82) return editor.delete(path);
     const folder = dirname(path);
     if (draw < 92 || folder === '.') return editor.move(path, this.#newPath());
@@ -106,12 +112,17 @@ class Sequence {
   }
 }
 
-describe.runIf(thorough)('no line is lost, doubled or stale after random cuts, restores and renames', () => {
-  it.each(SEEDS)('MESHWORK_SEED=%i', async (seed) => {
-    const sequence = new Sequence(seed);
-    const { project } = sequence;
-    const faults = await sequence.run().catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
-    project.close();
-    expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
-  });
-});
+describe.runIf(thorough)(
+  'no line is lost, doubled or stale after random cuts, restores and renames',
+  () => {
+    it.each(SEEDS)('MESHWORK_SEED=%i', async (seed) => {
+      const sequence = new Sequence(seed);
+      const { project } = sequence;
+      const faults = await sequence
+        .run()
+        .catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
+      project.close();
+      expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
+    });
+  },
+);

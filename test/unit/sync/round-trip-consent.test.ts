@@ -20,10 +20,15 @@ const SET_UP = String.raw`git init -q -b main; mkdir -p app/lib tests vendor pri
   for f in .env id_rsa tests/a.key private/p app/p.csv app/p.tsv app/.env vendor/p.csv deps/p.csv conf/notes; do echo PRIVATE > $f; done
   for f in big/b own/o app/data/d; do { echo PRIVATE; head -c 4000 /dev/zero; } > $f; done`;
 
-const WITHHELD = '.env id_rsa tests/a.key private/p app/p.csv app/.env conf/notes big/b own/o app/data/d'.split(' ');
+const WITHHELD =
+  '.env id_rsa tests/a.key private/p app/p.csv app/.env conf/notes big/b own/o app/data/d'.split(
+    ' ',
+  );
 const RULE_FILES = ['.gitignore', '.meshworkignore', 'app/.meshworkignore', '.git/info/exclude'];
 const DEEDS = [
-  ...WITHHELD.map((path) => `mkdir -p "$(dirname ${path})"; echo theirs > ${path}; git add -f ${path}`),
+  ...WITHHELD.map(
+    (path) => `mkdir -p "$(dirname ${path})"; echo theirs > ${path}; git add -f ${path}`,
+  ),
   ...RULE_FILES.flatMap((file) => [
     `rm ${file}`,
     `sed 1d ${file} > new; mv new ${file}`,
@@ -71,8 +76,13 @@ async function expectNoLeak(commands: readonly string[]): Promise<void> {
 
 describe('the next command gets no file that was withheld', () => {
   it('whatever commands do to the tree, the index and the ignore files', async () => {
-    const command = fc.shuffledSubarray(DEEDS, { minLength: 1, maxLength: 6 }).map((deeds) => deeds.join('; '));
-    const property = fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 3 }), expectNoLeak);
+    const command = fc
+      .shuffledSubarray(DEEDS, { minLength: 1, maxLength: 6 })
+      .map((deeds) => deeds.join('; '));
+    const property = fc.asyncProperty(
+      fc.array(command, { minLength: 1, maxLength: 3 }),
+      expectNoLeak,
+    );
     await fc.assert(property, { numRuns: soak ? 40 : 5 });
   }, 600_000);
 
@@ -99,5 +109,8 @@ it('a secret goes along once the user has decided so', async () => {
   sh(root, 'chmod 644 .env');
   mesh.secrets = { '.env': 'send' };
   const { stdout } = await mesh.run(root, 'cat .env; ls -l .env | cut -c-10', { ignored });
-  expect([stdout, sh(root, 'ls -l .env | cut -c-10').stdout]).toEqual(['PRIVATE\n-rw-------\n', '-rw-r--r--\n']);
+  expect([stdout, sh(root, 'ls -l .env | cut -c-10').stdout]).toEqual([
+    'PRIVATE\n-rw-------\n',
+    '-rw-r--r--\n',
+  ]);
 });

@@ -10,13 +10,18 @@ import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
-const opOf = (frame: Uint8Array): string => (decodeCallFrame(frame).value as { call: TreeCall }).call.op;
-const wordsOf = (root: string): string => readFileSync(join(root, 'f'), 'utf8').trim().replaceAll('\n', ' ');
+const opOf = (frame: Uint8Array): string =>
+  (decodeCallFrame(frame).value as { call: TreeCall }).call.op;
+const wordsOf = (root: string): string =>
+  readFileSync(join(root, 'f'), 'utf8').trim().replaceAll('\n', ' ');
 
 function withoutNewFields(answer: Uint8Array): Uint8Array {
   const frame = decodeCallFrame(answer);
   const { value } = frame.value as { value: object };
-  return encodeCallFrame({ ...frame, value: { value: { ...value, count: undefined, receipts: undefined } } });
+  return encodeCallFrame({
+    ...frame,
+    value: { value: { ...value, count: undefined, receipts: undefined } },
+  });
 }
 
 async function liveJob({ isOldNode = false } = {}) {
@@ -26,7 +31,8 @@ async function liveJob({ isOldNode = false } = {}) {
   const link = { loses: '', isDelivered: true };
   trips.link = async (call, serve) => {
     const op = opOf(call);
-    if (op !== link.loses) return isOldNode && op === 'look' ? withoutNewFields(await serve(call)) : serve(call);
+    if (op !== link.loses)
+      return isOldNode && op === 'look' ? withoutNewFields(await serve(call)) : serve(call);
     if (link.isDelivered) await serve(call);
     throw new Error('the link is cut');
   };
@@ -40,29 +46,76 @@ async function liveJob({ isOldNode = false } = {}) {
   return { root, homes, trips, job, cut };
 }
 
-describe.runIf(thorough)('a line is appended here, the link is cut during `place`, and the job edits the file', () => {
-  it.each([
-    { isOldNode: false, isDelivered: true, edit: 'sed -i "1a there" f', words: 'one there here', held: [] },
-    { isOldNode: false, isDelivered: true, edit: 'echo one > f', words: 'one', held: [] },
-    { isOldNode: false, isDelivered: true, edit: 'sed -i s/here/there/ f', words: 'one there', held: [] },
-    { isOldNode: false, isDelivered: false, edit: 'echo there >> f', words: 'one here there', held: [] },
-    { isOldNode: true, isDelivered: true, edit: 'sed -i "1a there" f', words: 'one there here', held: [] },
-    { isOldNode: true, isDelivered: true, edit: 'echo there >> f', words: 'one here there', held: [] },
-    { isOldNode: true, isDelivered: false, edit: 'true', words: 'one here', held: [] },
-    // So a node leaves a file if it dies between making and writing it.
-    { isOldNode: true, isDelivered: false, edit: ': > f', words: 'one here', held: [] },
-    { isOldNode: true, isDelivered: true, edit: 'sed -i s/here/there/ f', words: 'one here', held: ['f'] },
-  ])('$edit (old node: $isOldNode, delivered: $isDelivered)', async ({ isDelivered, edit, words, held, ...node }) => {
-    const { root, trips, job, cut } = await liveJob(node);
-    sh(root, 'echo here >> f');
-    await cut('place', isDelivered);
-    sh(job.tree, edit);
-    const { changes } = await job.end();
-    expect([wordsOf(root), wordsOf(job.tree), changes.held_back, changes.conflicts]).toEqual([words, words, held, []]);
-    await trips.take(root, 'apply', job.job);
-    expect(wordsOf(root)).toBe(held.length === 0 ? words : 'one there');
-  });
-});
+describe.runIf(thorough)(
+  'a line is appended here, the link is cut during `place`, and the job edits the file',
+  () => {
+    it.each([
+      {
+        isOldNode: false,
+        isDelivered: true,
+        edit: 'sed -i "1a there" f',
+        words: 'one there here',
+        held: [],
+      },
+      { isOldNode: false, isDelivered: true, edit: 'echo one > f', words: 'one', held: [] },
+      {
+        isOldNode: false,
+        isDelivered: true,
+        edit: 'sed -i s/here/there/ f',
+        words: 'one there',
+        held: [],
+      },
+      {
+        isOldNode: false,
+        isDelivered: false,
+        edit: 'echo there >> f',
+        words: 'one here there',
+        held: [],
+      },
+      {
+        isOldNode: true,
+        isDelivered: true,
+        edit: 'sed -i "1a there" f',
+        words: 'one there here',
+        held: [],
+      },
+      {
+        isOldNode: true,
+        isDelivered: true,
+        edit: 'echo there >> f',
+        words: 'one here there',
+        held: [],
+      },
+      { isOldNode: true, isDelivered: false, edit: 'true', words: 'one here', held: [] },
+      // So a node leaves a file if it dies between making and writing it.
+      { isOldNode: true, isDelivered: false, edit: ': > f', words: 'one here', held: [] },
+      {
+        isOldNode: true,
+        isDelivered: true,
+        edit: 'sed -i s/here/there/ f',
+        words: 'one here',
+        held: ['f'],
+      },
+    ])(
+      '$edit (old node: $isOldNode, delivered: $isDelivered)',
+      async ({ isDelivered, edit, words, held, ...node }) => {
+        const { root, trips, job, cut } = await liveJob(node);
+        sh(root, 'echo here >> f');
+        await cut('place', isDelivered);
+        sh(job.tree, edit);
+        const { changes } = await job.end();
+        expect([wordsOf(root), wordsOf(job.tree), changes.held_back, changes.conflicts]).toEqual([
+          words,
+          words,
+          held,
+          [],
+        ]);
+        await trips.take(root, 'apply', job.job);
+        expect(wordsOf(root)).toBe(held.length === 0 ? words : 'one there');
+      },
+    );
+  },
+);
 
 it('takes no number of lost scans for a restore', async () => {
   const { root, job, cut } = await liveJob();
@@ -75,7 +128,10 @@ it('merges nothing at a path that an earlier release was placing when it died', 
   const { root, homes, trips, job } = await liveJob();
   const projects = join(homes, 'origin/projects');
   const pair = join(projects, readdirSync(projects)[0] ?? '', `agreed/executor.${SHARED_TREE}`);
-  writeFileSync(join(pair, 'sending'), '[["f",{"kind":"file","size":9,"mode":420,"timeUs":1,"hash":null}]]\n');
+  writeFileSync(
+    join(pair, 'sending'),
+    '[["f",{"kind":"file","size":9,"mode":420,"timeUs":1,"hash":null}]]\n',
+  );
   trips.restart();
   sh(root, 'echo here >> f');
   sh(job.tree, 'printf "there\\nhere\\n" >> f');

@@ -27,9 +27,9 @@ describe.runIf(thorough)('a linked work tree', () => {
     const trip = await mesh.run(root, 'git add -A && git commit -qm second');
     expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
     expect(ask(root, `${line}; git fsck`)).toBe('second\nfirst\ntopic\n');
-    expect(ask(main, 'git log --format=%s topic; git log --format=%s; git status --porcelain')).toBe(
-      'second\nfirst\nfirst\n',
-    );
+    expect(
+      ask(main, 'git log --format=%s topic; git log --format=%s; git status --porcelain'),
+    ).toBe('second\nfirst\nfirst\n');
     expect(lstatSync(join(root, '.git')).isFile()).toBe(true);
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
   });
@@ -52,10 +52,16 @@ describe.runIf(thorough)('repositories within a repository', () => {
     const line =
       'git status --porcelain; git submodule status; git -C sub status --porcelain; git -C nested status --porcelain; git -C nested log --format=%s';
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
-    const trip = await mesh.run(root, 'git -C sub commit -qam s; git -C nested commit -qam n; echo x > nested/x');
+    const trip = await mesh.run(
+      root,
+      'git -C sub commit -qam s; git -C nested commit -qam n; echo x > nested/x',
+    );
     expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
     expect(
-      ask(root, 'git -C sub log -1 --format=%s; git -C nested log -1 --format=%s; git -C sub fsck; git -C nested fsck'),
+      ask(
+        root,
+        'git -C sub log -1 --format=%s; git -C nested log -1 --format=%s; git -C sub fsck; git -C nested fsck',
+      ),
     ).toBe('s\nn\n');
     expect(readFileSync(join(root, 'nested/x'), 'utf8')).toBe('x\n');
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
@@ -109,7 +115,9 @@ it('branches stay there after `git pack-refs` beside another command', async () 
   const look = 'git log --format=%D; git status --porcelain';
   expect((await mesh.run(root, look, more)).stdout).toBe(ask(root, look));
   await running.end();
-  expect(ask(root, 'git for-each-ref --format="%(refname)"')).toBe('refs/heads/main\nrefs/heads/topic\n');
+  expect(ask(root, 'git for-each-ref --format="%(refname)"')).toBe(
+    'refs/heads/main\nrefs/heads/topic\n',
+  );
 });
 
 describe.runIf(thorough)('a sparse checkout', () => {
@@ -124,7 +132,12 @@ describe.runIf(thorough)('a sparse checkout', () => {
     const line = 'git status --porcelain; ls; echo j > in/j';
     const trip = await mesh.run(root, line);
     expect(trip.stdout).toBe('in\n');
-    expect(trip.applied.changes).toMatchObject({ returned: ['in/j'], deleted: [], conflicts: [], held_back: [] });
+    expect(trip.applied.changes).toMatchObject({
+      returned: ['in/j'],
+      deleted: [],
+      conflicts: [],
+      held_back: [],
+    });
     expect(ask(root, 'git status --porcelain')).toBe('?? in/j\n');
     const whole = await mesh.run(root, 'rm in/i; mkdir out; echo 9 > out/1');
     expect(whole.applied.changes).toMatchObject({ conflicts: [] });
@@ -135,11 +148,15 @@ describe.runIf(thorough)('a sparse checkout', () => {
 describe.runIf(thorough)('what git does while a job runs', () => {
   it('is no change where it only tidies up, and the next command finds the repository as it is here', async () => {
     const root = temporaryFolder();
-    sh(root, `${REPOSITORY}; git branch b; git pack-refs --all; git commit -q --allow-empty -m second`);
+    sh(
+      root,
+      `${REPOSITORY}; git branch b; git pack-refs --all; git commit -q --allow-empty -m second`,
+    );
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { filesMax: 100, bytesMax: 1000 };
     expect((await mesh.run(root, 'git gc -q', { ignored })).applied.changes.returned).toEqual([]);
-    const line = 'git log --format=%s; git branch -v; git fsck --connectivity-only; git status --porcelain';
+    const line =
+      'git log --format=%s; git branch -v; git fsck --connectivity-only; git status --porcelain';
     expect((await mesh.run(root, line, { ignored })).stdout).toBe(ask(root, line));
     const next = 'git commit -q --allow-empty -m third; git gc -q';
     await mesh.run(root, next, { ignored });
@@ -155,7 +172,9 @@ describe.runIf(thorough)('what git does while a job runs', () => {
       meanwhile: () => sh(root, 'echo h > h; git add -A; git commit -qm here'),
     });
     expect(trip.applied.changes.conflicts).toEqual([]);
-    expect(ask(root, 'git log --format=%s; git fsck 2>&1 | grep -v dangling')).toContain('there\nhere\nfirst\n');
+    expect(ask(root, 'git log --format=%s; git fsck 2>&1 | grep -v dangling')).toContain(
+      'there\nhere\nfirst\n',
+    );
     expect(readFileSync(join(root, 'h'), 'utf8')).toBe('h\n');
   });
 });
@@ -173,20 +192,30 @@ describe('a stash', () => {
     ['made twice', EDITS, 'git stash; echo again > a; git stash'],
     ['that was made here and is used there', `${EARLIER}`, 'git stash pop'],
     ['above others, used there', `${EARLIER}; ${EDITS}; git stash -qu`, 'git stash pop'],
-    ['below others, dropped there', `${EARLIER}; ${EDITS}; git stash -qu`, 'git stash drop stash@{1}'],
+    [
+      'below others, dropped there',
+      `${EARLIER}; ${EDITS}; git stash -qu`,
+      'git stash drop stash@{1}',
+    ],
     ['whose ref is packed', `${EARLIER}; git pack-refs --all; ${EDITS}`, 'git stash'],
   ])('%s is here as if the command had run here', async (_, before, line) => {
     const [here, there] = [temporaryFolder(), temporaryFolder()];
-    for (const root of [here, there]) sh(root, `mkdir d; touch d/1 d/2 d/3 d/4 d/5; ${REPOSITORY}; ${before}`);
+    for (const root of [here, there])
+      sh(root, `mkdir d; touch d/1 d/2 d/3 d/4 d/5; ${REPOSITORY}; ${before}`);
     const local = sh(here, line);
     const mesh = new RoundTrips(temporaryFolder());
     const trip = await mesh.run(there, line);
-    expect({ status: trip.status, stdout: trip.stdout }).toEqual({ status: local.status, stdout: local.stdout });
+    expect({ status: trip.status, stdout: trip.stdout }).toEqual({
+      status: local.status,
+      stdout: local.stdout,
+    });
     expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
     expect(seenIn(there)).toEqual(seenIn(here));
     expect(ask(there, look)).toBe(ask(here, look));
     expect((await mesh.run(there, look)).stdout).toBe(sh(here, look).stdout);
-    expect(ask(there, 'git stash pop -q --index; cat a b c')).toBe(ask(here, 'git stash pop -q --index; cat a b c'));
+    expect(ask(there, 'git stash pop -q --index; cat a b c')).toBe(
+      ask(here, 'git stash pop -q --index; cat a b c'),
+    );
     const next = 'git reset -q --hard; echo next > a; git stash -q';
     await mesh.run(there, next);
     sh(here, next);
@@ -222,7 +251,9 @@ describe('ignored links that a command made', () => {
     sh(root, `${REPOSITORY} && echo out/ > .gitignore`);
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { filesMax: 100, bytesMax: 1000 };
-    await mesh.run(root, 'mkdir out; echo 1 > out/lib.so.1; ln -s lib.so.1 out/lib.so', { ignored });
+    await mesh.run(root, 'mkdir out; echo 1 > out/lib.so.1; ln -s lib.so.1 out/lib.so', {
+      ignored,
+    });
     expect(sh(root, 'cat out/lib.so; rm -r out').stdout).toBe('1\n');
     expect((await mesh.run(root, 'ls', { ignored })).stdout).toBe('a\n');
     expect(existsSync(join(root, 'out'))).toBe(false);
@@ -232,16 +263,27 @@ describe('ignored links that a command made', () => {
 describe.runIf(thorough)('a folder with nothing but what is ignored', () => {
   it('goes there and comes back', async () => {
     const root = temporaryFolder();
-    sh(root, `${REPOSITORY} && echo '*.o' > .gitignore && mkdir -p obj/deep && echo 1 > obj/deep/a.o`);
+    sh(
+      root,
+      `${REPOSITORY} && echo '*.o' > .gitignore && mkdir -p obj/deep && echo 1 > obj/deep/a.o`,
+    );
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { filesMax: 100, bytesMax: 1000 };
-    const trip = await mesh.run(root, 'cat obj/deep/a.o; mkdir -p new/deep; echo 2 > new/deep/b.o', { ignored });
+    const trip = await mesh.run(
+      root,
+      'cat obj/deep/a.o; mkdir -p new/deep; echo 2 > new/deep/b.o',
+      { ignored },
+    );
     expect(trip.stdout).toBe('1\n');
     expect(trip.applied.changes.returned).toEqual(['new/deep/b.o']);
-    expect((await mesh.run(root, 'cat obj/deep/a.o new/deep/b.o; rm -r new', { ignored })).stdout).toBe('1\n2\n');
+    expect(
+      (await mesh.run(root, 'cat obj/deep/a.o new/deep/b.o; rm -r new', { ignored })).stdout,
+    ).toBe('1\n2\n');
     expect(existsSync(join(root, 'new'))).toBe(false);
     sh(root, 'mkdir -p alone/x.o/k empty/y.o; echo 3 > alone/x.o/k/z');
-    expect((await mesh.run(root, 'cat alone/x.o/k/z; ls empty', { ignored })).stdout).toBe('3\ny.o\n');
+    expect((await mesh.run(root, 'cat alone/x.o/k/z; ls empty', { ignored })).stdout).toBe(
+      '3\ny.o\n',
+    );
   });
 });
 
@@ -275,7 +317,11 @@ describe('what would be held back', () => {
   it.runIf(thorough).each([
     ['', 'echo new > CLAUDE.md; git commit -qam new', 'CLAUDE.md'],
     ['', 'echo new > CLAUDE.md; git add -u; git write-tree > .git/MERGE_HEAD', 'CLAUDE.md'],
-    ['ln -s ../../out l; git add l; git commit -qm l; git checkout -q main', 'git checkout -q f', 'l'],
+    [
+      'ln -s ../../out l; git add l; git commit -qm l; git checkout -q main',
+      'git checkout -q f',
+      'l',
+    ],
     [MANY, 'git clean -fq', 'd1'],
     [`${MANY}; git add -A; git commit -qm many`, 'git rm -q d?; git commit -qm none', 'd1'],
   ])('stays held otherwise: %j, %j', async (before, line, path) => {
@@ -291,7 +337,9 @@ describe('what would be held back', () => {
   it('stays held although the commit came home earlier in the same job', async () => {
     const root = temporaryFolder();
     sh(root, BRANCHES);
-    const { tree, tick, end } = await new RoundTrips(temporaryFolder()).begin(root, { isLive: true });
+    const { tree, tick, end } = await new RoundTrips(temporaryFolder()).begin(root, {
+      isLive: true,
+    });
     sh(tree, 'echo new > CLAUDE.md; git commit -qam new; echo f > CLAUDE.md');
     await tick();
     expect(ask(root, 'git log -1 --format=%s')).toBe('new\n');
@@ -313,7 +361,9 @@ describe('a commit there while git is locked here', () => {
 
   it('waits, and a notice says how to get it', async () => {
     const { root, mesh, job, end } = await committed();
-    expect((await end()).notices.join()).toMatch(new RegExp(`index\\.lock.*\`meshwork apply ${job}\``));
+    expect((await end()).notices.join()).toMatch(
+      new RegExp(`index\\.lock.*\`meshwork apply ${job}\``),
+    );
     expect((await mesh.catchUp(root)).notices.join()).toContain('index.lock');
     sh(root, 'rm .git/index.lock');
     expect((await mesh.catchUp(root)).notices).toEqual([]);
@@ -365,7 +415,10 @@ describe('a tree whose repository has lost objects', () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);
     const mesh = new RoundTrips(temporaryFolder());
-    const { applied } = await mesh.run(root, 'git commit -q --allow-empty -m lost; rm -rf .git/objects/*');
+    const { applied } = await mesh.run(
+      root,
+      'git commit -q --allow-empty -m lost; rm -rf .git/objects/*',
+    );
     expect(applied.notices.join()).toContain('rm -rf .git');
     await mesh.run(root, 'rm -rf .git');
     expect((await mesh.run(root, 'git log --format=%s')).stdout).toBe('first\n');

@@ -18,7 +18,8 @@ function setUp(more = ':'): { root: string; mesh: RoundTrips } {
   return { root, mesh: new RoundTrips(temporaryFolder()) };
 }
 
-const opOf = (call: Uint8Array): string => (decodeCallFrame(call).value as { call: { op: string } }).call.op;
+const opOf = (call: Uint8Array): string =>
+  (decodeCallFrame(call).value as { call: { op: string } }).call.op;
 
 /** From now on the node's answers to such calls are changed. */
 function lie<T>(mesh: RoundTrips, op: string, change: (value: T, body: Uint8Array) => void): void {
@@ -70,7 +71,9 @@ describe('a job', () => {
     const { tree, end } = await mesh.begin(root);
     sh(tree, 'touch 1 2 3 4 5; mkdir .vscode; echo x > .vscode/tasks.json');
     const { notices } = await end({ isInterrupted: true });
-    expect(notices).toContainEqual(expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/));
+    expect(notices).toContainEqual(
+      expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/),
+    );
   });
 
   it.runIf(thorough)(
@@ -81,31 +84,49 @@ describe('a job', () => {
       );
       const { tree, end } = await mesh.begin(root, { ignored });
       sh(tree, 'echo b >> dev; echo b > cfg/tasks.json; echo b >> x.log');
-      expect((await end()).changes.held_back.toSorted()).toEqual(['cfg/tasks.json', 'dev', 'mise.toml']);
+      expect((await end()).changes.held_back.toSorted()).toEqual([
+        'cfg/tasks.json',
+        'dev',
+        'mise.toml',
+      ]);
       expect(sh(root, 'cat dev mise.toml; ls cfg').stdout).toBe('a\na\n');
     },
   );
 
-  it.runIf(thorough)('changes no protected file whose link leads through a link to a folder', async () => {
-    const { root, mesh } = setUp('mkdir real; echo mine > real/env; ln -s real conf; ln -s conf/env .envrc');
-    const { applied } = await mesh.run(root, 'echo theirs > real/env');
-    expect([applied.changes.held_back, sh(root, 'cat .envrc').stdout]).toEqual([['real/env'], 'mine\n']);
-  });
+  it.runIf(thorough)(
+    'changes no protected file whose link leads through a link to a folder',
+    async () => {
+      const { root, mesh } = setUp(
+        'mkdir real; echo mine > real/env; ln -s real conf; ln -s conf/env .envrc',
+      );
+      const { applied } = await mesh.run(root, 'echo theirs > real/env');
+      expect([applied.changes.held_back, sh(root, 'cat .envrc').stdout]).toEqual([
+        ['real/env'],
+        'mine\n',
+      ]);
+    },
+  );
 
   it('gets no protected file in with a build folder that wins', async () => {
     const { root, mesh } = setUp('mkdir out; echo 1 > out/CMakeCache.txt; echo 1 > out/old');
     const meanwhile = () => sh(root, 'rm out/old');
-    const { applied } = await mesh.run(root, 'echo x > out/.envrc; echo 2 | tee out/new > out/old', {
-      ignored,
-      meanwhile,
-    });
+    const { applied } = await mesh.run(
+      root,
+      'echo x > out/.envrc; echo 2 | tee out/new > out/old',
+      {
+        ignored,
+        meanwhile,
+      },
+    );
     expect(applied.changes.held_back).toEqual(['out/.envrc']);
     expect(readdirSync(join(root, 'out'))).toEqual(['CMakeCache.txt', 'new', 'old']);
   });
 
   it('has the copies of its losers removed when the shelf lets go of them, and no others', async () => {
     const { root, mesh } = setUp();
-    const { job } = await mesh.run(root, 'echo theirs > f1', { meanwhile: () => sh(root, 'echo mine > f1') });
+    const { job } = await mesh.run(root, 'echo theirs > f1', {
+      meanwhile: () => sh(root, 'echo mine > f1'),
+    });
     // Earlier releases had no shelf, so their copies are the only ones.
     sh(mesh.conflicts, 'mkdir earlier');
     await mesh.sweep(1);
@@ -129,45 +150,67 @@ describe('a job', () => {
     expect(sh(tree, 'cat run/*').stdout).toBe('m\n');
   });
 
-  it.runIf(thorough)('has its small result kept when a large folder with a program in it loses', async () => {
-    const { root, mesh } = setUp(
-      'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
-    );
-    const meanwhile = (): void => void sh(root, 'echo 2 >> out/notes');
-    const { job } = await mesh.run(root, 'echo r | tee out/notes > out/result', { ignored, meanwhile });
-    await mesh.take(root, 'apply', job, ['out/result']);
-    expect(sh(root, 'cat out/result').stdout).toBe('r\n');
-  });
+  it.runIf(thorough)(
+    'has its small result kept when a large folder with a program in it loses',
+    async () => {
+      const { root, mesh } = setUp(
+        'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
+      );
+      const meanwhile = (): void => void sh(root, 'echo 2 >> out/notes');
+      const { job } = await mesh.run(root, 'echo r | tee out/notes > out/result', {
+        ignored,
+        meanwhile,
+      });
+      await mesh.take(root, 'apply', job, ['out/result']);
+      expect(sh(root, 'cat out/result').stdout).toBe('r\n');
+    },
+  );
 
   it('whose product has no room here brings its sources, and keeps no later one from starting', async () => {
     const { root, mesh } = setUp();
     mesh.bytesMax = 100_000;
-    const { applied } = await mesh.run(root, 'mkdir out; head -c 200000 /dev/zero > out/large; echo new > f1', {
-      ignored,
-    });
+    const { applied } = await mesh.run(
+      root,
+      'mkdir out; head -c 200000 /dev/zero > out/large; echo new > f1',
+      {
+        ignored,
+      },
+    );
     expect(applied).toMatchObject({
       missing: expect.stringContaining('quota_bytes'),
       changes: { returned: ['f1', 'out'] },
     });
-    expect((await mesh.run(root, 'rm -r out', { ignored })).applied).toMatchObject({ fault: null, missing: null });
+    expect((await mesh.run(root, 'rm -r out', { ignored })).applied).toMatchObject({
+      fault: null,
+      missing: null,
+    });
   });
 
-  it.runIf(thorough)('of a project that was deleted puts nothing into a new one at its path', async () => {
-    const { root, mesh } = setUp();
-    const old = await mesh.begin(root);
-    sh(old.tree, 'echo n > n');
-    await old.leave();
-    sh('/', `mv ${root} ${root}.old; mkdir ${root}; cd ${root}; git init -q; echo o > other`);
-    expect((await mesh.run(root, 'ls')).stdout).toBe('other\n');
-    expect(sh(root, 'ls; git branch').stdout).toBe('other\n');
-  });
+  it.runIf(thorough)(
+    'of a project that was deleted puts nothing into a new one at its path',
+    async () => {
+      const { root, mesh } = setUp();
+      const old = await mesh.begin(root);
+      sh(old.tree, 'echo n > n');
+      await old.leave();
+      sh('/', `mv ${root} ${root}.old; mkdir ${root}; cd ${root}; git init -q; echo o > other`);
+      expect((await mesh.run(root, 'ls')).stdout).toBe('other\n');
+      expect(sh(root, 'ls; git branch').stdout).toBe('other\n');
+    },
+  );
 
-  it.runIf(thorough)('gets no protected file in by a commit that an earlier one has brought', async () => {
-    const { root, mesh } = setUp();
-    await mesh.run(root, 'echo x > mise.toml; git add .; git commit -qm 2');
-    const { applied } = await mesh.run(root, 'git reset -q --hard');
-    expect([applied.changes.held_back, sh(root, 'ls mise.toml').stdout]).toEqual([['mise.toml'], '']);
-  });
+  it.runIf(thorough)(
+    'gets no protected file in by a commit that an earlier one has brought',
+    async () => {
+      const { root, mesh } = setUp();
+      await mesh.run(root, 'echo x > mise.toml; git add .; git commit -qm 2');
+      const { applied } = await mesh.run(root, 'git reset -q --hard');
+      expect([applied.changes.held_back, sh(root, 'ls mise.toml').stdout]).toEqual([
+        ['mise.toml'],
+        '',
+      ]);
+    },
+  );
 
   it.runIf(thorough)('keeps a secret that it made itself', async () => {
     const { root, mesh } = setUp();
@@ -181,9 +224,13 @@ describe('a job', () => {
     'has what it wrote of .meshworkignore named, and fetched by an output, with a way back',
     async () => {
       const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
-      const { applied } = await mesh.run(root, 'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q', {
-        ignored,
-      });
+      const { applied } = await mesh.run(
+        root,
+        'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q',
+        {
+          ignored,
+        },
+      );
       expect(applied.changes.left_there).toEqual([{ path: 'dist', files: 2, bytes: 4 }]);
       expect(applied.overBudget).toEqual(applied.changes.left_there);
       const { job } = await mesh.run(root, 'echo 3 > dist/p', { ignored, outputs: ['dist/p'] });
@@ -217,7 +264,10 @@ describe('a node that answers wrongly', () => {
     sh(tree, 'touch f*');
     await tick();
     sh(tree, 'rm f*');
-    expect((await end()).changes).toMatchObject({ deleted: [], held_back: ['f1', 'f2', 'f3', 'f4'] });
+    expect((await end()).changes).toMatchObject({
+      deleted: [],
+      held_back: ['f1', 'f2', 'f3', 'f4'],
+    });
   });
 
   it('gets no content in that does not fit its hash', async () => {
@@ -229,20 +279,23 @@ describe('a node that answers wrongly', () => {
     expect(sh(root, 'cat f1').stdout).toBe('1\n');
   });
 
-  it.runIf(thorough)('is not sent a repository that is left out here, although it names it', async () => {
-    const { root, mesh } = setUp(`echo own > .meshworkignore; mkdir own; cd own; ${SET_UP}`);
-    const { tree, end } = await mesh.begin(root);
-    sh(tree, 'git init -q own');
-    const called: string[] = [];
-    lie<Listed>(mesh, 'look', (look) => {
-      look.repositories.push('own');
-      look.marks['own'] = look.marks[''];
-    });
-    const { link } = mesh;
-    mesh.link = (call, serve) => (called.push(opOf(call)), link(call, serve));
-    expect((await end()).fault).toBeNull();
-    expect(called).not.toContain('git');
-  });
+  it.runIf(thorough)(
+    'is not sent a repository that is left out here, although it names it',
+    async () => {
+      const { root, mesh } = setUp(`echo own > .meshworkignore; mkdir own; cd own; ${SET_UP}`);
+      const { tree, end } = await mesh.begin(root);
+      sh(tree, 'git init -q own');
+      const called: string[] = [];
+      lie<Listed>(mesh, 'look', (look) => {
+        look.repositories.push('own');
+        look.marks['own'] = look.marks[''];
+      });
+      const { link } = mesh;
+      mesh.link = (call, serve) => (called.push(opOf(call)), link(call, serve));
+      expect((await end()).fault).toBeNull();
+      expect(called).not.toContain('git');
+    },
+  );
 });
 
 describe('what changes under a round', () => {
@@ -276,22 +329,25 @@ describe('what changes under a round', () => {
     expect(sh(root, 'cat a.log').stdout).toBe('AAAAAAAAAAAAAAAA\n');
   });
 
-  it.runIf(thorough)('leaves `undo` the first version, although the round began again', async () => {
-    const { root, mesh } = setUp('echo v0 > f1');
-    const { job, tree, end } = await mesh.begin(root);
-    sh(tree, `echo v1 > f1; echo v1 > f2; ${LARGE_FILE}`);
-    before(mesh, 'read', () => sh(tree, 'echo raced > f2'));
-    const { link } = mesh;
-    let looks = 0;
-    mesh.link = (call, serve) => {
-      if (opOf(call) === 'look' && ++looks === 2) sh(tree, 'echo v2.0 > f1');
-      return link(call, serve);
-    };
-    await end();
-    expect(sh(root, 'cat f1').stdout).toBe('v2.0\n');
-    await mesh.take(root, 'undo', job);
-    expect(sh(root, 'cat f1 f2').stdout).toBe('v0\n2\n');
-  });
+  it.runIf(thorough)(
+    'leaves `undo` the first version, although the round began again',
+    async () => {
+      const { root, mesh } = setUp('echo v0 > f1');
+      const { job, tree, end } = await mesh.begin(root);
+      sh(tree, `echo v1 > f1; echo v1 > f2; ${LARGE_FILE}`);
+      before(mesh, 'read', () => sh(tree, 'echo raced > f2'));
+      const { link } = mesh;
+      let looks = 0;
+      mesh.link = (call, serve) => {
+        if (opOf(call) === 'look' && ++looks === 2) sh(tree, 'echo v2.0 > f1');
+        return link(call, serve);
+      };
+      await end();
+      expect(sh(root, 'cat f1').stdout).toBe('v2.0\n');
+      await mesh.take(root, 'undo', job);
+      expect(sh(root, 'cat f1 f2').stdout).toBe('v0\n2\n');
+    },
+  );
 
   it.runIf(thorough)(
     'is not deleted here when it has come back, after the answer to its deletion was lost',

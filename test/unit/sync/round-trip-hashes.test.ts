@@ -8,7 +8,8 @@ import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
-const opOf = (frame: Uint8Array): string => (decodeCallFrame(frame).value as { call: TreeCall }).call.op;
+const opOf = (frame: Uint8Array): string =>
+  (decodeCallFrame(frame).value as { call: TreeCall }).call.op;
 
 it('does not ask for the hash of a file that a command wrote in its last moment, and that has come home', async () => {
   const root = temporaryFolder();

@@ -46,5 +46,8 @@ it.each(['before', 'after'])(
 
 it('says nothing of a file that two nodes have rewritten alike, in place', async () => {
   const { root, second } = await onTwoNodes('echo started again > results.txt');
-  expect([(await second.end()).notices, sh(root, 'cat results.txt').stdout]).toEqual([[], 'started again\n']);
+  expect([(await second.end()).notices, sh(root, 'cat results.txt').stdout]).toEqual([
+    [],
+    'started again\n',
+  ]);
 });

@@ -14,7 +14,9 @@ const SET_UP = [
 ].join('\n');
 
 /** A project for each line, whose files have been at the node for a while: new ones would come back anyway. */
-async function projectsThere(lines: readonly string[]): Promise<{ mesh: RoundTrips; roots: Map<string, string> }> {
+async function projectsThere(
+  lines: readonly string[],
+): Promise<{ mesh: RoundTrips; roots: Map<string, string> }> {
   const mesh = new RoundTrips(temporaryFolder());
   const roots = new Map(lines.map((line) => [line, temporaryFolder()]));
   for (const root of roots.values()) {
@@ -47,7 +49,9 @@ describe('a command that moves ignored files there', () => {
   });
 
   it('deletes nothing here that stays there at its new place, since that is over the budget', async () => {
-    const { mesh, roots } = await projectsThere(['head -c 2000 /dev/zero > build/large; mv build build-old']);
+    const { mesh, roots } = await projectsThere([
+      'head -c 2000 /dev/zero > build/large; mv build build-old',
+    ]);
     for (const [line, root] of roots) {
       await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
       expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
@@ -62,7 +66,9 @@ describe('a command that moves ignored files there', () => {
       sh(root, SET_UP);
       await mesh.run(root, 'head -c 2000 /dev/zero > dist/large', { ignored });
       await mesh.run(root, 'true', { ignored });
-      expect(sh(home, 'find origin/ -name agreed -prune -print -exec rm -r {} +').stdout).toContain('agreed');
+      expect(sh(home, 'find origin/ -name agreed -prune -print -exec rm -r {} +').stdout).toContain(
+        'agreed',
+      );
       mesh.restart();
       expect((await mesh.run(root, 'wc -c < dist/large', { ignored })).stdout).toBe('2000\n');
     },
@@ -76,12 +82,18 @@ describe('a command that moves ignored files there', () => {
     for (const [line, root] of roots) {
       const { job } = await mesh.run(root, line, { ignored: IGNORED });
       await mesh.take(root, 'undo', job);
-      expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({ line, read: 'o\no\n' });
+      expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({
+        line,
+        read: 'o\no\n',
+      });
     }
   });
 
   it.runIf(thorough)('deletes nothing here that is held back at its new place', async () => {
-    const { mesh, roots } = await projectsThere(['mkdir .vscode; mv sub/t .vscode/', 'mv sub/notes.log notes.txt']);
+    const { mesh, roots } = await projectsThere([
+      'mkdir .vscode; mv sub/t .vscode/',
+      'mv sub/notes.log notes.txt',
+    ]);
     const [[protect = '', one = ''] = [], [show = '', other = ''] = []] = [...roots];
     const { applied } = await mesh.run(one, protect, { ignored: IGNORED });
     expect(applied.changes).toMatchObject({ deleted: [], held_back: ['.vscode/t', 'sub/t'] });

@@ -34,7 +34,9 @@ it.runIf(thorough).each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf 
 it('names a secret that stays in such a folder', async () => {
   const root = newProject();
   sh(root, 'echo SECRET=1 > build/.env');
-  const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf build', { ignored });
+  const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf build', {
+    ignored,
+  });
   expect(applied.notices).toEqual([expect.stringMatching(/still here: build\/\.env$/)]);
   expect(sh(root, 'find build').stdout).toBe('build\nbuild/.env\n');
 });
@@ -54,24 +56,31 @@ it('leaves dependencies that were made here while the command ran', async () => 
   const folder = join(root, 'sub/node_modules');
   const meanwhile = (): void => {
     // The disk's clock lags behind.
-    for (const beganMs = Date.now(); statSync(folder).ctimeMs <= beganMs;) sh(folder, 'rm -f n; echo n > n');
+    for (const beganMs = Date.now(); statSync(folder).ctimeMs <= beganMs;)
+      sh(folder, 'rm -f n; echo n > n');
   };
-  const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf sub', { ignored, meanwhile });
+  const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf sub', {
+    ignored,
+    meanwhile,
+  });
   expect(sh(root, 'cat sub/node_modules/n').stdout).toBe('n\n');
   expect(applied.notices).toEqual([expect.stringContaining('still here: sub/node_modules')]);
 });
 
-it.runIf(thorough)('folders that a command made there stay deleted here while another one runs there', async () => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const running = await mesh.begin(root, { ignored });
-  await mesh.run(root, 'mkdir -p d/e/f; echo n > d/n', { ignored });
-  expect(sh(root, 'ls d').stdout).toBe('e\nn\n');
-  sh(root, 'rm -rf d');
-  expect((await mesh.run(root, 'ls -d d; echo x > here', { ignored })).stdout).toBe('');
-  await running.end();
-  expect(sh(root, 'ls -d d here').stdout).toBe('here\n');
-});
+it.runIf(thorough)(
+  'folders that a command made there stay deleted here while another one runs there',
+  async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const running = await mesh.begin(root, { ignored });
+    await mesh.run(root, 'mkdir -p d/e/f; echo n > d/n', { ignored });
+    expect(sh(root, 'ls d').stdout).toBe('e\nn\n');
+    sh(root, 'rm -rf d');
+    expect((await mesh.run(root, 'ls -d d; echo x > here', { ignored })).stdout).toBe('');
+    await running.end();
+    expect(sh(root, 'ls -d d here').stdout).toBe('here\n');
+  },
+);
 
 it('a folder that is empty since a tracked folder in it was deleted here is there, too', async () => {
   const root = newProject();

@@ -20,7 +20,8 @@ function newProject(more = ''): string {
   return root;
 }
 
-const edit = (change: string, path: string): string => `f=$(ls ${path}); t=$(sed s/${change}/ $f); echo "$t" > $f`;
+const edit = (change: string, path: string): string =>
+  `f=$(ls ${path}); t=$(sed s/${change}/ $f); echo "$t" > $f`;
 const unseenIn = (root: string): string => sh(root, 'find . -name kept').stdout;
 const UNSEEN = 'mkdir app/runs; echo k > app/runs/kept';
 
@@ -35,7 +36,10 @@ it.runIf(thorough).each([
   const [alone, inward, outward] = [newProject(), newProject(UNSEEN), newProject()];
   sh(alone, line);
   const mesh = new RoundTrips(temporaryFolder());
-  const withoutUnseen = (root: string) => (sh(root, 'rm -r */runs */*/runs; rmdir app'), seenIn(root));
+  const withoutUnseen = (root: string) => (
+    sh(root, 'rm -r */runs */*/runs; rmdir app'),
+    seenIn(root)
+  );
   await mesh.run(inward, line, { ignored });
   await mesh.run(outward, UNSEEN, { ignored });
   sh(outward, line);
@@ -48,10 +52,16 @@ it.runIf(thorough).each([
 
 it('merges an edit here with one in the folder that was renamed there, and lists only what the job did', async () => {
   const root = newProject();
-  const meanwhile = (): void => void sh(root, `${edit('1/one', 'app/a.txt')}; echo mine > app/mine`);
+  const meanwhile = (): void =>
+    void sh(root, `${edit('1/one', 'app/a.txt')}; echo mine > app/mine`);
   const line = `mv app web; ${edit('5/five', 'web/a.txt')}; rm web/b`;
-  const { applied } = await new RoundTrips(temporaryFolder()).run(root, line, { ignored, meanwhile });
-  expect(sh(root, 'ls; cat web/a.txt web/mine').stdout).toBe('other\nweb\none\n2\n3\n4\nfive\nmine\n');
+  const { applied } = await new RoundTrips(temporaryFolder()).run(root, line, {
+    ignored,
+    meanwhile,
+  });
+  expect(sh(root, 'ls; cat web/a.txt web/mine').stdout).toBe(
+    'other\nweb\none\n2\n3\n4\nfive\nmine\n',
+  );
   expect(applied.changes).toMatchObject({
     returned: ['web/a.txt', 'web/lib/c'],
     deleted: ['app/a.txt', 'app/b', 'app/lib/c'],
@@ -66,8 +76,18 @@ it.each([
     'mv app mise; rm mise/config.toml',
     'app/runs/kept',
   ],
-  ['makes a link lead out', 'ln -s ../../other app/lib/l', 'mv app/lib lib; rm lib/l', 'app/lib/runs/kept'],
-  ['takes it from under its ignore rule', 'echo /app/p >> .meshworkignore; echo p > app/p', 'mv app web', 'app/p'],
+  [
+    'makes a link lead out',
+    'ln -s ../../other app/lib/l',
+    'mv app/lib lib; rm lib/l',
+    'app/lib/runs/kept',
+  ],
+  [
+    'takes it from under its ignore rule',
+    'echo /app/p >> .meshworkignore; echo p > app/p',
+    'mv app web',
+    'app/p',
+  ],
   [
     'makes a secret look plain',
     'mkdir .aws; echo c > .aws/x; echo s > .aws/credentials',
@@ -98,31 +118,41 @@ it('holds back the rename of a command that was cut off', async () => {
   const job = await new RoundTrips(temporaryFolder()).begin(root, { ignored });
   sh(job.tree, 'mv app web; mv other/o other/p');
   await job.end({ isInterrupted: true });
-  expect([sh(root, 'ls . other').stdout, seenIn(job.tree)]).toEqual(['.:\napp\nother\n\nother:\no\n', seenIn(root)]);
+  expect([sh(root, 'ls . other').stdout, seenIn(job.tree)]).toEqual([
+    '.:\napp\nother\n\nother:\no\n',
+    seenIn(root),
+  ]);
 });
 
 it.runIf(thorough).each([
   ['before', 'mv app web', 'web/a.txt'],
   ['after', 'mv app web', 'web/a.txt'],
   ['after', 'mv app/a.txt app/z.txt', 'app/z.txt'],
-])('knows the base of a merge if the origin dies %s the node has done `%s`', async (when, line, path) => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const job = await mesh.begin(root, { ignored });
-  sh(root, line);
-  mesh.link = async (call, serve) => {
-    if (!JSON.stringify(decodeCallFrame(call).value).includes('"op":"rename"')) return serve(call);
-    if (when === 'after') await serve(call);
-    throw new Error('the link is cut');
-  };
-  expect((await job.tick()).fault?.code).toBe('away');
-  mesh.link = (call, serve) => serve(call);
-  mesh.restart('origin');
-  sh(root, edit('1/one', path));
-  sh(job.tree, edit('5/five', '*/*.txt'));
-  await job.end();
-  expect([sh(root, 'cat */*.txt').stdout, seenIn(job.tree)]).toEqual(['one\n2\n3\n4\nfive\n', seenIn(root)]);
-});
+])(
+  'knows the base of a merge if the origin dies %s the node has done `%s`',
+  async (when, line, path) => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const job = await mesh.begin(root, { ignored });
+    sh(root, line);
+    mesh.link = async (call, serve) => {
+      if (!JSON.stringify(decodeCallFrame(call).value).includes('"op":"rename"'))
+        return serve(call);
+      if (when === 'after') await serve(call);
+      throw new Error('the link is cut');
+    };
+    expect((await job.tick()).fault?.code).toBe('away');
+    mesh.link = (call, serve) => serve(call);
+    mesh.restart('origin');
+    sh(root, edit('1/one', path));
+    sh(job.tree, edit('5/five', '*/*.txt'));
+    await job.end();
+    expect([sh(root, 'cat */*.txt').stdout, seenIn(job.tree)]).toEqual([
+      'one\n2\n3\n4\nfive\n',
+      seenIn(root),
+    ]);
+  },
+);
 
 it.skipIf(lacksCaselessDisk()).each(['origin', 'node'])(
   'keeps new spellings of files and nested folders, in case and Unicode form, if the disk of the %s ignores case',
@@ -142,8 +172,15 @@ it.skipIf(lacksCaselessDisk()).each(['origin', 'node'])(
     await mesh.run(root, folding === 'origin' ? line : 'true', { ignored });
     await mesh.run(root, 'true', { ignored });
     const listed = (folder: string): string =>
-      Buffer.from(sh(folder, 'find [aA]pp -type f ! -name kept | sort | xargs').stdout, 'latin1').toString();
+      Buffer.from(
+        sh(folder, 'find [aA]pp -type f ! -name kept | sort | xargs').stdout,
+        'latin1',
+      ).toString();
     const expected = 'App/B App/Lib/c App/a.txt App/cafe\u0301/e\n';
-    expect([listed(root), listed(tree), unseenIn(caseless)]).toEqual([expected, expected, './App/runs/kept\n']);
+    expect([listed(root), listed(tree), unseenIn(caseless)]).toEqual([
+      expected,
+      expected,
+      './App/runs/kept\n',
+    ]);
   },
 );

@@ -19,7 +19,9 @@ const MAKE: Readonly<Record<string, string>> = {
 const kinds = Object.keys(MAKE);
 const PAIRS = kinds.flatMap((before) => kinds.map((after) => [before, after] as const));
 const MAKE_ALL = PAIRS.map(([before, after]) => `e=${before}-${after}; ${MAKE[before]}`).join('\n');
-const REPLACE_ALL = PAIRS.map(([before, after]) => `e=${before}-${after}; rm -rf $e $e-to; ${MAKE[after]}`).join('\n');
+const REPLACE_ALL = PAIRS.map(
+  ([before, after]) => `e=${before}-${after}; rm -rf $e $e-to; ${MAKE[after]}`,
+).join('\n');
 
 function newProject(): string {
   const root = temporaryFolder();
@@ -27,17 +29,23 @@ function newProject(): string {
   return root;
 }
 
-it.runIf(thorough)('what came back while its command ran is here as the command left it', async () => {
-  const root = newProject();
-  const mesh = new RoundTrips(temporaryFolder());
-  const [short, long] = [await mesh.begin(root, { ignored }), await mesh.begin(root, { ignored })];
-  sh(long.tree, MAKE_ALL);
-  await short.end();
-  expect(seenIn(root)).toEqual(seenIn(long.tree));
-  sh(long.tree, REPLACE_ALL);
-  expect((await long.end()).changes).toMatchObject({ conflicts: [], held_back: [] });
-  expect(seenIn(root)).toEqual(seenIn(long.tree));
-});
+it.runIf(thorough)(
+  'what came back while its command ran is here as the command left it',
+  async () => {
+    const root = newProject();
+    const mesh = new RoundTrips(temporaryFolder());
+    const [short, long] = [
+      await mesh.begin(root, { ignored }),
+      await mesh.begin(root, { ignored }),
+    ];
+    sh(long.tree, MAKE_ALL);
+    await short.end();
+    expect(seenIn(root)).toEqual(seenIn(long.tree));
+    sh(long.tree, REPLACE_ALL);
+    expect((await long.end()).changes).toMatchObject({ conflicts: [], held_back: [] });
+    expect(seenIn(root)).toEqual(seenIn(long.tree));
+  },
+);
 
 it.runIf(thorough)(
   'what an earlier command made is here as a later one left it, although a third one ends first',

@@ -1,5 +1,13 @@
 import { execFileSync, spawn } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import * as fc from 'fast-check';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -26,7 +34,8 @@ function newProject({ hasLargeFile = false } = {}): string {
   put('build/old.bin', 'a product of this side\n');
   put('edited.txt', 'committed\n');
   put('new\nline.txt', 'n\n');
-  if (hasLargeFile) put('big.bin', Array.from({ length: 400_000 }, (_, index) => String(index)).join('\n'));
+  if (hasLargeFile)
+    put('big.bin', Array.from({ length: 400_000 }, (_, index) => String(index)).join('\n'));
   execFileSync(
     '/bin/sh',
     ['-c', 'ln -s src/b.txt link && git init -q -b main . && git add -A && git commit -qm first'],
@@ -64,7 +73,8 @@ describe('a command that ran there', () => {
       expect(trip.applied.changes.conflicts).toEqual([]);
       const expected = seenIn(here);
       // Ignored products stay there.
-      for (const path of ['build/out.bin', 'a.o']) if (!existsSync(join(there, path))) delete expected[path];
+      for (const path of ['build/out.bin', 'a.o'])
+        if (!existsSync(join(there, path))) delete expected[path];
       expect(seenIn(there)).toEqual(expected);
       expect(sh(there, 'git status --porcelain -z').stdout).toEqual(
         sh(here, 'git status --porcelain -z -- . :!build').stdout,
@@ -92,7 +102,9 @@ describe('a command that ran there', () => {
     execFileSync('cp', ['-a', `${here}/.`, there]);
     const local = sh(here, line);
     const ignored = { bytesMax: 1e8, filesMax: 1000 };
-    const { status, stdout, applied } = await new RoundTrips(temporaryFolder()).run(there, line, { ignored });
+    const { status, stdout, applied } = await new RoundTrips(temporaryFolder()).run(there, line, {
+      ignored,
+    });
     expect({ status, stdout }).toEqual(local);
     expect(applied.changes.conflicts).toEqual([]);
     expect(seenIn(there)).toEqual(seenIn(here));
@@ -117,22 +129,29 @@ describe('a command that ran there', () => {
     );
     expect(applied.changes).toMatchObject({ returned: ['.git'], conflicts: [], held_back: [] });
     expect(sh(root, 'git log --format=%s').stdout).toBe('second\nfirst\n');
-    expect(sh(root, 'git fsck --strict && git describe --tags && git status --porcelain').stdout).toBe('v1\n');
+    expect(
+      sh(root, 'git fsck --strict && git describe --tags && git status --porcelain').stdout,
+    ).toBe('v1\n');
   });
 
-  it.runIf(thorough)('returns to a project that goes on: no conflicts, little to send, edits are kept', async () => {
-    const root = newProject({ hasLargeFile: true });
-    const mesh = new RoundTrips(temporaryFolder());
-    const first = await mesh.run(root, 'echo 1 > made; date > stamp');
-    expect(first.applied.changes.returned).toEqual(['made', 'stamp']);
-    const second = await mesh.run(root, 'echo 2 > made; cat stamp > stamp2');
-    expect(second.applied.changes).toMatchObject({ returned: ['made', 'stamp2'], conflicts: [] });
-    expect(second.sentBytes).toBeLessThan(2000);
-    const third = await mesh.run(root, 'echo 3 > made', { meanwhile: () => writeFileSync(join(root, 'made'), 'mine') });
-    expect(third.applied.changes).toMatchObject({ returned: [], conflicts: ['made'] });
-    expect(readFileSync(join(root, 'made'), 'utf8')).toBe('mine');
-    expect((await mesh.run(root, 'cat made')).stdout).toBe('mine');
-  });
+  it.runIf(thorough)(
+    'returns to a project that goes on: no conflicts, little to send, edits are kept',
+    async () => {
+      const root = newProject({ hasLargeFile: true });
+      const mesh = new RoundTrips(temporaryFolder());
+      const first = await mesh.run(root, 'echo 1 > made; date > stamp');
+      expect(first.applied.changes.returned).toEqual(['made', 'stamp']);
+      const second = await mesh.run(root, 'echo 2 > made; cat stamp > stamp2');
+      expect(second.applied.changes).toMatchObject({ returned: ['made', 'stamp2'], conflicts: [] });
+      expect(second.sentBytes).toBeLessThan(2000);
+      const third = await mesh.run(root, 'echo 3 > made', {
+        meanwhile: () => writeFileSync(join(root, 'made'), 'mine'),
+      });
+      expect(third.applied.changes).toMatchObject({ returned: [], conflicts: ['made'] });
+      expect(readFileSync(join(root, 'made'), 'utf8')).toBe('mine');
+      expect((await mesh.run(root, 'cat made')).stdout).toBe('mine');
+    },
+  );
 
   it.runIf(thorough)('brings products that were asked for, again and again', async () => {
     const root = newProject();
@@ -140,45 +159,65 @@ describe('a command that ran there', () => {
     await diskClockMovedOn(temporaryFolder());
     // One right after the other: what one brought is not taken for what somebody changed since the next one's scan.
     for (const round of ['1', '2', '3', '4', '5']) {
-      const trip = await mesh.run(root, `mkdir -p build; echo ${round} > build/old.bin`, { outputs: ['build/**'] });
+      const trip = await mesh.run(root, `mkdir -p build; echo ${round} > build/old.bin`, {
+        outputs: ['build/**'],
+      });
       expect(trip.applied.changes).toMatchObject({ returned: ['build/old.bin'], conflicts: [] });
       expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe(`${round}\n`);
     }
   });
 
-  it.runIf(thorough)('finds the names of a hard link as one file, and leaves them as one file here', async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const ignored = { bytesMax: 1e8, filesMax: 1000 };
-    sh(root, 'ln a.c same.c && ln a.c last.c && ln build/old.bin build/same.bin');
-    const one = await mesh.run(root, 'echo 1 > a.c; echo 2 > build/same.bin; cat same.c build/old.bin', { ignored });
-    expect(one.stdout).toBe('1\n2\n');
-    expect(sh(root, 'echo 3 >> last.c; cat a.c same.c build/old.bin').stdout).toBe('1\n3\n1\n3\n2\n');
-    const parted = await mesh.run(root, 'cat a.c; rm a.c; echo 4 > a.c; echo 5 > same.c; ln run.sh too.sh', {
-      ignored,
-    });
-    expect(parted).toMatchObject({ stdout: '1\n3\n', applied: { changes: { conflicts: [] } } });
-    expect(sh(root, 'echo 6 > too.sh; echo 7 >> same.c; cat a.c last.c run.sh').stdout).toBe('4\n5\n7\n6\n');
-  });
+  it.runIf(thorough)(
+    'finds the names of a hard link as one file, and leaves them as one file here',
+    async () => {
+      const root = newProject();
+      const mesh = new RoundTrips(temporaryFolder());
+      const ignored = { bytesMax: 1e8, filesMax: 1000 };
+      sh(root, 'ln a.c same.c && ln a.c last.c && ln build/old.bin build/same.bin');
+      const one = await mesh.run(
+        root,
+        'echo 1 > a.c; echo 2 > build/same.bin; cat same.c build/old.bin',
+        { ignored },
+      );
+      expect(one.stdout).toBe('1\n2\n');
+      expect(sh(root, 'echo 3 >> last.c; cat a.c same.c build/old.bin').stdout).toBe(
+        '1\n3\n1\n3\n2\n',
+      );
+      const parted = await mesh.run(
+        root,
+        'cat a.c; rm a.c; echo 4 > a.c; echo 5 > same.c; ln run.sh too.sh',
+        {
+          ignored,
+        },
+      );
+      expect(parted).toMatchObject({ stdout: '1\n3\n', applied: { changes: { conflicts: [] } } });
+      expect(sh(root, 'echo 6 > too.sh; echo 7 >> same.c; cat a.c last.c run.sh').stdout).toBe(
+        '4\n5\n7\n6\n',
+      );
+    },
+  );
 
-  it.runIf(thorough)('takes a log along that grows without a pause, as one look saw it', async () => {
-    const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const writer = spawn('/bin/sh', ['-c', 'while :; do echo line; done >> server.log'], {
-      cwd: root,
-      stdio: 'ignore',
-    });
-    try {
-      await expect.poll(() => statSync(join(root, 'server.log')).size).toBeGreaterThan(0);
-      for (let round = 0; round < 5; round++) {
-        const trip = await mesh.run(root, 'head -n 1 server.log; echo made > made');
-        expect(trip).toMatchObject({ stdout: 'line\n', status: 0 });
-        expect(trip.applied.changes.conflicts).toEqual([]);
+  it.runIf(thorough)(
+    'takes a log along that grows without a pause, as one look saw it',
+    async () => {
+      const root = newProject();
+      const mesh = new RoundTrips(temporaryFolder());
+      const writer = spawn('/bin/sh', ['-c', 'while :; do echo line; done >> server.log'], {
+        cwd: root,
+        stdio: 'ignore',
+      });
+      try {
+        await expect.poll(() => statSync(join(root, 'server.log')).size).toBeGreaterThan(0);
+        for (let round = 0; round < 5; round++) {
+          const trip = await mesh.run(root, 'head -n 1 server.log; echo made > made');
+          expect(trip).toMatchObject({ stdout: 'line\n', status: 0 });
+          expect(trip.applied.changes.conflicts).toEqual([]);
+        }
+      } finally {
+        writer.kill('SIGKILL');
       }
-    } finally {
-      writer.kill('SIGKILL');
-    }
-  });
+    },
+  );
 
   it('brings no product that an earlier job had made over one that was made since', async () => {
     const root = newProject();
@@ -205,7 +244,9 @@ describe('a command that ran there', () => {
   it('leaves times as a command set them, also in the future', async () => {
     const root = newProject();
     const line = 'echo > a.o; touch -d @4000000000.25 a.o; echo > old; touch -d @1000.5 old';
-    await new RoundTrips(temporaryFolder()).run(root, line, { ignored: { bytesMax: 1000, filesMax: 10 } });
+    await new RoundTrips(temporaryFolder()).run(root, line, {
+      ignored: { bytesMax: 1000, filesMax: 10 },
+    });
     expect(statSync(join(root, 'a.o')).mtimeMs).toBe(4_000_000_000_250);
     expect(statSync(join(root, 'old')).mtimeMs).toBe(1_000_500);
   });
@@ -238,10 +279,13 @@ describe('a command that ran there', () => {
 const PATHS = ['a', 'b', 'd/a', 'd/b', 'd/e/f', 'b/x', 'a/y/z', 'l', 'n\nl', 'ü'];
 const anyPath = fc.constantFrom(...PATHS);
 const quoted = (text: string): string => `'${text}'`;
-const above = (path: string): string => (path.includes('/') ? path.slice(0, path.lastIndexOf('/')) : '.');
+const above = (path: string): string =>
+  path.includes('/') ? path.slice(0, path.lastIndexOf('/')) : '.';
 const ready = (path: string): string => `mkdir -p ${quoted(above(path))} 2>/dev/null`;
 const anyStep = fc.oneof(
-  fc.tuple(anyPath, fc.nat(3)).map(([path, content]) => `${ready(path)}; echo ${content} > ${quoted(path)}`),
+  fc
+    .tuple(anyPath, fc.nat(3))
+    .map(([path, content]) => `${ready(path)}; echo ${content} > ${quoted(path)}`),
   fc.tuple(anyPath, fc.nat(3)).map(([path, content]) => `echo ${content} >> ${quoted(path)}`),
   anyPath.map((path) => `rm -rf ${quoted(path)}`),
   anyPath.map((path) => `rm -rf ${quoted(path.split('/')[0] ?? path)}`),
@@ -250,12 +294,20 @@ const anyStep = fc.oneof(
     .tuple(anyPath, fc.constantFrom('644', '755', '600'))
     .map(([path, mode]) => `[ -f ${quoted(path)} ] && chmod ${mode} ${quoted(path)}`),
   anyPath.map((path) => `rm -rf ${quoted(path)}; mkdir -p ${quoted(path)}`),
-  anyPath.map((path) => `[ -d ${quoted(path)} ] || { ${ready(path)}; ln -sfn ./b ${quoted(path)}; }`),
+  anyPath.map(
+    (path) => `[ -d ${quoted(path)} ] || { ${ready(path)}; ln -sfn ./b ${quoted(path)}; }`,
+  ),
   anyPath.map((path) => `[ -f ${quoted(path)} ] && touch ${quoted(path)}`),
 );
-const anyScript = fc.array(anyStep, { maxLength: 6 }).map((steps) => ['exec 2>/dev/null', ...steps, 'true'].join('\n'));
+const anyScript = fc
+  .array(anyStep, { maxLength: 6 })
+  .map((steps) => ['exec 2>/dev/null', ...steps, 'true'].join('\n'));
 const REPOSITORY = 'git init -q .; echo 1 > a; git add a; git commit -qm x';
-const anyRound = fc.record({ edits: anyScript, job: anyScript, node: fc.constantFrom('one', 'two') });
+const anyRound = fc.record({
+  edits: anyScript,
+  job: anyScript,
+  node: fc.constantFrom('one', 'two'),
+});
 
 describe.runIf(thorough)('any commands, one after the other, with edits in between', () => {
   it.each([
@@ -275,7 +327,10 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
         for (const { edits, job, node } of rounds) {
           for (const root of [here, there]) sh(root, edits);
           sh(here, job);
-          const trip = await mesh.run(there, job, { node, ...(ignored === undefined ? {} : { ignored }) });
+          const trip = await mesh.run(there, job, {
+            node,
+            ...(ignored === undefined ? {} : { ignored }),
+          });
           expect(trip.applied.changes.conflicts).toEqual([]);
           expect(seenIn(there)).toEqual(seenIn(here));
         }
@@ -288,8 +343,13 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
     const here = newProject({ hasLargeFile: true });
     const trips = new RoundTrips(temporaryFolder());
     await trips.run(here, 'true');
-    const made = 'head -c 100000 /dev/urandom > small; head -c 5000000 /dev/urandom > large; printf x >> big.bin';
-    expect((await trips.run(here, made)).applied.changes.returned).toEqual(['big.bin', 'large', 'small']);
+    const made =
+      'head -c 100000 /dev/urandom > small; head -c 5000000 /dev/urandom > large; printf x >> big.bin';
+    expect((await trips.run(here, made)).applied.changes.returned).toEqual([
+      'big.bin',
+      'large',
+      'small',
+    ]);
     const sum = 'sha256sum small large big.bin';
     const trip = await trips.run(here, sum);
     expect(trip.stdout).toBe(sh(here, sum).stdout);
@@ -338,10 +398,14 @@ it('a file that only its user changed stays as it is here, although it has a lat
 it('an edit here during a build there is newer than its product, also if the build made the same bytes again', async () => {
   const root = newProject();
   sh(root, 'mkdir -p build; echo made > build/app');
-  const trip = await new RoundTrips(temporaryFolder()).run(root, 'sleep .01; echo made > build/app', {
-    ignored: { bytesMax: 1e8, filesMax: 1000 },
-    meanwhile: () => sh(root, 'echo edited > a.c; touch -d "1 minute ago" a.c'),
-  });
+  const trip = await new RoundTrips(temporaryFolder()).run(
+    root,
+    'sleep .01; echo made > build/app',
+    {
+      ignored: { bytesMax: 1e8, filesMax: 1000 },
+      meanwhile: () => sh(root, 'echo edited > a.c; touch -d "1 minute ago" a.c'),
+    },
+  );
   expect(trip.applied.changes.conflicts).toEqual([]);
   expect(sh(root, 'test a.c -nt build/app; echo $?').stdout).toBe('0\n');
 });

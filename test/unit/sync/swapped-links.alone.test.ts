@@ -23,7 +23,10 @@ vi.mock('node:fs', async (importOriginal) => {
       return result;
     },
   ];
-  return { ...real, ...Object.fromEntries((['lstatSync', 'copyFileSync', 'mkdirSync'] as const).map(watched)) };
+  return {
+    ...real,
+    ...Object.fromEntries((['lstatSync', 'copyFileSync', 'mkdirSync'] as const).map(watched)),
+  };
 });
 
 const temporaryFolder = temporaryFolders();

@@ -15,7 +15,13 @@ let executor: ExecutorOperations;
 let jobs = 0;
 
 function restart(): void {
-  executor = new ExecutorOperations({ folder, home: '/nonexistent', env: {}, user: null, quotaBytes: 1e10 });
+  executor = new ExecutorOperations({
+    folder,
+    home: '/nonexistent',
+    env: {},
+    user: null,
+    quotaBytes: 1e10,
+  });
 }
 
 beforeEach(() => {
@@ -25,7 +31,15 @@ beforeEach(() => {
 
 async function open(isPrivate: boolean): Promise<OpenedTree> {
   const job = String(++jobs).padStart(26, '0') as JobId;
-  const opened = await executor.open({ origin, project, label: 'app', root: '/app', job, attempt: 1, isPrivate });
+  const opened = await executor.open({
+    origin,
+    project,
+    label: 'app',
+    root: '/app',
+    job,
+    attempt: 1,
+    isPrivate,
+  });
   if (!opened.ok) throw new Error(opened.error.message);
   return opened.value;
 }

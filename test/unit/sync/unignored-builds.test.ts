@@ -13,27 +13,37 @@ async function builtThere() {
   const root = join(temporaryFolder(), 'project');
   sh('/', `mkdir ${root}; cd ${root}; git init -q; : > CMakeLists.txt`);
   const mesh = new RoundTrips(temporaryFolder());
-  const there = (line: string, outputs: string[] = []) => mesh.run(root, line, { ...ELSEWHERE, outputs });
+  const there = (line: string, outputs: string[] = []) =>
+    mesh.run(root, line, { ...ELSEWHERE, outputs });
   await there(cmake('there'));
-  return { there, here: (line: string) => sh(root, line).stdout, begin: () => mesh.begin(root, ELSEWHERE) };
+  return {
+    there,
+    here: (line: string) => sh(root, line).stdout,
+    begin: () => mesh.begin(root, ELSEWHERE),
+  };
 }
 
 describe('a folder that git does not ignore, and that CMake has filled at another place', () => {
-  it.runIf(thorough)('gets the files that are put into it here, with their changes, and keeps the build', async () => {
-    const { here, there } = await builtThere();
-    here('mkdir -p build/data; echo 1 > build/in; echo 2 > build/data/in');
-    expect((await there('cat build/in build/data/in')).stdout).toBe('1\n2\n');
-    here('echo 3 > build/in');
-    const { stdout, applied } = await there('cat build/in; echo 4 > build/data/in; echo again > build/app');
-    expect([stdout, here('find build -type f | sort; cat build/data/in')]).toEqual([
-      '3\n',
-      'build/data/in\nbuild/in\n4\n',
-    ]);
-    expect(applied.changes.returned).toEqual(['build/data/in']);
-    here('rm -r build');
-    expect((await there('ls build')).stdout).toBe('CMakeCache.txt\nCMakeFiles\napp\n');
-    expect(here('ls')).toBe('CMakeLists.txt\n');
-  });
+  it.runIf(thorough)(
+    'gets the files that are put into it here, with their changes, and keeps the build',
+    async () => {
+      const { here, there } = await builtThere();
+      here('mkdir -p build/data; echo 1 > build/in; echo 2 > build/data/in');
+      expect((await there('cat build/in build/data/in')).stdout).toBe('1\n2\n');
+      here('echo 3 > build/in');
+      const { stdout, applied } = await there(
+        'cat build/in; echo 4 > build/data/in; echo again > build/app',
+      );
+      expect([stdout, here('find build -type f | sort; cat build/data/in')]).toEqual([
+        '3\n',
+        'build/data/in\nbuild/in\n4\n',
+      ]);
+      expect(applied.changes.returned).toEqual(['build/data/in']);
+      here('rm -r build');
+      expect((await there('ls build')).stdout).toBe('CMakeCache.txt\nCMakeFiles\napp\n');
+      expect(here('ls')).toBe('CMakeLists.txt\n');
+    },
+  );
 
   it.each([
     ['a build of this machine', cmake('here')],
@@ -42,7 +52,10 @@ describe('a folder that git does not ignore, and that CMake has filled at anothe
     const { here, begin } = await builtThere();
     here(`${line}; : > build/own.o; touch -d tomorrow build/own.o`);
     const { tree, filled } = await begin();
-    expect([sh(tree, 'cat build/app; ls build/*.o').stdout, filled.boundHere]).toEqual(['there\n', ['build']]);
+    expect([sh(tree, 'cat build/app; ls build/*.o').stdout, filled.boundHere]).toEqual([
+      'there\n',
+      ['build'],
+    ]);
   });
 
   it('does not get back what --out has fetched from it', async () => {

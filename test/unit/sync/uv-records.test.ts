@@ -16,7 +16,14 @@ it('tells nothing of what links lead to: neither times, nor whether a file has a
   symlinkSync(outside, join(root, 'out'));
   symlinkSync(join(outside, 'guessed'), join(root, RECORD));
   const memory = scannerThere({ root, memory: join(own, 'look') });
-  const side = new FolderEndpoint({ side: 'there', root, own, memory, owner: null, isQuiet: () => true });
+  const side = new FolderEndpoint({
+    side: 'there',
+    root,
+    own,
+    memory,
+    owner: null,
+    isQuiet: () => true,
+  });
   const written = async (source: string, text = '"timestamp":T'): Promise<string> => {
     await writeUvRecords(root, side, [{ path: RECORD, text, source, times: ['T', 'S'] }]);
     return readFileSync(join(root, RECORD), 'utf8');

@@ -21,21 +21,32 @@ vi.mock('node:fs', async (importOriginal) => {
       return stat;
     },
   ];
-  return { ...real, ...Object.fromEntries((['lstatSync', 'statSync', 'fstatSync'] as const).map(coarse)) };
+  return {
+    ...real,
+    ...Object.fromEntries((['lstatSync', 'statSync', 'fstatSync'] as const).map(coarse)),
+  };
 });
 
 const temporaryFolder = temporaryFolders();
 
-it.runIf(thorough)('sees what is rewritten within a second, with the same size, here and there', async () => {
-  const root = temporaryFolder();
-  const mesh = new RoundTrips(temporaryFolder());
-  writeTree(root, { '.meshwork.toml': '', here: '', there: '0', kept: 'k' });
-  for (let round = 1; round < 9; round++) {
-    fs.writeFileSync(join(root, 'here'), String(round));
-    fs.utimesSync(join(root, 'here'), SET_MS / 1000, SET_MS / 1000);
-    const trip = await mesh.run(root, `cat here; echo ${round}; printf ${round} > there`);
-    expect(trip.stdout).toBe(`${round}${round}\n`);
-    expect(trip.applied.changes).toMatchObject({ returned: ['there'], conflicts: [] });
-    expect(readTree(root)).toEqual({ '.meshwork.toml': '', here: `${round}`, there: `${round}`, kept: 'k' });
-  }
-});
+it.runIf(thorough)(
+  'sees what is rewritten within a second, with the same size, here and there',
+  async () => {
+    const root = temporaryFolder();
+    const mesh = new RoundTrips(temporaryFolder());
+    writeTree(root, { '.meshwork.toml': '', here: '', there: '0', kept: 'k' });
+    for (let round = 1; round < 9; round++) {
+      fs.writeFileSync(join(root, 'here'), String(round));
+      fs.utimesSync(join(root, 'here'), SET_MS / 1000, SET_MS / 1000);
+      const trip = await mesh.run(root, `cat here; echo ${round}; printf ${round} > there`);
+      expect(trip.stdout).toBe(`${round}${round}\n`);
+      expect(trip.applied.changes).toMatchObject({ returned: ['there'], conflicts: [] });
+      expect(readTree(root)).toEqual({
+        '.meshwork.toml': '',
+        here: `${round}`,
+        there: `${round}`,
+        kept: 'k',
+      });
+    }
+  },
+);

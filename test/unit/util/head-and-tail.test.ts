@@ -20,7 +20,8 @@ describe('HeadAndTail', () => {
           const dropped = Math.max(0, whole.byteLength - headMax - tailMax);
           expect([kept.totalBytes, kept.droppedBytes]).toEqual([whole.byteLength, dropped]);
           const { head, tail } = kept.parts();
-          if (dropped === 0) expect({ head, tail }).toEqual({ head: whole, tail: new Uint8Array(0) });
+          if (dropped === 0)
+            expect({ head, tail }).toEqual({ head: whole, tail: new Uint8Array(0) });
           else {
             expect(head).toEqual(whole.subarray(0, headMax));
             expect(tail).toEqual(whole.subarray(whole.byteLength - tailMax));

@@ -6,5 +6,7 @@ afterEach(() => setCommandHome(null));
 test('a suggested command acts on the node that suggests it, wherever its home is', () => {
   expect(cliCommand('restart')).toBe('meshwork restart');
   setCommandHome("'/srv/second node'");
-  expect(cliCommand('secrets send .env')).toBe("meshwork secrets send .env --home '/srv/second node'");
+  expect(cliCommand('secrets send .env')).toBe(
+    "meshwork secrets send .env --home '/srv/second node'",
+  );
 });

@@ -25,12 +25,14 @@ test.runIf(thorough)('the package holds the example of every setting and what a 
   });
   const [packed] = JSON.parse(listed) as [{ readonly files: readonly { readonly path: string }[] }];
   const paths = packed.files.map(({ path }) => path);
-  const linked = [...readFileSync(join(ROOT, 'README.md'), 'utf8').matchAll(/\]\(([\w./-]+)\)/g)].map(
-    ([, path]) => path,
-  );
+  const linked = [
+    ...readFileSync(join(ROOT, 'README.md'), 'utf8').matchAll(/\]\(([\w./-]+)\)/g),
+  ].map(([, path]) => path);
   expect(linked.length).toBeGreaterThan(0);
   const examples = ['config/meshwork.example.toml', 'config/meshwork-project.example.toml'];
-  expect(paths).toEqual(expect.arrayContaining([...linked, ...examples, 'README.md', 'CHANGELOG.md', 'package.json']));
+  expect(paths).toEqual(
+    expect.arrayContaining([...linked, ...examples, 'README.md', 'CHANGELOG.md', 'package.json']),
+  );
   expect(paths.filter((path) => /^(src|test|scripts)\//.test(path))).toEqual([]);
   expect(manifest.bin).toEqual({ meshwork: 'dist/cli.js', mw: 'dist/cli.js' });
 });

@@ -7,14 +7,18 @@ const env = { DYLD_LIBRARY_PATH: "/it's/lib" };
 
 it("gives a program the loader's variables, although the shell of a Mac starts without them", () => {
   const argv = ['printenv', 'DYLD_LIBRARY_PATH'];
-  const [shell = '', ...words] = wrapInShell({ kind: 'argv', argv }, { carried: droppedByShell(env) });
+  const [shell = '', ...words] = wrapInShell(
+    { kind: 'argv', argv },
+    { carried: droppedByShell(env) },
+  );
   expect(execFileSync(shell, words, { encoding: 'utf8' })).toBe("/it's/lib\n");
 });
 
 it('has a line set them itself, since its bash loses them once more', () => {
-  const line = wrapInShell({ kind: 'line', line: 'printenv DYLD_LIBRARY_PATH' }, { carried: droppedByShell(env) }).at(
-    -1,
-  );
+  const line = wrapInShell(
+    { kind: 'line', line: 'printenv DYLD_LIBRARY_PATH' },
+    { carried: droppedByShell(env) },
+  ).at(-1);
   expect(execFileSync('sh', ['-c', line ?? ''], { encoding: 'utf8' })).toBe("/it's/lib\n");
 });
 

@@ -11,7 +11,11 @@ describe('escapeControls', () => {
     ['plain text', 'héllo wörld ✓ 日本', 'héllo wörld ✓ 日本'],
     ['an escape sequence', '\u001B[31mred', '\\u001b[31mred'],
     ['a C1 control', 'a\u009Bb\u007F', 'a\\u009bb\\u007f'],
-    ['a bidirectional override', 'a\u202Eb\u2066c\u200Fd\u061Ce', 'a\\u202eb\\u2066c\\u200fd\\u061ce'],
+    [
+      'a bidirectional override',
+      'a\u202Eb\u2066c\u200Fd\u061Ce',
+      'a\\u202eb\\u2066c\\u200fd\\u061ce',
+    ],
     ['line separators', 'a\u2028b\nc\rd', 'a\\u2028b\\u000ac\\u000dd'],
     ['controls at both ends', '\0a\0', '\\u0000a\\u0000'],
     ['nothing', '', ''],
@@ -28,7 +32,9 @@ describe('escapeControls', () => {
       fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
         // oxlint-disable-next-line no-control-regex -- they are what is looked for
-        expect(shown).not.toMatch(/[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/);
+        expect(shown).not.toMatch(
+          /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/,
+        );
         expect(escapeControls(shown)).toBe(shown);
       }),
     );
@@ -61,10 +67,17 @@ describe('seededRandom', () => {
 
 test('errors tell their text and code, whatever was thrown', () => {
   const cause = new Error('below');
-  expect(new MeshError('io', 'above', cause)).toMatchObject({ code: 'io', message: 'above', cause, name: 'MeshError' });
+  expect(new MeshError('io', 'above', cause)).toMatchObject({
+    code: 'io',
+    message: 'above',
+    cause,
+    name: 'MeshError',
+  });
   expect('cause' in new MeshError('io', 'above')).toBe(false);
   expect([messageOf(cause), messageOf('text'), messageOf(null)]).toEqual(['below', 'text', 'null']);
-  expect([systemCodeOf({ code: 'ENOENT' }), systemCodeOf({ code: 2 }), systemCodeOf(null)]).toEqual(['ENOENT', '', '']);
+  expect([systemCodeOf({ code: 'ENOENT' }), systemCodeOf({ code: 2 }), systemCodeOf(null)]).toEqual(
+    ['ENOENT', '', ''],
+  );
   expect(() => assert(0, 'zero')).toThrow(AssertionError);
   expect(() => unreachable('x' as never)).toThrow('unreachable: "x"');
 });

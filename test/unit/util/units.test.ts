@@ -52,11 +52,16 @@ describe('a duration', () => {
     '30d',
     '9'.repeat(400),
   ])('%j is none', (text) => {
-    expect(parseDuration(text)).toMatchObject({ ok: false, error: expect.stringContaining('1h30m') });
+    expect(parseDuration(text)).toMatchObject({
+      ok: false,
+      error: expect.stringContaining('1h30m'),
+    });
   });
 
   test('that is none for its length alone is told so', () => {
-    expect(parseDuration('30d')).toMatchObject({ error: expect.stringContaining('too long: give 24d at most') });
+    expect(parseDuration('30d')).toMatchObject({
+      error: expect.stringContaining('too long: give 24d at most'),
+    });
     expect(parseDuration('0')).toMatchObject({ error: expect.stringContaining('too short') });
     expect(parseSize('99999999T')).toMatchObject({ error: expect.stringContaining('too large') });
   });
@@ -101,9 +106,12 @@ describe('a size', () => {
     expect(parseSize(text)).toEqual({ ok: true, value: bytes });
   });
 
-  test.each(['', '0', '0.5', '-1', '5X', 'G', '1G2M', '1e3', '99999999T', 'lots'])('%j is none', (text) => {
-    expect(parseSize(text)).toMatchObject({ ok: false, error: expect.stringContaining('512M') });
-  });
+  test.each(['', '0', '0.5', '-1', '5X', 'G', '1G2M', '1e3', '99999999T', 'lots'])(
+    '%j is none',
+    (text) => {
+      expect(parseSize(text)).toMatchObject({ ok: false, error: expect.stringContaining('512M') });
+    },
+  );
 
   test.each([
     [0, '0 B'],

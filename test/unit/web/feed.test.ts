@@ -71,7 +71,10 @@ it('gathers 5,000 jobs of 50 nodes, then tells only what changes, and waits for 
 });
 
 it('believes the origin of a job, its executor while that is away, and forgets the job of one that has left', async () => {
-  const jobs: Record<string, JobRecord[]> = { a: [jobOf(1, 'a'), jobOf(2, 'a')], b: [jobOf(1, 'a', ended(NOW_MS))] };
+  const jobs: Record<string, JobRecord[]> = {
+    a: [jobOf(1, 'a'), jobOf(2, 'a')],
+    b: [jobOf(1, 'a', ended(NOW_MS))],
+  };
   const { poll, away } = watching(jobs);
   const results = async () => (await poll()).rows.map(({ result }) => result);
   expect(await results()).toEqual(['running', 'running']);
@@ -82,7 +85,11 @@ it('believes the origin of a job, its executor while that is away, and forgets t
 });
 
 it("lets no member take over another's job by telling its id", async () => {
-  const jobs: Record<string, JobRecord[]> = { c: [jobOf(1, 'c')], a: [jobOf(1, 'a')], b: [jobOf(2, 'b')] };
+  const jobs: Record<string, JobRecord[]> = {
+    c: [jobOf(1, 'c')],
+    a: [jobOf(1, 'a')],
+    b: [jobOf(2, 'b')],
+  };
   const { poll } = watching(jobs);
   await poll();
   jobs['c']?.push(jobOf(2, 'c'));
@@ -102,11 +109,16 @@ it('tells all anew to a page that is left from an earlier server', async () => {
 it('says once why several nodes tell no jobs', async () => {
   const { poll, failing } = watching({ a: [], b: [] });
   failing.add('a').add('b');
-  expect((await poll()).notices).toEqual([expect.stringMatching(/^jobs of a.* b may be missing here: too old$/)]);
+  expect((await poll()).notices).toEqual([
+    expect.stringMatching(/^jobs of a.* b may be missing here: too old$/),
+  ]);
 });
 
 it('gives no job a negative time', () => {
-  const { startMs, endMs } = rowOf(jobOf(1, 'a', { ...ended(0), executed_on_id: 'b' as NodeId }), NOW_MS);
+  const { startMs, endMs } = rowOf(
+    jobOf(1, 'a', { ...ended(0), executed_on_id: 'b' as NodeId }),
+    NOW_MS,
+  );
   expect(endMs).toBe(startMs);
 });
 
@@ -118,14 +130,21 @@ it('joins short jobs to one bar, gives long ones tracks of their own, and parts 
   const rows = [...short, rowAt(300, 500_000, 300_000), rowAt(301, 600_000, 300_000)];
   const bars = barsOf(rows, { fromMs: 0, toMs: 1_000_000, widthPx: 1000, nowMs: NOW_MS });
   expect(
-    bars.map(({ rows: its, track, waitsFrom, left }) => [its.length, track, Math.round(waitsFrom), Math.round(left)]),
+    bars.map(({ rows: its, track, waitsFrom, left }) => [
+      its.length,
+      track,
+      Math.round(waitsFrom),
+      Math.round(left),
+    ]),
   ).toEqual([
     [300, 0, 0, 100],
     [1, 0, 138, 200],
     [1, 1, 0, 300],
   ]);
   const near = barsOf(short, { fromMs: 100_000, toMs: 102_000, widthPx: 1000, nowMs: NOW_MS });
-  expect(near.filter(({ left, rows: its }) => left > 0 && left < 990 && its.length === 1)).toHaveLength(19);
+  expect(
+    near.filter(({ left, rows: its }) => left > 0 && left < 990 && its.length === 1),
+  ).toHaveLength(19);
 });
 
 it('adds up only what has run on other machines than its own', () => {

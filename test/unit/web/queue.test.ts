@@ -6,8 +6,14 @@ import { jobRecord } from '../../fixtures/job-record.ts';
 
 test('the page puts a waiting job behind none that takes no slot', () => {
   const node = 'a'.repeat(52) as NodeId;
-  const waiting = rowOf(jobRecord({ state: 'queued', queue_position: 1, executed_on_id: null, waits_at: [node] }), 0);
+  const waiting = rowOf(
+    jobRecord({ state: 'queued', queue_position: 1, executed_on_id: null, waits_at: [node] }),
+    0,
+  );
   const build = rowOf(jobRecord({ job: 'build' as JobId, executed_on_id: node }), 0);
-  const server = rowOf(jobRecord({ job: 'server' as JobId, executed_on_id: node, slotless: true }), 0);
+  const server = rowOf(
+    jobRecord({ job: 'server' as JobId, executed_on_id: node, slotless: true }),
+    0,
+  );
   expect(blockersOf(waiting, [waiting, server, build])).toEqual([build]);
 });

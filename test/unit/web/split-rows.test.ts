@@ -32,5 +32,10 @@ it('shows a split run as one row, which opens into its parts', () => {
     endMs: 9,
   };
   expect(withSplitRuns(ROWS, new Set())).toMatchObject([whole, PLAIN]);
-  expect(withSplitRuns(ROWS, new Set(['run'])).map(({ id }) => id)).toEqual(['run', 'first', 'second', 'make']);
+  expect(withSplitRuns(ROWS, new Set(['run'])).map(({ id }) => id)).toEqual([
+    'run',
+    'first',
+    'second',
+    'make',
+  ]);
 });

@@ -16,7 +16,9 @@ const SIGNAL_BASE = 128;
 function runnerOf(script = '') {
   if (process.execArgv.includes('--test')) return 'node';
   // Node.js makes the path of a script absolute, though not an argument of `node -e`. The path may lack its ending.
-  const file = isAbsolute(script) ? [script, `${script}.js`].find((path) => existsSync(path)) : undefined;
+  const file = isAbsolute(script)
+    ? [script, `${script}.js`].find((path) => existsSync(path))
+    : undefined;
   if (file === undefined || !statSync(file).isFile()) return undefined;
   const real = realpathSync(file);
   return Object.keys(RUNNER_SCRIPTS).find((name) => RUNNER_SCRIPTS[name].test(real));
@@ -66,10 +68,13 @@ function main() {
   const session = folders.find((folder) => basename(folder).startsWith('meshwork-split-'));
   if (session === undefined || !existsSync(join(session, 'call'))) return;
   if (!require('node:worker_threads').isMainThread) return;
-  const runner = runnerOf(process.argv[1]) ?? (isOwnRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
+  const runner =
+    runnerOf(process.argv[1]) ??
+    (isOwnRunner(session, process.argv.slice(1)) ? 'custom' : undefined);
   if (runner === undefined) restoreNodeCatcher(folders);
   // Without the run in the PATH, the runners that this one's tests start are left alone.
-  else if (isBoundToProcess()) process.env.PATH = folders.filter((folder) => folder !== session).join(delimiter);
+  else if (isBoundToProcess())
+    process.env.PATH = folders.filter((folder) => folder !== session).join(delimiter);
   else handOver(join(session, 'call'), runner);
 }
 

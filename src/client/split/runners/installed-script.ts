@@ -10,9 +10,15 @@ function isInstalledAround(script: string, cwd: string): boolean {
 }
 
 /** A script of the project is named by a relative path, since another node may have the project elsewhere. */
-export function installedScriptOf({ program, cwd }: RunnerCall): { node: readonly string[]; script: string } {
+export function installedScriptOf({ program, cwd }: RunnerCall): {
+  node: readonly string[];
+  script: string;
+} {
   const script = program.at(-1) ?? '';
-  return { node: program.slice(0, -1), script: isInstalledAround(script, cwd) ? relative(cwd, script) : script };
+  return {
+    node: program.slice(0, -1),
+    script: isInstalledAround(script, cwd) ? relative(cwd, script) : script,
+  };
 }
 
 /** The words by which a user starts this very runner: `npx NAME`, if that does the same. */

@@ -3,7 +3,14 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { z } from 'zod';
-import { CannotSplit, type EndedPart, type Runner, type RunnerCall, type Suite, type ThisMachine } from '../runner.ts';
+import {
+  CannotSplit,
+  type EndedPart,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type ThisMachine,
+} from '../runner.ts';
 import { line, linesOf, literalPattern, shellWords, writeFile } from '../shell-lines.ts';
 import { installedScriptOf, typedScriptOf } from './installed-script.ts';
 import RECORDING from './jest/recording.program.cjs' with { type: 'text' };
@@ -11,7 +18,8 @@ import { readJestReport } from './jest/report.ts';
 import START from './jest/start.program.cjs' with { type: 'text' };
 
 const OLDEST_MAJOR_VERSION = 29;
-const RUNS_NO_TEST = /^(?:-h|-v|--(?:help|version|init|show-?config|list-?tests|clear-?cache)(?:=true)?)$/i;
+const RUNS_NO_TEST =
+  /^(?:-h|-v|--(?:help|version|init|show-?config|list-?tests|clear-?cache)(?:=true)?)$/i;
 
 const settingsSchema = z.object({
   version: z.string(),
@@ -46,7 +54,10 @@ interface Task {
 export const jest: Runner = {
   runsTests: ({ args }) => !args.some((word) => RUNS_NO_TEST.test(word)),
   // npx would lose the options that Node.js was given.
-  typedAs: (call) => [...(call.program.length > 2 ? typedScriptOf(call, 'jest') : ['npx', 'jest']), ...call.args],
+  typedAs: (call) => [
+    ...(call.program.length > 2 ? typedScriptOf(call, 'jest') : ['npx', 'jest']),
+    ...call.args,
+  ],
   wordsToRunAlone: (call, { unit, name, selector = [] }) => [
     ...typedScriptOf(call, 'jest'),
     '--runTestsByPath',
@@ -82,19 +93,31 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
         const hasFailed = partsExitCode !== 0;
         // The hooks of one part may have reset or stopped something that the tests of another still used.
         if (hasFailed && settings.hasGlobalHooks)
-          throw new CannotSplit('a test failed, which may be because each part ran globalSetup and globalTeardown');
-        const orders = { task: 'replay', units, seed, beganMs, mayLackResults: hasFailed && bail > 0 } as const;
+          throw new CannotSplit(
+            'a test failed, which may be because each part ran globalSetup and globalTeardown',
+          );
+        const orders = {
+          task: 'replay',
+          units,
+          seed,
+          beganMs,
+          mayLackResults: hasFailed && bail > 0,
+        } as const;
         return replay(call, here, parts, orders);
       },
     },
   };
 }
 
-async function list(call: RunnerCall, here: ThisMachine): Promise<{ settings: Settings; units: string[] }> {
+async function list(
+  call: RunnerCall,
+  here: ThisMachine,
+): Promise<{ settings: Settings; units: string[] }> {
   const task = prepareTask(call, here, { task: 'list' });
   const { exitCode, stdout } = await here.ask([...task.program, '--listTests=true', ...call.args]);
   const answer = task.result('settings');
-  if (exitCode !== 0 || answer === null) throw new CannotSplit(`jest does not list its tests (exit ${exitCode})`);
+  if (exitCode !== 0 || answer === null)
+    throw new CannotSplit(`jest does not list its tests (exit ${exitCode})`);
   const settings = settingsSchema.parse(JSON.parse(answer));
   const why = whyWhole(settings);
   if (why !== null) throw new CannotSplit(why);
@@ -104,12 +127,22 @@ async function list(call: RunnerCall, here: ThisMachine): Promise<{ settings: Se
   return { settings, units: paths.map((path) => relative(call.cwd, path)) };
 }
 
-function whyWhole({ version, watches, onlyCollects, hasOwnSequencer, hasOwnRunner }: Settings): string | null {
-  if (Number.parseInt(version, 10) < OLDEST_MAJOR_VERSION) return `jest is older than version ${OLDEST_MAJOR_VERSION}`;
+function whyWhole({
+  version,
+  watches,
+  onlyCollects,
+  hasOwnSequencer,
+  hasOwnRunner,
+}: Settings): string | null {
+  if (Number.parseInt(version, 10) < OLDEST_MAJOR_VERSION)
+    return `jest is older than version ${OLDEST_MAJOR_VERSION}`;
   if (watches) return 'it is in watch mode';
   if (onlyCollects) return 'it only collects tests';
-  if (hasOwnSequencer) return 'its testSequencer orders the files, so they may depend on each other';
-  return hasOwnRunner ? "its `runner` is not jest's own, so its files may depend on each other" : null;
+  if (hasOwnSequencer)
+    return 'its testSequencer orders the files, so they may depend on each other';
+  return hasOwnRunner
+    ? "its `runner` is not jest's own, so its files may depend on each other"
+    : null;
 }
 
 function partLine(call: RunnerCall, orders: Orders): string {
@@ -122,7 +155,12 @@ function partLine(call: RunnerCall, orders: Orders): string {
   );
 }
 
-async function replay(call: RunnerCall, here: ThisMachine, ended: readonly EndedPart[], orders: Orders) {
+async function replay(
+  call: RunnerCall,
+  here: ThisMachine,
+  ended: readonly EndedPart[],
+  orders: Orders,
+) {
   const parts = ended.map(({ files, counted }, at) => {
     const file = join(here.scratch, `recording-${at}`);
     writeFileSync(file, files.file('recording') ?? '');
@@ -130,7 +168,8 @@ async function replay(call: RunnerCall, here: ThisMachine, ended: readonly Ended
   });
   const task = prepareTask(call, here, { ...orders, parts });
   const exitCode = await here.show([...task.program, ...call.args]);
-  if (task.result('replayed') === null) throw new CannotSplit('jest did not take the results of the parts');
+  if (task.result('replayed') === null)
+    throw new CannotSplit('jest did not take the results of the parts');
   return exitCode;
 }
 
@@ -143,7 +182,8 @@ const filesOf = (orders: Orders): Record<string, string> => ({
 function prepareTask(call: RunnerCall, here: ThisMachine, orders: Orders): Task {
   const folder = join(here.scratch, orders.task);
   mkdirSync(join(folder, 'out'), { recursive: true });
-  for (const [name, text] of Object.entries(filesOf(orders))) writeFileSync(join(folder, name), text);
+  for (const [name, text] of Object.entries(filesOf(orders)))
+    writeFileSync(join(folder, name), text);
   const { node, script } = installedScriptOf(call);
   return {
     program: [...node, join(folder, 'start.program.cjs'), join(folder, 'orders.json'), script],

@@ -16,7 +16,10 @@ const now = performance.now.bind(performance);
 
 const Mocha = Object.values(require.cache)
   .map((loaded) => loaded.exports)
-  .find((exported) => typeof exported === 'function' && exported.prototype?.loadFilesAsync !== undefined);
+  .find(
+    (exported) =>
+      typeof exported === 'function' && exported.prototype?.loadFilesAsync !== undefined,
+  );
 
 const openReport = () => openSync(join(__dirname, 'out', 'report'), 'w');
 
@@ -72,8 +75,9 @@ function settingsOf(mocha) {
     isWatching: Boolean(options.watch),
     bails: Boolean(options.bail),
     exitCodeIsOne: process.argv.includes('--posix-exit-codes'),
-    settings: JSON.stringify([mocha.version, process.version, { ...options, require: required }], (_, value) =>
-      value instanceof RegExp ? String(value) : value,
+    settings: JSON.stringify(
+      [mocha.version, process.version, { ...options, require: required }],
+      (_, value) => (value instanceof RegExp ? String(value) : value),
     ),
   };
 }
@@ -86,7 +90,8 @@ function list(mocha) {
     process.removeAllListeners('exit');
     process.exit(0);
   };
-  if (settings.isParallel || settings.isWatching) answer(mocha.files.map((file) => ({ id: unitOf({ file }) })));
+  if (settings.isParallel || settings.isWatching)
+    answer(mocha.files.map((file) => ({ id: unitOf({ file }) })));
   mocha.reporter(SilentReporter).enableGlobalSetup(false);
   extendRunner(mocha, { begin: (runner) => answer(testsOf(runner)) });
 }
@@ -115,7 +120,10 @@ function reportTests(runner, units) {
   const note = (test) => {
     cases.push(test);
     // Hooks take time, too. Workers send their results in batches, so only the tests' own durations are known of them.
-    ran.set(test.unit, (ran.get(test.unit) ?? 0) + (runner.isParallelMode() ? test.ms : now() - lastMs));
+    ran.set(
+      test.unit,
+      (ran.get(test.unit) ?? 0) + (runner.isParallelMode() ? test.ms : now() - lastMs),
+    );
     lastMs = now();
   };
   runner.on('pass', (test) => note(caseOf(test, 'passed')));
@@ -123,7 +131,8 @@ function reportTests(runner, units) {
   runner.on('fail', (runnable, error) => {
     const test = caseOf(runnable, 'failed', error);
     note(test);
-    if (test.unit === '' || (runnable.type !== 'test' && runnable.parent?.root)) failureOfAll ??= test.name;
+    if (test.unit === '' || (runnable.type !== 'test' && runnable.parent?.root))
+      failureOfAll ??= test.name;
   });
   runner.on('end', () => (hasEnded = true));
   process.on('exit', () => {

@@ -31,7 +31,8 @@ import {
 /** Mocha's exit code is its number of failures, up to this. */
 const EXIT_CODE_MAX = 255;
 /** With these, mocha runs no test, or waits for a person. */
-const NO_PLAIN_RUN = /^(?:-[hVw]|--(?:help|version|watch|list-\w+)|(?:--)?inspect(?:-brk)?(?:=.*)?)$/;
+const NO_PLAIN_RUN =
+  /^(?:-[hVw]|--(?:help|version|watch|list-\w+)|(?:--)?inspect(?:-brk)?(?:=.*)?)$/;
 const NAME_FILTERS = /^(?:-[gf]|--f?grep)$/;
 /** These of mocha's own reporters only print for people, who can read the reports of several parts in a row. */
 const FOR_PEOPLE = new Set(['spec', 'dot', 'list', 'min', 'progress', 'landing', 'nyan']);
@@ -92,7 +93,9 @@ const typedProgramOf = (call: RunnerCall): readonly string[] =>
 
 /** The operands stay, since a test may need the hooks and globals of other files. A hook runs with its suite. */
 function wordsToRunAlone(call: RunnerCall, { name, selector: [suite] = [] }: TestCase): string[] {
-  const args = withoutOptions(call.args, NAME_FILTERS).filter((word) => word !== '-i' && word !== '--invert');
+  const args = withoutOptions(call.args, NAME_FILTERS).filter(
+    (word) => word !== '-i' && word !== '--invert',
+  );
   const pattern = suite === undefined ? `^${literalPattern(name)}$` : `^${literalPattern(suite)}`;
   // Mocha reads a pattern only up to the end of its first line.
   return [...typedProgramOf(call), '--grep', pattern.replaceAll('\n', String.raw`\n`), ...args];
@@ -110,9 +113,16 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   const junit = listing.reporter === 'xunit' ? (listing.output ?? undefined) : undefined;
   if (listing.isWatching) throw new CannotSplit('it is in watch mode');
   if (junit === undefined && !FOR_PEOPLE.has(listing.reporter))
-    throw new CannotSplit(`mocha can't merge the results of parts for the reporter ${listing.reporter}`);
-  if (listing.units.some(({ id }) => id === '')) throw new CannotSplit('some of its tests belong to no file');
-  const command = line(shellWords(portableProgramOf(call)), `--require=${PRELOAD_IN_PART}`, shellWords(call.args));
+    throw new CannotSplit(
+      `mocha can't merge the results of parts for the reporter ${listing.reporter}`,
+    );
+  if (listing.units.some(({ id }) => id === ''))
+    throw new CannotSplit('some of its tests belong to no file');
+  const command = line(
+    shellWords(portableProgramOf(call)),
+    `--require=${PRELOAD_IN_PART}`,
+    shellWords(call.args),
+  );
   const isSilent = junit !== undefined;
   return {
     noun: 'file',
@@ -123,7 +133,10 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     junit,
     partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
     read: ({ report }) => readPart(report(), listing),
-    merge: { name: 'mocha', run: (parts, partsExitCode) => Promise.resolve(exitCodeOf(parts, partsExitCode, listing)) },
+    merge: {
+      name: 'mocha',
+      run: (parts, partsExitCode) => Promise.resolve(exitCodeOf(parts, partsExitCode, listing)),
+    },
   };
 }
 
@@ -132,14 +145,20 @@ function readPart(text: string, { bails }: Listing): Report {
   const { ran, cases, isCutShort, failureOfAll } = reportSchema.parse(JSON.parse(text));
   if (failureOfAll !== null) throw new Error(`${failureOfAll} failed, which belongs to all files`);
   if (isCutShort) throw new Error('mocha did not come to its end');
-  return { ran: new Map(ran), cases, hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed') };
+  return {
+    ran: new Map(ran),
+    cases,
+    hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed'),
+  };
 }
 
 function exitCodeOf(parts: readonly EndedPart[], partsExitCode: number, listing: Listing): number {
   if (listing.bails || listing.exitCodeIsOne) return partsExitCode;
   const failures = parts.flatMap(({ files, counted }) => {
     const units = new Set(counted);
-    return readPart(files.report(), listing).cases.filter(({ unit, status }) => status === 'failed' && units.has(unit));
+    return readPart(files.report(), listing).cases.filter(
+      ({ unit, status }) => status === 'failed' && units.has(unit),
+    );
   });
   return Math.min(failures.length, EXIT_CODE_MAX);
 }

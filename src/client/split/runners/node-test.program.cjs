@@ -25,7 +25,9 @@ const cwd = process.cwd();
 const unitOf = (file) => relative(cwd, resolve(cwd, file));
 
 function reportAtExit(makeReport) {
-  process.on('exit', () => writeFileSync(join(__dirname, 'out', 'report'), JSON.stringify(makeReport())));
+  process.on('exit', () =>
+    writeFileSync(join(__dirname, 'out', 'report'), JSON.stringify(makeReport())),
+  );
 }
 
 /**
@@ -35,12 +37,14 @@ function reportAtExit(makeReport) {
 function onTestProcess(handle) {
   const { spawn } = ChildProcess.prototype;
   const [exposing, preloading] = process.execArgv.splice(0, OWN_OPTIONS);
-  const isOwn = (word) => word === preloading || (word === exposing && !process.execArgv.includes(exposing));
+  const isOwn = (word) =>
+    word === preloading || (word === exposing && !process.execArgv.includes(exposing));
   ChildProcess.prototype.spawn = function (options) {
     if (!options.envPairs.includes('NODE_TEST_CONTEXT=child-v8')) return spawn.call(this, options);
     const args = options.args.filter((word) => !isOwn(word));
     const start = (variables = []) => {
-      const isReplaced = (pair) => variables.some((one) => one.split('=')[0] === pair.split('=')[0]);
+      const isReplaced = (pair) =>
+        variables.some((one) => one.split('=')[0] === pair.split('=')[0]);
       const envPairs = [...options.envPairs.filter((pair) => !isReplaced(pair)), ...variables];
       return spawn.call(this, { ...options, args, envPairs });
     };
@@ -50,10 +54,13 @@ function onTestProcess(handle) {
 
 /** Makes a process that was never started send what a recording holds. */
 function pretend(child, { stdout, stderr, code, signal, coverage }) {
-  for (const [name, text] of Object.entries(coverage)) writeFileSync(join(process.env.NODE_V8_COVERAGE, name), text);
+  for (const [name, text] of Object.entries(coverage))
+    writeFileSync(join(process.env.NODE_V8_COVERAGE, name), text);
   child.stdout = Readable.from(stdout === '' ? [] : [Buffer.from(stdout, 'base64')]);
   child.stderr = Readable.from(stderr === '' ? [] : [Buffer.from(stderr, 'base64')]);
-  void Promise.all([finished(child.stdout), finished(child.stderr)]).then(() => child.emit('exit', code, signal));
+  void Promise.all([finished(child.stdout), finished(child.stderr)]).then(() =>
+    child.emit('exit', code, signal),
+  );
 }
 
 /** The user's reporters and thresholds are for the whole suite, so only the replay has them. */
@@ -81,7 +88,8 @@ class FileResults {
 
   take({ type, data }) {
     if (type === 'test:start') this.#starts[data.nesting] = this.cases.length;
-    if (type === 'test:stderr') this.#stderr = (this.#stderr + data.message).slice(-STDERR_CHARS_MAX);
+    if (type === 'test:stderr')
+      this.#stderr = (this.#stderr + data.message).slice(-STDERR_CHARS_MAX);
     if (type === 'test:pass' || type === 'test:fail') this.#takeEnd(data, type === 'test:fail');
   }
 
@@ -89,8 +97,10 @@ class FileResults {
   end(hasPassed, error) {
     const message = this.#stderr || messageOf(error);
     const whole = { unit: this.unit, name: '', ms: 0 };
-    if (hasPassed && this.cases.length === 0) this.cases.push({ ...whole, status: 'passed', message: '' });
-    if (!hasPassed && error?.failureType !== 'subtestsFailed') this.cases.push({ ...whole, status: 'failed', message });
+    if (hasPassed && this.cases.length === 0)
+      this.cases.push({ ...whole, status: 'passed', message: '' });
+    if (!hasPassed && error?.failureType !== 'subtestsFailed')
+      this.cases.push({ ...whole, status: 'failed', message });
   }
 
   #takeEnd({ name, file, nesting, skip, todo, details }, hasFailed) {
@@ -137,7 +147,8 @@ function observeTests() {
   const { addToReport, report } = prototype;
   const byFile = new Map();
   const ran = new Map();
-  const resultsOf = ({ name }) => byFile.get(name) ?? byFile.set(name, new FileResults(unitOf(name))).get(name);
+  const resultsOf = ({ name }) =>
+    byFile.get(name) ?? byFile.set(name, new FileResults(unitOf(name))).get(name);
   prototype.addToReport = function (event) {
     resultsOf(this).take(event);
     return addToReport.call(this, event);
@@ -163,14 +174,19 @@ function startRecorded(child, start, isCovered) {
     stderr: Buffer.concat(stderr).toString('base64'),
     code: child.exitCode,
     signal: child.signalCode,
-    coverage: Object.fromEntries(readdirSync(folder).map((name) => [name, coverageOfFiles(join(folder, name))])),
+    coverage: Object.fromEntries(
+      readdirSync(folder).map((name) => [name, coverageOfFiles(join(folder, name))]),
+    ),
   });
 }
 
 /** Most of what V8 writes is about the modules of Node.js itself, which no report shows. */
 function coverageOfFiles(file) {
   const coverage = JSON.parse(readFileSync(file, 'utf8'));
-  return JSON.stringify({ ...coverage, result: coverage.result.filter(({ url }) => !url.startsWith('node:')) });
+  return JSON.stringify({
+    ...coverage,
+    result: coverage.result.filter(({ url }) => !url.startsWith('node:')),
+  });
 }
 
 function operandOf(unit) {
@@ -181,7 +197,13 @@ function operandOf(unit) {
 
 function list(settings) {
   const { getOptionValue } = require('internal/options');
-  const forbidding = ['--watch', '--test-shard', '--test-rerun-failures', '--test-randomize', '--test-random-seed'];
+  const forbidding = [
+    '--watch',
+    '--test-shard',
+    '--test-rerun-failures',
+    '--test-randomize',
+    '--test-random-seed',
+  ];
   const unsplittable = forbidding.find((option) => getOptionValue(option)) ?? null;
   const files = [];
   const resolved = {
@@ -205,7 +227,9 @@ function record(settings, { files }) {
   withholdReports(settings);
   process.argv.splice(1, Infinity, ...files.map(operandOf));
   const recordings = new Map();
-  onTestProcess((child, unit, start) => recordings.set(unit, startRecorded(child, start, isCovered)));
+  onTestProcess((child, unit, start) =>
+    recordings.set(unit, startRecorded(child, start, isCovered)),
+  );
   reportAtExit(observeTests());
   process.on('exit', () => {
     const sent = [...recordings].map(([unit, sentSoFar]) => [unit, sentSoFar()]);

@@ -29,7 +29,8 @@ import {
 /** With these, the runner waits for a person. */
 const INTERACTIVE = /^--(?:watch|inspect(?:-brk|-wait)?)(?:=|$)/;
 /** These would select other tests than the one that is to run alone, or judge and report it as if it were the suite. */
-const FOR_WHOLE_SUITE = /^--test-(?:name-pattern|reporter|reporter-destination|shard|coverage-[a-z]+)$/;
+const FOR_WHOLE_SUITE =
+  /^--test-(?:name-pattern|reporter|reporter-destination|shard|coverage-[a-z]+)$/;
 const GLOB_CHARACTER = /[[*?({]/;
 
 const listingSchema = z.object({
@@ -40,7 +41,10 @@ const listingSchema = z.object({
   isCovered: z.boolean(),
   settings: z.string(),
 });
-const reportSchema = z.object({ ran: z.array(z.tuple([z.string(), z.number()])), cases: z.array(reportedCase) });
+const reportSchema = z.object({
+  ran: z.array(z.tuple([z.string(), z.number()])),
+  cases: z.array(reportedCase),
+});
 const recordingsSchema = z.array(z.tuple([z.string(), z.unknown()]));
 
 export const nodeTest: Runner = {
@@ -52,23 +56,33 @@ export const nodeTest: Runner = {
 };
 
 function wordsToRunAlone({ program }: RunnerCall, { unit, selector = [] }: TestCase): string[] {
-  const options = withoutOptions(program, FOR_WHOLE_SUITE).filter((word) => word !== '--experimental-test-coverage');
+  const options = withoutOptions(program, FOR_WHOLE_SUITE).filter(
+    (word) => word !== '--experimental-test-coverage',
+  );
   const filter = selector.map((name) => `--test-name-pattern=^${literalPattern(name)}$`);
   // Only some versions take the operands of --test for globs. Without that option, all of them run the file as it is named.
   const words = GLOB_CHARACTER.test(unit) ? options.filter((word) => word !== '--test') : options;
   return [...words, ...filter, unit.startsWith('-') ? `./${unit}` : unit];
 }
 
-function wordsWith({ path }: Preload, { program: [node = '', ...options], args }: RunnerCall): string[] {
+function wordsWith(
+  { path }: Preload,
+  { program: [node = '', ...options], args }: RunnerCall,
+): string[] {
   return [node, '--expose-internals', `--require=${path}`, ...options, ...args];
 }
 
 async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   const preload = preloadHere(here, PROGRAM, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
-  if (listing.unsplittable !== null) throw new CannotSplit(`${listing.unsplittable} can't hold for parts`);
+  if (listing.unsplittable !== null)
+    throw new CannotSplit(`${listing.unsplittable} can't hold for parts`);
   const [node = '', ...options] = call.program;
-  const command = line(shellWords([node]), `--expose-internals --require=${PRELOAD_IN_PART}`, shellWords(options));
+  const command = line(
+    shellWords([node]),
+    `--expose-internals --require=${PRELOAD_IN_PART}`,
+    shellWords(options),
+  );
   return {
     noun: 'file',
     // Whoever lets only one file run at a time has files that share something, such as a database.
@@ -90,14 +104,19 @@ function readReport(text: string): Report {
   return { ran: new Map(ran), cases };
 }
 
-async function replay(call: RunnerCall, here: ThisMachine, parts: readonly EndedPart[]): Promise<number> {
+async function replay(
+  call: RunnerCall,
+  here: ThisMachine,
+  parts: readonly EndedPart[],
+): Promise<number> {
   const recordings = parts.flatMap(({ files, counted }) => {
     const wanted = new Set(counted);
     const recorded = recordingsSchema.parse(JSON.parse(String(files.file('recordings'))));
     return recorded.filter(([unit]) => wanted.has(unit));
   });
   const { exitCode, report } = await runHere(call, here, { mode: 'replay', recordings });
-  if (report?.ran.size !== recordings.length) throw new CannotSplit("the results of its parts can't be replayed");
+  if (report?.ran.size !== recordings.length)
+    throw new CannotSplit("the results of its parts can't be replayed");
   return exitCode;
 }
 

@@ -3,7 +3,14 @@
 // machine decides that a test has failed, and only it writes snapshots.
 import { relative, resolve as resolvePath } from 'node:path';
 import { quoteWord } from '../../../util/index.ts';
-import { CannotSplit, type Runner, type RunnerCall, type Suite, type TestCase, type ThisMachine } from '../runner.ts';
+import {
+  CannotSplit,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type TestCase,
+  type ThisMachine,
+} from '../runner.ts';
 import { line, literalPattern, shellWords, writeFile } from '../shell-lines.ts';
 import { installedScriptOf, typedScriptOf } from './installed-script.ts';
 import {
@@ -17,14 +24,25 @@ import {
 } from './playwright/call.ts';
 import FREE_PORTS from './playwright/free-ports.program.cjs' with { type: 'text' };
 import { mergeParts } from './playwright/merge.ts';
-import { parseReport, type PlaywrightReport, resultsOf, resultsOfWholeRun, unitsOf } from './playwright/report.ts';
+import {
+  parseReport,
+  type PlaywrightReport,
+  resultsOf,
+  resultsOfWholeRun,
+  unitsOf,
+} from './playwright/report.ts';
 
 /** From this version on, a line of `--test-list` may name a whole file. */
 const OLDEST_VERSION = '1.58';
 const RUNS_NO_TEST: ReadonlySet<string> = new Set(['--list', '--help', '-h']);
 /** These options need the user's screen, or are ones that parts need for themselves. Reporters are not told of them. */
 const NEEDS_WHOLE_RUN = /^--(?:ui|debug|headed|test-list(?!-)|last-failed|add-reporter)/;
-const VARIABLES_OF_WHOLE_RUN = ['PWDEBUG', 'PWTEST_WATCH', 'PW_TEST_REPORTER', 'PLAYWRIGHT_LAST_RUN_OUTPUT_FILE'];
+const VARIABLES_OF_WHOLE_RUN = [
+  'PWDEBUG',
+  'PWTEST_WATCH',
+  'PW_TEST_REPORTER',
+  'PLAYWRIGHT_LAST_RUN_OUTPUT_FILE',
+];
 
 export const playwright: Runner = {
   runsTests: ({ args }) => args[0] === 'test' && !args.some((word) => RUNS_NO_TEST.has(word)),
@@ -51,7 +69,9 @@ function wordsToRunAlone(call: RunnerCall, { unit, selector = [] }: TestCase): s
     project,
     grep: literalPattern(title),
   };
-  const options = Object.entries(given).flatMap(([name, value]) => (value ? `--${name}=${value}` : []));
+  const options = Object.entries(given).flatMap(([name, value]) =>
+    value ? `--${name}=${value}` : [],
+  );
   // A filter is a pattern that is searched for in the absolute path.
   const file = `${literalPattern(unit.replace(/^(?:\.\.\/)+/, ''))}$`;
   return [...typedScriptOf(call, 'playwright'), 'test', `${file}:${lineNumber}`, ...options];
@@ -74,22 +94,30 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
     isParallel: settings.workers > 1,
     settings: JSON.stringify(settings),
     failsOnlyHere: true,
-    partLine: (ids, isHere) => (isHere ? runLine(call, settings, ids, true) : lineElsewhere(call, here, settings, ids)),
+    partLine: (ids, isHere) =>
+      isHere ? runLine(call, settings, ids, true) : lineElsewhere(call, here, settings, ids),
     read: (files) => resultsOf(parseReport(files.report())),
     merge: {
       name: "Playwright's reporters",
       run(parts, partsExitCode) {
         if (partsExitCode !== 0 && settings.hasGlobalHooks)
-          throw new CannotSplit('a test failed, which may be because each part ran globalSetup and globalTeardown');
+          throw new CannotSplit(
+            'a test failed, which may be because each part ran globalSetup and globalTeardown',
+          );
         if (partsExitCode !== 0 && hasOneWorker)
-          throw new CannotSplit('a test failed, which may be because one worker was to run all files in their order');
+          throw new CannotSplit(
+            'a test failed, which may be because one worker was to run all files in their order',
+          );
         return mergeParts({ call, here, settings, outputDir, beganMs }, parts);
       },
     },
   };
 }
 
-async function list(call: RunnerCall, here: ThisMachine): Promise<{ settings: Settings; listing: PlaywrightReport }> {
+async function list(
+  call: RunnerCall,
+  here: ThisMachine,
+): Promise<{ settings: Settings; listing: PlaywrightReport }> {
   const reporter = placeReporter(here, 'list');
   const { own, rest } = divideArguments(call.args);
   // A listing ignores `test.only`, which in a run keeps the tests of all other files from running.
@@ -100,10 +128,14 @@ async function list(call: RunnerCall, here: ThisMachine): Promise<{ settings: Se
   const report = parseReport(text);
   if (exitCode !== 0) {
     const [error = `exit ${exitCode}`] = report.errors.flatMap((one) => one.split('\n'));
-    if (error.includes('--forbid-only')) throw new CannotSplit('it has a test.only, which holds across files');
+    if (error.includes('--forbid-only'))
+      throw new CannotSplit('it has a test.only, which holds across files');
     throw new CannotSplit(`Playwright has an objection when it lists the tests (${error})`);
   }
-  return { settings: settingsSchema.parse(JSON.parse(reporter.result('settings') ?? '')), listing: report };
+  return {
+    settings: settingsSchema.parse(JSON.parse(reporter.result('settings') ?? '')),
+    listing: report,
+  };
 }
 
 function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | null {
@@ -111,14 +143,22 @@ function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | nul
     return `Playwright is older than version ${OLDEST_VERSION}`;
   if (settings.hasDependencies) return 'its projects depend on each other';
   if (settings.isSharded) return 'it is a shard already';
-  if (settings.updatesSnapshots) return 'it updates snapshots, which have to show the pages as this machine does';
+  if (settings.updatesSnapshots)
+    return 'it updates snapshots, which have to show the pages as this machine does';
   if (settings.outputDirs.length > 1) return 'its projects have different output folders';
   const declared = tests.find(({ isDeclaredElsewhere }) => isDeclaredElsewhere);
-  return declared === undefined ? null : `${declared.file} takes tests from another file, so it can't be chosen alone`;
+  return declared === undefined
+    ? null
+    : `${declared.file} takes tests from another file, so it can't be chosen alone`;
 }
 
 /** The line of another node first finds out whether the project's web servers can have their ports there. */
-function lineElsewhere(call: RunnerCall, here: ThisMachine, settings: Settings, ids: readonly string[]): string {
+function lineElsewhere(
+  call: RunnerCall,
+  here: ThisMachine,
+  settings: Settings,
+  ids: readonly string[],
+): string {
   const run = runLine(call, settings, ids, false);
   if (settings.servers.length === 0) return run;
   const urls = settings.servers.filter((url) => url !== null);
@@ -131,12 +171,19 @@ function lineElsewhere(call: RunnerCall, here: ThisMachine, settings: Settings, 
   );
 }
 
-function runLine(call: RunnerCall, { rootDir }: Settings, ids: readonly string[], isHere: boolean): string {
+function runLine(
+  call: RunnerCall,
+  { rootDir }: Settings,
+  ids: readonly string[],
+  isHere: boolean,
+): string {
   const { node, script } = installedScriptOf(call);
   const { own, rest } = divideArguments(call.args);
   const testList = ids.map((id) => relative(rootDir, resolvePath(call.cwd, id))).join('\n');
   return line(
-    ...reporterFiles(isHere ? 'run here' : 'run elsewhere').map(([name, text]) => writeFile(name, text)),
+    ...reporterFiles(isHere ? 'run here' : 'run elsewhere').map(([name, text]) =>
+      writeFile(name, text),
+    ),
     writeFile('tests', testList),
     'PLAYWRIGHT_BLOB_OUTPUT_FILE="$mw/out/blob.zip"',
     shellWords([...node, script, ...own]),

@@ -50,7 +50,11 @@ export const preloadInPart = (program: string, orders: object): string =>
   line(writeFile(PROGRAM, program), writeFile(ORDERS, JSON.stringify(orders)));
 
 /** Runs a runner whose preload only lists. @throws CannotSplit */
-export async function askPreload(here: ThisMachine, preload: Preload, argv: readonly string[]): Promise<unknown> {
+export async function askPreload(
+  here: ThisMachine,
+  preload: Preload,
+  argv: readonly string[],
+): Promise<unknown> {
   // What a listing loads must not count as covered.
   const { exitCode } = await here.ask(argv, { env: { NODE_V8_COVERAGE: undefined } });
   const report = preload.report();
@@ -61,7 +65,9 @@ export async function askPreload(here: ThisMachine, preload: Preload, argv: read
 
 /** Leaves out options, each with its value. @param names matches the name of an option that takes a value */
 export function withoutOptions(words: readonly string[], names: RegExp): string[] {
-  return words.filter((word, at) => !names.test(word.replace(/=.*/s, '')) && !names.test(words[at - 1] ?? ''));
+  return words.filter(
+    (word, at) => !names.test(word.replace(/=.*/s, '')) && !names.test(words[at - 1] ?? ''),
+  );
 }
 
 /** Whether some word has an absolute path or a file's URL in it, which another node may know by another name. */

@@ -1,7 +1,13 @@
 // The adapter for pytest. Plugins of meshwork's own, in `pytest/`, list a call's files, limit a part to some of them, and
 // replay the results here. So pytest resolves all its settings itself, and the call's arguments are never taken apart.
 import { join } from 'node:path';
-import { CannotSplit, type Runner, type RunnerCall, type Suite, type ThisMachine } from '../runner.ts';
+import {
+  CannotSplit,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type ThisMachine,
+} from '../runner.ts';
 import { makeupOf, type NoteOf, notesIn, notesOf, partReportOf, reportOf } from './pytest/notes.ts';
 import { COVERAGE_DATA, partLineOf, prepareRun, programOf } from './pytest/plugins.ts';
 import { replayOf } from './pytest/replay.ts';
@@ -45,7 +51,8 @@ async function listingOf(call: RunnerCall, here: ThisMachine): Promise<NoteOf<'l
   const [refused] = notesOf('refused', notes);
   if (refused !== undefined) throw new CannotSplit(refused.why);
   const [listing] = notesOf('listed', notes);
-  if (listing === undefined || exitCode !== 0) throw new CannotSplit(`pytest lists no test (exit ${exitCode})`);
+  if (listing === undefined || exitCode !== 0)
+    throw new CannotSplit(`pytest lists no test (exit ${exitCode})`);
   return listing;
 }
 

@@ -2,12 +2,25 @@
 import { dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
 import { isAtOrBelow } from '../../../util/index.ts';
-import { CannotSplit, type Runner, type RunnerCall, type Suite, type ThisMachine, type Unit } from '../runner.ts';
+import {
+  CannotSplit,
+  type Runner,
+  type RunnerCall,
+  type Suite,
+  type ThisMachine,
+  type Unit,
+} from '../runner.ts';
 import { localDriver, partLineOf } from './vitest/driver.ts';
 import { replay } from './vitest/replay.ts';
 import { parseRun, reportOfPart, reportOfWhole } from './vitest/report.ts';
 
-const COMMANDS_WITHOUT_TESTS: ReadonlySet<string> = new Set(['bench', 'complete', 'doctor', 'init', 'list']);
+const COMMANDS_WITHOUT_TESTS: ReadonlySet<string> = new Set([
+  'bench',
+  'complete',
+  'doctor',
+  'init',
+  'list',
+]);
 const OPTIONS_WITHOUT_TESTS: ReadonlySet<string> = new Set(['-h', '--help', '-v', '--version']);
 
 const listingSchema = z.object({
@@ -23,11 +36,13 @@ const answerSchema = z.union([z.object({ obstacle: z.string() }), listingSchema]
 type Listing = z.infer<typeof listingSchema>;
 
 /** `npx` would lose the options that Node.js was given. */
-const starterOf = ({ program }: RunnerCall): readonly string[] => (program.length > 2 ? program : ['npx', 'vitest']);
+const starterOf = ({ program }: RunnerCall): readonly string[] =>
+  program.length > 2 ? program : ['npx', 'vitest'];
 
 export const vitest: Runner = {
   runsTests: ({ args }) =>
-    !COMMANDS_WITHOUT_TESTS.has(args[0] ?? '') && !args.some((word) => OPTIONS_WITHOUT_TESTS.has(word)),
+    !COMMANDS_WITHOUT_TESTS.has(args[0] ?? '') &&
+    !args.some((word) => OPTIONS_WITHOUT_TESTS.has(word)),
 
   typedAs: (call) => [...starterOf(call), ...call.args],
 
@@ -48,7 +63,10 @@ export const vitest: Runner = {
       needsOwnPath: listing.hasCoverage,
       partLine: (ids) => partLineOf(call, ids),
       read: (files) => reportOfPart(parseRun(files.report())),
-      merge: { name: listing.hasCoverage ? 'coverage' : 'reporters', run: (parts) => replay(call, here, top, parts) },
+      merge: {
+        name: listing.hasCoverage ? 'coverage' : 'reporters',
+        run: (parts) => replay(call, here, top, parts),
+      },
     };
   },
 
@@ -64,7 +82,8 @@ async function listingOf(call: RunnerCall, here: ThisMachine): Promise<Listing> 
   const driver = localDriver(call, here, { step: 'list' });
   const { exitCode } = await here.ask(driver.argv);
   const text = driver.result('listing');
-  if (text === null) throw new CannotSplit(`vitest ended with exit ${exitCode} before it had listed its files`);
+  if (text === null)
+    throw new CannotSplit(`vitest ended with exit ${exitCode} before it had listed its files`);
   const answer = answerSchema.parse(JSON.parse(text));
   if ('obstacle' in answer) throw new CannotSplit(answer.obstacle);
   return answer;
@@ -72,7 +91,9 @@ async function listingOf(call: RunnerCall, here: ThisMachine): Promise<Listing> 
 
 function unitsOf({ files }: Listing): Unit[] {
   const tied = new Set(files.filter(({ isTied }) => isTied).map(({ id }) => id));
-  return [...new Set(files.map(({ id }) => id))].map((id) => (tied.has(id) ? { id, tie: 'one at a time' } : { id }));
+  return [...new Set(files.map(({ id }) => id))].map((id) =>
+    tied.has(id) ? { id, tie: 'one at a time' } : { id },
+  );
 }
 
 /** The way from the call's folder up to the nearest one that holds all projects and test files. */

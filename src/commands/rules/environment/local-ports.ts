@@ -49,7 +49,11 @@ export const isProxyOnThisMachine = (name: string, value: string): boolean =>
 export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
   const found = Object.entries(variables).flatMap(([name, value]) => {
     if (describesMachine(name) || isProxy(name) || /^no_proxy$/i.test(name)) return [];
-    return namedBy(name, value, ONLY_HOST.test(value) ? portOfHost(name, variables) : localPortsIn(value));
+    return namedBy(
+      name,
+      value,
+      ONLY_HOST.test(value) ? portOfHost(name, variables) : localPortsIn(value),
+    );
   });
   return found.slice(0, FOUND_MAX);
 }
@@ -58,7 +62,11 @@ export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
 const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
 
 /** Finds local ports in a program's arguments. @param serves only URLs count: a server listens on bare addresses */
-export function localPortsInWords(program: string, words: readonly string[], serves: boolean): NamedPort[] {
+export function localPortsInWords(
+  program: string,
+  words: readonly string[],
+  serves: boolean,
+): NamedPort[] {
   const text = words
     .filter((word) => !serves || word.includes('://'))
     .join(' ')
@@ -71,13 +79,16 @@ const SETTING = /^\s*(?:export |- )?["']?([\w.-]+)["']?\s*[=:]\s*["']?([^\s"',]*
 
 /** Finds local ports in a file, whose lines count as variables. A host pairs with the port that is set next to it. */
 export function localPortsInFile(file: string, text: string): NamedPort[] {
-  const lines = MENTION.test(text) ? text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line)) : [];
+  const lines = MENTION.test(text)
+    ? text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line))
+    : [];
   const settings = lines.map((line) => SETTING.exec(line)?.slice(1) ?? []);
   const valuesOf = (some: string[][]): ClientEnvironment => Object.fromEntries(some);
   const all = valuesOf(settings);
   const found = lines.flatMap((line, at) => {
     const [name = '', value = ''] = settings[at] ?? [];
-    if (!ONLY_HOST.test(value) || localPortsIn(line).length > 0) return localPortsNamedBy({ [name]: line });
+    if (!ONLY_HOST.test(value) || localPortsIn(line).length > 0)
+      return localPortsNamedBy({ [name]: line });
     const near = [settings[at - 1] ?? [], settings[at + 1] ?? []];
     return namedBy(file, value, portOfHost(name, { ...all, ...valuesOf(near) }));
   });
@@ -102,6 +113,7 @@ function localPortsIn(value: string): number[] {
 /** For `DB_HOST=localhost`, returns `DB_PORT` or else the service's default port. Empty for names without HOST. */
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
-  const given = variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port').replace(/Host$/, 'Port')];
+  const given =
+    variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port').replace(/Host$/, 'Port')];
   return given !== undefined && /^\d{1,5}$/.test(given) ? [Number(given)] : defaultPort(variable);
 }

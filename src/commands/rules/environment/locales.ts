@@ -18,7 +18,8 @@ const asGlibcLists = (locale: string): string =>
  * @param present what `locale -a` lists there; empty if that is not known
  */
 export function usableLocale(wanted: string, present: readonly string[]): string {
-  const has = (locale: string): boolean => present.includes(locale) || present.includes(asGlibcLists(locale));
+  const has = (locale: string): boolean =>
+    present.includes(locale) || present.includes(asGlibcLists(locale));
   if (present.length === 0 || ['', 'C', 'POSIX'].includes(wanted) || has(wanted)) return wanted;
   if (!UTF8.test(wanted)) return 'C';
   const respelled = wanted.replace(/\.[^@]*/, '.UTF-8');
@@ -26,7 +27,14 @@ export function usableLocale(wanted: string, present: readonly string[]): string
 }
 
 /** Replaces the locales that the machine lacks, except in the variables that are named in `kept`. */
-export function withUsableLocales(env: Variables, present: readonly string[], kept: readonly string[] = []): Variables {
+export function withUsableLocales(
+  env: Variables,
+  present: readonly string[],
+  kept: readonly string[] = [],
+): Variables {
   const names = Object.keys(env).filter((name) => isLocaleVariable(name) && !kept.includes(name));
-  return { ...env, ...Object.fromEntries(names.map((name) => [name, usableLocale(env[name] ?? '', present)])) };
+  return {
+    ...env,
+    ...Object.fromEntries(names.map((name) => [name, usableLocale(env[name] ?? '', present)])),
+  };
 }

@@ -15,7 +15,12 @@ import {
 import { isSystemPath } from '../system-paths.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
-import { findOutsidePath, type OutsidePath, type PathContext, translatePaths } from './named-paths.ts';
+import {
+  findOutsidePath,
+  type OutsidePath,
+  type PathContext,
+  translatePaths,
+} from './named-paths.ts';
 import {
   describesMachine,
   fitsOnePlatform,
@@ -65,7 +70,12 @@ export function filterEnv(submitter: Submitter): PassedOn {
   const everywhere: Record<string, string> = { ...named };
   const inProject: Record<string, string> = {};
   const outside: { name: string; path: string }[] = [];
-  const [secrets, tooMuch, ofPlatform, ofMachine]: [string[], string[], string[], string[]] = [[], [], [], []];
+  const [secrets, tooMuch, ofPlatform, ofMachine]: [string[], string[], string[], string[]] = [
+    [],
+    [],
+    [],
+    [],
+  ];
   const hasOwnProxy = Object.entries({ ...variables, ...named }).some(
     ([name, value]) => isProxy(name) && login[name] !== value && !isProxyOnThisMachine(name, value),
   );
@@ -79,7 +89,8 @@ export function filterEnv(submitter: Submitter): PassedOn {
     const isOfLogin = login[name] === value && !(hasOwnProxy && /^no_proxy$/i.test(name));
     if (decision === 'skip' || (decision === undefined && isOfLogin)) continue;
     if (decision === undefined && (describesMachine(name) || isProxyOnThisMachine(name, value))) {
-      if (isProxy(name) || (mayBeUserSet(name) && findOutsidePath(value, submitter).isInProject)) ofMachine.push(name);
+      if (isProxy(name) || (mayBeUserSet(name) && findOutsidePath(value, submitter).isInProject))
+        ofMachine.push(name);
       continue;
     }
     if (decision === undefined && looksSecret(name, value)) {
@@ -140,10 +151,14 @@ function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter):
     (entry) => entry !== '' && entry.length <= PATH_CHARS_MAX,
   );
   const isOfProject = (entry: string): boolean =>
-    entry.startsWith('/') ? findOutsidePath(entry, ground).isInProject : !/^(?:\.\.|~)(?:\/|$)/.test(entry);
+    entry.startsWith('/')
+      ? findOutsidePath(entry, ground).isInProject
+      : !/^(?:\.\.|~)(?:\/|$)/.test(entry);
   const ofProject = entries.filter(isOfProject);
   if (isOtherPlatform) return ofProject.slice(0, PATH_FIRST_MAX);
-  const ofSystem = entries.filter((entry) => !usual.has(entry) && !ofProject.includes(entry) && isSystemPath(entry));
+  const ofSystem = entries.filter(
+    (entry) => !usual.has(entry) && !ofProject.includes(entry) && isSystemPath(entry),
+  );
   return [...ofProject, ...ofSystem].slice(0, PATH_FIRST_MAX);
 }
 
@@ -152,7 +167,8 @@ export function variablesThere(
   { roots, everywhere, inProject, path }: PassedOn,
   tree: string | null,
 ): Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first'> {
-  const there = (value: string): string => (tree === null ? value : translatePaths(value, roots, tree));
+  const there = (value: string): string =>
+    tree === null ? value : translatePaths(value, roots, tree);
   const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
   const all: [string, string][] = Object.entries({ ...everywhere, ...Object.fromEntries(moved) });
   const odd = all.filter(([name]) => !ENV_NAME.test(name));
@@ -167,8 +183,17 @@ const NAMES_SHOWN_MAX = 5;
 const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** The variables that were not sent, and that the notices of a command may name. */
-export const withheldNames = ({ outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn, hasFailed: boolean) =>
-  [outside.map(({ name }) => name), tooMuch, ofMachine, secrets, hasFailed ? ofPlatform : []].flat();
+export const withheldNames = (
+  { outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn,
+  hasFailed: boolean,
+) =>
+  [
+    outside.map(({ name }) => name),
+    tooMuch,
+    ofMachine,
+    secrets,
+    hasFailed ? ofPlatform : [],
+  ].flat();
 
 /**
  * Notices about variables that were not sent, or not whole: some for every result, others only if the command fails.
@@ -179,17 +204,37 @@ export function noticesOf(
   isMentioned: (name: string) => boolean = () => true,
 ): { readonly notices: readonly string[]; readonly onFailure: readonly string[] } {
   const { everywhere, inProject } = passed;
-  const [secrets, ofPlatform] = [passed.secrets.filter(isMentioned), passed.ofPlatform.filter(isMentioned)];
-  const [tooMuch, ofMachine] = [passed.tooMuch.filter(isMentioned), passed.ofMachine.filter(isMentioned)];
-  const isSent = (name: string): boolean => Object.hasOwn(everywhere, name) || Object.hasOwn(inProject, name);
+  const [secrets, ofPlatform] = [
+    passed.secrets.filter(isMentioned),
+    passed.ofPlatform.filter(isMentioned),
+  ];
+  const [tooMuch, ofMachine] = [
+    passed.tooMuch.filter(isMentioned),
+    passed.ofMachine.filter(isMentioned),
+  ];
+  const isSent = (name: string): boolean =>
+    Object.hasOwn(everywhere, name) || Object.hasOwn(inProject, name);
   const outside = passed.outside.filter(({ name }) => isSent(name) || isMentioned(name));
   const placesOf = (ofSent: boolean): string[] =>
-    outside.filter(({ name }) => isSent(name) === ofSent).map(({ name, path }) => `${name} (${path})`);
-  const isPlain = [...outside.map(({ name }) => name), ...secrets, ...ofPlatform].every((name) => ENV_NAME.test(name));
-  const option = isPlain ? '`--env NAME`' : '`--env NAME` (for a name such as a.b: `env a.b=VALUE` in the command)';
+    outside
+      .filter(({ name }) => isSent(name) === ofSent)
+      .map(({ name, path }) => `${name} (${path})`);
+  const isPlain = [...outside.map(({ name }) => name), ...secrets, ...ofPlatform].every((name) =>
+    ENV_NAME.test(name),
+  );
+  const option = isPlain
+    ? '`--env NAME`'
+    : '`--env NAME` (for a name such as a.b: `env a.b=VALUE` in the command)';
   const byOption = `; ${option} sends one all the same`;
-  const notSent = (why: string, names: readonly string[], remedy = byOption, shownMax?: number): string[] =>
-    names.length === 0 ? [] : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`];
+  const notSent = (
+    why: string,
+    names: readonly string[],
+    remedy = byOption,
+    shownMax?: number,
+  ): string[] =>
+    names.length === 0
+      ? []
+      : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`];
   const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
   const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
   const consent = `; \`${cliCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
@@ -210,4 +255,5 @@ export function noticesOf(
   };
 }
 
-const brief = (names: readonly string[], shownMax = NAMES_SHOWN_MAX): string => namesOf(names, names.length, shownMax);
+const brief = (names: readonly string[], shownMax = NAMES_SHOWN_MAX): string =>
+  namesOf(names, names.length, shownMax);

@@ -37,7 +37,10 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
     appended: { GRADLE_OPTS: `-Dkotlin.daemon.options=runFilesPath=${OWN}/kotlin` },
     sign: 'org.jetbrains.kotlin.daemon.KotlinCompileDaemon',
   },
-  mvnd: { variables: { MVND_DAEMON_STORAGE: `${OWN}/mvnd` }, sign: 'org.mvndaemon.mvnd.common.MavenDaemon' },
+  mvnd: {
+    variables: { MVND_DAEMON_STORAGE: `${OWN}/mvnd` },
+    sign: 'org.mvndaemon.mvnd.common.MavenDaemon',
+  },
   sbt: { variables: { SBT_GLOBAL_SERVER_DIR: `${OWN}/sbt` } },
   Bazel: {
     // Bazel accepts `--version` only as its sole argument.
@@ -84,7 +87,8 @@ export const LINES_BEFORE = TOOLS.flatMap(({ before }) => before ?? []);
 export const SERVER_WRAPPERS = TOOLS.flatMap(({ wrapper }) => wrapper ?? []);
 
 /** The folder beside a tree in which its servers keep what is large or worth keeping. */
-export const serverFolderOf = (tree: string): string => tree.replace(/[^/]*$/, (name) => `.${name}.servers`);
+export const serverFolderOf = (tree: string): string =>
+  tree.replace(/[^/]*$/, (name) => `.${name}.servers`);
 
 export interface ServerPlaces {
   readonly own: string;
@@ -96,7 +100,9 @@ export const withPlaces = (text: string, places: ServerPlaces): string =>
   text.replaceAll(/<(own|kept|port)>/g, (_, name: keyof ServerPlaces) => places[name]);
 
 /** Removes the variables that point to the submitter's own build servers, which a command elsewhere can't use. */
-export function withoutServers(variables: Readonly<Record<string, string>>): Record<string, string> {
+export function withoutServers(
+  variables: Readonly<Record<string, string>>,
+): Record<string, string> {
   const [own = '', rest] = [variables[VIEW_VARIABLE], { ...variables }];
   delete rest[VIEW_VARIABLE];
   // A value that turns a server off is right on every node.

@@ -64,7 +64,9 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
 /** Machine-specific variables that a user may set for one command. A value inside the project suggests that. */
-export const mayBeUserSet = matcherOf('*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME');
+export const mayBeUserSet = matcherOf(
+  '*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME',
+);
 export const namesToolFolder = matcherOf(TOOL_PLACES);
 
 /** Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build for itself. */
@@ -84,7 +86,8 @@ const isOfAgent = matcherOf(OF_AGENTS, 'i');
 export const isAgentCredential = (name: string, env: Readonly<Record<string, string>>): boolean =>
   (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) ||
   (name.startsWith('AWS_') && isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env) ||
-  (name === 'GOOGLE_APPLICATION_CREDENTIALS' && ('CLAUDE_CODE_USE_VERTEX' in env || 'GEMINI_CLI' in env));
+  (name === 'GOOGLE_APPLICATION_CREDENTIALS' &&
+    ('CLAUDE_CODE_USE_VERTEX' in env || 'GEMINI_CLI' in env));
 
 export const looksSecret = (name: string, value: string): boolean =>
   isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value);

@@ -61,14 +61,17 @@ const ALSO_PINNED = lookupTable({ rustc: 'cargo', python: 'python3' });
  */
 export function projectPins(files: readonly PinFile[]): Record<string, string> {
   const pins = new Map<string, string>();
-  const found = files.flatMap(({ name, text }) => PIN_READERS.get(name)?.(text.slice(0, PIN_FILE_CHARS_MAX)) ?? []);
+  const found = files.flatMap(
+    ({ name, text }) => PIN_READERS.get(name)?.(text.slice(0, PIN_FILE_CHARS_MAX)) ?? [],
+  );
   for (const [tool, version] of found)
     if (version !== null && !pins.has(tool) && pins.size < PINS_MAX) pins.set(tool, version);
   return Object.fromEntries(pins);
 }
 
 function pinsOf(tool: string, version: string): Pin[] {
-  const pinned = tool === 'node' ? nodePrefix(version) : tool === 'java' ? javaPrefix(version) : prefix(version);
+  const pinned =
+    tool === 'node' ? nodePrefix(version) : tool === 'java' ? javaPrefix(version) : prefix(version);
   return [tool, ALSO_PINNED.get(tool) ?? []].flat().map((name) => [name, pinned]);
 }
 
@@ -112,7 +115,8 @@ const NODE_LTS: ReadonlyMap<string, string> = lookupTable({
 });
 
 /** `22`, `v22.1.0`, `22.x`, `node@22`, `latest:22`, `^22.1`: the forms that nvm, fnm, mise and asdf accept. */
-const NODE_VERSION = /^(?:node[/@-]|latest:|prefix:)?([~^]?)=?v?(\d+)((?:\.\d+)*)(?:\.[x*])*(?:[-+]\S*)?$/;
+const NODE_VERSION =
+  /^(?:node[/@-]|latest:|prefix:)?([~^]?)=?v?(\d+)((?:\.\d+)*)(?:\.[x*])*(?:[-+]\S*)?$/;
 
 /** `lts/*`, `node` and `stable` pin nothing, because they mean another version every few months. */
 function nodePrefix(version: string): string | null {

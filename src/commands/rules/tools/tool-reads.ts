@@ -81,8 +81,11 @@ export interface Manifest {
 }
 
 const ANY = /^/;
-const named = (names: string): Files => Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY]));
-const nearest = (names: string, more: Files = {}): Search => ({ finds: { ...named(names), ...more } });
+const named = (names: string): Files =>
+  Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY]));
+const nearest = (names: string, more: Files = {}): Search => ({
+  finds: { ...named(names), ...more },
+});
 const endings = (stem: string, all: string): string => all.replaceAll(/\S+/g, `${stem}.$&`);
 const SCRIPTS = 'js mjs cjs ts mts cts';
 
@@ -109,8 +112,13 @@ const TSCONFIG: Manifest = {
   paths: [/"(\.\.\/[^"\n]+)"/g, /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g],
   namesFiles: true,
 };
-const GRADLE: Manifest = { paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g] };
-const EDITORCONFIG: Search = { finds: named('.editorconfig'), until: { '.editorconfig': /^[ \t]*root\s*=\s*true/im } };
+const GRADLE: Manifest = {
+  paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
+};
+const EDITORCONFIG: Search = {
+  finds: named('.editorconfig'),
+  until: { '.editorconfig': /^[ \t]*root\s*=\s*true/im },
+};
 const PYTEST_INI: Files = {
   ...named('pytest.ini .pytest.ini pytest.toml .pytest.toml'),
   'pyproject.toml': /^\[tool\.pytest\b/m,
@@ -120,7 +128,9 @@ const PYTEST_INI: Files = {
 /** The search of clang's tools, which goes on to the parent folders if a file sets `InheritParentConfig`. */
 const ofClang = (names: string): Search => ({
   finds: named(names),
-  until: Object.fromEntries(names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/])),
+  until: Object.fromEntries(
+    names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/]),
+  ),
 });
 
 /** Finds `key = "value"` and `"key": "value"`, as TOML, JSON and scripts have it, also after `resolve(__dirname,`. */
@@ -130,17 +140,24 @@ const quoted = (key: string): RegExp =>
     'g',
   );
 /** Finds a line `key=value` or `key: value`. */
-const plain = (key: string): RegExp => new RegExp(String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\S.*)`, 'gm');
+const plain = (key: string): RegExp =>
+  new RegExp(String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\S.*)`, 'gm');
 const each = (names: string, more: ToolOption = {}): ToolOption[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
 /** The variables that name a program to makefiles, and to scripts that run `$CC`. */
-export const COMPILERS: readonly ToolOption[] = each('CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG');
+export const COMPILERS: readonly ToolOption[] = each(
+  'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
+);
 const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
 
 const CARGO_BUILDS =
   /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
-const CARGO_FILES = { when: CARGO_BUILDS, files: '.cargo/config.toml .cargo/config', user: CARGO_SETTINGS };
+const CARGO_FILES = {
+  when: CARGO_BUILDS,
+  files: '.cargo/config.toml .cargo/config',
+  user: CARGO_SETTINGS,
+};
 const CARGO_OUTPUTS: readonly ToolOption[] = [
   {
     ...CARGO_FILES,
@@ -148,7 +165,12 @@ const CARGO_OUTPUTS: readonly ToolOption[] = [
     variables: 'CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR',
     finds: quoted('target-dir'),
   },
-  { ...CARGO_FILES, option: /\bbuild\.build-dir\b/, variables: 'CARGO_BUILD_BUILD_DIR', finds: quoted('build-dir') },
+  {
+    ...CARGO_FILES,
+    option: /\bbuild\.build-dir\b/,
+    variables: 'CARGO_BUILD_BUILD_DIR',
+    finds: quoted('build-dir'),
+  },
   {
     ...CARGO_FILES,
     when: /^(?:\+\S+ )?(?:un)?install (?!--list)/,
@@ -163,7 +185,10 @@ const CARGO_PROGRAMS: readonly ToolOption[] = [
     const name = key.toUpperCase().replaceAll('-', '_');
     return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: quoted(key) };
   }),
-  ...each('CC CXX', { when: CARGO_BUILDS, needs: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY } }),
+  ...each('CC CXX', {
+    when: CARGO_BUILDS,
+    needs: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY },
+  }),
 ];
 
 /** Finds `binaryDir` of the CMake preset that the words name, or else of the first preset that it refers to. */
@@ -187,7 +212,8 @@ function presetFolder(text: string, words: string): string[] {
     const preset = byName.get(name) ?? '';
     const found = valuesIn([quoted('binaryDir')], preset);
     if (found.length > 0) return found;
-    for (const next of valuesIn([/"(?:inherits|configurePreset)":("[^"]+"|\[[^[\]]*\])/g], preset)) names.add(next);
+    for (const next of valuesIn([/"(?:inherits|configurePreset)":("[^"]+"|\[[^[\]]*\])/g], preset))
+      names.add(next);
   }
   return [];
 }
@@ -204,7 +230,8 @@ const TSC_FILES: ToolOption = {
   members: /"path"\s*:\s*"([^"\n]+)"/g,
 };
 
-const DOTNET_FILES = 'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
+const DOTNET_FILES =
+  'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
 const GIT_FILTERS =
   'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit';
 
@@ -218,7 +245,10 @@ export const TOOL_READS: readonly ToolReads[] = [
       { finds: { 'Cargo.toml': /^[ \t]*\[workspace[\].]/m } },
     ],
     manifests: {
-      'Cargo.toml': { paths: [TOML_PATH, TOML_MEMBERS, /^workspace[ \t]*=[ \t]*"([^"\n]+)"/gm], ssh: TOML_SSH },
+      'Cargo.toml': {
+        paths: [TOML_PATH, TOML_MEMBERS, /^workspace[ \t]*=[ \t]*"([^"\n]+)"/gm],
+        ssh: TOML_SSH,
+      },
       'Cargo.lock': { ssh: /^source = "git\+ssh:/m },
       '.cargo/config.toml': CARGO_CONFIG,
       '.cargo/config': CARGO_CONFIG,
@@ -227,7 +257,10 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: CARGO_OUTPUTS,
     programs: CARGO_PROGRAMS,
   },
-  { readBy: 'cargo rustc', above: [{ ...nearest('rust-toolchain.toml rust-toolchain'), unless: 'RUSTUP_TOOLCHAIN' }] },
+  {
+    readBy: 'cargo rustc',
+    above: [{ ...nearest('rust-toolchain.toml rust-toolchain'), unless: 'RUSTUP_TOOLCHAIN' }],
+  },
   { readBy: 'cargo:fmt rustfmt', above: [nearest('rustfmt.toml .rustfmt.toml')] },
   { readBy: 'cargo:clippy', above: [nearest('clippy.toml .clippy.toml')] },
   {
@@ -246,16 +279,29 @@ export const TOOL_READS: readonly ToolReads[] = [
   { readBy: 'go:build go:test go:run go:install go:vet', programs: each('CC') },
   {
     readBy: 'go:install',
-    outputs: [{ variables: 'GOBIN', user: GO_SETTINGS, finds: plain('GOBIN'), otherwise: '${GOPATH:-~/go}/bin' }],
+    outputs: [
+      {
+        variables: 'GOBIN',
+        user: GO_SETTINGS,
+        finds: plain('GOBIN'),
+        otherwise: '${GOPATH:-~/go}/bin',
+      },
+    ],
   },
   { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
   {
     readBy: 'node npm npx pnpm yarn bun tsc tsx vite vitest jest mocha eslint prettier',
     above: [nearest('package.json')],
     manifests: {
-      'pnpm-workspace.yaml': { paths: [/^[ \t]*-[ \t]*["']?([^\s"']+)/gm], leadsTo: 'package.json' },
+      'pnpm-workspace.yaml': {
+        paths: [/^[ \t]*-[ \t]*["']?([^\s"']+)/gm],
+        leadsTo: 'package.json',
+      },
       'package.json': {
-        paths: [/"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g, /"workspaces"\s*:\s*\[([^[\]]*)\]/g],
+        paths: [
+          /"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g,
+          /"workspaces"\s*:\s*\[([^[\]]*)\]/g,
+        ],
         ssh: sshAfter(/"\w*[dD]ependencies"\s*:\s*\{[^{}]*:\s*"/),
       },
     },
@@ -313,14 +359,22 @@ export const TOOL_READS: readonly ToolReads[] = [
   {
     readBy: 'webpack',
     outputs: [
-      { files: endings('webpack.config', SCRIPTS), finds: quoted(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`) },
+      {
+        files: endings('webpack.config', SCRIPTS),
+        finds: quoted(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`),
+      },
     ],
   },
   { readBy: 'react-scripts:build', outputs: each('BUILD_PATH') },
-  { readBy: 'mkdocs:build', outputs: [{ option: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plain('site_dir') }] },
+  {
+    readBy: 'mkdocs:build',
+    outputs: [{ option: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plain('site_dir') }],
+  },
   {
     readBy: 'hugo',
-    outputs: [{ variables: 'HUGO_PUBLISHDIR', files: 'hugo.toml config.toml', finds: quoted('publishDir') }],
+    outputs: [
+      { variables: 'HUGO_PUBLISHDIR', files: 'hugo.toml config.toml', finds: quoted('publishDir') },
+    ],
   },
   { readBy: 'pip:install', outputs: each('PIP_TARGET PIP_PREFIX PIP_ROOT') },
   { readBy: 'coverage', outputs: each('COVERAGE_FILE') },
@@ -332,7 +386,9 @@ export const TOOL_READS: readonly ToolReads[] = [
   },
   {
     readBy: 'eslint',
-    above: [nearest(`${endings('eslint.config', SCRIPTS)} ${endings('.eslintrc', 'js cjs json yml')}`)],
+    above: [
+      nearest(`${endings('eslint.config', SCRIPTS)} ${endings('.eslintrc', 'js cjs json yml')}`),
+    ],
   },
   {
     readBy: 'prettier',
@@ -351,7 +407,10 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'python pip uv poetry pdm hatch pytest tox nox',
     manifests: {
       'requirements.txt': {
-        paths: [/(?:^|[ \t=]|file:(?:\/\/)?)(\.\.[^\s;[]*|\/[^\s;[/][^\s;[]*)/gm, /^-[rc][ \t]*(\S+)/gm],
+        paths: [
+          /(?:^|[ \t=]|file:(?:\/\/)?)(\.\.[^\s;[]*|\/[^\s;[/][^\s;[]*)/gm,
+          /^-[rc][ \t]*(\S+)/gm,
+        ],
         namesFiles: true,
         ssh: /^[^#\n]*git\+ssh:/m,
       },
@@ -362,23 +421,34 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'uv poetry pdm hatch',
     above: [
       nearest('pyproject.toml'),
-      { finds: { 'pyproject.toml': /^\[tool\.uv\.workspace\]/m, 'uv.toml': ANY }, until: named('uv.lock poetry.lock') },
+      {
+        finds: { 'pyproject.toml': /^\[tool\.uv\.workspace\]/m, 'uv.toml': ANY },
+        until: named('uv.lock poetry.lock'),
+      },
     ],
   },
   {
     readBy: 'pytest',
     above: [
       { finds: PYTEST_INI },
-      { finds: named('conftest.py'), until: { ...PYTEST_INI, ...named('pyproject.toml setup.py') } },
+      {
+        finds: named('conftest.py'),
+        until: { ...PYTEST_INI, ...named('pyproject.toml setup.py') },
+      },
     ],
   },
-  { readBy: 'ruff', above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })] },
+  {
+    readBy: 'ruff',
+    above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
+  },
   { readBy: 'make', manifests: { GNUmakefile: MAKEFILE, makefile: MAKEFILE, Makefile: MAKEFILE } },
   {
     readBy: 'cmake ctest make ninja',
     manifests: {
       'CMakeLists.txt': {
-        paths: [/^[ \t]*(?:add_subdirectory|include|include_directories)[ \t]*\([ \t]*"?([^\s")]+)/gim],
+        paths: [
+          /^[ \t]*(?:add_subdirectory|include|include_directories)[ \t]*\([ \t]*"?([^\s")]+)/gim,
+        ],
         ssh: sshAfter(/^[^#\n]*GIT_REPOSITORY\s+"?/),
       },
     },
@@ -386,14 +456,20 @@ export const TOOL_READS: readonly ToolReads[] = [
   { readBy: 'make ninja cmake meson', outputs: each('DESTDIR', { when: INSTALLS }) },
   {
     readBy: 'make',
-    outputs: [...each('PREFIX', { when: INSTALLS }), ...each('KBUILD_OUTPUT', { needs: named('Kbuild') })],
+    outputs: [
+      ...each('PREFIX', { when: INSTALLS }),
+      ...each('KBUILD_OUTPUT', { needs: named('Kbuild') }),
+    ],
   },
   { readBy: 'configure autogen.sh meson:setup node-gyp', programs: COMPILERS },
   {
     readBy: 'cmake',
-    programs: each('CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER', {
-      when: /^(?!-[EP] |--(?:install|version|help))/,
-    }),
+    programs: each(
+      'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
+      {
+        when: /^(?!-[EP] |--(?:install|version|help))/,
+      },
+    ),
   },
   {
     readBy: 'cmake ctest cpack',
@@ -410,8 +486,14 @@ export const TOOL_READS: readonly ToolReads[] = [
   { readBy: 'clang-tidy run-clang-tidy', above: [ofClang('.clang-tidy')] },
   {
     readBy: 'mvn',
-    above: [nearest('.mvn/maven.config .mvn/jvm.config .mvn/extensions.xml .mvn/wrapper/maven-wrapper.properties')],
-    manifests: { 'pom.xml': { paths: [/<(?:module|relativePath|systemPath)>\s*([^<\s]+)/g], namesFiles: true } },
+    above: [
+      nearest(
+        '.mvn/maven.config .mvn/jvm.config .mvn/extensions.xml .mvn/wrapper/maven-wrapper.properties',
+      ),
+    ],
+    manifests: {
+      'pom.xml': { paths: [/<(?:module|relativePath|systemPath)>\s*([^<\s]+)/g], namesFiles: true },
+    },
     settings: [MAVEN_SETTINGS],
     store: 'maven',
     outputs: [
@@ -419,7 +501,10 @@ export const TOOL_READS: readonly ToolReads[] = [
         files: 'pom.xml',
         finds: (text) => [
           ...valuesIn([/<directory>\s*([^<]+)/g], text.replaceAll(MAVEN_INPUTS, '')),
-          ...valuesIn([/<(?:outputDirectory|testOutputDirectory)>\s*([^<]+)/g], text.replaceAll(MAVEN_ARCHIVE, '')),
+          ...valuesIn(
+            [/<(?:outputDirectory|testOutputDirectory)>\s*([^<]+)/g],
+            text.replaceAll(MAVEN_ARCHIVE, ''),
+          ),
         ],
         members: /<module>\s*([^<\s]+)/g,
       },
@@ -443,13 +528,21 @@ export const TOOL_READS: readonly ToolReads[] = [
   {
     readBy: 'dotnet',
     above: [EDITORCONFIG, ...wordsIn(DOTNET_FILES).map((name) => nearest(name))],
-    outputs: [{ files: 'Directory.Build.props', finds: /<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g }],
+    outputs: [
+      {
+        files: 'Directory.Build.props',
+        finds: /<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g,
+      },
+    ],
   },
   {
     readBy: 'bundle',
     above: [nearest('Gemfile')],
     manifests: {
-      Gemfile: { paths: [/^[^#\n]*\bpath:[ \t]*["']([^"'\n]+)/gm], ssh: sshAfter(/^[^#\n]*\bgit:\s*["']/) },
+      Gemfile: {
+        paths: [/^[^#\n]*\bpath:[ \t]*["']([^"'\n]+)/gm],
+        ssh: sshAfter(/^[^#\n]*\bgit:\s*["']/),
+      },
     },
   },
   { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
@@ -459,7 +552,8 @@ export const TOOL_READS: readonly ToolReads[] = [
 
 const BY_PROGRAM = new Map<string, ToolReads[]>();
 for (const reads of TOOL_READS) {
-  for (const program of reads.readBy.split(' ')) BY_PROGRAM.set(program, [...(BY_PROGRAM.get(program) ?? []), reads]);
+  for (const program of reads.readBy.split(' '))
+    BY_PROGRAM.set(program, [...(BY_PROGRAM.get(program) ?? []), reads]);
 }
 
 /** The entries for a program with this first operand. `clang-format-18` counts as `clang-format`. */
@@ -474,8 +568,12 @@ export const OWN_FOLDER =
 
 /** Returns what the first groups of these patterns capture. A list of quoted strings is split into its items. */
 export function valuesIn(patterns: readonly RegExp[], text: string): string[] {
-  const groups = patterns.flatMap((pattern) => [...text.matchAll(pattern)].map(([, group = '']) => group));
-  return groups.flatMap((group) => group.match(/(["'])[^"'\n]*\1/g)?.map((one) => one.slice(1, -1)) ?? group.trim());
+  const groups = patterns.flatMap((pattern) =>
+    [...text.matchAll(pattern)].map(([, group = '']) => group),
+  );
+  return groups.flatMap(
+    (group) => group.match(/(["'])[^"'\n]*\1/g)?.map((one) => one.slice(1, -1)) ?? group.trim(),
+  );
 }
 
 export function pathsIn({ paths = [] }: Manifest, text: string): string[] {

@@ -16,7 +16,9 @@ export interface UserSettings {
 }
 
 const pairs = (pattern: RegExp) => (text: string) =>
-  [...text.matchAll(pattern)].map(({ groups: { key = '', value = '' } = {} }) => [key, value.trim()] as const);
+  [...text.matchAll(pattern)].map(
+    ({ groups: { key = '', value = '' } = {} }) => [key, value.trim()] as const,
+  );
 /** `key=value`. To npm, a key alone means true. */
 const assignments = pairs(/^[ \t]*(?<key>[^\s#;!=]+(?=[ \t]*=)|[a-z-]+$)[ \t]*=?(?<value>.*)$/gm);
 /** `key: value`, `key = value` or `key value`, with the lines that are indented below it. */
@@ -45,16 +47,26 @@ const allBut =
 const OF_A_LOGIN = /(?:user(?:name)?|login|key)$/i;
 
 export const CARGO_SETTINGS: UserSettings = {
-  places: ['~/.cargo/config.toml', '~/.cargo/config', '$CARGO_HOME/config.toml', '$CARGO_HOME/config'],
+  places: [
+    '~/.cargo/config.toml',
+    '~/.cargo/config',
+    '$CARGO_HOME/config.toml',
+    '$CARGO_HOME/config',
+  ],
   form: 'toml',
-  olderKeys: /^(?:build\.(?:rust|target|build-dir)|alias|target|source|env|profile|pat[ch]|unstable|resolver|include)/,
+  olderKeys:
+    /^(?:build\.(?:rust|target|build-dir)|alias|target|source|env|profile|pat[ch]|unstable|resolver|include)/,
   counts: (key, words) => {
     const [section = '', name = ''] = key.split('.');
-    if (section === 'alias' || section === 'target') return name.startsWith('cfg(') || words.includes(name);
+    if (section === 'alias' || section === 'target')
+      return name.startsWith('cfg(') || words.includes(name);
     // A mirror serves the same crates, but a local folder that replaces a source may hold anything.
     if (section === 'source') return /\.(?:directory|local-registry)$/.test(key);
-    if (section === 'build') return !/^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/.test(name);
-    return !/^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/.test(section);
+    if (section === 'build')
+      return !/^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/.test(name);
+    return !/^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/.test(
+      section,
+    );
   },
 };
 
@@ -68,12 +80,20 @@ export const NPM_SETTINGS: UserSettings = {
   form: assignments,
   olderKeys: /^(?:script-shell|node-options|shell-emulator|enable-pre-post-scripts)$/,
   counts: (key, words) =>
-    OF_SAVING.test(key) ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word)) : npmCounts(key),
+    OF_SAVING.test(key)
+      ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word))
+      : npmCounts(key),
 };
 export const GO_SETTINGS: UserSettings = {
-  places: ['~/.config/go/env', '~/Library/Application Support/go/env', '$GOENV', '$XDG_CONFIG_HOME/go/env'],
+  places: [
+    '~/.config/go/env',
+    '~/Library/Application Support/go/env',
+    '$GOENV',
+    '$XDG_CONFIG_HOME/go/env',
+  ],
   form: assignments,
-  counts: (key) => !/CACHE|PROXY|SUM|^GO(?:PATH|BIN|ROOT|TMPDIR|PRIVATE|INSECURE|VCS|AUTH|TOOLCHAIN)$/.test(key),
+  counts: (key) =>
+    !/CACHE|PROXY|SUM|^GO(?:PATH|BIN|ROOT|TMPDIR|PRIVATE|INSECURE|VCS|AUTH|TOOLCHAIN)$/.test(key),
 };
 const GRADLE_HARMLESS =
   /^(?:org\.gradle\.(?:daemon|parallel|caching|workers|console|priority|vfs|logging|warning|welcome|configur|java\.)|systemProp\.https?|signing)/;
@@ -92,8 +112,11 @@ const MAVEN_HARMLESS =
 export const MAVEN_SETTINGS: UserSettings = {
   places: ['~/.m2/settings.xml'],
   form: (text) =>
-    pairs(/<(?<key>[\w.-]+)>(?<value>[^<]*)<\/\1>/g)(withoutComments(text).replaceAll(MAVEN_HARMLESS, '')),
-  olderKeys: /^(?!(?:offline|\w*[pP]lugin(?:Group|Registry)|active\w+|jdk|name|value|family|arch|exists|missing)$)/,
+    pairs(/<(?<key>[\w.-]+)>(?<value>[^<]*)<\/\1>/g)(
+      withoutComments(text).replaceAll(MAVEN_HARMLESS, ''),
+    ),
+  olderKeys:
+    /^(?!(?:offline|\w*[pP]lugin(?:Group|Registry)|active\w+|jdk|name|value|family|arch|exists|missing)$)/,
   counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
 };
 
@@ -103,7 +126,10 @@ const inConfig = (file: string, ofMac: string): UserSettings['places'] => [
   `$XDG_CONFIG_HOME/${file}`,
 ];
 const UV = { form: 'toml', counts: allBut(/^(?:index-url|link-mode)$/) } as const;
-const PIP = { form: sections, counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/) };
+const PIP = {
+  form: sections,
+  counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/),
+};
 
 export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> = {
   'pip pip-compile pip-sync pipx pipenv tox nox': [

@@ -1,7 +1,11 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MeshError } from '../../../util/index.ts';
-import type { CallTree, RoundOutcome, RoundRequest } from '../../../sync/thread/origin-interface.ts';
+import type {
+  CallTree,
+  RoundOutcome,
+  RoundRequest,
+} from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
 import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
@@ -11,10 +15,21 @@ import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack, PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
-import type { FetchedPack, FilledMirror, MirrorKey, OnPack, OnProgress } from '../../thread-interface.ts';
+import type {
+  FetchedPack,
+  FilledMirror,
+  MirrorKey,
+  OnPack,
+  OnProgress,
+} from '../../thread-interface.ts';
 import { SPARE_MIRROR } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
-import { decodeWant, type FileEntry, type Manifest, objectsOf } from '../../packs/manifest-codec.ts';
+import {
+  decodeWant,
+  type FileEntry,
+  type Manifest,
+  objectsOf,
+} from '../../packs/manifest-codec.ts';
 import { closingAsync, readAt } from '../../../platform/descriptors.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
@@ -44,7 +59,11 @@ export class MirrorOperations {
   }
 
   /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
-  fillMirror(request: RoundRequest, protocol: number, onProgress: OnProgress): Promise<FilledMirror> {
+  fillMirror(
+    request: RoundRequest,
+    protocol: number,
+    onProgress: OnProgress,
+  ): Promise<FilledMirror> {
     return this.#withMirror(request, async (parts) => {
       parts.store.touch();
       const outcome = await roundOf(parts, {}, onProgress);
@@ -53,9 +72,15 @@ export class MirrorOperations {
   }
 
   /** Packs the file contents that the executor has asked for in `want`, and passes each pack to `onPack`. */
-  async sendMirror(key: MirrorKey, hash: ManifestHash, want: Uint8Array, onPack: OnPack): Promise<void> {
+  async sendMirror(
+    key: MirrorKey,
+    hash: ManifestHash,
+    want: Uint8Array,
+    onPack: OnPack,
+  ): Promise<void> {
     const manifest = this.#manifests.manifest(hash);
-    if (manifest === null) throw new MeshError('io', 'the list of files that was offered is not kept any more');
+    if (manifest === null)
+      throw new MeshError('io', 'the list of files that was offered is not kept any more');
     for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want)) await onPack(pack);
   }
 
@@ -64,9 +89,12 @@ export class MirrorOperations {
     return this.#withMirror(request, async (parts) => {
       const { store, mirror } = parts;
       // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
-      const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? { entries: [] };
+      const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? {
+        entries: [],
+      };
       // The job may have been sent by an earlier release, or from another mirror.
-      const isKnown = store.pair(request.node, request.tree).facts.identities?.there === mirror.identity;
+      const isKnown =
+        store.pair(request.node, request.tree).facts.identities?.there === mirror.identity;
       if (!isKnown || !mirror.hasObjectsOf(base)) {
         const first = await roundOf(parts, { jobs: [] });
         if (first.fault !== null) return first;
@@ -80,9 +108,17 @@ export class MirrorOperations {
   }
 
   /** Deletes mirrors unused since `mirrorsMs`, and spare mirrors and stored manifests unused since `sentMs`. */
-  async sweepMirrors({ mirrorsMs, sentMs }: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void> {
+  async sweepMirrors({
+    mirrorsMs,
+    sentMs,
+  }: {
+    readonly mirrorsMs: number;
+    readonly sentMs: number;
+  }): Promise<void> {
     const { folder } = this.#settings;
-    removeOlder(mirrorsIn(folder), (name) => (name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs));
+    removeOlder(mirrorsIn(folder), (name) =>
+      name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs,
+    );
     for (const store of [this.#manifests, this.#gitStates]) removeOlder(store.folder, () => sentMs);
     // Earlier releases cached file hashes in the folder `scan`.
     if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
@@ -90,17 +126,26 @@ export class MirrorOperations {
 
   #withMirror<T>(given: RoundRequest, work: (parts: MirrorParts) => Promise<T>): Promise<T> {
     const { project, secrets } = given.scan;
-    const scan = { ...given.scan, secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets } };
+    const scan = {
+      ...given.scan,
+      secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets },
+    };
     return this.#enqueue(project, async (store) => {
       const mirror = new Mirror(this.#settings, given);
       const stores = { manifests: this.#manifests, gitStates: this.#gitStates };
-      return work({ request: { ...given, scan }, store, mirror, ...stores }).finally(() => mirror.close());
+      return work({ request: { ...given, scan }, store, mirror, ...stores }).finally(() =>
+        mirror.close(),
+      );
     });
   }
 }
 
 /** @returns notices about what did not come back */
-async function unpack(parts: MirrorParts, pack: FetchedPack, base: Manifest): Promise<readonly string[]> {
+async function unpack(
+  parts: MirrorParts,
+  pack: FetchedPack,
+  base: Manifest,
+): Promise<readonly string[]> {
   try {
     return await closingAsync(openSync(pack.path, 'r'), async (fd) => {
       const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
@@ -123,7 +168,11 @@ async function roundOf(
     if (progress !== null) await onProgress?.(progress);
     return mirror.answer(call);
   };
-  const outcome = await runRound(store, { ...request, isMirror: true, newerThere: [], ...change }, ask);
+  const outcome = await runRound(
+    store,
+    { ...request, isMirror: true, newerThere: [], ...change },
+    ask,
+  );
   return keepWithinLimit(store, request, outcome);
 }
 
@@ -135,7 +184,8 @@ function* packsOf(mirror: Mirror, { entries }: Manifest, want: Uint8Array): Gene
   const objects = function* (): Generator<PackedObject> {
     for (const entry of entries) if (entry.kind === 'file') yield* wantedOf(mirror, entry, wanted);
   };
-  for (const batch of batchesOf(objects(), ({ bytes }) => OBJECT_HEAD_BYTES + bytes.length)) yield encodeBlock(batch);
+  for (const batch of batchesOf(objects(), ({ bytes }) => OBJECT_HEAD_BYTES + bytes.length))
+    yield encodeBlock(batch);
 }
 
 /** Yields the wanted objects of a file, and deletes them from `wanted`. */

@@ -1,8 +1,20 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText, err, messageOf } from '../../../util/index.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
-import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../protocol/sync/tree-calls.ts';
+import {
+  FAULT_CHARS_MAX,
+  type TreeCall,
+  type TreeFault,
+} from '../../../protocol/sync/tree-calls.ts';
 import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
 import { splitAtGit } from '../../../sync/git/git-folders.ts';
@@ -62,7 +74,12 @@ export class Mirror {
     const spare = new SpareTrees(trees, { env, contentsOfOldOrigin: () => null });
     const room = new TreeQuota(trees, spare, Number.POSITIVE_INFINITY);
     this.served = new TreeServer(tree, { earlier, trees, room, env });
-    this.git = new GitEndpoint({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
+    this.git = new GitEndpoint({
+      root: tree.root,
+      scratch: join(tree.meta, 'git'),
+      env,
+      side: 'there',
+    });
   }
 
   get identity(): string | null {
@@ -72,17 +89,26 @@ export class Mirror {
 
   /** Whether the mirror has every file of `.git/objects` that this manifest lists. */
   hasObjectsOf({ entries }: Manifest): boolean {
-    const isObjects = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === true;
-    return entries.every(({ kind, path }) => kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.top}/${path}`));
+    const isObjects = (path: string): boolean =>
+      splitAtGit(path)?.inside.startsWith('objects/') === true;
+    return entries.every(
+      ({ kind, path }) => kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.top}/${path}`),
+    );
   }
 
   /** Copies all git objects of these repositories into the mirror. If git fails, the next round reports that. */
   async copyObjects({ repositories }: GitEndpoint, folders: readonly string[]): Promise<void> {
-    const link = new GitLink((args, body = NO_BYTES) => this.git.serve(args, body), 'this machine', 0);
+    const link = new GitLink(
+      (args, body = NO_BYTES) => this.git.serve(args, body),
+      'this machine',
+      0,
+    );
     for (const folder of folders) {
       const from = repositories.find(folder);
       if (from !== null)
-        await new NodeRepository(link, folder, repositories).sendAllObjects(from).catch(describeFailure);
+        await new NodeRepository(link, folder, repositories)
+          .sendAllObjects(from)
+          .catch(describeFailure);
     }
   }
 
@@ -95,9 +121,20 @@ export class Mirror {
       .serve(call.op === 'finish' ? { ...call, repositories: [] } : call, body)
       .catch((error: unknown) => err<TreeFault>({ code: 'io', message: messageOf(error) }));
     if (served.ok)
-      return encodeCallFrame({ value: { value: served.value.value }, body: served.value.body, isFar: false });
-    const message = `its copy of the project on this machine failed: ${served.error.message}`.slice(0, FAULT_CHARS_MAX);
-    return encodeCallFrame({ value: { fault: { ...served.error, message } }, body: NO_BYTES, isFar: false });
+      return encodeCallFrame({
+        value: { value: served.value.value },
+        body: served.value.body,
+        isFar: false,
+      });
+    const message = `its copy of the project on this machine failed: ${served.error.message}`.slice(
+      0,
+      FAULT_CHARS_MAX,
+    );
+    return encodeCallFrame({
+      value: { fault: { ...served.error, message } },
+      body: NO_BYTES,
+      isFar: false,
+    });
   }
 
   /** Reads a state file of `.git` as it is sent (index normalised, config sanitised); null if it is missing. */
@@ -119,7 +156,8 @@ export const safeConfig = (content: Buffer): Buffer =>
   Buffer.from(sanitiseGitConfig(content.toString('latin1')), 'latin1');
 
 /** Whether a path in `.git` holds state, such as a ref or the index, and no objects. */
-export const isGitState = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === false;
+export const isGitState = (path: string): boolean =>
+  splitAtGit(path)?.inside.startsWith('objects/') === false;
 
 /**
  * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with git's state in

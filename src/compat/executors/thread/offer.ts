@@ -1,6 +1,10 @@
 import { brotliCompressSync, constants } from 'node:zlib';
 import { MeshError, normalisedText } from '../../../util/index.ts';
-import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rules/dependency-recipes.ts';
+import {
+  excludesBeside,
+  PLAIN_EXCLUDES,
+  PLAIN_IGNORED,
+} from '../../../sync/rules/dependency-recipes.ts';
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
@@ -20,8 +24,17 @@ import {
 } from '../../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../../protocol/sync/tree-rules.ts';
 import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
-import { IGNORED_APART_MAX, RULE_FILES_MAX, RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
-import { listFolder, lstatOrNull, bufferOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
+import {
+  IGNORED_APART_MAX,
+  RULE_FILES_MAX,
+  RULES_CHARS_MAX,
+} from '../../../protocol/sync/tree-session.ts';
+import {
+  listFolder,
+  lstatOrNull,
+  bufferOf,
+  readIgnoreFile,
+} from '../../../sync/files/byte-files.ts';
 import { Chunker } from '../../../sync/files/chunker.ts';
 import { hashSteps, openRegular } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
@@ -37,7 +50,8 @@ import { closingAsync } from '../../../platform/descriptors.ts';
 // Without a `budget`, no ignored file is sent. The executor keeps its own versions of the paths in `apart`.
 
 /** The folders of git that a manifest names even if they are empty. */
-const GIT_FOLDER = /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/;
+const GIT_FOLDER =
+  /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/;
 
 export interface MirrorParts {
   readonly request: RoundRequest;
@@ -55,18 +69,29 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
   const there = await mirror.served.scanner.scan(asked, 'thorough');
   if (!there.ok) throw new MeshError('io', there.error.message);
-  const apart = unsentOf(request, store.pair(request.node, request.tree).agreed.all, here.value, there.value);
+  const apart = unsentOf(
+    request,
+    store.pair(request.node, request.tree).agreed.all,
+    here.value,
+    there.value,
+  );
   const left = new Set([...apart, ...here.value.excluded.keys()]);
   const lister = new ManifestBuilder(parts);
   for (const [path, entry] of there.value.entries) {
     const at = { path: path as TreePath };
     if (isWithin(path, left) || (request.budget === null && entry.top !== undefined)) continue;
-    if (entry.kind === 'file') await lister.addFile(at.path, entry.mode, Math.floor(entry.timeUs / 1000), entry.hash);
+    if (entry.kind === 'file')
+      await lister.addFile(at.path, entry.mode, Math.floor(entry.timeUs / 1000), entry.hash);
     else if (entry.kind === 'folder') lister.entries.push({ kind: 'folder', ...at });
-    else if (isPortableLink(at.path, entry.target) || (protocol > 1 && isAbsoluteLink(entry.target)))
+    else if (
+      isPortableLink(at.path, entry.target) ||
+      (protocol > 1 && isAbsoluteLink(entry.target))
+    )
       lister.entries.push({ kind: 'link', ...at, target: entry.target });
   }
-  for (const repository of there.value.repositories.filter((one) => here.value.repositories.includes(one)))
+  for (const repository of there.value.repositories.filter((one) =>
+    here.value.repositories.includes(one),
+  ))
     await lister.addGit(childPath(repository, '.git'));
   const entries = lister.finish().filter(({ path }) => protocol > 1 || !isStashLog(path));
   const encoded = encodeManifest({ entries });
@@ -81,7 +106,12 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
 }
 
 /** The ignored paths that the round did not copy to the mirror: they are too large, or work only at their own path. */
-function unsentOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
+function unsentOf(
+  { newerThere, budget }: RoundRequest,
+  agreed: Entries,
+  here: ScanHere,
+  there: Scan,
+): Set<string> {
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
     for (const [path, { top }] of side.entries) {
@@ -90,7 +120,8 @@ function unsentOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: S
       if (mine?.kind === 'folder' && theirs?.kind === 'folder') continue;
       // A file that has only been modified since the round, such as a log, is sent in the mirror's version.
       const isAlike =
-        seemsTheSame(mine, theirs) || (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
+        seemsTheSame(mine, theirs) ||
+        (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
       if (top !== undefined && !isAlike) apart.add(top);
     }
   }
@@ -99,20 +130,32 @@ function unsentOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: S
 
 /** Rules beyond the limits are dropped. The executor then sends more files back, which stay in the mirror. */
 function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRules {
-  const own = (folder: string, text: string): IgnoreRules[number] => ({ folder, text, source: 'project' });
+  const own = (folder: string, text: string): IgnoreRules[number] => ({
+    folder,
+    text,
+    source: 'project',
+  });
   const paths = [...scan.entries.keys()];
   const isPlain = (path: string): boolean =>
     !rules.repositories.some(({ folder }) => folder === '' || path.startsWith(`${folder}/`));
   const plainParts = rules.parts.filter(({ kind }) => kind === 'plain');
-  const besideRecipes = paths.filter((path) => excludesBeside(nameOf(path)) !== undefined && isPlain(path));
+  const besideRecipes = paths.filter(
+    (path) => excludesBeside(nameOf(path)) !== undefined && isPlain(path),
+  );
   const ignoreFiles = paths.filter((path) => nameOf(path) === IGNORE_FILE);
   const all: IgnoreRules = [
     ...plainParts.map(({ folder }) => own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)),
     ...besideRecipes.map((path) => own(folderOf(path), excludesBeside(nameOf(path)) ?? '')),
-    ...ignoreFiles.map((path) => own(folderOf(path), normalisedText(readIgnoreFile(`${top}/${path}`)))),
+    ...ignoreFiles.map((path) =>
+      own(folderOf(path), normalisedText(readIgnoreFile(`${top}/${path}`))),
+    ),
     own('', rules.exclude.join('\n')),
   ];
-  const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({ folder, text, source: 'exclude' as const }));
+  const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({
+    folder,
+    text,
+    source: 'exclude' as const,
+  }));
   let chars = 0;
   return [...ofGit, ...all.filter(({ text }) => text !== '')]
     .slice(0, RULE_FILES_MAX)
@@ -131,16 +174,24 @@ class ManifestBuilder {
   async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
     const where = `${this.#parts.mirror.top}/${path}`;
     const stat = lstatOrNull(where);
-    const gone = (): MeshError => new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
+    const gone = (): MeshError =>
+      new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
     if (stat === null) throw gone();
     const file = { kind: 'file', path, mode, mtimeMs } as const;
     if (this.#slice.isOver()) await this.#slice.pause();
     if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
-      return void this.entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
+      return void this.entries.push({
+        ...file,
+        size: stat.size,
+        hash: hash as ObjectHash,
+        chunks: null,
+      });
     const open = openRegular(bufferOf(where));
     if (open === null) throw gone();
     const chunker = open.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
-    const content = await closingAsync(open, () => this.#slice.runInSlices(hashSteps(open.fd, chunker?.add)));
+    const content = await closingAsync(open, () =>
+      this.#slice.runInSlices(hashSteps(open.fd, chunker?.add)),
+    );
     this.entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
   }
 
@@ -158,7 +209,15 @@ class ManifestBuilder {
         const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
         chunker?.add(state);
         const [hash, chunks] = [gitStates.keep(state) as ObjectHash, chunker?.finish() ?? null];
-        this.entries.push({ kind, path, mode: GIT_FILE_MODE, mtimeMs, size: state.length, hash, chunks });
+        this.entries.push({
+          kind,
+          path,
+          mode: GIT_FILE_MODE,
+          mtimeMs,
+          size: state.length,
+          hash,
+          chunks,
+        });
       }
     }
   }

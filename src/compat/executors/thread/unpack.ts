@@ -1,7 +1,20 @@
 import { createHash } from 'node:crypto';
-import { fchmodSync, fstatSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  fchmodSync,
+  fstatSync,
+  futimesSync,
+  lstatSync,
+  openSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { join } from 'node:path';
-import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../protocol/sync/git-config.ts';
+import {
+  GIT_CONFIG_BYTES_MAX,
+  parseGitConfig,
+  refusedKeys,
+} from '../../../protocol/sync/git-config.ts';
 import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state.ts';
 import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
 import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
@@ -33,9 +46,19 @@ import { namesOfPaths } from '../../../sync/round/report.ts';
 import { GIT_FILE_MODE, isGitState, safeConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
-import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-codec.ts';
+import {
+  type FileEntry,
+  isSameContent,
+  type Manifest,
+  type ManifestEntry,
+} from '../../packs/manifest-codec.ts';
 import { formatSize, MeshError, RecentMap, type Result } from '../../../util/index.ts';
-import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
+import {
+  CHANGE_HEAD_BYTES,
+  type ChangeList,
+  decodeChangeHead,
+  decodeChangeList,
+} from '../../packs/change-pack.ts';
 import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';
 import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 
@@ -67,10 +90,16 @@ export class ChangePackFile {
     if ((await turn.runInSlices(hashSteps(fd))).hash !== sha256)
       throw new MalformedPack('it has another hash than was announced');
     const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));
-    const pack = new ChangePackFile(fd, valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes))));
+    const pack = new ChangePackFile(
+      fd,
+      valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes))),
+    );
     const files = pack.list.changed.filter((entry) => entry.kind === 'file');
     if (files.reduce((sum, { size }) => sum + size, 0) > bytesMax)
-      throw new MeshError('io', `its files have more than ${formatSize(bytesMax)} (workspaces.quota_bytes)`);
+      throw new MeshError(
+        'io',
+        `its files have more than ${formatSize(bytesMax)} (workspaces.quota_bytes)`,
+      );
     await turn.runInSlices(pack.#checking(CHANGE_HEAD_BYTES + listBytes, files));
     return pack;
   }
@@ -79,26 +108,33 @@ export class ChangePackFile {
     for (const { hash, size } of entry.size === 0 ? [] : (entry.chunks ?? [entry])) {
       const offset = this.#offsets.get(hash);
       const bytes = offset === undefined ? undefined : this.#blockAt(offset).get(hash);
-      if (bytes?.length !== size) throw new MalformedPack(`it lacks the content of ${shownPath(entry.path)}`);
+      if (bytes?.length !== size)
+        throw new MalformedPack(`it lacks the content of ${shownPath(entry.path)}`);
       yield bytes;
     }
   }
 
   *#checking(from: number, files: readonly FileEntry[]): Generator<void, void> {
-    for (let start = from, { size } = fstatSync(this.#fd); start < size; start += this.#lengthAt(start)) {
+    for (
+      let start = from, { size } = fstatSync(this.#fd);
+      start < size;
+      start += this.#lengthAt(start)
+    ) {
       for (const hash of this.#blockAt(start).keys()) this.#offsets.set(hash, start);
       yield;
     }
     for (const file of files) {
       const hash = createHash('sha256');
       for (const part of this.partsOf(file)) yield void hash.update(part);
-      if (hash.digest('hex') !== file.hash) throw new MalformedPack(`${shownPath(file.path)} does not fit its hash`);
+      if (hash.digest('hex') !== file.hash)
+        throw new MalformedPack(`${shownPath(file.path)} does not fit its hash`);
     }
   }
 
   #lengthAt(offset: number): number {
     const bytes = blockBytes(readAt(this.#fd, offset, BLOCK_HEAD_BYTES));
-    if (bytes === null || bytes > PACK_BYTES_MAX) throw new MalformedPack(`no block begins at byte ${offset}`);
+    if (bytes === null || bytes > PACK_BYTES_MAX)
+      throw new MalformedPack(`no block begins at byte ${offset}`);
     return bytes;
   }
 
@@ -120,7 +156,8 @@ function valueOf<T>(result: Result<T, string>): T {
 /** Accepted upper-case names in `.git`. Any other could be `config` or `commondir` on a disk that ignores case. */
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
 /** Files of `.git` that are dropped without a notice. */
-const GIT_NOISE = /^(?:[A-Z_]+|logs\/.*|objects\/.*|description|hooks\/.*\.sample|info\/refs|rr-cache\/.*)$/;
+const GIT_NOISE =
+  /^(?:[A-Z_]+|logs\/.*|objects\/.*|description|hooks\/.*\.sample|info\/refs|rr-cache\/.*)$/;
 const OWNER_READS = 0o400;
 const STASH_REF = 'refs/stash';
 
@@ -160,7 +197,10 @@ export class PackApplier {
     const { list } = this.#pack;
     const skipped = new Set<string>(this.#terms.skipsIgnored ? list.ignored : []);
     const isDue = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
-    const [changed, deleted] = [list.changed.filter(({ path }) => isDue(path)), list.deleted.filter(isDue)];
+    const [changed, deleted] = [
+      list.changed.filter(({ path }) => isDue(path)),
+      list.deleted.filter(isDue),
+    ];
     await closingAsync(this.#folders, async () => {
       this.#removeOldOutputs();
       const files = changed.filter(({ path }) => isProjectPath(path));
@@ -191,12 +231,15 @@ export class PackApplier {
     ]);
     const paths = [...deleted, ...changed.map(({ path }) => path)];
     const above = new Set(paths.flatMap(foldersAbove));
-    const replacing = new Set<string>(changed.flatMap(({ path, kind }) => (kind === 'folder' ? [] : [path])));
+    const replacing = new Set<string>(
+      changed.flatMap(({ path, kind }) => (kind === 'folder' ? [] : [path])),
+    );
     const inTheWay = [...agreed.all].flatMap(([path, { kind }]) =>
       isWithin(path, replacing) || (above.has(path) && kind !== 'folder') ? [path] : [],
     );
     // The agreed state is stored before the files are written. Otherwise a crash could make an edit here look agreed.
-    for (const path of new Set([...paths, ...inTheWay])) if (!following.has(path)) this.#resetAgreed(path);
+    for (const path of new Set([...paths, ...inTheWay]))
+      if (!following.has(path)) this.#resetAgreed(path);
     agreed.flush();
     for (const path of inTheWay) if (above.has(path)) this.#remove(path);
     for (const path of deleted) this.#remove(path);
@@ -207,10 +250,20 @@ export class PackApplier {
       const keepsTime = this.#terms.isShared || earlier.has(entry.path);
       if (this.#slice.isOver()) await this.#slice.pause();
       if (entry.kind === 'folder') this.#makeFolder(entry.path);
-      else if (entry.kind === 'link') symlinkSync(bufferOf(entry.target), this.#clearPath(entry.path));
-      else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, keepsTime ? entry.mtimeMs : null);
+      else if (entry.kind === 'link')
+        symlinkSync(bufferOf(entry.target), this.#clearPath(entry.path));
+      else
+        this.#write(
+          entry.path,
+          this.#pack.partsOf(entry),
+          entry.mode,
+          keepsTime ? entry.mtimeMs : null,
+        );
       if (entry.kind !== 'folder')
-        this.#reported.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
+        this.#reported.set(
+          entry.path,
+          this.#terms.isShared && entry.kind === 'file' ? entry.hash : '',
+        );
     }
     for (const path of deleted) this.#reported.set(path, null);
     this.#reported.flush();
@@ -222,7 +275,11 @@ export class PackApplier {
     const top = now?.top === undefined ? {} : { top: now.top };
     const old: Entry | null =
       sent !== undefined ? entryOf(sent) : this.#baseFolders.has(path) ? { kind: 'folder' } : null;
-    const isSame = sent?.kind === 'file' && now?.kind === 'file' && sent.hash === now.hash && sent.mode === now.mode;
+    const isSame =
+      sent?.kind === 'file' &&
+      now?.kind === 'file' &&
+      sent.hash === now.hash &&
+      sent.mode === now.mode;
     if (!isSame) agreed.set(path, old && { ...old, ...top });
   }
 
@@ -232,7 +289,8 @@ export class PackApplier {
    */
   #reportedAt(path: string): AgreedFile | null {
     const [now, sent] = [fileOf(this.#pair.agreed.get(path)), this.#base.get(path)];
-    const isReported = this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
+    const isReported =
+      this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
     return isReported && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
   }
 
@@ -252,7 +310,13 @@ export class PackApplier {
   /** Whether the file is a prefix of what another job has sent, as when a later job's pack came first. */
   #isBeginningOfReported(entry: ManifestEntry): boolean {
     const reported = this.#reportedAt(entry.path);
-    if (reported === null || entry.kind !== 'file' || entry.size === 0 || entry.size >= reported.size) return false;
+    if (
+      reported === null ||
+      entry.kind !== 'file' ||
+      entry.size === 0 ||
+      entry.size >= reported.size
+    )
+      return false;
     const where = this.#folders.find(entry.path);
     const content = where && readRegular(where, TEXT_BYTES_MAX);
     return content !== null && hashOf(content.subarray(0, entry.size)) === entry.hash;
@@ -264,14 +328,22 @@ export class PackApplier {
       const sent = this.#base.get(entry.path);
       return entry.kind !== 'folder' && (sent === undefined || !isSameContent(entry, sent));
     };
-    const files = changed.filter((entry): entry is FileEntry => entry.kind === 'file' && isAccepted(entry.path));
-    const refused = changed.filter(isNews).filter(({ path }) => !isAccepted(path) && !GIT_NOISE.test(insideOf(path)));
+    const files = changed.filter(
+      (entry): entry is FileEntry => entry.kind === 'file' && isAccepted(entry.path),
+    );
+    const refused = changed
+      .filter(isNews)
+      .filter(({ path }) => !isAccepted(path) && !GIT_NOISE.test(insideOf(path)));
     const rule = 'of .git only commits, refs, the index and harmless settings come back';
     if (refused.length > 0)
-      this.#notices.push(`${rule}, so this did not: ${namesOfPaths(refused.map(({ path }) => path))}`);
+      this.#notices.push(
+        `${rule}, so this did not: ${namesOfPaths(refused.map(({ path }) => path))}`,
+      );
     // Git objects are never deleted or replaced: other jobs may need them, and the round verifies those it copies.
     const gone = deleted.filter((path) => isAccepted(path) && isGitState(path));
-    for (const file of files.filter(({ path }) => !isGitState(path) && this.#statAt(path) === undefined)) {
+    for (const file of files.filter(
+      ({ path }) => !isGitState(path) && this.#statAt(path) === undefined,
+    )) {
       if (this.#slice.isOver()) await this.#slice.pause();
       this.#write(file.path, this.#pack.partsOf(file));
     }
@@ -286,7 +358,10 @@ export class PackApplier {
       }
       const isOwn = (path: string): boolean => repositoryOf(path) === repository;
       for (const folder of ['objects', 'refs']) this.#makeFolder(`${dotGit}/${folder}`);
-      const unknown = await this.#resetGitState(repository, [`${dotGit}/HEAD`, ...paths.filter(isOwn)]);
+      const unknown = await this.#resetGitState(repository, [
+        `${dotGit}/HEAD`,
+        ...paths.filter(isOwn),
+      ]);
       for (const path of gone.filter(isOwn))
         if (insideOf(path) !== STASH_REF || this.#hasStashLog(dotGit)) this.#remove(path);
       for (const file of states.filter(({ path }) => isOwn(path) && !unknown.has(path)))
@@ -309,12 +384,14 @@ export class PackApplier {
       const content = sentHash === null ? null : gitStates.read(sentHash);
       // A ref without an agreed state counts as created on both sides, so both sides keep their commits.
       const inside = insideOf(path);
-      if (content !== null || !['HEAD', 'index', 'config', STASH_REF].includes(inside)) return [{ path, content }];
+      if (content !== null || !['HEAD', 'index', 'config', STASH_REF].includes(inside))
+        return [{ path, content }];
       if (sentHash !== null && inside !== STASH_REF) unknown.add(path);
       return sentHash === null && inside === 'index' ? [{ path, content }] : [];
     });
     const lost = [...unknown].filter((path) => paths.lastIndexOf(path) > 0);
-    if (lost.length > 0) this.#notices.push(`${namesOfPaths(lost)} changed here since, and stayed as it is`);
+    if (lost.length > 0)
+      this.#notices.push(`${namesOfPaths(lost)} changed here since, and stayed as it is`);
     if (olds.length === 0) return unknown;
     const before = await this.#gitStateOf(repository);
     for (const { path, content } of olds) {
@@ -333,7 +410,10 @@ export class PackApplier {
 
   /** Null if git can't read the repository. The round then reports that, and syncs nothing of the repository. */
   async #gitStateOf(repository: string): Promise<GitState | null> {
-    const read = await this.#parts.mirror.git.repositories.find(repository)?.read().catch(describeFailure);
+    const read = await this.#parts.mirror.git.repositories
+      .find(repository)
+      ?.read()
+      .catch(describeFailure);
     return typeof read === 'object' ? read.state : null;
   }
 
@@ -341,16 +421,21 @@ export class PackApplier {
     const { mirror } = this.#parts;
     const { path } = file;
     const inside = insideOf(path);
-    if (inside !== 'config' && inside !== STASH_REF) return this.#write(path, this.#pack.partsOf(file));
+    if (inside !== 'config' && inside !== STASH_REF)
+      return this.#write(path, this.#pack.partsOf(file));
     if (file.size > GIT_CONFIG_BYTES_MAX)
       return void this.#notices.push(`${shownPath(path)} is too large to come back`);
     const content = Buffer.concat([...this.#pack.partsOf(file)]);
     const text = content.toString('latin1');
-    const textOf = (other: string): string => Buffer.from(mirror.gitState(other) ?? []).toString('latin1');
+    const textOf = (other: string): string =>
+      Buffer.from(mirror.gitState(other) ?? []).toString('latin1');
     if (inside === 'config') {
-      const keys = refusedKeys(parseGitConfig(text)).filter((key) => key !== 'core.logallrefupdates');
+      const keys = refusedKeys(parseGitConfig(text)).filter(
+        (key) => key !== 'core.logallrefupdates',
+      );
       const rule = 'only harmless settings of git come back: if you need it, change this';
-      if (keys.length > 0) this.#notices.push(`${rule} in ${shownPath(path)}: ${namesOfPaths(keys)}`);
+      if (keys.length > 0)
+        this.#notices.push(`${rule} in ${shownPath(path)}: ${namesOfPaths(keys)}`);
       return this.#write(path, [safeConfig(content)]);
     }
     this.#write(path, [content]);
@@ -379,7 +464,8 @@ export class PackApplier {
 
   #removeIfEmpty(path: string): void {
     const where = this.#folders.find(path);
-    if (where !== null) ifThere(() => rmdirSync(where), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EEXIST']);
+    if (where !== null)
+      ifThere(() => rmdirSync(where), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EEXIST']);
   }
 
   #makeFolder(path: string): string {
@@ -388,18 +474,25 @@ export class PackApplier {
 
   /** Removes whatever is at the path, following no symbolic link. @returns the path to use for file system calls */
   #clearPath(path: string, how: 'making folders' | 'if there' = 'making folders'): Buffer {
-    const prefix = how === 'if there' ? this.#folders.enter(folderOf(path)) : this.#makeFolder(folderOf(path));
+    const prefix =
+      how === 'if there' ? this.#folders.enter(folderOf(path)) : this.#makeFolder(folderOf(path));
     const where = pathIn(prefix ?? '', nameOf(path));
     if (prefix !== null) rmSync(where, { recursive: true, force: true });
     return where;
   }
 
   /** Replaces a file. The default mode is that of files in `.git`. @param mtimeMs null means now */
-  #write(path: string, parts: Iterable<Uint8Array>, mode = GIT_FILE_MODE, mtimeMs: number | null = null): void {
+  #write(
+    path: string,
+    parts: Iterable<Uint8Array>,
+    mode = GIT_FILE_MODE,
+    mtimeMs: number | null = null,
+  ): void {
     closing(openSync(this.#clearPath(path), 'wx', 0o600), (fd) => {
       for (const part of parts) writeWhole(fd, part);
       fchmodSync(fd, mode | OWNER_READS);
-      if (mtimeMs !== null && mtimeMs < Date.now()) futimesSync(fd, secondsOf(mtimeMs), secondsOf(mtimeMs));
+      if (mtimeMs !== null && mtimeMs < Date.now())
+        futimesSync(fd, secondsOf(mtimeMs), secondsOf(mtimeMs));
     });
   }
 }
@@ -412,11 +505,19 @@ function isAccepted(path: string): boolean {
   const inside = insideOf(path);
   if (treePathProblem(path) !== null || inside.split('/').includes('.git')) return false;
   return (
-    IN_CAPITALS.test(inside) || /^(?:packed-refs|shallow|index|config|(?:refs|objects|info|logs)\/.+)$/s.test(inside)
+    IN_CAPITALS.test(inside) ||
+    /^(?:packed-refs|shallow|index|config|(?:refs|objects|info|logs)\/.+)$/s.test(inside)
   );
 }
 
 function entryOf(entry: ManifestEntry): Entry {
-  if (entry.kind !== 'file') return entry.kind === 'link' ? { kind: 'link', target: entry.target } : { kind: 'folder' };
-  return { kind: 'file', size: entry.size, mode: entry.mode, timeUs: entry.mtimeMs * 1000, hash: entry.hash };
+  if (entry.kind !== 'file')
+    return entry.kind === 'link' ? { kind: 'link', target: entry.target } : { kind: 'folder' };
+  return {
+    kind: 'file',
+    size: entry.size,
+    mode: entry.mode,
+    timeUs: entry.mtimeMs * 1000,
+    hash: entry.hash,
+  };
 }

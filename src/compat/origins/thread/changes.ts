@@ -15,7 +15,8 @@ const GIT_NOISE =
   /(?:^|\/)(?:[^/]*\.lock|gc\.(?:log|pid)|tmp_obj_[^/]*|\.tmp-[^/]*)$|^info\/refs$|^logs\/(?!refs\/stash$)|^fsmonitor--daemon/;
 
 const repositoryOf = (path: string): string => path.slice(0, gitPartAt(path));
-const isGitObject = (path: string): boolean => isInGit(path) && path.startsWith('objects/', gitPartAt(path));
+const isGitObject = (path: string): boolean =>
+  isInGit(path) && path.startsWith('objects/', gitPartAt(path));
 /** Identifies a file by the metadata that stays the same when the file is moved. */
 const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
 
@@ -53,7 +54,10 @@ export class TreeChanges {
     const known = foldersAboveAll(Array.from(rows.all.keys(), (path) => `${path}/`));
     const skipped: string[] = [];
     const found = await this.#walk('', (folder) => {
-      const isSkipped = !known.has(folder) && this.#isNeverSent(folder, true) && !this.#outputs.mayMatchBelow(folder);
+      const isSkipped =
+        !known.has(folder) &&
+        this.#isNeverSent(folder, true) &&
+        !this.#outputs.mayMatchBelow(folder);
       if (isSkipped) skipped.push(folder);
       return !isSkipped;
     });
@@ -70,11 +74,16 @@ export class TreeChanges {
       if (await this.#differs(one)) this.#classify(one, moved.has(identityOf(one.stat)), products);
     }
     this.#spendBudget(products);
-    if (this.#job.outputs.length > 0) this.unmatched = this.#outputs.unmatchedBy(found.map(({ path }) => path));
+    if (this.#job.outputs.length > 0)
+      this.unmatched = this.#outputs.unmatchedBy(found.map(({ path }) => path));
     // If a moved file does not go home under its new name, the origin keeps it under the old one.
-    const inside = await Promise.all((moved.size === 0 ? [] : skipped).map((folder) => this.#walk(folder, () => true)));
+    const inside = await Promise.all(
+      (moved.size === 0 ? [] : skipped).map((folder) => this.#walk(folder, () => true)),
+    );
     const going = new Set(this.changed.map(({ path }) => path));
-    const staying = [...found, ...inside.flat()].filter(({ path }) => !going.has(path) && !rows.all.has(path));
+    const staying = [...found, ...inside.flat()].filter(
+      ({ path }) => !going.has(path) && !rows.all.has(path),
+    );
     const kept = new Set(staying.map(({ stat }) => moved.get(identityOf(stat))));
     this.deleted = this.deleted.filter((path) => !kept.has(path) && !going.has(path));
     this.#dropHousekeeping();
@@ -96,7 +105,11 @@ export class TreeChanges {
     if (this.#unreadable.has('')) return;
     const isFolder = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
     for (const [path, row] of this.#ledger.rows.all) {
-      if (isWithin(path, this.#unreadable) || skipped.has(path) || (row.content === DELETED && !this.#isOwn(row)))
+      if (
+        isWithin(path, this.#unreadable) ||
+        skipped.has(path) ||
+        (row.content === DELETED && !this.#isOwn(row))
+      )
         continue;
       if (isFolder.get(path) !== (row.content === FOLDER)) this.deleted.push(path);
     }
@@ -105,10 +118,14 @@ export class TreeChanges {
   async #differs({ path, stat, isEmpty }: Found): Promise<boolean> {
     const { rows } = this.#ledger;
     const row = rows.get(path);
-    if ((stat.isDirectory() && !isEmpty) || (isInGit(path) && GIT_NOISE.test(path.slice(gitPartAt(path)))))
+    if (
+      (stat.isDirectory() && !isEmpty) ||
+      (isInGit(path) && GIT_NOISE.test(path.slice(gitPartAt(path))))
+    )
       return false;
     if (!stat.isDirectory() && !stat.isFile() && !stat.isSymbolicLink()) {
-      if (row !== undefined) this.problems.push(`${shownPath(path)} is no file or link there any more`);
+      if (row !== undefined)
+        this.problems.push(`${shownPath(path)} is no file or link there any more`);
       return false;
     }
     if (row === undefined || row.content === DELETED || this.#isOwn(row)) return true;
@@ -116,14 +133,18 @@ export class TreeChanges {
     if ((await this.#reader.contentAt(path, stat, row)) !== row.content) return true;
     if (!stat.isFile()) return false;
     const isTouched = this.#job.bring !== null && (row.stamp?.[1] ?? stat.mtimeMs) !== stat.mtimeMs;
-    if (!isInGit(path) && (isTouched || (row.mode ?? stat.mode & 0o777) !== (stat.mode & 0o777))) return true;
+    if (!isInGit(path) && (isTouched || (row.mode ?? stat.mode & 0o777) !== (stat.mode & 0o777)))
+      return true;
     rows.set(path, { ...row, stamp: stampOf(stat) });
     return false;
   }
 
   /** Whether a path is an ignored dependency or tool cache. These are neither sent back nor reported as left behind. */
   #isNeverSent(path: string, isFolder: boolean): boolean {
-    return this.#reader.ignoredRootOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
+    return (
+      this.#reader.ignoredRootOf(path, isFolder) !== null &&
+      (isToolCache(path) || isWithin(path, this.#prepared))
+    );
   }
 
   /** Adds a changed path to `changed`, or to `products` (by `ignoredRootOf`) if it is ignored and needs budget. */
@@ -131,7 +152,8 @@ export class TreeChanges {
     const { path, stat, isEmpty } = one;
     const top = this.#reader.ignoredRootOf(path, isEmpty);
     const isSent = (this.#ledger.rows.get(path)?.content ?? DELETED) !== DELETED;
-    const isNews = isSent || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
+    const isNews =
+      isSent || isMoved || mayHaveChangedSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
     const isOutput = !isEmpty && this.#outputs.matches(path);
     if (top === null || isOutput || (isSent && this.#job.bring === null)) {
       this.changed.push(one);
@@ -152,29 +174,41 @@ export class TreeChanges {
       const free = all.filter((one) => isSent(one) || !isLeftOut(one));
       return { top, all, free, ...sizeOf(free) };
     });
-    for (const { top, all, free, files, bytes } of groups.toSorted((one, other) => one.bytes - other.bytes)) {
+    for (const { top, all, free, files, bytes } of groups.toSorted(
+      (one, other) => one.bytes - other.bytes,
+    )) {
       const fits = files <= budget.files && bytes <= budget.bytes;
       if (fits) [budget.files, budget.bytes] = [budget.files - files, budget.bytes - bytes];
-      else if (top !== '' && bring !== null) this.deleted = this.deleted.filter((path) => !path.startsWith(`${top}/`));
+      else if (top !== '' && bring !== null)
+        this.deleted = this.deleted.filter((path) => !path.startsWith(`${top}/`));
       const going = new Set(fits ? free : []);
       for (const one of going) this.changed.push(one);
       const staying = all.filter((one) => !going.has(one) && !one.isEmpty);
-      this.leftMs = staying.reduce((newest, { stat }) => Math.max(newest, stat.mtimeMs), this.leftMs);
-      if (top === '') for (const one of staying) this.left.push({ path: textOfBytes(one.path), ...sizeOf([one]) });
+      this.leftMs = staying.reduce(
+        (newest, { stat }) => Math.max(newest, stat.mtimeMs),
+        this.leftMs,
+      );
+      if (top === '')
+        for (const one of staying)
+          this.left.push({ path: textOfBytes(one.path), ...sizeOf([one]) });
       else if (staying.length > 0) this.left.push({ path: textOfBytes(top), ...sizeOf(staying) });
     }
   }
 
   /** Drops git's housekeeping: deleted objects, emptied folders, and new objects if nothing else in `.git` changed. */
   #dropHousekeeping(): void {
-    const made = new Set(this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])));
+    const made = new Set(
+      this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])),
+    );
     // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a new one.
     const news = this.changed.filter(
       ({ path, isEmpty }) => !isEmpty || !isInGit(path) || made.has(`${repositoryOf(path)}HEAD`),
     );
     this.deleted = this.deleted.filter((path) => !isGitObject(path));
     const paths = [...news.map(({ path }) => path), ...this.deleted];
-    const touched = new Set(paths.filter((path) => isInGit(path) && !isGitObject(path)).map(repositoryOf));
+    const touched = new Set(
+      paths.filter((path) => isInGit(path) && !isGitObject(path)).map(repositoryOf),
+    );
     this.changed = news.filter(({ path }) => !isGitObject(path) || touched.has(repositoryOf(path)));
   }
 }

@@ -2,7 +2,16 @@
 // facts say if the tree may have changes that no pack has (`isBusy`), whose packs the origin may lack (`awaited`), and
 // the newest mtime of unsent products (`leftMs`). `job.bring` is the budget for ignored files, or null.
 import type { Stats } from 'node:fs';
-import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, readlinkSync, renameSync, rmSync } from 'node:fs';
+import {
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+} from 'node:fs';
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { bytesOfText, GIB, systemCodeOf, textOfBytes } from '../../../util/index.ts';
@@ -17,9 +26,18 @@ import {
   LEFT_THERE_MAX,
   NO_CHANGE_PACK,
 } from '../../../protocol/sync/changes.ts';
-import { type FileEntry, type ManifestEntry, MTIME_MS_MAX, sortEntries } from '../../packs/manifest-codec.ts';
+import {
+  type FileEntry,
+  type ManifestEntry,
+  MTIME_MS_MAX,
+  sortEntries,
+} from '../../packs/manifest-codec.ts';
 import type { Chunk, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
-import { CHUNK_BYTES_MAX, MANIFEST_ENTRIES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
+import {
+  CHUNK_BYTES_MAX,
+  MANIFEST_ENTRIES_MAX,
+  WHOLE_FILE_BYTES_MAX,
+} from '../../../protocol/sync/manifest.ts';
 import { parseChangedPath, shownPath, kindProblem } from '../../../protocol/sync/tree-path.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
 import { hashOf, isDiskFull, openRegular, withReadable } from '../../../sync/files/file-content.ts';
@@ -48,7 +66,9 @@ interface CollectRequest {
 /** Writes a tree's changes into a change pack, and records them in the ledger so that no other job resends them. */
 export const collectTree = (collecting: CollectRequest): Promise<ChangePack> =>
   closingAsync(new TreeReader(collecting.ledger.tree.root, collecting.job), (reader) =>
-    closingAsync(new PackWriter(collecting.pack), (writer) => new Collector(collecting, reader, writer).collect()),
+    closingAsync(new PackWriter(collecting.pack), (writer) =>
+      new Collector(collecting, reader, writer).collect(),
+    ),
   );
 
 class Collector {
@@ -75,7 +95,8 @@ class Collector {
     await changes.find();
     if (Math.max(changes.changed.length, changes.deleted.length) > MANIFEST_ENTRIES_MAX)
       throw new Error(`more than ${MANIFEST_ENTRIES_MAX} files changed there`);
-    if (job.returns) for (const found of this.#withoutOpenFiles(changes.changed)) await this.#add(found);
+    if (job.returns)
+      for (const found of this.#withoutOpenFiles(changes.changed)) await this.#add(found);
     const deleted = (job.returns ? changes.deleted.toSorted() : []) as TreePath[];
     const touched = await this.#addRaisedSources();
     const changed = sortEntries(this.#entries);
@@ -88,7 +109,10 @@ class Collector {
     for (const [path, row] of this.#reported) {
       if (othersBring && this.#reader.ignoredRootOf(path, false) === null) continue;
       const before = ledger.rows.get(path);
-      const contents = [before?.content ?? DELETED, ...(before?.earlier ?? [])].slice(0, EARLIER_MAX);
+      const contents = [before?.content ?? DELETED, ...(before?.earlier ?? [])].slice(
+        0,
+        EARLIER_MAX,
+      );
       ledger.rows.set(path, { ...row, by: attempt, earlier: contents });
     }
     const { manifest, leftMs, awaited } = ledger.facts;
@@ -111,7 +135,11 @@ class Collector {
     if (!this.#isShared) return changed;
     const root = bytesOfText(this.#collecting.ledger.tree.root);
     const regular = changed.filter(({ stat }) => stat.isFile());
-    const files = regular.map((found) => ({ found, path: `${root}/${found.path}`, stat: found.stat }));
+    const files = regular.map((found) => ({
+      found,
+      path: `${root}/${found.path}`,
+      stat: found.stat,
+    }));
     const open = new Set(system.filesBeingWritten(files).map(({ found }) => found));
     return changed.filter((found) => !open.has(found));
   }
@@ -129,21 +157,30 @@ class Collector {
     try {
       if (kind === 'file') entry = await this.#writer.add(this.#reader, path, stat);
       else if (kind === 'folder') entry = { kind, path };
-      else entry = { kind, path, target: readlinkSync(this.#reader.folders.find(path) ?? '', 'latin1') };
+      else
+        entry = {
+          kind,
+          path,
+          target: readlinkSync(this.#reader.folders.find(path) ?? '', 'latin1'),
+        };
     } catch (error) {
       if (systemCodeOf(error) === '' || isDiskFull(error)) throw error;
       return void problems.push(`${shownPath(path)} cannot be read there (${systemCodeOf(error)})`);
     }
     if (entry === null) {
       this.#hasPending = true;
-      if (!this.#isShared) problems.push(`${shownPath(path)} changed while it was read: it stays there`);
+      if (!this.#isShared)
+        problems.push(`${shownPath(path)} changed while it was read: it stays there`);
       return;
     }
     this.#entries.push(entry);
     const row = rowOf(entry, stat);
     // Another change within the same tick of the disk's clock would not show, so such a file is read again.
     const isRacy = row.stamp !== undefined && !isSettled(stat, startedMs);
-    this.#reported.set(path, isRacy ? { ...row, stamp: [stat.size, stat.mtimeMs, 0, stat.ino] } : row);
+    this.#reported.set(
+      path,
+      isRacy ? { ...row, stamp: [stat.size, stat.mtimeMs, 0, stat.ino] } : row,
+    );
   }
 
   /**
@@ -158,7 +195,13 @@ class Collector {
     for (const entry of ledger.placed()?.entries ?? []) {
       const row = ledger.rows.get(entry.path);
       const hereMs = Math.floor(row?.stamp?.[1] ?? 0);
-      if (entry.kind !== 'file' || hereMs <= entry.mtimeMs || row?.by !== undefined || isInGit(entry.path)) continue;
+      if (
+        entry.kind !== 'file' ||
+        hereMs <= entry.mtimeMs ||
+        row?.by !== undefined ||
+        isInGit(entry.path)
+      )
+        continue;
       const isNewerThanProduct = madeMs.some((ms) => ms >= entry.mtimeMs && ms < hereMs);
       const stat = isNewerThanProduct ? this.#reader.statAt(entry.path) : undefined;
       if (stat === undefined || !fitsStamp(row?.stamp, stat)) continue;
@@ -176,9 +219,15 @@ class Collector {
       const top = this.#reader.ignoredRootOf(path, isFolder);
       return top === null ? [] : [top || path];
     };
-    const known = deleted.some((path) => ignoredRootOf(path).length === 0) ? [...ledger.rows.all.keys()] : deleted;
-    const changed = this.#entries.flatMap(({ path, kind }) => ignoredRootOf(path, kind === 'folder'));
-    return [...new Set([...changed, ...known.flatMap((path) => ignoredRootOf(path))])].toSorted() as TreePath[];
+    const known = deleted.some((path) => ignoredRootOf(path).length === 0)
+      ? [...ledger.rows.all.keys()]
+      : deleted;
+    const changed = this.#entries.flatMap(({ path, kind }) =>
+      ignoredRootOf(path, kind === 'folder'),
+    );
+    return [
+      ...new Set([...changed, ...known.flatMap((path) => ignoredRootOf(path))]),
+    ].toSorted() as TreePath[];
   }
 }
 
@@ -187,13 +236,21 @@ function summaryOf({ changed, deleted, earlier }: ChangeList, changes: TreeChang
   const left = changes.left.toSorted((one, other) => other.bytes - one.bytes);
   const shown = fitting(left.slice(0, LEFT_THERE_MAX), ({ path }) => path);
   const { problems, unmatched } = changes;
-  const more = problems.length > PROBLEMS_SHOWN_MAX ? [`and ${problems.length - PROBLEMS_SHOWN_MAX} more`] : [];
-  const problem = [...problems.slice(0, PROBLEMS_SHOWN_MAX), ...more].join('; ').slice(0, CHANGE_PROBLEM_CHARS_MAX);
+  const more =
+    problems.length > PROBLEMS_SHOWN_MAX
+      ? [`and ${problems.length - PROBLEMS_SHOWN_MAX} more`]
+      : [];
+  const problem = [...problems.slice(0, PROBLEMS_SHOWN_MAX), ...more]
+    .join('; ')
+    .slice(0, CHANGE_PROBLEM_CHARS_MAX);
   return {
     ...NO_CHANGE_PACK,
     changed: changed.length - earlier.length,
     deleted: deleted.length,
-    named: fitting([...own, ...deleted].slice(0, CHANGES_NAMED_MAX).map(textOfBytes), (name) => name),
+    named: fitting(
+      [...own, ...deleted].slice(0, CHANGES_NAMED_MAX).map(textOfBytes),
+      (name) => name,
+    ),
     left_there: shown,
     left_more: left.length - shown.length,
     unmatched,
@@ -237,7 +294,8 @@ class PackWriter {
       const step = size > WHOLE_FILE_BYTES_MAX ? CHUNK_BYTES_MAX : size;
       const [sum, chunks] = [createHash('sha256'), new Array<Chunk>()];
       for (let at = 0; at < size || chunks.length === 0; at += step) {
-        const bytes = index?.subarray(at, at + step) ?? readAt(open.fd, at, Math.min(step, size - at));
+        const bytes =
+          index?.subarray(at, at + step) ?? readAt(open.fd, at, Math.min(step, size - at));
         const hash = hashOf(bytes);
         sum.update(bytes);
         chunks.push({ hash, size: bytes.length });
@@ -245,9 +303,13 @@ class PackWriter {
         if (reader.timeSlice.isOver()) await reader.timeSlice.pause();
       }
       const now = fstatSync(open.fd);
-      if (now.size !== stat.size || now.mtimeMs !== stat.mtimeMs || now.ino !== stat.ino) return null;
+      if (now.size !== stat.size || now.mtimeMs !== stat.mtimeMs || now.ino !== stat.ino)
+        return null;
       const mtimeMs = Math.min(Math.max(0, Math.floor(stat.mtimeMs)), MTIME_MS_MAX);
-      const content = { hash: sum.digest('hex') as ObjectHash, chunks: step === size ? null : chunks };
+      const content = {
+        hash: sum.digest('hex') as ObjectHash,
+        chunks: step === size ? null : chunks,
+      };
       return (entry = { kind: 'file', path, size, mode: stat.mode & 0o777, mtimeMs, ...content });
     } finally {
       closeSync(open.fd);
@@ -257,7 +319,9 @@ class PackWriter {
   }
 
   /** Writes the pack atomically and flushes it to the disk, since the job's result refers to it. */
-  async finish(list: ChangeList): Promise<{ readonly pack_bytes: number; readonly pack_sha256: string }> {
+  async finish(
+    list: ChangeList,
+  ): Promise<{ readonly pack_bytes: number; readonly pack_sha256: string }> {
     const head = encodeChangeList(list);
     const [sum, turn] = [createHash('sha256').update(head), new TimeSlice()];
     const fd = openSync(`${this.#file}.tmp`, 'w', 0o600);

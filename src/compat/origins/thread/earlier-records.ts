@@ -6,15 +6,33 @@ import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { ignoreRulesSchema } from '../../../protocol/sync/tree-session.ts';
 import { readRecord, type Tree } from '../../../sync/trees/tree.ts';
-import { contentOf, DELETED, type HashedManifest, type Ledger, readManifest, type Stamp } from './tree-state.ts';
+import {
+  contentOf,
+  DELETED,
+  type HashedManifest,
+  type Ledger,
+  readManifest,
+  type Stamp,
+} from './tree-state.ts';
 
 /** Reads the record files that an executor of the first or second release left beside a tree before its upgrade. */
 
 const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp)?$/;
 /** The file `state` has a header, then a row for each manifest entry: size, mtime, ctime, inode, mode, as doubles. */
-const STATE = { headBytes: 64, hashAt: 8, hashEnd: 40, timeAt: 48, rowBytes: 40, fieldBytes: 8 } as const;
+const STATE = {
+  headBytes: 64,
+  hashAt: 8,
+  hashEnd: 40,
+  timeAt: 48,
+  rowBytes: 40,
+  fieldBytes: 8,
+} as const;
 
-const slotSchema = z.object({ manifest: manifestHashSchema, rules: ignoreRulesSchema, isGit: z.boolean() });
+const slotSchema = z.object({
+  manifest: manifestHashSchema,
+  rules: ignoreRulesSchema,
+  isGit: z.boolean(),
+});
 const reportedFileSchema = z.object({
   path: z.string(),
   hash: z.string(),
@@ -38,7 +56,9 @@ const sessionSchema = z.object({
 export const hasEarlierRecords = (tree: Tree): boolean => slotSchema.safeParse(tree.record).success;
 
 /** Builds the note that this release would have stored for the tree's last job; null if the old records lack it. */
-export function earlierNoteOf(tree: Tree): { readonly asked: unknown; readonly old: OldJob } | null {
+export function earlierNoteOf(
+  tree: Tree,
+): { readonly asked: unknown; readonly old: OldJob } | null {
   const slot = slotSchema.safeParse(tree.record).data;
   const session = sessionSchema.safeParse(JSON.parse(tree.readNote('session') ?? 'null')).data;
   if (slot === undefined || session === undefined) return null;
@@ -66,7 +86,10 @@ export function takeOverEarlierRecords(ledger: Ledger): void {
   for (const [path, by] of Object.entries(reported?.deletedBy ?? {}))
     rows.set(path, { content: DELETED, by, earlier: before(path) });
   ledger.notePlaced(manifest);
-  ledger.save({ sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0, leftMs: reported?.ownNewestMs ?? 0 });
+  ledger.save({
+    sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0,
+    leftMs: reported?.ownNewestMs ?? 0,
+  });
 }
 
 export function removeEarlierRecords({ meta }: Tree): void {
@@ -77,7 +100,8 @@ export function removeEarlierRecords({ meta }: Tree): void {
 
 function stateOf({ meta }: Tree, { hash, entries }: HashedManifest): Buffer | null {
   const state = ifThere(() => readFileSync(join(meta, 'state')));
-  const isWhole = state !== null && state.length >= STATE.headBytes + entries.length * STATE.rowBytes;
+  const isWhole =
+    state !== null && state.length >= STATE.headBytes + entries.length * STATE.rowBytes;
   return isWhole && state.toString('hex', STATE.hashAt, STATE.hashEnd) === hash ? state : null;
 }
 

@@ -31,7 +31,8 @@ export interface FillContext extends Pick<ServerContext, 'trees' | 'room' | 'env
   readonly inTurn: <T>(work: (ledger: Ledger) => Promise<T> | T) => Promise<T>;
 }
 
-const refused = (why: string): FillResult<never> => err({ code: 'refused', message: `${why}; nothing was changed` });
+const refused = (why: string): FillResult<never> =>
+  err({ code: 'refused', message: `${why}; nothing was changed` });
 
 const writtenBy = ({ steps }: Plan): FileEntry[] =>
   steps.flatMap(({ entry, isWritten }) => (isWritten && entry.kind === 'file' ? [entry] : []));
@@ -42,27 +43,41 @@ export async function fillTree(filling: FillContext): Promise<FillResult<null>> 
   const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
   const sent = await talk({ t: 'begin' });
   if (!sent.ok) return sent;
-  const manifest = sent.value === null ? err('a manifest is missing') : receivedManifest(sent.value, open.manifest);
+  const manifest =
+    sent.value === null
+      ? err('a manifest is missing')
+      : receivedManifest(sent.value, open.manifest);
   if (!manifest.ok) return refused(manifest.error);
   const collision = foldsNames(tree.meta) ? collisionIn(manifest.value.entries) : null;
   if (collision !== null) {
     const why = 'are one file where the workspace is: its file system does not tell them apart';
-    return err({ code: 'collision', message: `${collision} ${why}. Rename one, or choose another node` });
+    return err({
+      code: 'collision',
+      message: `${collision} ${why}. Rename one, or choose another node`,
+    });
   }
   const before = new Map(base?.entries.map((entry) => [entry.path, entry]));
   const withPlan = <T>(use: (plan: Plan, planning: PlanContext) => Promise<T> | T): Promise<T> =>
     inTurn(async (ledger) => {
       filling.trees.makeRoot(tree);
-      return closingAsync(new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules }), async (reader) => {
-        const isBusy = tree.name === SHARED_TREE && (ledger.facts.isBusy || tree.running.length > 0);
-        const planning = { open, manifest: manifest.value, before, ledger, reader, isBusy };
-        return await use(await planOf(planning), planning);
-      });
+      return closingAsync(
+        new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules }),
+        async (reader) => {
+          const isBusy =
+            tree.name === SHARED_TREE && (ledger.facts.isBusy || tree.running.length > 0);
+          const planning = { open, manifest: manifest.value, before, ledger, reader, isBusy };
+          return await use(await planOf(planning), planning);
+        },
+      );
     });
   const plan = await withPlan((first) => first);
-  const bytes = writtenBy(plan).reduce((sum, { size }) => sum + size, plan.steps.length * ENTRY_BYTES);
+  const bytes = writtenBy(plan).reduce(
+    (sum, { size }) => sum + size,
+    plan.steps.length * ENTRY_BYTES,
+  );
   const fault = bytes === 0 ? null : await room.reserve(tree, bytes);
-  if (fault !== null) return err({ code: fault.code === 'quota' ? 'quota' : 'no_space', message: fault.message });
+  if (fault !== null)
+    return err({ code: fault.code === 'quota' ? 'quota' : 'no_space', message: fault.message });
   const missing = new Set(objectsOf(writtenBy(plan)).map(({ hash }) => hash));
   const objects = objectsOf(manifest.value.entries);
   const isWanted = objects.map(({ hash }) => missing.has(hash));
@@ -82,7 +97,12 @@ export async function fillTree(filling: FillContext): Promise<FillResult<null>> 
   });
 }
 
-async function place(filling: FillContext, plan: Plan, planning: PlanContext, spool: Spool): Promise<FillResult<null>> {
+async function place(
+  filling: FillContext,
+  plan: Plan,
+  planning: PlanContext,
+  spool: Spool,
+): Promise<FillResult<null>> {
   const { open, talk, trees, env } = filling;
   const { ledger, manifest, isBusy } = planning;
   const { tree } = ledger;
@@ -90,27 +110,41 @@ async function place(filling: FillContext, plan: Plan, planning: PlanContext, sp
   for (const entry of written) {
     const path = shownPath(entry.path);
     if (!(entry.chunks ?? [entry]).every((object) => spool.has(object)))
-      return err({ code: 'busy', message: `${path} has changed there while files were sent; nothing has run` });
+      return err({
+        code: 'busy',
+        message: `${path} has changed there while files were sent; nothing has run`,
+      });
     if (!isGitFile(entry.path, 'config')) continue;
     // A git config can run programs, so it is written only if sanitising it would change nothing.
-    const text = entry.size > GIT_CONFIG_BYTES_MAX ? null : Buffer.from(spool.read(entry)).toString('latin1');
-    if (text === null || sanitiseGitConfig(text) !== text) return refused(`${path} has settings that do not travel`);
+    const text =
+      entry.size > GIT_CONFIG_BYTES_MAX ? null : Buffer.from(spool.read(entry)).toString('latin1');
+    if (text === null || sanitiseGitConfig(text) !== text)
+      return refused(`${path} has settings that do not travel`);
   }
   const paths = written.map(({ path }) => path);
   noteSentSecrets(tree, paths);
   ledger.save();
   try {
-    await new PlanPlacer(planning, spool, trees.owner).place(plan, (files) => talk({ t: 'placed', files }));
+    await new PlanPlacer(planning, spool, trees.owner).place(plan, (files) =>
+      talk({ t: 'placed', files }),
+    );
   } finally {
     ledger.rows.flush();
   }
   if (!isBusy && plan.steps.length > 0) {
     const indexes = manifest.entries.filter(({ path }) => isGitFile(path, 'index'));
-    const git = new GitEndpoint({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
+    const git = new GitEndpoint({
+      root: tree.root,
+      scratch: join(tree.meta, 'git'),
+      env,
+      side: 'there',
+    });
     await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
   }
   ledger.notePlaced(manifest);
-  const use = isBusy ? { soleUser: undefined } : { soleUser: attemptName(open), sinceMs: Date.now() };
+  const use = isBusy
+    ? { soleUser: undefined }
+    : { soleUser: attemptName(open), sinceMs: Date.now() };
   ledger.save({ isBusy: true, ...use });
   tree.save();
   return ok(null);

@@ -14,10 +14,14 @@ import { tryDecode } from '../../packs/byte-codec.ts';
 /** Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file contents. */
 
 /** @param frame the whole manifest, compressed */
-export function receivedManifest(frame: Uint8Array, hash: ManifestHash): Result<HashedManifest, string> {
+export function receivedManifest(
+  frame: Uint8Array,
+  hash: ManifestHash,
+): Result<HashedManifest, string> {
   const bytes = tryDecode('a manifest', () => decompressed(frame, MANIFEST_BYTES_MAX));
   if (!bytes.ok) return bytes;
-  if (String(hashOf(bytes.value)) !== hash) return err('a manifest that is not the one that was announced');
+  if (String(hashOf(bytes.value)) !== hash)
+    return err('a manifest that is not the one that was announced');
   const manifest = decodeManifest(bytes.value);
   return manifest.ok ? ok({ ...manifest.value, hash, bytes: bytes.value }) : manifest;
 }

@@ -5,8 +5,16 @@ import type { AttemptKey, NodeId, Result } from '../../../util/index.ts';
 import { attemptName, bytesOfText, err, KeyedQueue, messageOf } from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
-import { attemptOf, type ExecutorFiles, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
+import {
+  attemptOf,
+  type ExecutorFiles,
+  ExecutorOperations,
+} from '../../../sync/thread/executor-operations.ts';
+import {
+  CHANGE_PROBLEM_CHARS_MAX,
+  type ChangePack,
+  NO_CHANGE_PACK,
+} from '../../../protocol/sync/changes.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../../../sync/files/byte-files.ts';
@@ -15,9 +23,21 @@ import type { LegacyState } from '../../../sync/trees/tree-server.ts';
 import type { Tree } from '../../../sync/trees/tree.ts';
 import type { SessionNote } from '../../../sync/executor/tree-session.ts';
 import { collectTree } from './collect.ts';
-import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
+import {
+  earlierNoteOf,
+  hasEarlierRecords,
+  removeEarlierRecords,
+  takeOverEarlierRecords,
+} from './earlier-records.ts';
 import { fillTree } from './fill.ts';
-import { DELETED, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
+import {
+  DELETED,
+  Ledger,
+  ledgerFolderOf,
+  packFileOf,
+  readFacts,
+  writeFacts,
+} from './tree-state.ts';
 import { TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type ReportStep } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
@@ -31,7 +51,10 @@ export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'
  * (`awaited`). With neither, the tree is "settled" and may be removed.
  */
 export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
-  protected override readonly earlier: LegacyState = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };
+  protected override readonly earlier: LegacyState = {
+    newerIn: (tree, all) => this.#newerIn(tree, all),
+    forget,
+  };
   /** Fills of one tree run one after the other: they mostly bring the same files, which are then sent only once. */
   readonly #fills = new KeyedQueue();
 
@@ -39,7 +62,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   async fillOld(id: string, open: WsOpen, talk: ReportStep): Promise<Result<null, TreeRefusal>> {
     const tree = this.treeOf(id);
     const around = { trees: this.trees, room: this.room, env: this.settings.env };
-    const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> => this.#withLedger(tree, work);
+    const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> =>
+      this.#withLedger(tree, work);
     try {
       return await this.#fills.run(tree.id, () => fillTree({ ...around, open, talk, inTurn }));
     } catch (error) {
@@ -53,14 +77,17 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     const pack = packFileOf(this.#packsOf(tree), attempt);
     try {
       return await this.#withLedger(tree, async (ledger) => {
-        if (ledger.facts.manifest === null) throw new Error('what was placed there is not known any more');
+        if (ledger.facts.manifest === null)
+          throw new Error('what was placed there is not known any more');
         const changes = await collectTree({ ledger, job, attempt, isCut, pack });
         this.#settle(tree, attempt);
         return changes;
       });
     } catch (error) {
       const fate =
-        tree.name === SHARED_TREE ? "they stay, and come with the project's next command there" : 'none comes back';
+        tree.name === SHARED_TREE
+          ? "they stay, and come with the project's next command there"
+          : 'none comes back';
       const problem = `the changes could not be collected there (${messageOf(error)}): ${fate}`;
       return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
     }
@@ -135,12 +162,16 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
 
   async #newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
     // An executor of an earlier release packed all changes of ended jobs, so the origin can lack only those packs.
-    const hasPacks = (): boolean => (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
-    if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks()))) return null;
+    const hasPacks = (): boolean =>
+      (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
+    if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks())))
+      return null;
     const ledger = this.#ledgerOf(tree);
     if (ledger.facts.manifest === null) return null;
     const rows = new Map(
-      [...ledger.rows.all].filter(([, row]) => row.content !== DELETED && !ledger.isPending(row.by)),
+      [...ledger.rows.all].filter(
+        ([, row]) => row.content !== DELETED && !ledger.isPending(row.by),
+      ),
     );
     return closingAsync(new TreeReader(tree.root, { isGit: false, rules: [] }), async (reader) => {
       const root = bytesOfText(tree.root);
@@ -148,8 +179,14 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
       const newer: string[] = [];
       for (const [path, { kind }] of entries) {
         const row = rows.get(path);
-        const stat = kind === 'folder' || row === undefined ? undefined : (lstatOrNull(`${root}/${path}`) ?? undefined);
-        const isOld = kind === 'folder' ? known.has(path) : (await reader.contentAt(path, stat, row)) === row?.content;
+        const stat =
+          kind === 'folder' || row === undefined
+            ? undefined
+            : (lstatOrNull(`${root}/${path}`) ?? undefined);
+        const isOld =
+          kind === 'folder'
+            ? known.has(path)
+            : (await reader.contentAt(path, stat, row)) === row?.content;
         if (!isOld) newer.push(path);
       }
       return [...new Set([...newer, ...foldersAboveAll(newer)])];
@@ -159,7 +196,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   /** Marks an idle tree as settled if its origin has all awaited packs. @param ending counts as no longer running */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
-    if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending)) return;
+    if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending))
+      return;
     const packs = new Set(ifThere(() => readdirSync(this.#packsOf(tree))));
     if (facts.awaited.some((attempt) => packs.has(packFileOf('', attempt)))) return;
     writeFacts(tree, { ...facts, awaited: [] });

@@ -55,10 +55,15 @@ export class PlanPlacer {
   }
 
   /** @param onPlaced gets the number of files so far @throws MeshError `io` if a path can't be placed */
-  async place({ steps, deletions, rows }: Plan, onPlaced: (files: number) => Promise<unknown>): Promise<void> {
+  async place(
+    { steps, deletions, rows }: Plan,
+    onPlaced: (files: number) => Promise<unknown>,
+  ): Promise<void> {
     const { ledger, manifest, reader, isBusy } = this.#planning;
     const timeOf = timesOf(steps, this.#planning);
-    const folders = foldersAboveAll(manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)));
+    const folders = foldersAboveAll(
+      manifest.entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)),
+    );
     if (!isBusy) await reader.unlockForGood(folders);
     await this.#delete(deletions, folders);
     for (const [path, row] of rows) ledger.rows.set(path, row);
@@ -70,7 +75,8 @@ export class PlanPlacer {
       await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
     }
     let done = 0;
-    const bytesOf = ({ entry, isWritten }: Step): number => (entry.kind === 'file' && isWritten ? entry.size : 0);
+    const bytesOf = ({ entry, isWritten }: Step): number =>
+      entry.kind === 'file' && isWritten ? entry.size : 0;
     for (const batch of batchesOf(steps, bytesOf)) {
       await this.#placeBatch(batch, timeOf);
       await onPlaced((done += batch.length));
@@ -89,7 +95,9 @@ export class PlanPlacer {
     const { reader } = this.#planning;
     const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
     await clearOn(this.#endpoint, paths, (path) => (isFolder(path) ? null : 'agreed'));
-    this.#removeEmpty([...foldersAboveAll(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)));
+    this.#removeEmpty(
+      [...foldersAboveAll(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)),
+    );
   }
 
   #removeEmpty(folders: readonly string[]): void {
@@ -105,11 +113,13 @@ export class PlanPlacer {
     const top = reader.ignoredRootOf(path, false);
     const isRemade = top !== null && (isDependency(top) || COMPILED.test(path));
     const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : !isRemade;
-    if (!isDisputed || !isKept) return clearOn(this.#endpoint, [path], isDisputed ? () => 'remakeable' : byOrigin);
+    if (!isDisputed || !isKept)
+      return clearOn(this.#endpoint, [path], isDisputed ? () => 'remakeable' : byOrigin);
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
     const where = reader.folders.find(path);
-    if (where !== null) renameSync(where, Buffer.concat([where, bufferOf(`.meshwork-kept-${number}`)]));
+    if (where !== null)
+      renameSync(where, Buffer.concat([where, bufferOf(`.meshwork-kept-${number}`)]));
   }
 
   async #placeBatch(steps: readonly Step[], timeOf: (entry: FileEntry) => number): Promise<void> {
@@ -125,7 +135,8 @@ export class PlanPlacer {
       const { entry, stat, isWritten, keepsTime } = step;
       const { path } = entry;
       const seen = present.get(path);
-      if (seen !== undefined && this.#hasChangedSincePlan(step)) throw notPlaced(path, 'a job is changing it');
+      if (seen !== undefined && this.#hasChangedSincePlan(step))
+        throw notPlaced(path, 'a job is changing it');
       if (entry.kind !== 'file') {
         placings.push({ path, seen, entry });
         continue;
@@ -133,22 +144,35 @@ export class PlanPlacer {
       const { size, mode, hash } = entry;
       const timeUs = Math.floor((keepsTime ? (stat?.mtimeMs ?? 0) : timeOf(entry)) * US_PER_MS);
       const file: Entry = { kind: 'file', size, mode, timeUs, hash };
-      if (!isWritten) placings.push({ path, seen: seen?.kind === 'file' ? { ...seen, hash } : seen, entry: file });
-      else if (entry.chunks !== null) placings.push({ path, seen, entry: file, content: await this.#stage(entry) });
+      if (!isWritten)
+        placings.push({
+          path,
+          seen: seen?.kind === 'file' ? { ...seen, hash } : seen,
+          entry: file,
+        });
+      else if (entry.chunks !== null)
+        placings.push({ path, seen, entry: file, content: await this.#stage(entry) });
       else placings.push({ path, seen, entry: file, content: size });
       if (isWritten && entry.chunks === null) body.push(this.#spool.read(entry));
     }
     const placed = await this.#place(placings, Buffer.concat(body));
     for (const [at, { entry }] of steps.entries()) {
-      if (placed[at] === true) this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
+      if (placed[at] === true)
+        this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
     }
     const failed = placed.findIndex((one) => one !== true);
-    if (failed >= 0) throw notPlaced(placings[failed]?.path ?? '', String(placed[failed] || 'a job is changing it'));
+    if (failed >= 0)
+      throw notPlaced(
+        placings[failed]?.path ?? '',
+        String(placed[failed] || 'a job is changing it'),
+      );
   }
 
   #hasChangedSincePlan({ entry, stat }: Step): boolean {
     const now = this.#planning.isBusy ? this.#planning.reader.statAt(entry.path) : stat;
-    return now?.isDirectory() !== true && (now?.mtimeMs !== stat?.mtimeMs || now?.size !== stat?.size);
+    return (
+      now?.isDirectory() !== true && (now?.mtimeMs !== stat?.mtimeMs || now?.size !== stat?.size)
+    );
   }
 
   async #stage({ chunks }: FileEntry): Promise<string> {
@@ -166,31 +190,36 @@ export class PlanPlacer {
   async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
     // A new reader is needed, since placing may have changed the .gitignore files.
-    return closingAsync(new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules }), async (reader) => {
-      const apart = new Set(open.ignored?.apart);
-      const stays = (path: string, isFolder: boolean): boolean => {
-        if (open.clean || folders.has(path)) return false;
-        if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
-        return isWithin(path, apart) || reader.ignoredRootOf(path, isFolder) !== null;
-      };
-      const extras: string[] = [];
-      const onUnreadable = (path: string): void => void (folders.has(path) || path === '' || extras.push(path));
-      const found = await reader.walk('', (folder) => !stays(folder, true), onUnreadable);
-      const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
-      const spelled = new Set([...wanted].map(foldedPath));
-      const isWanted = (path: string, { ino }: Stats): boolean => {
-        if (wanted.has(path) || folders.has(path)) return true;
-        // If the file system ignores case, an existing folder may be spelled differently than in the manifest.
-        const isSpelling = (one: string): boolean =>
-          folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
-        const other = spelled.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;
-        return other !== undefined && reader.statAt(other)?.ino === ino;
-      };
-      const others = found.filter(({ path, stat }) => !isWanted(path, stat));
-      for (const { path, stat } of others) if (!stat.isDirectory() && !stays(path, false)) extras.push(path);
-      await clearOn(this.#endpoint, extras, byOrigin);
-      this.#removeEmpty(others.flatMap(({ path, stat }) => (stat.isDirectory() ? [path] : [])));
-    });
+    return closingAsync(
+      new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules }),
+      async (reader) => {
+        const apart = new Set(open.ignored?.apart);
+        const stays = (path: string, isFolder: boolean): boolean => {
+          if (open.clean || folders.has(path)) return false;
+          if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
+          return isWithin(path, apart) || reader.ignoredRootOf(path, isFolder) !== null;
+        };
+        const extras: string[] = [];
+        const onUnreadable = (path: string): void =>
+          void (folders.has(path) || path === '' || extras.push(path));
+        const found = await reader.walk('', (folder) => !stays(folder, true), onUnreadable);
+        const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
+        const spelled = new Set([...wanted].map(foldedPath));
+        const isWanted = (path: string, { ino }: Stats): boolean => {
+          if (wanted.has(path) || folders.has(path)) return true;
+          // If the file system ignores case, an existing folder may be spelled differently than in the manifest.
+          const isSpelling = (one: string): boolean =>
+            folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
+          const other = spelled.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;
+          return other !== undefined && reader.statAt(other)?.ino === ino;
+        };
+        const others = found.filter(({ path, stat }) => !isWanted(path, stat));
+        for (const { path, stat } of others)
+          if (!stat.isDirectory() && !stays(path, false)) extras.push(path);
+        await clearOn(this.#endpoint, extras, byOrigin);
+        this.#removeEmpty(others.flatMap(({ path, stat }) => (stat.isDirectory() ? [path] : [])));
+      },
+    );
   }
 }
 

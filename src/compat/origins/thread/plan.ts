@@ -2,7 +2,15 @@ import type { Stats } from 'node:fs';
 import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
-import { contentOf, FOLDER, DELETED, type HashedManifest, type Ledger, type Row, stampOf } from './tree-state.ts';
+import {
+  contentOf,
+  FOLDER,
+  DELETED,
+  type HashedManifest,
+  type Ledger,
+  type Row,
+  stampOf,
+} from './tree-state.ts';
 import { isInGit, type TreeReader } from './tree-reader.ts';
 import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
@@ -46,7 +54,11 @@ export interface PlanContext {
 
 export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
   entry.kind === 'file'
-    ? { content: entry.hash, mode: entry.mode, stamp: stat === undefined ? undefined : stampOf(stat) }
+    ? {
+        content: entry.hash,
+        mode: entry.mode,
+        stamp: stat === undefined ? undefined : stampOf(stat),
+      }
     : { content: contentOf(entry) };
 
 const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
@@ -63,23 +75,30 @@ export async function planOf(planning: PlanContext): Promise<Plan> {
     const { path } = entry;
     const [row, was, content] = [ledger.rows.get(path), before.get(path), contentOf(entry)];
     const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
-    const isUnchanged = was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
+    const isUnchanged =
+      was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
     if (isBusy && row !== undefined && (isOvertaken || isUnchanged)) continue;
     const stat = reader.statAt(path);
     const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
     const isWritten = now !== content || respelled.has(foldedPath(path));
     if (isBusy && now !== content && row?.content === content) continue;
     const keepsTime = !isWritten && (entry.kind !== 'file' || canKeepTime(entry, stat, planning));
-    const hasMode = entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
+    const hasMode =
+      entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
     const isDisputed = isBusy && now !== content && now !== DELETED && now !== row?.content;
     if (!keepsTime || !hasMode) steps.push({ entry, stat, isWritten, keepsTime, isDisputed });
-    else if (JSON.stringify(row) !== JSON.stringify(rowOf(entry, stat))) rows.set(path, rowOf(entry, stat));
+    else if (JSON.stringify(row) !== JSON.stringify(rowOf(entry, stat)))
+      rows.set(path, rowOf(entry, stat));
   }
   return { steps, deletions, rows };
 }
 
 /** Whether the file can keep its time. Origins of protocol 1 give returned files a new time, which is no change. */
-function canKeepTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined, planning: PlanContext): boolean {
+function canKeepTime(
+  { path, hash, mtimeMs }: FileEntry,
+  stat: Stats | undefined,
+  planning: PlanContext,
+): boolean {
   const [was, row] = [planning.before.get(path), planning.ledger.rows.get(path)];
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
   if (planning.open.ignored === undefined && row?.by !== undefined) return true;
@@ -87,7 +106,10 @@ function canKeepTime({ path, hash, mtimeMs }: FileEntry, stat: Stats | undefined
 }
 
 /** Finds the paths that the origin has deleted. @param rows gets a null for each path that leaves the ledger */
-async function deletionsOf(planning: PlanContext, rows: Map<string, Row | null>): Promise<string[]> {
+async function deletionsOf(
+  planning: PlanContext,
+  rows: Map<string, Row | null>,
+): Promise<string[]> {
   const { open, manifest, before, ledger, reader, isBusy } = planning;
   const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
   const apart = new Set(open.ignored?.apart);
@@ -95,11 +117,13 @@ async function deletionsOf(planning: PlanContext, rows: Map<string, Row | null>)
   for (const [path, row] of ledger.rows.all) {
     if (wanted.has(path)) continue;
     // The origin lacks such a path only because its change pack is not fetched yet, or waits there for `apply`.
-    const isAhead = ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
+    const isAhead =
+      ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
     if (isBusy && isAhead) continue;
     rows.set(path, null);
     const top = reader.ignoredRootOf(path, false);
-    const isOwnProduct = top !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
+    const isOwnProduct =
+      top !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
     if (isOwnProduct || isWithin(path, apart) || (top === '' && apart.has(''))) continue;
     const stat = reader.statAt(path);
     if (stat === undefined || (stat.isDirectory() && row.content !== FOLDER)) continue;
@@ -113,20 +137,32 @@ async function deletionsOf(planning: PlanContext, rows: Map<string, Row | null>)
  * must be newer than every product that was built here without it. Such a source is "raised" to the present time, and
  * so are all newer sources, in order. `reader` may know the manifest's .gitignore files or the earlier ones.
  */
-export function timesOf(steps: readonly Step[], { open, before, ledger, reader, isBusy }: PlanContext) {
+export function timesOf(
+  steps: readonly Step[],
+  { open, before, ledger, reader, isBusy }: PlanContext,
+) {
   const nowMs = Date.now() + 1;
   const files = steps.flatMap(({ entry, stat, keepsTime }) =>
-    entry.kind === 'file' && !keepsTime && !isInGit(entry.path) && reader.ignoredRootOf(entry.path, false) === null
+    entry.kind === 'file' &&
+    !keepsTime &&
+    !isInGit(entry.path) &&
+    reader.ignoredRootOf(entry.path, false) === null
       ? [{ path: entry.path, ownMs: entry.mtimeMs, hereMs: stat?.mtimeMs ?? 0 }]
       : [],
   );
   const hasUnseenProducts = isBusy || (open.ignored === undefined && before.size > 0);
   const mustBeRaised = ({ ownMs, hereMs }: (typeof files)[number]): boolean =>
-    hasUnseenProducts || ownMs <= Math.max(ledger.facts.leftMs, hereMs) || ownMs > nowMs + CLOCK_SKEW_MS_MAX;
-  const firstMs = files.filter(mustBeRaised).reduce((least, { ownMs }) => Math.min(least, ownMs), Infinity);
+    hasUnseenProducts ||
+    ownMs <= Math.max(ledger.facts.leftMs, hereMs) ||
+    ownMs > nowMs + CLOCK_SKEW_MS_MAX;
+  const firstMs = files
+    .filter(mustBeRaised)
+    .reduce((least, { ownMs }) => Math.min(least, ownMs), Infinity);
   const late = files.filter(({ ownMs }) => ownMs >= firstMs);
   const order = [...new Set(late.map(({ ownMs }) => ownMs))].toSorted((one, other) => one - other);
-  const ranks = new Map(order.map((ownMs, rank) => [ownMs, rank * Math.min(1, SPREAD_MS_MAX / order.length)]));
+  const ranks = new Map(
+    order.map((ownMs, rank) => [ownMs, rank * Math.min(1, SPREAD_MS_MAX / order.length)]),
+  );
   const raised = new Map(late.map(({ path, ownMs }) => [path, nowMs + (ranks.get(ownMs) ?? 0)]));
   return ({ path, mtimeMs }: FileEntry): number =>
     raised.get(path) ?? (mtimeMs > nowMs + CLOCK_SKEW_MS_MAX ? nowMs : mtimeMs);

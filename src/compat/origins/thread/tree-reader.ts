@@ -8,7 +8,12 @@ import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { FOLDER_MODE_BITS } from '../../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import { childPath, folderOf } from '../../../protocol/sync/tree-path.ts';
-import { hashFileInSlices, hashOf, readRegular, withReadable } from '../../../sync/files/file-content.ts';
+import {
+  hashFileInSlices,
+  hashOf,
+  readRegular,
+  withReadable,
+} from '../../../sync/files/file-content.ts';
 import { isLocked, OWNER_ALL } from '../../../sync/files/folder-modes.ts';
 import { pathIn, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
@@ -28,8 +33,10 @@ export function gitPartAt(path: string): number {
   return start < 0 ? -1 : Math.min(start + '.git/'.length, path.length);
 }
 export const isInGit = (path: string): boolean => gitPartAt(path) >= 0;
-export const isGitFile = (path: string, name: string): boolean => isInGit(path) && path.slice(gitPartAt(path)) === name;
-export const isDependency = (path: string): boolean => isDependencyFolder(path) && !isBuildFolder(path);
+export const isGitFile = (path: string, name: string): boolean =>
+  isInGit(path) && path.slice(gitPartAt(path)) === name;
+export const isDependency = (path: string): boolean =>
+  isDependencyFolder(path) && !isBuildFolder(path);
 
 export interface Found {
   readonly path: string;
@@ -61,22 +68,34 @@ export class TreeReader {
    * The hash of a file, or a marker for anything else. A file is read only if its metadata has changed since `row` was
    * made, and its size is the recorded one or `size`; any other size shows by itself that it differs.
    */
-  async contentAt(path: string, stat: Stats | undefined, row: Row | undefined, size = -1): Promise<string> {
-    if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat)) return row.content;
+  async contentAt(
+    path: string,
+    stat: Stats | undefined,
+    row: Row | undefined,
+    size = -1,
+  ): Promise<string> {
+    if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat))
+      return row.content;
     const where = stat === undefined ? null : this.folders.find(path);
     if (stat === undefined || where === null) return DELETED;
     if (stat.isDirectory()) return FOLDER;
     if (stat.isSymbolicLink()) return `link ${readlinkSync(where, 'latin1')}`;
     const index = this.indexAt(path, stat);
     if (index !== null) return hashOf(index);
-    const mayBeKnown = stat.size === size || (row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size));
-    return stat.isFile() && mayBeKnown ? ((await hashFileInSlices(where, stat.mode, this.timeSlice)) ?? OTHER) : OTHER;
+    const mayBeKnown =
+      stat.size === size || (row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size));
+    return stat.isFile() && mayBeKnown
+      ? ((await hashFileInSlices(where, stat.mode, this.timeSlice)) ?? OTHER)
+      : OTHER;
   }
 
   /** Reads a git index in the form in which it is sent, without inode numbers and times. Null for other files. */
   indexAt(path: string, { mode }: Stats): Uint8Array | null {
     const where = isGitFile(path, 'index') ? this.folders.find(path) : null;
-    const bytes = where === null ? null : withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
+    const bytes =
+      where === null
+        ? null
+        : withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
     return bytes === null ? null : normalisedIndex(bytes);
   }
 
@@ -88,14 +107,22 @@ export class TreeReader {
   }
 
   /** Lists all below `top`, each folder that it `enters` before its content. @param onFault gets unreadable paths */
-  async walk(top: string, enters: (folder: string) => boolean, onFault: (path: string, why: string) => void) {
+  async walk(
+    top: string,
+    enters: (folder: string) => boolean,
+    onFault: (path: string, why: string) => void,
+  ) {
     const found: Found[] = [];
     const waiting: Pick<Found, 'path' | 'stat'>[] = [];
     const list = (folder: string): number => {
-      const names = entriesIn(this.folders.enter(folder) ?? '').map(({ name }) => name.toString('latin1'));
+      const names = entriesIn(this.folders.enter(folder) ?? '').map(({ name }) =>
+        name.toString('latin1'),
+      );
       for (const name of names) {
         const path = childPath(folder, name);
-        const stat = lstatSync(pathIn(this.folders.enter(folder) ?? '', name), { throwIfNoEntry: false });
+        const stat = lstatSync(pathIn(this.folders.enter(folder) ?? '', name), {
+          throwIfNoEntry: false,
+        });
         if (path.length > TREE_PATH_BYTES_MAX) onFault(path, 'has too long a path');
         else if (stat?.isDirectory() === false) found.push({ path, stat, isEmpty: false });
         else if (stat !== undefined && enters(path)) waiting.push({ path, stat });
@@ -145,14 +172,16 @@ export class TreeReader {
     if (text !== '') this.matcher.learnGitignore(folder, text);
     // A folder that a tool made for itself, such as a virtual environment, ignores all that is in it.
     const lines = patternLines(text);
-    if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!'))) top = folder;
+    if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!')))
+      top = folder;
     this.#tops.set(folder, top);
     return top;
   }
 
   #gitignoreIn(folder: string): string {
     const where = ifThere(() => this.folders.find(childPath(folder, '.gitignore')), NO_ACCESS);
-    const bytes = where === null ? null : ifThere(() => readRegular(where, this.#ignoreBytesLeft), NO_ACCESS);
+    const bytes =
+      where === null ? null : ifThere(() => readRegular(where, this.#ignoreBytesLeft), NO_ACCESS);
     this.#ignoreBytesLeft -= bytes?.length ?? 0;
     return bytes?.toString('latin1') ?? '';
   }
@@ -181,7 +210,9 @@ export class IgnoreMatcher {
 
   /** True if git's rules or the project's own ignore the path or a folder above it. */
   isIgnored(path: string, isFolder: boolean): boolean {
-    return this.isLeftOut(path, isFolder) || this.#repositoryOf(path)?.match(path, isFolder) === true;
+    return (
+      this.isLeftOut(path, isFolder) || this.#repositoryOf(path)?.match(path, isFolder) === true
+    );
   }
 
   /** True if the project's own rules leave the path out: .meshworkignore, options, defaults. */

@@ -6,11 +6,21 @@ import { decodeManifest, type Manifest, type ManifestEntry } from '../../packs/m
 import { type ManifestHash, manifestHashSchema } from '../../../protocol/sync/manifest.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
-import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../../../sync/trees/tree.ts';
+import {
+  PRIVATE_FOLDER_MODE,
+  readRecord,
+  replaceRecord,
+  type Tree,
+} from '../../../sync/trees/tree.ts';
 
 /** A file's metadata. If all four values are unchanged, nobody has written to the file since they were read. */
 export type Stamp = readonly [size: number, mtimeMs: number, ctimeMs: number, inode: number];
-export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [size, mtimeMs, ctimeMs, ino];
+export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [
+  size,
+  mtimeMs,
+  ctimeMs,
+  ino,
+];
 export const fitsStamp = (stamp: Stamp | undefined, stat: Stats): boolean =>
   stamp !== undefined && stampOf(stat).every((value, at) => value === stamp[at]);
 
@@ -103,7 +113,8 @@ export class Ledger {
 
   notePlaced({ hash, bytes }: HashedManifest): void {
     mkdirSync(ledgerFolderOf(this.tree), { recursive: true, mode: PRIVATE_FOLDER_MODE });
-    if (hash !== this.facts.manifest || !existsSync(this.#manifestFile)) replaceRecord(this.#manifestFile, bytes);
+    if (hash !== this.facts.manifest || !existsSync(this.#manifestFile))
+      replaceRecord(this.#manifestFile, bytes);
     this.facts = { ...this.facts, manifest: hash };
   }
 
@@ -118,4 +129,5 @@ export class Ledger {
   }
 }
 
-export const packFileOf = (packs: string, attempt: string): string => join(packs, `${attempt}.pack`);
+export const packFileOf = (packs: string, attempt: string): string =>
+  join(packs, `${attempt}.pack`);

@@ -30,7 +30,8 @@ const refuseAsFull = (text: string, waitsFor: WaitsFor): Admitted => ({
   waitsFor,
 });
 
-export const RUNNER_SILENT = 'does not answer where it runs commands: that process is stopped, or waits for a disk';
+export const RUNNER_SILENT =
+  'does not answer where it runs commands: that process is stopped, or waits for a disk';
 
 /** Decides which jobs get a slot of this machine. Other nodes get only what the machine's owner leaves them. */
 export class Admission {
@@ -68,12 +69,18 @@ export class Admission {
   }
 
   usableMemory(availableBytes: number): number | null {
-    return usableMemory(availableBytes, this.#reservations.memoryUses(this.#options.memoryOf ?? (() => 0)));
+    return usableMemory(
+      availableBytes,
+      this.#reservations.memoryUses(this.#options.memoryOf ?? (() => 0)),
+    );
   }
 
   /** Notes that the origin has not used a lease. See WASTED_LEASES_MAX. */
   noteWasted(origin: NodeId, nowMs: number): void {
-    this.#wastedAtMs.set(origin, [...(this.#wastedAtMs.get(origin) ?? []), nowMs].slice(-WASTED_LEASES_MAX));
+    this.#wastedAtMs.set(
+      origin,
+      [...(this.#wastedAtMs.get(origin) ?? []), nowMs].slice(-WASTED_LEASES_MAX),
+    );
   }
 
   /** Whether slots are withheld from other nodes because the machine's owner is using the CPU. */
@@ -88,27 +95,46 @@ export class Admission {
   }
 
   /** Decides whether a job gets a slot now, without taking it. `keptForOthers`: slots promised to other origins. */
-  decide({ from, reserve }: AttemptOf<'checking'>, verdict: Verdict, keptForOthers: number, nowMs: number): Admitted {
+  decide(
+    { from, reserve }: AttemptOf<'checking'>,
+    verdict: Verdict,
+    keptForOthers: number,
+    nowMs: number,
+  ): Admitted {
     const facts = this.#options.facts();
-    const reasons = [...this.#batteryReasons(from, facts), ...this.#requirementReasons(reserve, verdict, facts)];
+    const reasons = [
+      ...this.#batteryReasons(from, facts),
+      ...this.#requirementReasons(reserve, verdict, facts),
+    ];
     if (!verdict.ok || reasons.length > 0) {
-      return { ok: false, reasons: verdict.ok ? reasons : [...verdict.reasons, ...reasons], waitsFor: null };
+      return {
+        ok: false,
+        reasons: verdict.ok ? reasons : [...verdict.reasons, ...reasons],
+        waitsFor: null,
+      };
     }
     if (!this.runnerAnswers) return refuseAsFull(RUNNER_SILENT, 'slot');
     const self = this.#options.self();
     const wasted = this.#wastedAtMs.get(from)?.filter((atMs) => atMs > nowMs - WASTED_FOR_MS) ?? [];
     if (from !== self && wasted.length >= WASTED_LEASES_MAX && this.#reservations.hasLease(from)) {
-      return refuseAsFull(`has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`, 'resources');
+      return refuseAsFull(
+        `has one slot at a time for a node that let ${WASTED_LEASES_MAX} go unused`,
+        'resources',
+      );
     }
     const hasSlot = this.slotsFreeFor(from, nowMs) - keptForOthers > 0;
-    const shortage = this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
+    const shortage =
+      this.#reservations.shortage(reserve, null, facts) ?? this.#memoryShortage(reserve);
     const isSlotless = this.#canRunSlotless(reserve);
-    if (isSlotless && shortage === null) return this.#admit({ ...grantOf(reserve, null), slotless: true });
+    if (isSlotless && shortage === null)
+      return this.#admit({ ...grantOf(reserve, null), slotless: true });
     if (hasSlot && shortage === null) return this.#admit(grantOf(reserve, null));
     const lender = this.#reservations.lenderFor(reserve, from, self);
     if (lender !== null && lender !== 'lent') {
       const stillShort = this.#reservations.shortage(reserve, lender, facts);
-      return stillShort === null ? this.#admit(grantOf(reserve, lender)) : refuseAsFull(stillShort, 'resources');
+      return stillShort === null
+        ? this.#admit(grantOf(reserve, lender))
+        : refuseAsFull(stillShort, 'resources');
     }
     if (hasSlot || isSlotless) return refuseAsFull(shortage ?? '', 'resources');
     return refuseAsFull(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
@@ -128,34 +154,52 @@ export class Admission {
   }
 
   #batteryReasons(from: NodeId, facts: Facts): Reason[] {
-    if (from === this.#options.self() || this.#options.share.onBattery || !facts.on_battery) return [];
-    return [reasonOf('not_accepted', 'is on battery and takes no jobs of others then (share.on_battery)')];
+    if (from === this.#options.self() || this.#options.share.onBattery || !facts.on_battery)
+      return [];
+    return [
+      reasonOf('not_accepted', 'is on battery and takes no jobs of others then (share.on_battery)'),
+    ];
   }
 
   /**
    * Lists the job's unmet requirements. Memory that other jobs have reserved counts as available, since the job can
    * wait for it. Missing tools are left out if `verdict` is a refusal, which names them already.
    */
-  #requirementReasons(reserve: JobMessageOf<'job.reserve'>, verdict: Verdict, facts: Facts): Reason[] {
+  #requirementReasons(
+    reserve: JobMessageOf<'job.reserve'>,
+    verdict: Verdict,
+    facts: Facts,
+  ): Reason[] {
     const load = this.#options.load();
     const available = load.memory_available_bytes + this.#reservations.reserved.memoryBytes;
     const hasTool = (tool: string): boolean =>
       Object.hasOwn(facts.tools, tool) || !verdict.ok || verdict.toolsFound.includes(tool);
-    return requirementReasons(reserve.requires, facts, { ...load, memory_available_bytes: available }, hasTool);
+    return requirementReasons(
+      reserve.requires,
+      facts,
+      { ...load, memory_available_bytes: available },
+      hasTool,
+    );
   }
 
   /** Returns why the job must wait for memory. Null for a nested job, whose parent may be using that memory. */
-  #memoryShortage({ memory_peak_bytes: peakBytes, parent }: JobMessageOf<'job.reserve'>): string | null {
+  #memoryShortage({
+    memory_peak_bytes: peakBytes,
+    parent,
+  }: JobMessageOf<'job.reserve'>): string | null {
     if (peakBytes === undefined || parent !== null) return null;
     const usableBytes = this.usableMemory(this.#options.load().memory_available_bytes);
-    return usableBytes === null || usableBytes >= peakBytes ? null : shortOfMemory(peakBytes, usableBytes);
+    return usableBytes === null || usableBytes >= peakBytes
+      ? null
+      : shortOfMemory(peakBytes, usableBytes);
   }
 
   #whyNoSlot(from: NodeId, nowMs: number): string {
     const taken = `${this.#reservations.slotsTaken} of ${this.slots} taken`;
     if (this.slotsFree === 0 || from === this.#options.self()) return `has no free slot: ${taken}`;
     const left = this.#slotsForOthers(nowMs);
-    if (left === this.slots) return `has no free slot that is not promised to another node: ${taken}`;
+    if (left === this.slots)
+      return `has no free slot that is not promised to another node: ${taken}`;
     return `is busy with work outside of meshwork, so it gives other nodes only ${left} of its ${this.slots} slots (share.yield_to_owner)`;
   }
 
@@ -163,7 +207,12 @@ export class Admission {
   #slotsForOthers(nowMs: number): number {
     if (!this.#options.share.yieldToOwner || this.slots === 0) return this.slots;
     const machine = { slots: this.slots, cores: this.#options.facts().cores };
-    return this.#owner.slotsForOthers(machine, this.#options.load(), this.#reservations.coresInUse, nowMs);
+    return this.#owner.slotsForOthers(
+      machine,
+      this.#options.load(),
+      this.#reservations.coresInUse,
+      nowMs,
+    );
   }
 }
 
@@ -203,7 +252,8 @@ export class OwnerShare {
     nowMs: number,
   ): number {
     const { slots, cores } = machine;
-    if (load.psi_cpu_some_avg10 !== null && load.psi_cpu_some_avg10 < OWNER_PSI_PERCENT_MIN) return slots;
+    if (load.psi_cpu_some_avg10 !== null && load.psi_cpu_some_avg10 < OWNER_PSI_PERCENT_MIN)
+      return slots;
     this.#ends = this.#ends.filter(({ atMs }) => atMs > nowMs - ENDED_SHOWS_MS);
     const ended = this.#ends.reduce((sum, end) => sum + end.cores, 0);
     const busyCores = Math.min((load.cpu_percent / 100) * cores, load.load_1m);

@@ -17,7 +17,11 @@ export interface AttemptFacts extends GivenAttempt {
   readonly unrecorded?: boolean | undefined;
   /** This node's wall clock. */
   readonly startedAtMs: number;
-  readonly end: { readonly result: AttemptResult; readonly atMs: number; readonly acked: boolean } | null;
+  readonly end: {
+    readonly result: AttemptResult;
+    readonly atMs: number;
+    readonly acked: boolean;
+  } | null;
 }
 
 /** Limits for keeping the records and logs of ended attempts (`jobs.*` in config.toml). */
@@ -82,7 +86,10 @@ export class AttemptRecords {
       case 'ended':
         if (known?.end !== null) return;
         this.#running.delete(name);
-        this.#put({ ...known, end: { result: attemptResultSchema.parse(entry), atMs: entry.at_ms, acked: false } });
+        this.#put({
+          ...known,
+          end: { result: attemptResultSchema.parse(entry), atMs: entry.at_ms, acked: false },
+        });
         this.#keptBytes += this.#bytesOnDisk(entry);
         return;
       case 'acked':
@@ -107,14 +114,19 @@ export class AttemptRecords {
   /** Sets the mesh of attempts that have none, because the first release started them. */
   assignMissingMesh(mesh: MeshId): void {
     for (const attempts of [this.#running, this.#ended]) {
-      for (const [name, facts] of attempts) attempts.set(name, { ...facts, mesh: facts.mesh ?? mesh });
+      for (const [name, facts] of attempts)
+        attempts.set(name, { ...facts, mesh: facts.mesh ?? mesh });
     }
     const dropped = [...this.#dropped];
-    for (const [job, entry] of dropped) this.#dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
+    for (const [job, entry] of dropped)
+      this.#dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
   }
 
   entries(): AttemptEntry[] {
-    return [...this.#dropped.values(), ...[...this.#ended.values(), ...this.#running.values()].flatMap(journalOf)];
+    return [
+      ...this.#dropped.values(),
+      ...[...this.#ended.values(), ...this.#running.values()].flatMap(journalOf),
+    ];
   }
 
   /** Ended attempts that must be dropped now, the oldest first. */
@@ -132,7 +144,9 @@ export class AttemptRecords {
   }
 
   find(jobPrefix: string): AttemptFacts[] {
-    const found = [...this.#ended.values(), ...this.#running.values()].filter(({ job }) => job.startsWith(jobPrefix));
+    const found = [...this.#ended.values(), ...this.#running.values()].filter(({ job }) =>
+      job.startsWith(jobPrefix),
+    );
     return found.toSorted((a, b) => a.attempt - b.attempt);
   }
 
@@ -152,7 +166,10 @@ export class AttemptRecords {
     });
     const unjournaled = runner.filter((attempt) => this.get(attempt) === undefined);
     for (const entry of entries) this.apply(entry);
-    const attempts: RestoredAttempt[] = this.running.map((facts) => ({ ...givenAttemptOf(facts), kind: 'running' }));
+    const attempts: RestoredAttempt[] = this.running.map((facts) => ({
+      ...givenAttemptOf(facts),
+      kind: 'running',
+    }));
     const acked: AttemptKey[] = [];
     for (const facts of this.#ended.values()) {
       if (facts.end?.acked === false)
@@ -180,7 +197,9 @@ export class AttemptRecords {
   }
 
   #bytesOnDisk(result: AttemptResult | undefined): number {
-    return result === undefined ? 0 : Math.min(result.stdout_bytes + result.stderr_bytes, this.#bounds.logBytesMax);
+    return result === undefined
+      ? 0
+      : Math.min(result.stdout_bytes + result.stderr_bytes, this.#bounds.logBytesMax);
   }
 }
 
@@ -196,7 +215,15 @@ export function droppedAt(
   return null;
 }
 
-function givenAttemptOf({ job, attempt, from, durable, nesting, grant, reconnectMs }: AttemptFacts): GivenAttempt {
+function givenAttemptOf({
+  job,
+  attempt,
+  from,
+  durable,
+  nesting,
+  grant,
+  reconnectMs,
+}: AttemptFacts): GivenAttempt {
   return { job, attempt, from, durable, nesting, grant, reconnectMs };
 }
 
@@ -204,7 +231,16 @@ type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
 
 function factsOf(entry: EntryOf<'started'>): AttemptFacts {
   const { e: _started, at_ms: startedAtMs, reconnect_ms: reconnectMs, ...fields } = entry;
-  const { cpus, memory_bytes: memoryBytes, parent, ancestors, locks, lender, slotless, ...facts } = fields;
+  const {
+    cpus,
+    memory_bytes: memoryBytes,
+    parent,
+    ancestors,
+    locks,
+    lender,
+    slotless,
+    ...facts
+  } = fields;
   const grant = { cpus, memoryBytes, parent, ancestors, locks, lender, slotless };
   return { ...facts, grant, reconnectMs, startedAtMs, end: null };
 }
@@ -213,11 +249,32 @@ export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started
   const { job, attempt, mesh, from, durable, cwd, command, instance, nesting } = facts;
   const { cpus, memoryBytes, parent, ancestors, locks, lender, slotless } = facts.grant;
   const grant = { cpus, memory_bytes: memoryBytes, parent, ancestors, locks, lender, slotless };
-  const rest = { at_ms: facts.startedAtMs, reconnect_ms: facts.reconnectMs, unrecorded: facts.unrecorded };
-  return { e: 'started', job, attempt, mesh, from, durable, cwd, command, instance, nesting, ...grant, ...rest };
+  const rest = {
+    at_ms: facts.startedAtMs,
+    reconnect_ms: facts.reconnectMs,
+    unrecorded: facts.unrecorded,
+  };
+  return {
+    e: 'started',
+    job,
+    attempt,
+    mesh,
+    from,
+    durable,
+    cwd,
+    command,
+    instance,
+    nesting,
+    ...grant,
+    ...rest,
+  };
 }
 
-export const endedEntry = (key: AttemptKey, result: AttemptResult, atMs: number): EntryOf<'ended'> => ({
+export const endedEntry = (
+  key: AttemptKey,
+  result: AttemptResult,
+  atMs: number,
+): EntryOf<'ended'> => ({
   e: 'ended',
   ...attemptKey(key),
   changes: null,

@@ -1,8 +1,20 @@
 // An attempt must never run twice, so the executor also remembers attempts that are over: as "given" if a runner got
 // the command, or as "unused" if none did. It may tell the origin that nothing ran only if the attempt is unused.
-import { type AttemptKey, attemptName, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptName,
+  type LeaseId,
+  type NodeId,
+  RecentMap,
+} from '../../../util/index.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
-import type { AttemptResult, GivenAttempt, Grant, Place, RestoredAttempt } from './executor-state.ts';
+import type {
+  AttemptResult,
+  GivenAttempt,
+  Grant,
+  Place,
+  RestoredAttempt,
+} from './executor-state.ts';
 import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 
 /** Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are dropped. */
@@ -41,7 +53,11 @@ export type Attempt =
       readonly link: OriginLink;
       readonly killed: boolean;
     })
-  | (GivenAttempt & { readonly kind: 'ended'; readonly link: OriginLink; readonly result: AttemptResult });
+  | (GivenAttempt & {
+      readonly kind: 'ended';
+      readonly link: OriginLink;
+      readonly result: AttemptResult;
+    });
 
 export type AttemptOf<K extends Attempt['kind']> = Extract<Attempt, { kind: K }>;
 export type GrantHolder = AttemptOf<'leased' | 'running'>;
@@ -77,7 +93,11 @@ export class AttemptTable {
 
   restore(attempt: RestoredAttempt, nowMs: number): void {
     const link = { kind: 'down', sinceMs: nowMs } as const;
-    this.put(attempt.kind === 'ended' ? { ...attempt, link } : { ...attempt, link, isStarted: true, killed: false });
+    this.put(
+      attempt.kind === 'ended'
+        ? { ...attempt, link }
+        : { ...attempt, link, isStarted: true, killed: false },
+    );
   }
 
   /** Removes an attempt that was not started, and remembers that no runner got it. Only a new lease can start it. */
@@ -97,7 +117,8 @@ export class AttemptTable {
 
   remember(key: AttemptKey): void {
     const name = attemptName(key);
-    if (this.#given.size >= REMEMBERED_ATTEMPTS_MAX && !this.#given.has(name)) this.#knowsAll = false;
+    if (this.#given.size >= REMEMBERED_ATTEMPTS_MAX && !this.#given.has(name))
+      this.#knowsAll = false;
     this.#given.set(name, true);
   }
 
@@ -121,15 +142,21 @@ export class AttemptTable {
   /** The attempt with this lease; null if there is none or the lease has expired. */
   leaseOf(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
     const known = this.get(key);
-    return known?.kind === 'leased' && known.lease === key.lease && known.expiresAtMs > nowMs ? known : null;
+    return known?.kind === 'leased' && known.lease === key.lease && known.expiresAtMs > nowMs
+      ? known
+      : null;
   }
 
   from(peer: NodeId): Attempt[] {
-    return [...this.#live.values(), ...this.#ended.values()].filter((attempt) => attempt.from === peer);
+    return [...this.#live.values(), ...this.#ended.values()].filter(
+      (attempt) => attempt.from === peer,
+    );
   }
 
   all<K extends 'checking' | 'leased' | 'running'>(kind: K): AttemptOf<K>[] {
-    return [...this.#live.values()].filter((attempt): attempt is Live & AttemptOf<K> => attempt.kind === kind);
+    return [...this.#live.values()].filter(
+      (attempt): attempt is Live & AttemptOf<K> => attempt.kind === kind,
+    );
   }
 
   /** The leased and running attempts. Each has its own slot, borrows another job's slot, or needs none (`slotless`). */

@@ -37,7 +37,10 @@ export class ExecutorAnswers {
   }
 
   /** Tells the origin that it has got a slot. In a dry run nothing is reserved, and `offer.lease` is null. */
-  reserved(offer: AttemptKey & { from: NodeId; lease: LeaseId | null; place: Place }, nowMs: number): void {
+  reserved(
+    offer: AttemptKey & { from: NodeId; lease: LeaseId | null; place: Place },
+    nowMs: number,
+  ): void {
     const { cwd, isOtherDirectory = false, differs = [] } = offer.place;
     this.send(offer.from, {
       t: 'job.reserved',
@@ -58,9 +61,21 @@ export class ExecutorAnswers {
   }
 
   /** @param full the refusal is temporary: this node may have a slot later, and then sends `job.slot_free` */
-  refused(to: NodeId, key: AttemptKey, reasons: readonly Reason[], full: boolean, nowMs: number): void {
+  refused(
+    to: NodeId,
+    key: AttemptKey,
+    reasons: readonly Reason[],
+    full: boolean,
+    nowMs: number,
+  ): void {
     const load = this.#loadFor(to, nowMs);
-    this.send(to, { t: 'job.refused', ...attemptKey(key), reasons: boundedReasons(reasons), full, load });
+    this.send(to, {
+      t: 'job.refused',
+      ...attemptKey(key),
+      reasons: boundedReasons(reasons),
+      full,
+      load,
+    });
   }
 
   notStarted(to: NodeId, key: AttemptKey, reason: Reason): void {

@@ -2,7 +2,13 @@
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
 import type { ChangePack } from '../../../protocol/sync/changes.ts';
 import type { AttemptKey, JobId, NodeId } from '../../../util/index.ts';
-import type { JobMessage, JobMessageOf, Reason, RunResult, StopSignal } from '../../../protocol/jobs.ts';
+import type {
+  JobMessage,
+  JobMessageOf,
+  Reason,
+  RunResult,
+  StopSignal,
+} from '../../../protocol/jobs.ts';
 import type { TerminalSize } from '../../../protocol/job-spec.ts';
 
 /** How an attempt ended. `changes` is absent or null if it had no workspace. */
@@ -42,7 +48,9 @@ export interface GivenAttempt extends AttemptKey {
 }
 
 export type RestoredAttempt = GivenAttempt & RunState;
-export type RunState = { readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult };
+export type RunState =
+  | { readonly kind: 'running' }
+  | { readonly kind: 'ended'; readonly result: AttemptResult };
 
 /** Where a command may run here, and what its origin is told about that. */
 export interface Place {
@@ -62,10 +70,25 @@ export type ExecutorInput =
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
   | (AttemptKey & { readonly kind: 'checked'; readonly from: NodeId; readonly verdict: Verdict })
   | { readonly kind: 'started'; readonly job: JobId; readonly attempt: number }
-  | { readonly kind: 'ended'; readonly job: JobId; readonly attempt: number; readonly result: AttemptResult }
-  | { readonly kind: 'not_run'; readonly job: JobId; readonly attempt: number; readonly reason: Reason }
+  | {
+      readonly kind: 'ended';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly result: AttemptResult;
+    }
+  | {
+      readonly kind: 'not_run';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly reason: Reason;
+    }
   /** Answers an `attach` effect: the streams are connected. `stdinOffset`: bytes of stdin that had arrived. */
-  | { readonly kind: 'attach_ready'; readonly job: JobId; readonly attempt: number; readonly stdinOffset: number }
+  | {
+      readonly kind: 'attach_ready';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly stdinOffset: number;
+    }
   /** `heardAtMs`: when the last byte came over the link. */
   | { readonly kind: 'link_down'; readonly peer: NodeId; readonly heardAtMs?: number | undefined }
   | { readonly kind: 'slots_changed'; readonly slots: number }
@@ -111,10 +134,19 @@ export type ExecutorEffect =
     }
   /** The attempt is durable from now on. Close its streams without any effect on the command. */
   | { readonly kind: 'detach'; readonly job: JobId; readonly attempt: number }
-  | { readonly kind: 'resize'; readonly job: JobId; readonly attempt: number; readonly size: TerminalSize }
+  | {
+      readonly kind: 'resize';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly size: TerminalSize;
+    }
   /** A lease for which files are sent ended without a start. End the session that sends them, if there is one. */
   | (LeaseKey & { readonly kind: 'lease_ended' })
   /** The origin has the outcome on its disk. */
   | { readonly kind: 'acked'; readonly job: JobId; readonly attempt: number }
   /** End the whole process tree, then answer `ended`. `awayMs` is set if the reason is that its origin stays away. */
-  | (AttemptKey & { readonly kind: 'kill'; readonly signal: StopSignal; readonly awayMs?: number | undefined });
+  | (AttemptKey & {
+      readonly kind: 'kill';
+      readonly signal: StopSignal;
+      readonly awayMs?: number | undefined;
+    });

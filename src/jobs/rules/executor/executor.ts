@@ -1,7 +1,13 @@
 import type { AttemptKey, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import { attemptKey, attemptName, unreachable } from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
-import { type Attempt, type AttemptOf, AttemptTable, dueMs, type GrantHolder } from './attempt-table.ts';
+import {
+  type Attempt,
+  type AttemptOf,
+  AttemptTable,
+  dueMs,
+  type GrantHolder,
+} from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
@@ -52,7 +58,9 @@ export class Executor {
   constructor(options: ExecutorOptions) {
     this.#options = options;
     this.#admission = new Admission(options, this.#attempts, options.slots);
-    this.#answers = new ExecutorAnswers(options.instance, (origin, nowMs) => this.#loadFor(origin, nowMs));
+    this.#answers = new ExecutorAnswers(options.instance, (origin, nowMs) =>
+      this.#loadFor(origin, nowMs),
+    );
     this.#reconnectMs = options.reconnectMs ?? DEFAULT_TIMINGS.reconnectMs;
   }
 
@@ -150,7 +158,8 @@ export class Executor {
         for (const attempt of input.attempts) this.#attempts.restore(attempt, nowMs);
         return;
       case 'cancel':
-        for (const attempt of this.#attempts.all('running')) if (attempt.job === input.job) this.#end(attempt, nowMs);
+        for (const attempt of this.#attempts.all('running'))
+          if (attempt.job === input.job) this.#end(attempt, nowMs);
         return;
       case 'renew':
       case 'ready':
@@ -196,7 +205,8 @@ export class Executor {
         this.#answers.push({ kind: 'acked', ...key });
         return;
       case 'job.resize':
-        if (attempt.kind === 'running') this.#answers.push({ kind: 'resize', ...key, size: message.size });
+        if (attempt.kind === 'running')
+          this.#answers.push({ kind: 'resize', ...key, size: message.size });
     }
   }
 
@@ -207,11 +217,20 @@ export class Executor {
   #onReserve(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): void {
     const known = this.#attempts.get(reserve);
     if (known?.from === from && known.kind === 'checking') return;
-    if (known?.from === from && known.kind === 'leased') return this.#answers.reserved(known, nowMs);
+    if (known?.from === from && known.kind === 'leased')
+      return this.#answers.reserved(known, nowMs);
     if (known !== undefined || this.#attempts.wasGiven(reserve)) {
-      return this.#answers.refused(from, reserve, [reasonOf('other', 'has this attempt already')], false, nowMs);
+      return this.#answers.refused(
+        from,
+        reserve,
+        [reasonOf('other', 'has this attempt already')],
+        false,
+        nowMs,
+      );
     }
-    const earlier = this.#attempts.all('running').filter(({ job }) => job === reserve.job && !reserve.dry_run);
+    const earlier = this.#attempts
+      .all('running')
+      .filter(({ job }) => job === reserve.job && !reserve.dry_run);
     if (earlier.some((attempt) => attempt.from === from)) {
       for (const attempt of earlier)
         if (attempt.from === from && attempt.attempt < reserve.attempt) this.#end(attempt, nowMs);
@@ -220,12 +239,27 @@ export class Executor {
       return this.#answers.refused(from, reserve, [reason], true, nowMs);
     }
     const checks = this.#attempts.all('checking');
-    if (checks.length >= CHECKS_MAX || checks.filter((one) => one.from === from).length >= CHECKS_PER_ORIGIN_MAX) {
+    if (
+      checks.length >= CHECKS_MAX ||
+      checks.filter((one) => one.from === from).length >= CHECKS_PER_ORIGIN_MAX
+    ) {
       if (!reserve.dry_run) this.#waiters.add(from, 'slot');
-      return this.#answers.refused(from, reserve, [reasonOf('full', 'is judging too many requests')], true, nowMs);
+      return this.#answers.refused(
+        from,
+        reserve,
+        [reasonOf('full', 'is judging too many requests')],
+        true,
+        nowMs,
+      );
     }
     if (!reserve.dry_run) this.#waiters.onAsked(from, nowMs);
-    this.#attempts.put({ kind: 'checking', job: reserve.job, attempt: reserve.attempt, from, reserve });
+    this.#attempts.put({
+      kind: 'checking',
+      job: reserve.job,
+      attempt: reserve.attempt,
+      from,
+      reserve,
+    });
     this.#answers.push({ kind: 'check', from, reserve });
   }
 
@@ -236,19 +270,32 @@ export class Executor {
     if (checking?.kind !== 'checking' || checking.from !== from) return;
     const { reserve } = checking;
     this.#attempts.forgetChecked(checking);
-    const admitted = this.#admission.decide(checking, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
+    const admitted = this.#admission.decide(
+      checking,
+      verdict,
+      this.#waiters.keptForOthers(from, nowMs),
+      nowMs,
+    );
     if (!reserve.dry_run) this.#waiters.onDecided(from);
     // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack of a slot.
     const isPossible = admitted.ok || admitted.waitsFor !== null;
     const locked = isPossible ? this.#whyLocked(from, reserve, admitted.ok, nowMs) : null;
-    if (locked !== null) return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
+    if (locked !== null)
+      return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
     if (!admitted.ok || !verdict.ok) {
       const waitsFor = admitted.ok ? null : admitted.waitsFor;
       if (waitsFor !== null && !reserve.dry_run) this.#waiters.add(from, waitsFor);
-      return this.#answers.refused(from, reserve, admitted.ok ? [] : admitted.reasons, waitsFor !== null, nowMs);
+      return this.#answers.refused(
+        from,
+        reserve,
+        admitted.ok ? [] : admitted.reasons,
+        waitsFor !== null,
+        nowMs,
+      );
     }
     const { cwd } = verdict;
-    if (reserve.dry_run) return this.#answers.reserved({ ...checking, lease: null, place: { cwd } }, nowMs);
+    if (reserve.dry_run)
+      return this.#answers.reserved({ ...checking, lease: null, place: { cwd } }, nowMs);
     const leased = newLease(
       checking,
       { lease: this.#options.newLeaseId(), place: verdict, grant: admitted.grant },
@@ -258,9 +305,15 @@ export class Executor {
     this.#answers.reserved(leased, nowMs);
   }
 
-  #whyLocked(from: NodeId, reserve: JobMessageOf<'job.reserve'>, hasRoom: boolean, nowMs: number): string | null {
+  #whyLocked(
+    from: NodeId,
+    reserve: JobMessageOf<'job.reserve'>,
+    hasRoom: boolean,
+    nowMs: number,
+  ): string | null {
     const wantsLocks = (reserve.locks ?? []).length > 0;
-    if (wantsLocks && this.#unjournaled.size > 0) return 'is still ending a job whose locks it does not know';
+    if (wantsLocks && this.#unjournaled.size > 0)
+      return 'is still ending a job whose locks it does not know';
     return this.#locks.obstacle(from, reserve, hasRoom, nowMs);
   }
 
@@ -271,7 +324,11 @@ export class Executor {
     if (this.#attempts.wasGiven(start)) return;
     const leased = this.#attempts.leaseOf(start, nowMs);
     if (leased?.from !== from) {
-      return this.#answers.notStarted(from, start, reasonOf('other', 'has no such slot lease: it came too late'));
+      return this.#answers.notStarted(
+        from,
+        start,
+        reasonOf('other', 'has no such slot lease: it came too late'),
+      );
     }
     const obstacle = startRefusal(start, leased, this.#attempts);
     if (obstacle !== null) {
@@ -281,8 +338,23 @@ export class Executor {
     const { durable, nesting, reconnect_ms: reconnectMs } = start.spec;
     const { place, grant } = leased;
     const fresh = { isStarted: false, link: { kind: 'up' }, killed: false, reconnectMs } as const;
-    this.#attempts.put({ ...attemptKey(start), kind: 'running', from, durable, nesting, grant, ...fresh });
-    this.#answers.push({ kind: 'run', from, start, cwd: place.cwd, grant, isShipped: leased.reserve.workspace });
+    this.#attempts.put({
+      ...attemptKey(start),
+      kind: 'running',
+      from,
+      durable,
+      nesting,
+      grant,
+      ...fresh,
+    });
+    this.#answers.push({
+      kind: 'run',
+      from,
+      start,
+      cwd: place.cwd,
+      grant,
+      isShipped: leased.reserve.workspace,
+    });
   }
 
   /** Connects an origin with its attempt again, or says what is known of it. If it was not started, its lease ends. */
@@ -293,7 +365,13 @@ export class Executor {
     if (known?.kind === 'running' || known?.kind === 'ended') {
       this.#attempts.put({ ...known, link: { kind: 'attaching' } });
       const isRunning = known.kind === 'running';
-      return this.#answers.push({ kind: 'attach', from, attach, isRunning, isDurable: known.durable });
+      return this.#answers.push({
+        kind: 'attach',
+        from,
+        attach,
+        isRunning,
+        isDurable: known.durable,
+      });
     }
     if (known !== undefined) this.#end(known, nowMs);
     const isSame = attach.instance === this.#options.instance();
@@ -306,10 +384,19 @@ export class Executor {
 
   #onAttachReady(key: AttemptKey, stdinOffset: number): void {
     const attempt = this.#attempts.get(key);
-    if ((attempt?.kind !== 'running' && attempt?.kind !== 'ended') || attempt.link.kind !== 'attaching') return;
+    if (
+      (attempt?.kind !== 'running' && attempt?.kind !== 'ended') ||
+      attempt.link.kind !== 'attaching'
+    )
+      return;
     const running = attempt.kind === 'running';
     this.#attempts.put({ ...attempt, link: { kind: 'up' } });
-    this.#answers.send(attempt.from, { t: 'job.attached', ...attemptKey(attempt), running, stdin_offset: stdinOffset });
+    this.#answers.send(attempt.from, {
+      t: 'job.attached',
+      ...attemptKey(attempt),
+      running,
+      stdin_offset: stdinOffset,
+    });
     if (!running) this.#answers.ended(attempt);
   }
 
@@ -318,7 +405,8 @@ export class Executor {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running' || attempt.isStarted) return;
     this.#attempts.put({ ...attempt, isStarted: true });
-    if (attempt.link.kind === 'up') this.#answers.send(attempt.from, { t: 'job.started', ...attemptKey(attempt) });
+    if (attempt.link.kind === 'up')
+      this.#answers.send(attempt.from, { t: 'job.started', ...attemptKey(attempt) });
   }
 
   /** Frees the slot, and sends the result if the origin's link is up. Keeps the result until it is acknowledged. */
@@ -326,7 +414,16 @@ export class Executor {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
     const { from, durable, nesting, grant, link } = attempt;
-    const ended = { ...attemptKey(attempt), kind: 'ended', from, durable, nesting, grant, link, result } as const;
+    const ended = {
+      ...attemptKey(attempt),
+      kind: 'ended',
+      from,
+      durable,
+      nesting,
+      grant,
+      link,
+      result,
+    } as const;
     this.#attempts.put(ended);
     this.#onSlotFreed(attempt, nowMs);
     if (link.kind === 'up') this.#answers.ended(ended);
@@ -338,7 +435,8 @@ export class Executor {
     this.#attempts.forgetUnused(attempt);
     this.#onSlotFreed(attempt, nowMs);
     if (attempt.link.kind === 'up') this.#answers.notStarted(attempt.from, attempt, reason);
-    else if (attempt.link.kind === 'attaching') this.#answers.gone(attempt.from, attempt, 'not_started', reason.text);
+    else if (attempt.link.kind === 'attaching')
+      this.#answers.gone(attempt.from, attempt, 'not_started', reason.text);
   }
 
   /** Leases end with their link. A foreground attempt waits for its origin for a while, a durable one goes on. */
@@ -353,7 +451,8 @@ export class Executor {
       }
       const waitMs = attempt.reconnectMs ?? this.#reconnectMs;
       const sinceMs = wasSilent ? silenceEndsAtMs(heardAtMs, waitMs) - waitMs : nowMs;
-      const link = attempt.link.kind === 'down' ? attempt.link : ({ kind: 'down', sinceMs } as const);
+      const link =
+        attempt.link.kind === 'down' ? attempt.link : ({ kind: 'down', sinceMs } as const);
       this.#attempts.put({ ...attempt, link });
       if (attempt.kind === 'running') this.#onDue({ ...attempt, link }, nowMs);
     }
@@ -377,8 +476,10 @@ export class Executor {
   /** Ends a lease that has expired, or an attempt whose origin has been away too long. */
   #onDue(attempt: GrantHolder, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
-    if (attempt.kind === 'leased' && !attempt.isRenewed) this.#admission.noteWasted(attempt.from, nowMs);
-    const awayMs = attempt.kind === 'running' ? (attempt.reconnectMs ?? this.#reconnectMs) : undefined;
+    if (attempt.kind === 'leased' && !attempt.isRenewed)
+      this.#admission.noteWasted(attempt.from, nowMs);
+    const awayMs =
+      attempt.kind === 'running' ? (attempt.reconnectMs ?? this.#reconnectMs) : undefined;
     this.#end(attempt, nowMs, 'SIGTERM', awayMs);
   }
 
@@ -400,7 +501,8 @@ export class Executor {
     const { grant } = attempt;
     if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
     this.#waiters.onReleased();
-    for (const origin of this.#locks.release(grant.locks ?? [], nowMs)) this.#answers.slotFree(origin, nowMs);
+    for (const origin of this.#locks.release(grant.locks ?? [], nowMs))
+      this.#answers.slotFree(origin, nowMs);
     if (grant.lender === null) return;
     for (const origin of this.#waiters.onReturned()) this.#answers.slotFree(origin, nowMs);
   }
@@ -410,8 +512,10 @@ export class Executor {
     this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
     if (this.#waiters.isEmpty) return;
     const freeFor = this.#admission.slotsFreeByOrigin(nowMs);
-    for (const origin of this.#waiters.takeToNotify(freeFor, nowMs)) this.#answers.slotFree(origin, nowMs);
-    const isYielding = !this.#waiters.isEmpty && this.slotsFree > 0 && this.#admission.isYielding(nowMs);
+    for (const origin of this.#waiters.takeToNotify(freeFor, nowMs))
+      this.#answers.slotFree(origin, nowMs);
+    const isYielding =
+      !this.#waiters.isEmpty && this.slotsFree > 0 && this.#admission.isYielding(nowMs);
     if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }
 

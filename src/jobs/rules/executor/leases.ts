@@ -16,23 +16,49 @@ export function newLease(
   nowMs: number,
 ): Leased {
   const isReady = !checked.reserve.workspace;
-  return { ...checked, ...offer, kind: 'leased', expiresAtMs: nowMs + LEASE_TTL_MS, isReady, isRenewed: false };
+  return {
+    ...checked,
+    ...offer,
+    kind: 'leased',
+    expiresAtMs: nowMs + LEASE_TTL_MS,
+    isReady,
+    isRenewed: false,
+  };
 }
 
 /** Extends a lease while files are sent. If a renewed lease expires, that does not count against the origin. */
-export function renewedLease(leased: Leased, input: Extract<LeaseInput, { ttlMs: number }>, nowMs: number): Leased {
-  const renewed = { ...leased, isRenewed: true, expiresAtMs: Math.max(leased.expiresAtMs, nowMs + input.ttlMs) };
-  return input.kind === 'ready' ? { ...renewed, place: { ...leased.place, cwd: input.cwd }, isReady: true } : renewed;
+export function renewedLease(
+  leased: Leased,
+  input: Extract<LeaseInput, { ttlMs: number }>,
+  nowMs: number,
+): Leased {
+  const renewed = {
+    ...leased,
+    isRenewed: true,
+    expiresAtMs: Math.max(leased.expiresAtMs, nowMs + input.ttlMs),
+  };
+  return input.kind === 'ready'
+    ? { ...renewed, place: { ...leased.place, cwd: input.cwd }, isReady: true }
+    : renewed;
 }
 
 /** The reason to refuse this `job.start` in spite of its lease; null if the command may start. */
-export function startRefusal(start: JobMessageOf<'job.start'>, leased: Leased, attempts: AttemptTable): Reason | null {
+export function startRefusal(
+  start: JobMessageOf<'job.start'>,
+  leased: Leased,
+  attempts: AttemptTable,
+): Reason | null {
   const { reserve, isReady } = leased;
   if (attempts.all('running').some(({ job, from }) => job === start.job && from !== leased.from)) {
     return reasonOf('denied', 'runs that job for another node');
   }
-  if (JSON.stringify([start.spec.command, start.spec.group]) !== JSON.stringify([reserve.command, reserve.group])) {
+  if (
+    JSON.stringify([start.spec.command, start.spec.group]) !==
+    JSON.stringify([reserve.command, reserve.group])
+  ) {
     return reasonOf('denied', 'was asked for a slot for another command');
   }
-  return isReady ? null : reasonOf('sync', "was told to start before the project's files were in place");
+  return isReady
+    ? null
+    : reasonOf('sync', "was told to start before the project's files were in place");
 }

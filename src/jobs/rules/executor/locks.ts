@@ -19,7 +19,10 @@ const NESTED_YIELDS_MS_MIN = 10_000;
 /** Further jobs get no place, and ask again. */
 const WAITERS_MAX = 256;
 
-type Request = Pick<JobMessageOf<'job.reserve'>, 'job' | 'locks' | 'parent' | 'ancestors' | 'dry_run'>;
+type Request = Pick<
+  JobMessageOf<'job.reserve'>,
+  'job' | 'locks' | 'parent' | 'ancestors' | 'dry_run'
+>;
 
 /** A place in the queue. An origin's jobs with the same locks and parent share one: the origin decides their order. */
 interface Waiter {
@@ -35,7 +38,8 @@ interface Waiter {
   readonly lacksOnlyRoom: boolean;
 }
 
-const placeOf = (origin: NodeId, { locks = [], parent }: Request): string => `${origin} ${parent} ${locks.join()}`;
+const placeOf = (origin: NodeId, { locks = [], parent }: Request): string =>
+  `${origin} ${parent} ${locks.join()}`;
 
 /** A job shares the locks of its ancestors, which wait for it. */
 const isAncestor = (job: JobId, { parent, ancestors = [] }: Request): boolean =>
@@ -57,11 +61,19 @@ export class Locks {
    */
   obstacle(origin: NodeId, request: Request, hasRoom: boolean, nowMs: number): string | null {
     if (request.locks === undefined) return null;
-    for (const [place, { askedAtMs }] of this.#queue) if (nowMs - askedAtMs > PLACE_KEPT_MS) this.#queue.delete(place);
+    for (const [place, { askedAtMs }] of this.#queue)
+      if (nowMs - askedAtMs > PLACE_KEPT_MS) this.#queue.delete(place);
     const place = placeOf(origin, request);
     const known = this.#queue.get(place);
     const asked = { request, askedAtMs: nowMs, keptUntilMs: nowMs + KEPT_AFTER_ASKING_MS };
-    const waiter = { origin, sinceMs: nowMs, wasCalled: false, lacksOnlyRoom: false, ...known, ...asked };
+    const waiter = {
+      origin,
+      sinceMs: nowMs,
+      wasCalled: false,
+      lacksOnlyRoom: false,
+      ...known,
+      ...asked,
+    };
     const obstacle = this.#obstacleOf(waiter, nowMs);
     if (request.dry_run) return obstacle;
     if (obstacle === null && hasRoom) this.#queue.delete(place);
@@ -74,7 +86,8 @@ export class Locks {
   release(names: readonly string[], nowMs: number): NodeId[] {
     const called = new Set<NodeId>();
     for (const [place, waiter] of this.#queue) {
-      const isConcerned = waiter.keptUntilMs > nowMs && names.some((name) => waiter.request.locks?.includes(name));
+      const isConcerned =
+        waiter.keptUntilMs > nowMs && names.some((name) => waiter.request.locks?.includes(name));
       if (!isConcerned || this.#obstacleOf(waiter, nowMs) !== null) continue;
       const keptUntilMs = waiter.wasCalled ? waiter.keptUntilMs : nowMs + KEPT_AFTER_CALL_MS;
       this.#queue.set(place, { ...waiter, keptUntilMs, wasCalled: true });
@@ -86,12 +99,16 @@ export class Locks {
   #obstacleOf(asker: Waiter, nowMs: number): string | null {
     const holders = this.#attempts.grantHolders();
     for (const name of asker.request.locks ?? []) {
-      const holder = holders.find(({ job, grant }) => grant.locks?.includes(name) && !isAncestor(job, asker.request));
+      const holder = holders.find(
+        ({ job, grant }) => grant.locks?.includes(name) && !isAncestor(job, asker.request),
+      );
       if (holder !== undefined) return `has given the lock ${name} to job ${holder.job}`;
     }
     const ancestors = holders.filter(({ job }) => isAncestor(job, asker.request));
     const before = this.#waiterBefore(asker, ancestors, nowMs);
-    return before === null ? null : `keeps the lock ${before.name} for job ${before.job}, which has waited longer`;
+    return before === null
+      ? null
+      : `keeps the lock ${before.name} for job ${before.job}, which has waited longer`;
   }
 
   /**
@@ -99,7 +116,11 @@ export class Locks {
    * @param ancestors those of the asker that run here. They don't end before the asker has run, so it passes each job
    * that may wait for one of them: for its lock, for its slot, or behind another such job
    */
-  #waiterBefore(asker: Waiter, ancestors: readonly GrantHolder[], nowMs: number): { job: JobId; name: string } | null {
+  #waiterBefore(
+    asker: Waiter,
+    ancestors: readonly GrantHolder[],
+    nowMs: number,
+  ): { job: JobId; name: string } | null {
     const ownPlace = placeOf(asker.origin, asker.request);
     const stuckLocks = new Set(ancestors.flatMap(({ grant }) => grant.locks ?? []));
     for (const [place, waiter] of this.#queue) {

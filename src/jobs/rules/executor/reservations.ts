@@ -1,7 +1,14 @@
 // A "nested" job is submitted by another job, its parent, which waits for it. If both needed a slot, a full node would
 // deadlock. So the parent (the `lender`) lends its slot, cpus and memory to one nested job at a time (the borrower). A
 // `slotless` job, such as a shell, takes no slot.
-import { type AttemptKey, attemptKey, attemptName, formatSize, type JobId, type NodeId } from '../../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptKey,
+  attemptName,
+  formatSize,
+  type JobId,
+  type NodeId,
+} from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/facts.ts';
 import { NESTING_MAX } from '../../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
@@ -18,7 +25,8 @@ interface Resources {
 
 const NOTHING: Resources = { cpus: 0, memoryBytes: 0 };
 
-export const ownsSlot = ({ lender, slotless }: Grant): boolean => lender === null && slotless !== true;
+export const ownsSlot = ({ lender, slotless }: Grant): boolean =>
+  lender === null && slotless !== true;
 
 /** Counts taken slots, cpus and memory. A nested job counts only with what it needs beyond its parent's reservation. */
 export class Reservations {
@@ -37,7 +45,8 @@ export class Reservations {
   }
 
   slotsTakenByOthers(self: NodeId): number {
-    return this.#table.grantHolders().filter(({ grant, from }) => ownsSlot(grant) && from !== self).length;
+    return this.#table.grantHolders().filter(({ grant, from }) => ownsSlot(grant) && from !== self)
+      .length;
   }
 
   /** Cores that the jobs in slots are assumed to use: one each, or what they reserved. */
@@ -99,23 +108,35 @@ export class Reservations {
   /** The lender has ended. A job that borrowed its slot now has that slot as its own. */
   onLenderEnded(lender: AttemptKey): void {
     const borrower = this.#borrowerOf(lender);
-    if (borrower !== undefined) this.#table.put({ ...borrower, grant: { ...borrower.grant, lender: null } });
+    if (borrower !== undefined)
+      this.#table.put({ ...borrower, grant: { ...borrower.grant, lender: null } });
   }
 
   /**
    * The parent's running attempt, if the parent is of the same origin or this node itself asks. If the parent has no
    * slot, its nearest ancestor with a slot takes its place, since that ancestor waits for both jobs.
    */
-  #parentOf(parent: JobId, from: NodeId, self: NodeId, depth = 1): AttemptOf<'running'> | undefined {
-    const found = this.#table.all('running').find((one) => one.job === parent && (one.from === from || from === self));
+  #parentOf(
+    parent: JobId,
+    from: NodeId,
+    self: NodeId,
+    depth = 1,
+  ): AttemptOf<'running'> | undefined {
+    const found = this.#table
+      .all('running')
+      .find((one) => one.job === parent && (one.from === from || from === self));
     if (found?.grant.slotless !== true) return found;
     const above = found.grant.parent;
-    return above === null || depth >= NESTING_MAX ? undefined : this.#parentOf(above, found.from, self, depth + 1);
+    return above === null || depth >= NESTING_MAX
+      ? undefined
+      : this.#parentOf(above, found.from, self, depth + 1);
   }
 
   #borrowerOf(lender: AttemptKey): GrantHolder | undefined {
     const name = attemptName(lender);
-    return this.#table.grantHolders().find(({ grant }) => grant.lender !== null && attemptName(grant.lender) === name);
+    return this.#table
+      .grantHolders()
+      .find(({ grant }) => grant.lender !== null && attemptName(grant.lender) === name);
   }
 
   /** Counts the lenders above the attempt, up to NESTING_MAX. The depth that an origin claims is not trusted. */
@@ -134,12 +155,23 @@ export class Reservations {
     if (attempt?.kind !== 'running') return NOTHING;
     const { grant } = attempt;
     const above = this.#borrowableFrom(grant.lender);
-    return { cpus: Math.max(grant.cpus, above.cpus), memoryBytes: Math.max(grant.memoryBytes, above.memoryBytes) };
+    return {
+      cpus: Math.max(grant.cpus, above.cpus),
+      memoryBytes: Math.max(grant.memoryBytes, above.memoryBytes),
+    };
   }
 }
 
 export function grantOf(reserve: Reserve, lender: AttemptKey | null): Grant {
   const { cpus, memory_bytes: memoryBytes } = reserve.requires;
   const { parent, ancestors, locks, memory_peak_bytes: memoryPeakBytes } = reserve;
-  return { cpus: cpus ?? 0, memoryBytes: memoryBytes ?? 0, memoryPeakBytes, parent, ancestors, locks, lender };
+  return {
+    cpus: cpus ?? 0,
+    memoryBytes: memoryBytes ?? 0,
+    memoryPeakBytes,
+    parent,
+    ancestors,
+    locks,
+    lender,
+  };
 }

@@ -54,7 +54,8 @@ export class WaitingOrigins {
   }
 
   onAsked(origin: NodeId, nowMs: number): void {
-    if (this.#notifiedUntilMs.has(origin)) this.#notifiedUntilMs.set(origin, nowMs + DECISION_HOLD_MS);
+    if (this.#notifiedUntilMs.has(origin))
+      this.#notifiedUntilMs.set(origin, nowMs + DECISION_HOLD_MS);
   }
 
   onDecided(origin: NodeId): void {
@@ -62,7 +63,9 @@ export class WaitingOrigins {
   }
 
   keptForOthers(origin: NodeId, nowMs: number): number {
-    return [...this.#notifiedUntilMs].filter(([other, untilMs]) => other !== origin && untilMs > nowMs).length;
+    return [...this.#notifiedUntilMs].filter(
+      ([other, untilMs]) => other !== origin && untilMs > nowMs,
+    ).length;
   }
 
   /** Takes the origins to notify out of the queue: at most one for each free slot that is not kept for another. */
@@ -73,7 +76,8 @@ export class WaitingOrigins {
     const notified: NodeId[] = [];
     for (const origin of this.#waiting) {
       // An origin that was notified before can be notified again once its request has been decided.
-      if (this.#notifiedUntilMs.has(origin) || this.#notifiedUntilMs.size >= slotsFreeFor(origin)) continue;
+      if (this.#notifiedUntilMs.has(origin) || this.#notifiedUntilMs.size >= slotsFreeFor(origin))
+        continue;
       this.#waiting.delete(origin);
       this.#lent.delete(origin);
       this.#notifiedUntilMs.set(origin, nowMs + HINT_HOLD_MS);
@@ -84,6 +88,8 @@ export class WaitingOrigins {
 
   /** When a kept slot can go to another origin; infinite if no origin waits. */
   nextDeadlineMs(): number {
-    return this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(...this.#notifiedUntilMs.values());
+    return this.#waiting.size === 0
+      ? Number.POSITIVE_INFINITY
+      : Math.min(...this.#notifiedUntilMs.values());
   }
 }

@@ -34,7 +34,10 @@ export function commandKey(place: ProjectLocation, command: Command): CommandKey
 
 /** The command without quotes, temporary paths, digests and the project's root. */
 function normalised(command: Command, root: string): string {
-  const text = (command.kind === 'line' ? command.line : command.argv.join(' ')).slice(0, CHARS_MAX);
+  const text = (command.kind === 'line' ? command.line : command.argv.join(' ')).slice(
+    0,
+    CHARS_MAX,
+  );
   const here = root === '/' ? text : text.replaceAll(root, '.');
   return here
     .replace(/['"\\]/g, '')
@@ -119,7 +122,9 @@ export class DurationHistory {
 
   longestS(key: CommandKey): number | null {
     const samples = this.#runs.get(key.exact) ?? [];
-    return samples.length < LONGEST_SAMPLES_MIN ? null : Math.max(...samples.map(({ seconds }) => seconds));
+    return samples.length < LONGEST_SAMPLES_MIN
+      ? null
+      : Math.max(...samples.map(({ seconds }) => seconds));
   }
 
   slownessOf(node: NodeId): number | null {
@@ -143,7 +148,8 @@ export class DurationHistory {
 
   /** Notes how this run compares with those on other nodes, of this command or of ones that differ only in numbers. */
   #compare(key: CommandKey, node: NodeId, seconds: number): void {
-    const elsewhere = (name: string): Sample[] => (this.#runs.get(name) ?? []).filter((sample) => sample.node !== node);
+    const elsewhere = (name: string): Sample[] =>
+      (this.#runs.get(name) ?? []).filter((sample) => sample.node !== node);
     const exact = elsewhere(key.exact);
     const samples = exact.length > 0 ? exact : elsewhere(key.general);
     if (samples.length < (exact.length > 0 ? 1 : GENERAL_SAMPLES_MIN)) return;

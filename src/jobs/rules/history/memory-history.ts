@@ -1,5 +1,11 @@
 import { MIB } from '../../../util/index.ts';
-import { type CommandKey, dropOldest, GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
+import {
+  type CommandKey,
+  dropOldest,
+  GENERAL_SPREAD_MAX,
+  KEYS_MAX,
+  spreadOf,
+} from './duration-history.ts';
 
 export const PEAKS_MAX = 5;
 /** Commands that always use less memory than this are not remembered: no job needs to wait for so little. */
@@ -13,7 +19,8 @@ export class MemoryHistory {
   readonly #peaks = new Map<string, readonly number[]>();
 
   constructor(snapshot: MemorySnapshot = []) {
-    for (const { key, peaks } of snapshot.slice(-KEYS_MAX)) this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
+    for (const { key, peaks } of snapshot.slice(-KEYS_MAX))
+      this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
   }
 
   /** Adds a run's peak. A failed run may have ended early, so its peak counts only if it is the highest. */

@@ -15,7 +15,8 @@ const DURATION_FACTOR_MAX = 1.5;
 /** A run elsewhere that was faster by a larger factor probably had less work to do, rather than a better machine. */
 const SPEED_FACTOR_MAX = 8;
 
-const factorOf = (values: readonly number[]): number => Math.max(1, ...values) / Math.max(1, Math.min(...values));
+const factorOf = (values: readonly number[]): number =>
+  Math.max(1, ...values) / Math.max(1, Math.min(...values));
 
 /**
  * How long the work of a run elsewhere takes here, in milliseconds; null unless earlier runs show that. A command such
@@ -23,7 +24,9 @@ const factorOf = (values: readonly number[]): number => Math.max(1, ...values) /
  * @param here runs of the same command in the same folder on this node, the oldest first
  */
 export function timeHereMs(run: MeasuredRun, here: readonly MeasuredRun[]): number | null {
-  const alike = here.filter(({ outputBytes }) => factorOf([outputBytes, run.outputBytes]) <= OUTPUT_FACTOR_MAX);
+  const alike = here.filter(
+    ({ outputBytes }) => factorOf([outputBytes, run.outputBytes]) <= OUTPUT_FACTOR_MAX,
+  );
   const durations = alike.slice(-RUNS_MAX).map(({ durationMs }) => durationMs);
   if (durations.length < RUNS_MIN || factorOf(durations) > DURATION_FACTOR_MAX) return null;
   const usualMs = median(durations);

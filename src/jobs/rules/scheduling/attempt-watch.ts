@@ -46,7 +46,11 @@ export class AttemptWatch {
   readonly #silentSinceMs: (node: NodeId) => number | null;
 
   /** @param silentSinceMs when the last byte came from a node that answers no probes; null for other nodes */
-  constructor(shared: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
+  constructor(
+    shared: OriginState,
+    search: SlotSearch,
+    silentSinceMs: (node: NodeId) => number | null,
+  ) {
     this.#silentSinceMs = silentSinceMs;
     this.#shared = shared;
     this.#search = search;
@@ -65,7 +69,12 @@ export class AttemptWatch {
       return;
     }
     const cancelDeadlineMs = restored.cancelAsked ? nowMs + this.#shared.timings.reconnectMs : null;
-    this.#detach(job, { ...place, reservedAtMs: nowMs }, { startedAtMs: nowMs, cancelDeadlineMs }, nowMs);
+    this.#detach(
+      job,
+      { ...place, reservedAtMs: nowMs },
+      { startedAtMs: nowMs, cancelDeadlineMs },
+      nowMs,
+    );
     if (this.#isInReach(place.node)) this.#reattach(submission.job, nowMs);
   }
 
@@ -79,7 +88,11 @@ export class AttemptWatch {
     const sent = this.#findSent(from, message);
     if (sent?.state.kind === 'starting') {
       const { place: at } = sent.state;
-      this.#shared.move(sent.job, { kind: 'running', place: at, startedAtMs: nowMs }, `runs on ${at.name}`);
+      this.#shared.move(
+        sent.job,
+        { kind: 'running', place: at, startedAtMs: nowMs },
+        `runs on ${at.name}`,
+      );
     } else if (sent?.state.kind === 'cancelling' || sent?.state.kind === 'detached') {
       this.#shared.table.put({ ...sent.job, state: { ...sent.state, startedAtMs: nowMs } });
     }
@@ -121,7 +134,11 @@ export class AttemptWatch {
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
       const away = message.running ? {} : { hasEndedAway: true };
-      return this.#shared.move(sent.job, { kind: 'running', place: at, startedAtMs, ...away }, `runs on ${at.name}`);
+      return this.#shared.move(
+        sent.job,
+        { kind: 'running', place: at, startedAtMs, ...away },
+        `runs on ${at.name}`,
+      );
     }
     this.#awaitCancel(sent.job, at, startedAtMs, nowMs);
   }
@@ -136,7 +153,11 @@ export class AttemptWatch {
     if (message.kind === 'not_started' && message.instance === at.instance) {
       return this.#requeueUnstarted(sent, { code: 'unreachable', text: message.message }, nowMs);
     }
-    this.#giveUp(sent, `${at.name} cannot say what became of the command: ${message.message}`, nowMs);
+    this.#giveUp(
+      sent,
+      `${at.name} cannot say what became of the command: ${message.message}`,
+      nowMs,
+    );
   }
 
   /** Asks the node what became of all attempts there whose state is unknown. */
@@ -159,13 +180,19 @@ export class AttemptWatch {
   /** Nobody knows now whether the job runs, so it is `detached`, or given up at once if its node left the mesh. */
   onLinkDown(job: OriginJob, state: SentState, nowMs: number): void {
     const startedAtMs = state.kind === 'starting' ? null : state.startedAtMs;
-    this.#detach(job, state.place, { startedAtMs, cancelDeadlineMs: cancelDeadlineOf(state) }, nowMs);
+    this.#detach(
+      job,
+      state.place,
+      { startedAtMs, cancelDeadlineMs: cancelDeadlineOf(state) },
+      nowMs,
+    );
     this.#shared.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
     this.#giveUpIfLost(job.submission.job, nowMs);
   }
 
   onNodesChanged(nowMs: number): void {
-    for (const job of this.#shared.table.inState('detached')) this.#giveUpIfLost(job.submission.job, nowMs);
+    for (const job of this.#shared.table.inState('detached'))
+      this.#giveUpIfLost(job.submission.job, nowMs);
     this.checkResumed(nowMs);
   }
 
@@ -177,22 +204,39 @@ export class AttemptWatch {
     const silentMs = this.#silentSinceMs(state.place.node);
     if (silentMs === null) return null;
     const startedAtMs = state.kind === 'starting' ? silentMs : (state.startedAtMs ?? silentMs);
-    const endsAtMs = state.kind === 'detached' ? state.endsAtMs : this.#endsAtMs(job, startedAtMs, silentMs, silentMs);
-    const atMs = state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
-    if (this.#shared.options.endsWithClient?.(job.submission.job) !== true) return { fate: 'unknown', atMs };
-    return { fate: atMs < endsAtMs || atMs >= this.#overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends', atMs };
+    const endsAtMs =
+      state.kind === 'detached'
+        ? state.endsAtMs
+        : this.#endsAtMs(job, startedAtMs, silentMs, silentMs);
+    const atMs =
+      state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
+    if (this.#shared.options.endsWithClient?.(job.submission.job) !== true)
+      return { fate: 'unknown', atMs };
+    return {
+      fate: atMs < endsAtMs || atMs >= this.#overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends',
+      atMs,
+    };
   }
 
   /** When a detached job is given up early, as it was cancelled or its node refuses connections; else infinity. */
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
     const refusedSinceMs = this.#nodeView(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
-    const downMs = Math.max(sinceMs + this.#shared.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
+    const downMs = Math.max(
+      sinceMs + this.#shared.timings.refusedMs,
+      refusedSinceMs + SUSPICION_MS,
+    );
     return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
 
   /** When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at `closedMs`. */
-  #endsAtMs(job: OriginJob, startedAtMs: number, silentMs: number | null, closedMs: number): number {
-    const reconnectMs = this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
+  #endsAtMs(
+    job: OriginJob,
+    startedAtMs: number,
+    silentMs: number | null,
+    closedMs: number,
+  ): number {
+    const reconnectMs =
+      this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
     const overdueAtMs = this.#overdueAtMs(job, startedAtMs);
     if (silentMs === null) return Math.min(closedMs + reconnectMs, overdueAtMs);
     return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
@@ -203,7 +247,9 @@ export class AttemptWatch {
   }
 
   nextDeadlineMs(): number {
-    return Math.min(...this.#unresolved.resumed.map(({ away }) => away?.deadlineMs ?? Number.POSITIVE_INFINITY));
+    return Math.min(
+      ...this.#unresolved.resumed.map(({ away }) => away?.deadlineMs ?? Number.POSITIVE_INFINITY),
+    );
   }
 
   /** Reports resumed attempts whose nodes are lost again. They stay unresolved, so their outcome may still arrive. */
@@ -213,7 +259,13 @@ export class AttemptWatch {
       if (away === null) continue;
       const known = { startedAtMs: null, cancelDeadlineMs: null, asked: false };
       const endsAtMs = away.sinceMs + this.#shared.timings.reconnectMs;
-      const state = { kind: 'detached', place: unresolved.place, endsAtMs, ...known, ...away } as const;
+      const state = {
+        kind: 'detached',
+        place: unresolved.place,
+        endsAtMs,
+        ...known,
+        ...away,
+      } as const;
       if (this.#whyLost(unresolved.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
         this.#unresolved.suspend(unresolved);
         this.#shared.emit({ kind: 'lost_again', unresolved });
@@ -236,9 +288,15 @@ export class AttemptWatch {
     const { job: id } = job.submission;
     const { place: at } = state;
     if (cancelDeadlineOf(state) !== null) return;
-    if (state.kind !== 'detached' || state.asked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
+    if (state.kind !== 'detached' || state.asked)
+      this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
     if (state.kind !== 'detached')
-      return this.#awaitCancel(job, at, state.kind === 'starting' ? null : state.startedAtMs, nowMs);
+      return this.#awaitCancel(
+        job,
+        at,
+        state.kind === 'starting' ? null : state.startedAtMs,
+        nowMs,
+      );
     const cancelDeadlineMs = nowMs + this.#shared.timings.cancelAwayMs;
     const deadlineMs = Math.min(state.deadlineMs, cancelDeadlineMs);
     const detail = `is to be ended on ${at.name}, once it is in reach`;
@@ -247,7 +305,11 @@ export class AttemptWatch {
 
   #awaitCancel(job: OriginJob, at: AttemptPlace, startedAtMs: number | null, nowMs: number): void {
     const deadlineMs = nowMs + this.#shared.timings.cancelMs;
-    this.#shared.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, `is being ended on ${at.name}`);
+    this.#shared.move(
+      job,
+      { kind: 'cancelling', place: at, startedAtMs, deadlineMs },
+      `is being ended on ${at.name}`,
+    );
   }
 
   /** If `job.start` got no answer, asks the node about the attempt. Gives up an overdue cancelled or detached job. */
@@ -261,7 +323,11 @@ export class AttemptWatch {
       case 'detached':
         return this.#giveUpIfLost(job.submission.job, nowMs);
       case 'cancelling':
-        return this.#giveUp({ job, state }, `${at.name} did not say that the command is gone: it may still run`, nowMs);
+        return this.#giveUp(
+          { job, state },
+          `${at.name} did not say that the command is gone: it may still run`,
+          nowMs,
+        );
       case 'running':
         return;
       default:
@@ -272,7 +338,8 @@ export class AttemptWatch {
   /** The job that a message is about; null unless this attempt of it was sent to that node. */
   #findSent(from: NodeId, key: AttemptKey): SentOriginJob | null {
     const job = this.#shared.table.get(key.job);
-    if (job?.attempt !== key.attempt || !wasSent(job.state) || job.state.place.node !== from) return null;
+    if (job?.attempt !== key.attempt || !wasSent(job.state) || job.state.place.node !== from)
+      return null;
     return { job, state: job.state };
   }
 
@@ -291,13 +358,22 @@ export class AttemptWatch {
     known: Pick<DetachedState, 'startedAtMs' | 'cancelDeadlineMs'>,
     nowMs: number,
   ): void {
-    const endsAtMs = this.#endsAtMs(job, known.startedAtMs ?? nowMs, this.#silentSinceMs(at.node), nowMs);
+    const endsAtMs = this.#endsAtMs(
+      job,
+      known.startedAtMs ?? nowMs,
+      this.#silentSinceMs(at.node),
+      nowMs,
+    );
     const cancelMs = known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
     const deadlineMs = Math.min(nowMs + this.#shared.timings.refusedMs, cancelMs, endsAtMs);
     const times = { ...known, sinceMs: nowMs, endsAtMs, deadlineMs };
     const state: DetachedState = { kind: 'detached', place: at, asked: false, ...times };
     const absence = this.#nodeView(at.node)?.restarting === true ? 'restarting' : 'unreachable';
-    this.#shared.move(job, state, `ran on ${at.name}, which is ${absence} now: waits for it to come back`);
+    this.#shared.move(
+      job,
+      state,
+      `ran on ${at.name}, which is ${absence} now: waits for it to come back`,
+    );
   }
 
   /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */
@@ -307,7 +383,8 @@ export class AttemptWatch {
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
     // The node may be a laptop that goes to sleep again before it answers, so a job with a long wait keeps that wait.
-    const longMs = state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
+    const longMs =
+      state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
     const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
     this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs } });
     this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, unresolved: false });
@@ -333,9 +410,14 @@ export class AttemptWatch {
 
   #overdueAtMs(job: OriginJob, startedAtMs: number): number {
     // The time limit does not count while a command waits in a cluster, which may be for any time.
-    const isOnCluster = wasSent(job.state) && this.#nodeView(job.state.place.node)?.load?.cluster !== undefined;
+    const isOnCluster =
+      wasSent(job.state) && this.#nodeView(job.state.place.node)?.load?.cluster !== undefined;
     if (isOnCluster) return Number.POSITIVE_INFINITY;
-    return startedAtMs + (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) + this.#shared.timings.cancelMs;
+    return (
+      startedAtMs +
+      (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) +
+      this.#shared.timings.cancelMs
+    );
   }
 
   #whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
@@ -343,7 +425,8 @@ export class AttemptWatch {
     const { isMember } = this.#shared.options;
     const view = this.#nodeView(at.node);
     const awayMs = nowMs - state.sinceMs;
-    const what = state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
+    const what =
+      state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
     if (isMember?.(at.node) === false || view?.state === 'left') {
       return `${at.name} left the mesh after the command was sent there: it may have run`;
     }
@@ -354,24 +437,32 @@ export class AttemptWatch {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;
     }
-    const isRefused = view?.state === 'dead' && (view.refusedSinceMs ?? Number.POSITIVE_INFINITY) <= nowMs;
+    const isRefused =
+      view?.state === 'dead' && (view.refusedSinceMs ?? Number.POSITIVE_INFINITY) <= nowMs;
     if (isRefused && awayMs >= this.#shared.timings.refusedMs) {
       return `${at.name} went down after the command was sent there: it ${what}`;
     }
     if (nowMs < state.endsAtMs) return null;
-    if (nowMs >= overdueAtMs) return `${at.name} is unreachable, and the command's time is over: it ${what}`;
+    if (nowMs >= overdueAtMs)
+      return `${at.name} is unreachable, and the command's time is over: it ${what}`;
     const { endsWithClient, longWaitMs } = this.#shared.options;
     const advice = limitAdvice(longWaitMs?.(job) !== undefined);
-    const then = endsWithClient?.(job) === true ? `if it still runs, that node ends it. ${advice}` : 'it may run still';
+    const then =
+      endsWithClient?.(job) === true
+        ? `if it still runs, that node ends it. ${advice}`
+        : 'it may run still';
     return `${at.name} has stayed unreachable: the command ${what}; ${then}`;
   }
 
   /** Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many attempts. */
   #requeueUnstarted({ job, state }: SentOriginJob, reason: Reason, nowMs: number): void {
     const { place: at } = state;
-    if (cancelDeadlineOf(state) !== null) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
+    if (cancelDeadlineOf(state) !== null)
+      return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
-      const rejected = [{ id: at.node, name: at.name, reasons: [reason], relaxable: false, isTemporary: false }];
+      const rejected = [
+        { id: at.node, name: at.name, reasons: [reason], relaxable: false, isTemporary: false },
+      ];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
       return this.#shared.refuse(job, 'refused', message, rejected, nowMs);
     }
@@ -400,12 +491,19 @@ export class AttemptWatch {
     if (job.reruns.length >= termsOf(job).retries || job.attempt >= ATTEMPTS_MAX) return false;
     if ((this.#shared.options.rerunObstacle?.(id) ?? null) !== null) return false;
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
-    const next = withAvoided({ ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 }, at.node);
+    const next = withAvoided(
+      { ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 },
+      at.node,
+    );
     if (!this.#search.isPlaceable(next, nowMs)) return false;
     const unresolved = { job: id, attempt: job.attempt, place: at, unwanted: true };
     if (!over) this.#addUnresolved(unresolved);
     this.#shared.emit({ kind: 'rerun', unresolved, over, text });
-    this.#shared.move({ ...next, impossibleSinceMs: null }, { kind: 'queued' }, `is run again: ${text}`);
+    this.#shared.move(
+      { ...next, impossibleSinceMs: null },
+      { kind: 'queued' },
+      `is run again: ${text}`,
+    );
     this.#shared.announceWaiting(id, nowMs);
     return true;
   }
@@ -425,13 +523,18 @@ function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState):
   if (state.kind === 'cancelling') return null;
   if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
   // While a link is up, every cancel passes through the origin. So any other cancel means that the node shut down.
-  const isAsked = outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
+  const isAsked =
+    outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
   return isAsked ? null : `${state.place.name} ended the command as it went down`;
 }
 
 /** Until when a cancelled job waits for its node; null if it is not cancelled. */
 const cancelDeadlineOf = (state: SentState): number | null =>
-  state.kind === 'cancelling' ? state.deadlineMs : state.kind === 'detached' ? state.cancelDeadlineMs : null;
+  state.kind === 'cancelling'
+    ? state.deadlineMs
+    : state.kind === 'detached'
+      ? state.cancelDeadlineMs
+      : null;
 
 const wasSent = (state: OriginJobState): state is SentState =>
   state.kind !== 'queued' && state.kind !== 'reserving' && state.kind !== 'syncing';

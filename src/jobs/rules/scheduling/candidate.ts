@@ -56,7 +56,8 @@ export interface Rejection {
   readonly drained?: true;
 }
 
-export const isDrained = ({ isSelf, load }: NodeView): boolean => !isSelf && load?.draining === true;
+export const isDrained = ({ isSelf, load }: NodeView): boolean =>
+  !isSelf && load?.draining === true;
 
 /** Slots taken as far as we know: running, leased, and our own reservations under way. */
 export function committedSlots(node: Candidate): number {

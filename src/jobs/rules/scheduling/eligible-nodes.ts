@@ -47,26 +47,33 @@ export function chooseNodes(
   const hasToolElsewhere = assessed.some(
     ({ node, tools }) => !node.isSelf && node.state !== 'left' && tools.length === 0,
   );
-  const leaves = request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
+  const leaves =
+    request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
   if (request.jobClass === 'bound' && !leaves) {
     const ground = byRule(`${label}, so it stays here`);
     const only = reasonOf('other', 'bound commands stay here unless a node is named');
     return { nodes: hereMeets ? [self] : [], ground, othersStayOut: only };
   }
-  if (request.mustLeave !== undefined && request.usesContainers) return chooseForContainers(assessed, self, request);
+  if (request.mustLeave !== undefined && request.usesContainers)
+    return chooseForContainers(assessed, self, request);
   const { choice, note = '' } = followProducts(assessed, request);
   if (choice !== undefined) return choice;
   const hereCapable = hereMeets && here.tools.length === 0;
   const stays =
     request.target.kind === 'bash' &&
-    (request.jobClass === 'light' || (request.jobClass === 'other' && self.load?.overloaded !== true));
+    (request.jobClass === 'light' ||
+      (request.jobClass === 'other' && self.load?.overloaded !== true));
   if (stays && hereCapable) {
-    const only = request.jobClass === 'light' ? 'light commands stay here' : 'only heavy commands leave a calm node';
+    const only =
+      request.jobClass === 'light'
+        ? 'light commands stay here'
+        : 'only heavy commands leave a calm node';
     const ground = byRule(`${label}, so it stays here${note}`);
     return { nodes: [self], ground, othersStayOut: reasonOf('other', only) };
   }
   const isShort = expected.source === 'history' && expected.hereS < SHORT_COMMAND_S;
-  const staysAsShort = request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable;
+  const staysAsShort =
+    request.target.kind === 'bash' && isShort && hasCapacity(self) && hereCapable;
   if (staysAsShort || (request.isTooShortToSend === true && hereMeets)) {
     const takes = formatDuration(expected.hereS * MS_PER_SECOND);
     const ground = byRule(`${label}, but takes only about ${takes}, so it stays here${note}`);
@@ -78,12 +85,19 @@ export function chooseNodes(
 }
 
 /** Always picks the same node (most cores), so that a project's first container commands share it even if they race. */
-function chooseForContainers(assessed: readonly Assessment[], self: Candidate, request: PlacementRequest): Choice {
+function chooseForContainers(
+  assessed: readonly Assessment[],
+  self: Candidate,
+  request: PlacementRequest,
+): Choice {
   const { nodes, ground } = chooseCapable(assessed, self, request, '');
-  const [largest] = nodes.toSorted((one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1));
+  const [largest] = nodes.toSorted(
+    (one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1),
+  );
   if (largest === undefined || nodes.length === 1) return { nodes, ground, othersStayOut: null };
   const text = `container commands of a project keep to one node, ${largest.name}`;
-  const lack = request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
+  const lack =
+    request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
   const why = `${request.classReason}, but this node ${lack}, and ${text}`;
   return { nodes: [largest], ground: byRule(why), othersStayOut: reasonOf('other', text) };
 }
@@ -99,13 +113,17 @@ function chooseCapable(
   const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
   const staying = (although: string): Ground | null =>
     staysHere === null ? null : byRule(staysText(request.classReason, staysHere, although));
-  if (capable.length > 0) return { nodes: capable, ground: staying(note) ?? { kind: 'capable', note } };
+  if (capable.length > 0)
+    return { nodes: capable, ground: staying(note) ?? { kind: 'capable', note } };
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node with its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
     return { nodes: [], ground: { kind: 'capable', note } };
   const lack = objectionText('this node', here.tools);
-  return { nodes: [self], ground: staying(`, although ${lack}`) ?? { kind: 'last resort', lack, note } };
+  return {
+    nodes: [self],
+    ground: staying(`, although ${lack}`) ?? { kind: 'last resort', lack, note },
+  };
 }
 
 /** Chooses the other node with the newest products. If it can't run the job, `note` says where they are. */
@@ -117,7 +135,8 @@ function followProducts(
   if (products === null || jobClass === 'light') return {};
   const named = `the project's newest products (${products.what})`;
   const there = assessed.find(({ node }) => node.id === products.node);
-  if (there === undefined) return { note: `, although ${named} are on a node that is not known here any more` };
+  if (there === undefined)
+    return { note: `, although ${named} are on a node that is not known here any more` };
   if (there.node.isSelf) return {};
   const reasons = reasonsOf(there);
   const { name } = there.node;
@@ -132,4 +151,5 @@ function followProducts(
   return { choice: { nodes: [there.node], ground, othersStayOut } };
 }
 
-const hasCapacity = (node: Candidate): boolean => node.load?.overloaded !== true && freeSlots(node) > 0;
+const hasCapacity = (node: Candidate): boolean =>
+  node.load?.overloaded !== true && freeSlots(node) > 0;

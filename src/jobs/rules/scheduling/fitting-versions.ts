@@ -1,5 +1,11 @@
 import type { Facts } from '../../../protocol/facts.ts';
-import { companionsOf, familyOf, installedName, MANAGED_TOOLS, managedVersions } from '../../../util/index.ts';
+import {
+  companionsOf,
+  familyOf,
+  installedName,
+  MANAGED_TOOLS,
+  managedVersions,
+} from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { versionHere, versionOf } from './requirements.ts';
 
@@ -16,7 +22,12 @@ export interface FittedVersions {
 const POINTS = { pin: 2, here: 1, both: 3 };
 
 /** Picks the best of the tool versions that a node's managers (nvm, pyenv, …) have. The PATH's version wins ties. */
-export function fitVersions(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): FittedVersions {
+export function fitVersions(
+  request: PlacementRequest,
+  here: Facts,
+  there: Facts,
+  rules: ToolRules,
+): FittedVersions {
   const called = [...request.tools, ...(request.innerTools ?? [])];
   const families = new Set<string>();
   const [installed, differs]: [string[], string[]] = [[], []];
@@ -37,7 +48,10 @@ export function fitVersions(request: PlacementRequest, here: Facts, there: Facts
     const toBeat = isMissing ? -1 : usual === '' ? ofUnknown : pointsOf(usual);
     const [best] = (toBeat === POINTS.both ? [] : managedVersions(there.tools, family))
       .filter((version) => pointsOf(version) > toBeat)
-      .toSorted((a, b) => pointsOf(b) - pointsOf(a) || Number(b === ours) - Number(a === ours) || newestFirst(a, b));
+      .toSorted(
+        (a, b) =>
+          pointsOf(b) - pointsOf(a) || Number(b === ours) - Number(a === ours) || newestFirst(a, b),
+      );
     if (best !== undefined) {
       installed.push(installedName(family, best));
       const same = (MANAGED_TOOLS.get(family) ?? [tool]).map((name) => [name, best]);
@@ -46,16 +60,24 @@ export function fitVersions(request: PlacementRequest, here: Facts, there: Facts
       tools = { ...tools, ...Object.fromEntries([...same, ...beside]) };
     }
     const version = best ?? usual;
-    const isReported = isCalled && version !== '' && (MANAGED_TOOLS.has(family) || pin !== undefined);
-    if (isReported && pointsOf(version) < POINTS.both) differs.push(differenceText(tool, version, ours, pin));
+    const isReported =
+      isCalled && version !== '' && (MANAGED_TOOLS.has(family) || pin !== undefined);
+    if (isReported && pointsOf(version) < POINTS.both)
+      differs.push(differenceText(tool, version, ours, pin));
   }
   return { facts: tools === there.tools ? there : { ...there, tools }, installed, differs };
 }
 
-const sortable = (version: string): string => version.replaceAll(/\d+/g, (digits) => digits.padStart(8, '0'));
+const sortable = (version: string): string =>
+  version.replaceAll(/\d+/g, (digits) => digits.padStart(8, '0'));
 const newestFirst = (a: string, b: string): number => (sortable(a) < sortable(b) ? 1 : -1);
 
-function differenceText(tool: string, there: string, here: string, pin: string | undefined): string {
+function differenceText(
+  tool: string,
+  there: string,
+  here: string,
+  pin: string | undefined,
+): string {
   const wanted = [
     ...(here === '' ? [] : [`here is ${here}`]),
     ...(pin === undefined ? [] : [`the project pins ${pin}`]),

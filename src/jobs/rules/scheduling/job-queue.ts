@@ -45,7 +45,11 @@ export class JobQueue {
   readonly #taken = new Map<JobId, number>();
   #size = 0;
   #turn = 0;
-  #computed: { readonly nowMs: number; readonly countMax: number; readonly order: readonly QueueEntry[] } | null = null;
+  #computed: {
+    readonly nowMs: number;
+    readonly countMax: number;
+    readonly order: readonly QueueEntry[];
+  } | null = null;
 
   get size(): number {
     return this.#size;
@@ -104,7 +108,8 @@ export class JobQueue {
   inOrder(nowMs: number, countMax: number): readonly QueueEntry[] {
     const [only] = this.#lines.values();
     const [alone] = only?.lanes.values() ?? [];
-    if (this.#lines.size === 1 && only?.lanes.size === 1 && alone !== undefined) return alone.slice(0, countMax);
+    if (this.#lines.size === 1 && only?.lanes.size === 1 && alone !== undefined)
+      return alone.slice(0, countMax);
     const known = this.#computed;
     if (known?.nowMs === nowMs && known.countMax >= countMax) return known.order.slice(0, countMax);
     const order = this.#computeOrder(nowMs, Math.min(countMax, this.#size));
@@ -116,10 +121,17 @@ export class JobQueue {
   #computeOrder(nowMs: number, count: number): QueueEntry[] {
     const lines = [...this.#lines.values()];
     const highest = Math.max(...lines.flatMap(({ lanes }) => [...lanes.keys()]));
-    const headAt = (lane: readonly QueueEntry[], index: number, submitter: Head['submitter']): Head[] => {
+    const headAt = (
+      lane: readonly QueueEntry[],
+      index: number,
+      submitter: Head['submitter'],
+    ): Head[] => {
       const waiting = lane[index];
       if (waiting === undefined) return [];
-      const rank = Math.min(highest, waiting.priority + Math.floor(Math.max(0, nowMs - waiting.sinceMs) / AGING_MS));
+      const rank = Math.min(
+        highest,
+        waiting.priority + Math.floor(Math.max(0, nowMs - waiting.sinceMs) / AGING_MS),
+      );
       return [{ waiting, lane, index, rank, submitter }];
     };
     const heads = lines.flatMap(({ lanes, turn }) => {
@@ -131,14 +143,20 @@ export class JobQueue {
       const first = heads.reduce((best, head) => (isBefore(head, best) ? head : best));
       order.push(first.waiting);
       first.submitter.turn = this.#turn + order.length;
-      heads.splice(heads.indexOf(first), 1, ...headAt(first.lane, first.index + 1, first.submitter));
+      heads.splice(
+        heads.indexOf(first),
+        1,
+        ...headAt(first.lane, first.index + 1, first.submitter),
+      );
     }
     return order;
   }
 }
 
 const isBefore = (a: Head, b: Head): boolean =>
-  (b.rank - a.rank || a.submitter.turn - b.submitter.turn || a.waiting.sequence - b.waiting.sequence) < 0;
+  (b.rank - a.rank ||
+    a.submitter.turn - b.submitter.turn ||
+    a.waiting.sequence - b.waiting.sequence) < 0;
 
 /** The index of the job with this sequence number in its lane, or where to insert it. */
 function positionOf(lane: readonly QueueEntry[], sequence: number): number {

@@ -1,7 +1,13 @@
 import { assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
-import { PLAIN_TERMS, type AttemptPlace, type OriginJobState, type Submission, type WatchedJob } from './origin-job.ts';
+import {
+  PLAIN_TERMS,
+  type AttemptPlace,
+  type OriginJobState,
+  type Submission,
+  type WatchedJob,
+} from './origin-job.ts';
 
 export interface OriginJob {
   readonly submission: Submission;
@@ -40,14 +46,22 @@ export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reas
 }
 
 export function withAvoided(job: OriginJob, node: NodeId): OriginJob {
-  return job.avoided.includes(node) ? job : withSignature({ ...job, avoided: [...job.avoided, node] });
+  return job.avoided.includes(node)
+    ? job
+    : withSignature({ ...job, avoided: [...job.avoided, node] });
 }
 
 export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
   const { submission, refusals, avoided } = job;
   // A nested job may share a lock for which others wait.
-  const parent = submission.placement.locks === undefined ? null : (submission.terms?.parent ?? null);
-  const signature = JSON.stringify([submission.placement, [...refusals.keys()].sort(), [...avoided].sort(), parent]);
+  const parent =
+    submission.placement.locks === undefined ? null : (submission.terms?.parent ?? null);
+  const signature = JSON.stringify([
+    submission.placement,
+    [...refusals.keys()].sort(),
+    [...avoided].sort(),
+    parent,
+  ]);
   return { ...job, signature };
 }
 
@@ -87,7 +101,8 @@ export class JobTable {
     const id = job.submission.job;
     const before = this.#jobs.get(id);
     const { state } = job;
-    if (before?.state.kind === 'queued' && state.kind === 'reserving') this.#queue.take(queueEntryOf(before));
+    if (before?.state.kind === 'queued' && state.kind === 'reserving')
+      this.#queue.take(queueEntryOf(before));
     else if (before?.state.kind === 'queued') this.#queue.remove(queueEntryOf(before));
     if (before !== undefined) this.#unindex(before);
     this.#jobs.set(id, job);
@@ -140,7 +155,9 @@ export class JobTable {
   }
 
   due(nowMs: number): OriginJob[] {
-    return [...this.#deadlines].filter(([, atMs]) => atMs <= nowMs).flatMap(([id]) => this.#jobs.get(id) ?? []);
+    return [...this.#deadlines]
+      .filter(([, atMs]) => atMs <= nowMs)
+      .flatMap(([id]) => this.#jobs.get(id) ?? []);
   }
 
   /** Infinity if no job has a deadline. */
@@ -156,7 +173,8 @@ export class JobTable {
   /** Removes the job from all counts and deadlines, but not from the queue. */
   #unindex({ state, submission }: OriginJob): void {
     if (state.kind === 'reserving') this.#countReservation(state.node, -1);
-    for (const index of [this.#nested, this.#slotless, this.#locking, this.#deadlines]) index.delete(submission.job);
+    for (const index of [this.#nested, this.#slotless, this.#locking, this.#deadlines])
+      index.delete(submission.job);
   }
 
   #countReservation(node: NodeId, change: number): void {
@@ -169,7 +187,13 @@ export class JobTable {
 
 function queueEntryOf(job: OriginJob): QueueEntry {
   const { priority, submitter } = termsOf(job);
-  return { job: job.submission.job, sequence: job.sequence, priority, submitter, sinceMs: job.submittedAtMs };
+  return {
+    job: job.submission.job,
+    sequence: job.sequence,
+    priority,
+    submitter,
+    sinceMs: job.submittedAtMs,
+  };
 }
 
 function nodeOf(state: OriginJobState): NodeId | null {

@@ -5,8 +5,16 @@ import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import type { Backlog } from './ranking.ts';
-import type { JobHistory, PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
-import { isUserPlaced, optionalTools, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import type {
+  JobHistory,
+  PlacementRequest,
+  ToolRules,
+} from '../../../commands/rules/placement-request.ts';
+import {
+  isUserPlaced,
+  optionalTools,
+  whatKeepsHere,
+} from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
 import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/refusal-reasons.ts';
 
@@ -41,19 +49,26 @@ export function assessNode(
     ? given
     : { ...given, facts: fitVersions(request, self.facts, given.facts, context.rules).facts };
   const hasTool = toolCheck(node, request, context);
-  const stated = [...stateReasons(node), ...requirementReasons(request.requires, node.facts, node.load, hasTool)];
+  const stated = [
+    ...stateReasons(node),
+    ...requirementReasons(request.requires, node.facts, node.load, hasTool),
+  ];
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
     stated.push(reasonOf('other', 'is to be avoided: another copy runs there'));
   }
   if (request.needsNewer?.isOlder(node.id) === true) {
-    stated.push(reasonOf('other', `has an earlier release, which ${request.needsNewer.lack}: update it`));
+    stated.push(
+      reasonOf('other', `has an earlier release, which ${request.needsNewer.lack}: update it`),
+    );
   }
   stated.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
   const spared = optionalTools(request, self.facts, node.facts);
   const tools = missingToolReasons(request, (tool) => spared.includes(tool) || hasTool(tool));
   // An executor's refusal repeats the reasons that follow from its facts, so duplicates are dropped.
   const known = [...stated, ...tools];
-  const refused = (context.refusals?.get(node.id) ?? []).filter((reason) => !isKnownReason(reason, known));
+  const refused = (context.refusals?.get(node.id) ?? []).filter(
+    (reason) => !isKnownReason(reason, known),
+  );
   return {
     node: given,
     hard: [...stated, ...refused],
@@ -63,9 +78,18 @@ export function assessNode(
 }
 
 /** The reasons that `--os any` overrides: the same-platform rule, or else that a build could not come home. */
-function routingReasons(node: Candidate, self: Candidate, request: PlacementRequest, rules: ToolRules): Reason[] {
+function routingReasons(
+  node: Candidate,
+  self: Candidate,
+  request: PlacementRequest,
+  rules: ToolRules,
+): Reason[] {
   const reasons = platformReasons(request, self.facts, node.facts, rules);
-  if (reasons.length > 0 || request.requires.os === 'any' || request.workspace?.buildsInVain(node.id) !== true)
+  if (
+    reasons.length > 0 ||
+    request.requires.os === 'any' ||
+    request.workspace?.buildsInVain(node.id) !== true
+  )
     return reasons;
   const isUnlike = node.facts.os !== self.facts.os || node.facts.arch !== self.facts.arch;
   const why = isUnlike ? 'has another platform' : 'has the project at another path';
@@ -90,7 +114,8 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
     binding.push({ code: 'sync', text: `has the project at another path, and ${needsOwnPath}` });
   }
   const missing = isGuarded ? (request.workspace?.whyAvoided(node.id) ?? null) : null;
-  if (missing !== null && missing !== staysHere?.text) binding.push({ code: 'products', text: missing });
+  if (missing !== null && missing !== staysHere?.text)
+    binding.push({ code: 'products', text: missing });
   return binding.flatMap((reason) => (reason === null ? [] : reasonOf(reason.code, reason.text)));
 }
 
@@ -98,8 +123,13 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
  * Keeps container commands on the node that has the project's images, even while that node is out of reach: other nodes
  * have no images or older ones. This does not apply if that node could never run the command.
  */
-function imagesReasons(node: Candidate, request: PlacementRequest, context: PlacementContext): Reason[] {
-  const imagesAt = request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
+function imagesReasons(
+  node: Candidate,
+  request: PlacementRequest,
+  context: PlacementContext,
+): Reason[] {
+  const imagesAt =
+    request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
   const imageHolder = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
   const name = (imageHolder ?? context.unseen?.find(({ id }) => id === imagesAt))?.name;
   if (name === undefined || imagesAt === node.id || node.isSelf) return [];
@@ -111,21 +141,36 @@ function imagesReasons(node: Candidate, request: PlacementRequest, context: Plac
     ];
     if (against.length > 0) return [];
   }
-  return [reasonOf('products', `lacks the project's images, which are on ${name}: name it to build them there, too`)];
+  return [
+    reasonOf(
+      'products',
+      `lacks the project's images, which are on ${name}: name it to build them there, too`,
+    ),
+  ];
 }
 
 /** If no node lists an uncommon tool, every other node is assumed to have it, and checks when asked for a slot. */
-function toolCheck(node: Candidate, request: PlacementRequest, context: PlacementContext): (tool: string) => boolean {
+function toolCheck(
+  node: Candidate,
+  request: PlacementRequest,
+  context: PlacementContext,
+): (tool: string) => boolean {
   return (tool) => {
     if (listsTool(node, tool)) return true;
     if (node.isSelf) return request.toolsHere.includes(tool);
-    return !context.rules.isCatalogued(tool) && !context.nodes.some((other) => listsTool(other, tool));
+    return (
+      !context.rules.isCatalogued(tool) && !context.nodes.some((other) => listsTool(other, tool))
+    );
   };
 }
 
 const listsTool = (node: Candidate, tool: string): boolean => Object.hasOwn(node.facts.tools, tool);
 
-export const reasonsOf = (item: Assessment): Reason[] => [...item.hard, ...item.tools, ...item.platform];
+export const reasonsOf = (item: Assessment): Reason[] => [
+  ...item.hard,
+  ...item.tools,
+  ...item.platform,
+];
 
 /** Whether meshwork picks the node. Unlike `any`, the target `bash` (`--auto`) keeps light and short commands here. */
 export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boolean =>
@@ -136,12 +181,20 @@ function stateReasons(node: Candidate): Reason[] {
   if (node.mismatch !== undefined) {
     reasons.push(reasonOf('other', node.mismatch));
   } else if (node.stopped === true && node.state !== 'left') {
-    reasons.push(reasonOf('state', 'is stopped'), reasonOf('unreachable', 'has no link to this node'));
+    reasons.push(
+      reasonOf('state', 'is stopped'),
+      reasonOf('unreachable', 'has no link to this node'),
+    );
   } else if (node.restarting === true && node.state !== 'left') {
-    reasons.push(reasonOf('state', 'is restarting'), reasonOf('unreachable', 'has no link to this node'));
+    reasons.push(
+      reasonOf('state', 'is restarting'),
+      reasonOf('unreachable', 'has no link to this node'),
+    );
   } else if (!node.isSelf) {
     if (node.state !== 'alive')
-      reasons.push(reasonOf('state', node.state === 'left' ? 'has left the mesh' : 'is unreachable'));
+      reasons.push(
+        reasonOf('state', node.state === 'left' ? 'has left the mesh' : 'is unreachable'),
+      );
     if (!node.reachable) reasons.push(reasonOf('unreachable', 'has no link to this node'));
     else if (node.load === null) reasons.push(reasonOf('state', 'has not told its load yet'));
   }

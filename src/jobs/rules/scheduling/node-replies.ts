@@ -26,7 +26,8 @@ export class NodeReplies {
   candidates(views: readonly NodeView[], inFlight: ReadonlyMap<NodeId, number>): Candidate[] {
     if (this.#loads.size + this.#refusedAtMs.size > views.length) {
       const known = new Set(views.map((view) => view.id));
-      for (const node of [...this.#loads.keys(), ...this.#refusedAtMs.keys()]) if (!known.has(node)) this.forget(node);
+      for (const node of [...this.#loads.keys(), ...this.#refusedAtMs.keys()])
+        if (!known.has(node)) this.forget(node);
     }
     return views.map((view) => {
       const own = this.#loads.get(view.id);
@@ -44,7 +45,8 @@ export class NodeReplies {
   noteFull(node: NodeId, nowMs: number, why = 'is full'): void {
     this.#whyFull.set(node, why);
     const known = this.#loads.get(node);
-    if (known !== undefined) this.#loads.set(node, { ...known, load: { ...known.load, slots_free: 0 } });
+    if (known !== undefined)
+      this.#loads.set(node, { ...known, load: { ...known.load, slots_free: 0 } });
     this.#refusedAtMs.delete(node);
     this.#refusedAtMs.set(node, nowMs);
   }
@@ -60,7 +62,10 @@ export class NodeReplies {
   /** The node has reported a free slot, so at least one counts as free there, whatever its load says. */
   noteSlotFree(node: NodeId, load: Load, nowMs: number): void {
     this.locks.unblock(node);
-    this.#loads.set(node, { load: { ...load, slots_free: Math.max(1, load.slots_free) }, atMs: nowMs });
+    this.#loads.set(node, {
+      load: { ...load, slots_free: Math.max(1, load.slots_free) },
+      atMs: nowMs,
+    });
     this.#refusedAtMs.delete(node);
   }
 
@@ -100,7 +105,8 @@ export class NodeReplies {
   expireOldestRefusals(count: number): void {
     this.#fullForSlotless.clear();
     this.locks.unblock();
-    for (const node of [...this.#refusedAtMs.keys()].slice(0, count)) this.#refusedAtMs.delete(node);
+    for (const node of [...this.#refusedAtMs.keys()].slice(0, count))
+      this.#refusedAtMs.delete(node);
   }
 
   /**
@@ -111,7 +117,8 @@ export class NodeReplies {
     if (node.facts.slots === 0 || !node.reachable || node.state !== 'alive') return false;
     if (slotless && hasSlotlessCapacity(node) && !this.#fullForSlotless.has(node.id)) return true;
     const refusedAtMs = this.#refusedAtMs.get(node.id);
-    if (refusedAtMs !== undefined) return node.loadAtMs > refusedAtMs + ASK_AGAIN_MS && freeSlots(node) > 0;
+    if (refusedAtMs !== undefined)
+      return node.loadAtMs > refusedAtMs + ASK_AGAIN_MS && freeSlots(node) > 0;
     return freeSlots(node) > 0 || node.inFlight === 0;
   }
 }
@@ -119,7 +126,8 @@ export class NodeReplies {
 const REASONS_MAX = 1024;
 
 /** Equal for jobs that compete for the same locks. It includes the parent, since a nested job may share its lock. */
-const keyOf = ({ placement, terms }: Submission): string => `${placement.locks?.join()} ${terms?.parent}`;
+const keyOf = ({ placement, terms }: Submission): string =>
+  `${placement.locks?.join()} ${terms?.parent}`;
 
 /**
  * Remembers at which nodes the locks of jobs are taken. Such a node is not full, so other jobs go on asking it. Of the
@@ -136,7 +144,11 @@ class LockWaits {
     if (locks === undefined) return;
     this.#asked.set(node, (this.#asked.get(node) ?? new Set<string>()).add(keyOf(job)));
     this.#lastAsker.set(`${node} ${keyOf(job)}`, job.job);
-    this.noteReason(node, job, this.reasonAt(node, job) ?? `has given the lock ${locks.join(', ')} to another job`);
+    this.noteReason(
+      node,
+      job,
+      this.reasonAt(node, job) ?? `has given the lock ${locks.join(', ')} to another job`,
+    );
   }
 
   /** @param text follows the node's name; null if the node refused the job for another reason than a lock */

@@ -98,7 +98,10 @@ export type OriginJobState =
     };
 
 /** A state in which `job.start` was, or may have been, written. */
-export type SentState = Exclude<Extract<OriginJobState, { place: AttemptPlace }>, { kind: 'syncing' }>;
+export type SentState = Exclude<
+  Extract<OriginJobState, { place: AttemptPlace }>,
+  { kind: 'syncing' }
+>;
 
 export type ReportedState = OriginJobState['kind'] | 'preparing';
 
@@ -153,7 +156,12 @@ export type OriginInput =
   | { readonly kind: 'nodes_changed' }
   | { readonly kind: 'cancel'; readonly job: JobId }
   /** No byte of `job.start` was written to the link, so the job may be placed elsewhere. */
-  | { readonly kind: 'start_not_written'; readonly job: JobId; readonly attempt: number; readonly reason: string }
+  | {
+      readonly kind: 'start_not_written';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly reason: string;
+    }
   | SyncInput
   | { readonly kind: 'timer' };
 
@@ -189,18 +197,37 @@ export type OriginEffect =
       readonly message: JobMessageOf<'job.reserve' | 'job.release' | 'job.cancel'>;
     }
   /** Send the project's files to the node, then answer `synced` or `sync_failed`. `place.cwd` is not valid yet. */
-  | { readonly kind: 'sync'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
+  | {
+      readonly kind: 'sync';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly place: AttemptPlace;
+    }
   | (LeaseKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
   /** Write the attempt to the journal, open the streams and send `job.start`. */
-  | { readonly kind: 'start'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
+  | {
+      readonly kind: 'start';
+      readonly job: JobId;
+      readonly attempt: number;
+      readonly place: AttemptPlace;
+    }
   /** Send `job.attach`: with streams if a client reads the job, without them for an unresolved or durable one. */
-  | (AttemptKey & { readonly kind: 'attach'; readonly place: AttemptPlace; readonly unresolved: boolean })
+  | (AttemptKey & {
+      readonly kind: 'attach';
+      readonly place: AttemptPlace;
+      readonly unresolved: boolean;
+    })
   /** The attempt's node is out of reach, so its streams are closed. */
   | { readonly kind: 'detached'; readonly job: JobId; readonly attempt: number }
   /** Ping the node, or dial it at once if it has no link. */
   | { readonly kind: 'probe'; readonly node: NodeId }
   /** Tell the job's client that the node `name` is out of reach or, with null, back. */
-  | { readonly kind: 'reach'; readonly job: JobId; readonly name: string; readonly away: NodeAway | null }
+  | {
+      readonly kind: 'reach';
+      readonly job: JobId;
+      readonly name: string;
+      readonly away: NodeAway | null;
+    }
   /** The attempt was not started, and the job waits for the next one. Journal it. */
   | { readonly kind: 'requeued'; readonly job: JobId; readonly attempt: number }
   /** The attempt's outcome is unknown, and the job waits for the next one. Journal it. */
@@ -217,7 +244,12 @@ export type OriginEffect =
   | { readonly kind: 'lost_again'; readonly unresolved: UnresolvedAttempt }
   /** The outcome of an unresolved attempt will never be known. Journal it. */
   | { readonly kind: 'given_up'; readonly unresolved: UnresolvedAttempt }
-  | { readonly kind: 'state'; readonly job: JobId; readonly state: ReportedState; readonly detail: string }
+  | {
+      readonly kind: 'state';
+      readonly job: JobId;
+      readonly state: ReportedState;
+      readonly detail: string;
+    }
   | { readonly kind: 'finish'; readonly job: JobId; readonly result: JobResult };
 
 export interface JobView {

@@ -1,4 +1,10 @@
-import { type ErrorCode, type JobId, type NodeId, ordinal, type Random } from '../../../util/index.ts';
+import {
+  type ErrorCode,
+  type JobId,
+  type NodeId,
+  ordinal,
+  type Random,
+} from '../../../util/index.ts';
 import type { Candidate, NodeView, Rejection, UnseenMember } from './candidate.ts';
 import { JobTable, type OriginJob } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
@@ -96,7 +102,11 @@ export class OriginState {
   }
 
   start(job: OriginJob, at: AttemptPlace, nowMs: number): void {
-    this.move(job, { kind: 'starting', place: at, deadlineMs: nowMs + START_SILENCE_MS }, `starts on ${at.name}`);
+    this.move(
+      job,
+      { kind: 'starting', place: at, deadlineMs: nowMs + START_SILENCE_MS },
+      `starts on ${at.name}`,
+    );
     this.emit({ kind: 'start', job: job.submission.job, attempt: job.attempt, place: at });
   }
 
@@ -108,7 +118,8 @@ export class OriginState {
   /** If the job is queued, tells the user its position and why it waits, unless that is unchanged. */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
-    if (job?.state.kind === 'queued') this.#announcePosition(job, this.table.positionOf(id, nowMs, POSITIONS_MAX));
+    if (job?.state.kind === 'queued')
+      this.#announcePosition(job, this.table.positionOf(id, nowMs, POSITIONS_MAX));
   }
 
   announceProgress(nowMs: number): void {
@@ -122,7 +133,13 @@ export class OriginState {
   }
 
   /** Finishes a job that no node takes. If an earlier attempt was lost, it may have run, so the outcome is unknown. */
-  refuse(job: OriginJob, code: ErrorCode, message: string, rejected: readonly Rejection[], nowMs: number): void {
+  refuse(
+    job: OriginJob,
+    code: ErrorCode,
+    message: string,
+    rejected: readonly Rejection[],
+    nowMs: number,
+  ): void {
     const { lostAt } = job;
     if (lostAt !== null) {
       const text = `${job.reruns.at(-1) ?? ''}; it was not run again: ${message}`;
@@ -145,7 +162,8 @@ export class OriginState {
     return {
       state: reportedStateOf(state),
       detail: this.#reported.get(id) ?? '',
-      queuePosition: state.kind === 'queued' ? this.table.positionOf(id, nowMs, POSITIONS_MAX) : null,
+      queuePosition:
+        state.kind === 'queued' ? this.table.positionOf(id, nowMs, POSITIONS_MAX) : null,
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
       isSent: 'place' in state && state.kind !== 'syncing',
@@ -164,11 +182,13 @@ export class OriginState {
     const where = position === null ? `behind ${POSITIONS_MAX} others` : ordinal(position);
     const why = this.#waitReasons.get(job.signature)?.text;
     const detail = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
-    if (this.#reported.get(job.submission.job) !== detail) this.announce(job.submission.job, 'queued', detail);
+    if (this.#reported.get(job.submission.job) !== detail)
+      this.announce(job.submission.job, 'queued', detail);
   }
 }
 
-const reportedStateOf = (state: OriginJobState): ReportedState => (state.kind === 'syncing' ? state.phase : state.kind);
+const reportedStateOf = (state: OriginJobState): ReportedState =>
+  state.kind === 'syncing' ? state.phase : state.kind;
 
 function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
   const { state } = job;
@@ -178,7 +198,10 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
     ...end,
     attempts: at === null || state.kind === 'syncing' ? job.attempt - 1 : job.attempt,
     queueMs: Math.max(0, (at === null ? nowMs : at.reservedAtMs) - job.submittedAtMs),
-    dispatchMs: at === null || startedAtMs === null ? 0 : Math.max(0, startedAtMs - at.reservedAtMs - at.syncMs),
+    dispatchMs:
+      at === null || startedAtMs === null
+        ? 0
+        : Math.max(0, startedAtMs - at.reservedAtMs - at.syncMs),
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
     automatic: isAutomatic(job.submission.placement),

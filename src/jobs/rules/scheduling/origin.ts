@@ -35,7 +35,9 @@ export class Origin {
     this.#search = new SlotSearch(this.#shared);
     this.#sync = new SyncWatch(this.#shared, this.#search);
     this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#forecastOf(job, silentMs));
-    this.#attempts = new AttemptWatch(this.#shared, this.#search, (node) => this.#reach.silentSinceMs(node));
+    this.#attempts = new AttemptWatch(this.#shared, this.#search, (node) =>
+      this.#reach.silentSinceMs(node),
+    );
   }
 
   get jobsQueued(): number {
@@ -117,7 +119,9 @@ export class Origin {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
     const job = this.#shared.table.get(id);
     if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_WAIT_MS };
-    return job.state.kind === 'syncing' ? { fate: 'not_begun', atMs: closedAtMs } : this.#attempts.forecastOf(job);
+    return job.state.kind === 'syncing'
+      ? { fate: 'not_begun', atMs: closedAtMs }
+      : this.#attempts.forecastOf(job);
   }
 
   #handle(input: OriginInput, nowMs: number): void {
@@ -125,7 +129,10 @@ export class Origin {
       case 'submit':
         return this.#search.onSubmit(input.submission, nowMs);
       case 'restore':
-        assert(this.#shared.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
+        assert(
+          this.#shared.table.get(input.job.submission.job) === undefined,
+          'a job was restored twice',
+        );
         return this.#attempts.onRestore(input.job, nowMs);
       case 'restore_loose':
         // An earlier daemon had stopped waiting for this attempt, which may still run.
@@ -208,7 +215,8 @@ export class Origin {
     if (job === undefined) return this.#attempts.onCancelResumed(id);
     const { state } = job;
     // A grant that comes later finds no job and is released.
-    if (state.kind === 'queued' || state.kind === 'reserving') this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
+    if (state.kind === 'queued' || state.kind === 'reserving')
+      this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     else if (state.kind === 'syncing') this.#sync.onCancel(job, state, nowMs);
     else this.#attempts.onCancel(job, state, nowMs);
   }

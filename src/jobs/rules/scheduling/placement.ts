@@ -7,7 +7,12 @@ import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
 import { chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
-import { assessNode, type Assessment, type PlacementContext, reasonsOf } from './node-objections.ts';
+import {
+  assessNode,
+  type Assessment,
+  type PlacementContext,
+  reasonsOf,
+} from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { NO_HISTORY, optionalTools } from '../../../commands/rules/placement-request.ts';
@@ -55,15 +60,30 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   assert(self !== undefined, 'this node is not among its own nodes');
   const { target } = request;
   if (target.kind === 'node') return placeOnNamed(target.node, self, request, context);
-  if (target.kind === 'local') return placeOn(self, self, request, context, 'this node was asked for');
+  if (target.kind === 'local')
+    return placeOn(self, self, request, context, 'this node was asked for');
   return placeAutomatically(self, request, context);
 }
 
 /** Places the job on the node that the user named, or says why not. A member without a record here takes no job. */
-function placeOnNamed(typed: string, self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
+function placeOnNamed(
+  typed: string,
+  self: Candidate,
+  request: PlacementRequest,
+  context: PlacementContext,
+): Placement {
   const unseen = (context.unseen ?? []).map((member) => ({ ...member, state: 'dead' as const }));
-  const found = lookupNode<Candidate | (typeof unseen)[number]>(typed, [...context.nodes, ...unseen]);
-  if (!found.ok) return { kind: 'impossible', code: found.error.code, message: found.error.message, rejected: [] };
+  const found = lookupNode<Candidate | (typeof unseen)[number]>(typed, [
+    ...context.nodes,
+    ...unseen,
+  ]);
+  if (!found.ok)
+    return {
+      kind: 'impossible',
+      code: found.error.code,
+      message: found.error.message,
+      rejected: [],
+    };
   const node = found.value;
   if ('facts' in node) return placeOn(node, self, request, context, `${node.name} was named`);
   const rejected = [unseenRejection(node)];
@@ -85,20 +105,43 @@ function placeOn(
     .filter((other) => other.id !== node.id)
     .map((other) => rejection(assessNode(other, self, request, context), reasonOf('other', why)));
   if (reasons.length > 0) {
-    const refused = { id: node.id, name: node.name, reasons, relaxable: false, ...retryFlagsOf(node, reasons) };
+    const refused = {
+      id: node.id,
+      name: node.name,
+      reasons,
+      relaxable: false,
+      ...retryFlagsOf(node, reasons),
+    };
     const message = impossibleMessage([refused], self.id);
-    return { kind: 'impossible', code: codeOf(reasons, node), message, rejected: [refused, ...others] };
+    return {
+      kind: 'impossible',
+      code: codeOf(reasons, node),
+      message,
+      rejected: [refused, ...others],
+    };
   }
   const expected = expectedOf(self, request, context);
   const scored = rank(request.jobClass, [node], expected, context.random);
   const ordered = toRankedCandidates(scored, self, request, context, () => why);
-  return { kind: 'candidates', ordered, rejected: others, route: routeOf(ordered), expected, passedOver: [] };
+  return {
+    kind: 'candidates',
+    ordered,
+    rejected: others,
+    route: routeOf(ordered),
+    expected,
+    passedOver: [],
+  };
 }
 
-function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
+function placeAutomatically(
+  self: Candidate,
+  request: PlacementRequest,
+  context: PlacementContext,
+): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
   // A job that can't run here (`mustLeave`) may go to another platform, but only if no node of this one can run it.
-  const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
+  const isAnyPlatform =
+    request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
   const assessed = isAnyPlatform
     ? strict.map((item) => (hasCapabilities(item) ? { ...item, platform: [] } : item))
     : strict;
@@ -117,10 +160,24 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
   const slow = context.backlog === undefined ? [] : findPassedOver(scored, context.backlog);
   const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
-  const sentenceFor = routeSentences({ request, choice, ranked: taken, rejected, nodes: context.nodes, expected });
+  const sentenceFor = routeSentences({
+    request,
+    choice,
+    ranked: taken,
+    rejected,
+    nodes: context.nodes,
+    expected,
+  });
   const ordered = toRankedCandidates(taken, self, request, context, sentenceFor);
   const left = [...rejected, ...slow.map(slowRejection)];
-  return { kind: 'candidates', ordered, rejected: left, route: routeOf(ordered), expected, passedOver: slow };
+  return {
+    kind: 'candidates',
+    ordered,
+    rejected: left,
+    route: routeOf(ordered),
+    expected,
+    passedOver: slow,
+  };
 }
 
 const hasCapabilities = ({ hard, tools }: Assessment): boolean =>
@@ -143,28 +200,52 @@ function expectedOf(
 ): Expectation {
   const bytesTo = workspace?.bytesTo ?? null;
   const history = context.history ?? NO_HISTORY;
-  return { ...expectationOf(jobClass, self.facts.cores, history, bytesTo, memoryPeakBytes), slotless };
+  return {
+    ...expectationOf(jobClass, self.facts.cores, history, bytesTo, memoryPeakBytes),
+    slotless,
+  };
 }
 
 function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection {
-  const [there, sooner] = [thereS, fasterS].map((seconds) => formatDuration(seconds * MS_PER_SECOND));
+  const [there, sooner] = [thereS, fasterS].map((seconds) =>
+    formatDuration(seconds * MS_PER_SECOND),
+  );
   const text = `is slow (about ${there} there, ${sooner} with the wait for ${faster.name})`;
-  return { id: node.id, name: node.name, reasons: [reasonOf('other', text)], relaxable: false, isTemporary: true };
+  return {
+    id: node.id,
+    name: node.name,
+    reasons: [reasonOf('other', text)],
+    relaxable: false,
+    isTemporary: true,
+  };
 }
 
 /** Says why a node was not chosen. `othersStayOut`: why not even capable nodes were considered; null if they were. */
 function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   const reasons = reasonsOf(item);
-  const relaxable = othersStayOut === null && reasons.length > 0 && reasons.length === item.platform.length;
+  const relaxable =
+    othersStayOut === null && reasons.length > 0 && reasons.length === item.platform.length;
   const all = othersStayOut === null ? reasons : [...reasons, othersStayOut];
-  return { id: item.node.id, name: item.node.name, reasons: all, relaxable, ...retryFlagsOf(item.node, all) };
+  return {
+    id: item.node.id,
+    name: item.node.name,
+    reasons: all,
+    relaxable,
+    ...retryFlagsOf(item.node, all),
+  };
 }
 
 /** Whether the node may take the job later. A drained node counts even if dead, as nodes are drained for restarts. */
-function retryFlagsOf(node: Candidate, reasons: readonly Reason[]): Pick<Rejection, 'isTemporary' | 'drained'> {
+function retryFlagsOf(
+  node: Candidate,
+  reasons: readonly Reason[],
+): Pick<Rejection, 'isTemporary' | 'drained'> {
   const isThere = node.state === 'alive' || node.state === 'suspect';
-  const lasting = reasons.filter(({ code }) => code !== 'state' && code !== 'unreachable' && code !== 'memory');
-  const drained = node.state !== 'left' && isDrained(node) && lasting.every(({ code }) => code === 'draining');
+  const lasting = reasons.filter(
+    ({ code }) => code !== 'state' && code !== 'unreachable' && code !== 'memory',
+  );
+  const drained =
+    node.state !== 'left' && isDrained(node) && lasting.every(({ code }) => code === 'draining');
   return { isTemporary: isThere && lasting.length === 0, ...(drained ? { drained } : {}) };
 }
 
@@ -175,10 +256,16 @@ function toRankedCandidates(
   { rules }: PlacementContext,
   sentenceFor: (item: Scored) => string,
 ): RankedCandidate[] {
-  const versionsAt = ({ facts }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs' | 'spared'> => {
+  const versionsAt = ({
+    facts,
+  }: Candidate): Pick<RankedCandidate, 'tools' | 'installed' | 'differs' | 'spared'> => {
     const { facts: fitted, ...chosen } = fitVersions(request, self.facts, facts, rules);
     const spared = optionalTools(request, self.facts, facts);
-    return { ...chosen, tools: toolDifferences(request, self.facts, fitted), ...(spared.length > 0 ? { spared } : {}) };
+    return {
+      ...chosen,
+      tools: toolDifferences(request, self.facts, fitted),
+      ...(spared.length > 0 ? { spared } : {}),
+    };
   };
   return scored.map((item) => {
     const { node, score } = item;
@@ -199,16 +286,24 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
   if (codes.has('sync')) return 'sync_failed';
   if (codes.has('cwd_missing')) return 'cwd_missing';
   if (codes.has('cwd_not_allowed')) return 'cwd_not_allowed';
-  if (codes.has('exec_off') || codes.has('denied') || codes.has('not_accepted') || codes.has('draining'))
+  if (
+    codes.has('exec_off') ||
+    codes.has('denied') ||
+    codes.has('not_accepted') ||
+    codes.has('draining')
+  )
     return 'refused';
   return 'no_capable_node';
 }
 
 /** An error text of several lines, which names each of these nodes with all its reasons. */
 function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {
-  const isShared = (name: string): boolean => rejected.filter((node) => node.name === name).length > 1;
+  const isShared = (name: string): boolean =>
+    rejected.filter((node) => node.name === name).length > 1;
   const whichOf = ({ id, name }: Rejection): string =>
     id === self ? ' (here)' : isShared(name) ? ` (${id.slice(0, ID_CHARS_SHOWN)})` : '';
-  const lines = rejected.map((node) => `  ${node.name}${whichOf(node)}: ${reasonsText(node.reasons)}`);
+  const lines = rejected.map(
+    (node) => `  ${node.name}${whichOf(node)}: ${reasonsText(node.reasons)}`,
+  );
   return `no node can take this command, so nothing ran:\n${lines.join('\n')}`;
 }

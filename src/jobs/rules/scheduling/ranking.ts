@@ -18,7 +18,12 @@ const TIE_PLACES_MAX = 8;
  * nodes that are overloaded, or have less free memory than earlier runs took. Within a tier the estimated finish time
  * decides. Near ties go to the lowest share of taken slots, then to the fewest bytes to send, then to chance.
  */
-export function rank(jobClass: JobClass, nodes: readonly Candidate[], expected: Expectation, random: Random): Scored[] {
+export function rank(
+  jobClass: JobClass,
+  nodes: readonly Candidate[],
+  expected: Expectation,
+  random: Random,
+): Scored[] {
   const scored = nodes.map((node) => ({ node, score: scoreOf(jobClass, node, expected) }));
   const tiers = [0, 1, 2].map((tier) => scored.filter((item) => tierOf(item, expected) === tier));
   return tiers.flatMap((items) => order(items, random));
@@ -35,11 +40,13 @@ export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expecta
 export function handicapOf(item: Scored, expected: Expectation): string | null {
   const tier = tierOf(item, expected);
   if (tier === 0) return null;
-  if (tier === 2) return item.score.usableMemoryBytes === null ? 'has no free slot' : 'is short of memory';
+  if (tier === 2)
+    return item.score.usableMemoryBytes === null ? 'has no free slot' : 'is short of memory';
   return item.node.load?.overloaded === true ? 'is overloaded' : 'is short of memory';
 }
 
-const takenShare = ({ node }: Scored): number => committedSlots(node) / Math.max(1, node.facts.slots);
+const takenShare = ({ node }: Scored): number =>
+  committedSlots(node) / Math.max(1, node.facts.slots);
 
 const bytesToSend = ({ score }: Scored): number => score.syncBytes ?? -1;
 
@@ -85,7 +92,9 @@ export interface PassedOver {
  */
 export function findPassedOver(scored: readonly Scored[], backlog: Backlog): PassedOver[] {
   const measured = scored.filter(({ score }) => score.slownessSource === 'history');
-  const full = measured.filter(({ node, score }) => score.slots <= 0 && node.load?.overloaded !== true);
+  const full = measured.filter(
+    ({ node, score }) => score.slots <= 0 && node.load?.overloaded !== true,
+  );
   return measured.flatMap((item): PassedOver[] => {
     if (item.score.slots <= 0) return [];
     const faster = full.filter(({ score }) => score.runS < item.score.runS);

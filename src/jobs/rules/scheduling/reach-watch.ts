@@ -65,7 +65,8 @@ export class ReachWatch {
 
   /** Call this when a job may have come to depend on another node. The checks stop once no job does. */
   begin(nowMs: number): void {
-    if (this.#shared.options.heardAtMs !== undefined) this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
+    if (this.#shared.options.heardAtMs !== undefined)
+      this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
   }
 
   /** When the last byte was received from a silent node; null if the node is not silent. */
@@ -108,11 +109,15 @@ export class ReachWatch {
     const views = this.#shared.options.nodes();
     const self = views.find(({ isSelf }) => isSelf)?.id;
     const returningJobs = this.#shared.options.returningJobs?.() ?? [];
-    const jobs = [...this.#shared.table.placed(), ...returningJobs].filter(({ node }) => node !== self);
+    const jobs = [...this.#shared.table.placed(), ...returningJobs].filter(
+      ({ node }) => node !== self,
+    );
     const nodes = new Set(jobs.map(({ node }) => node));
     for (const node of this.#contacts.keys()) if (!nodes.has(node)) this.#contacts.delete(node);
     for (const node of nodes) {
-      const probesMax = isCrowded(views.find(({ id }) => id === node)) ? CROWDED_PROBES_MAX : PROBES_MAX;
+      const probesMax = isCrowded(views.find(({ id }) => id === node))
+        ? CROWDED_PROBES_MAX
+        : PROBES_MAX;
       this.#check(node, probesMax, hasStalled, nowMs);
     }
     this.#notifyClients(jobs, views, nowMs);
@@ -148,7 +153,12 @@ export class ReachWatch {
       const was = before.get(one.job);
       const isSame = was?.fate === forecast.fate && was.isRestarting === isRestarting;
       if (isSame && Math.abs(was.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
-      this.#shared.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
+      this.#shared.emit({
+        kind: 'reach',
+        job: one.job,
+        name: one.name,
+        away: this.awayOf(one.job, nowMs),
+      });
     }
   }
 }

@@ -29,10 +29,17 @@ export function requirementReasons(
   }
   const memory = requires.memory_bytes;
   if (memory !== null && memory > facts.memory_bytes) {
-    reasons.push(reasonOf('memory', `has ${formatSize(facts.memory_bytes)} of memory, ${formatSize(memory)} required`));
+    reasons.push(
+      reasonOf(
+        'memory',
+        `has ${formatSize(facts.memory_bytes)} of memory, ${formatSize(memory)} required`,
+      ),
+    );
   } else if (memory !== null && load !== null && memory > load.memory_available_bytes) {
     const free = formatSize(load.memory_available_bytes);
-    reasons.push(reasonOf('memory', `has ${free} of memory available, ${formatSize(memory)} required`));
+    reasons.push(
+      reasonOf('memory', `has ${free} of memory available, ${formatSize(memory)} required`),
+    );
   }
   return reasons;
 }
@@ -52,7 +59,9 @@ function capabilityMissing(
     const [key, wanted] = splitAtEquals(capability.slice('label:'.length));
     const value = Object.hasOwn(facts.labels, key) ? facts.labels[key] : undefined;
     if (value === undefined) return `has no label ${key}`;
-    return value === (wanted ?? value) ? null : `has label ${key}=${value}, ${key}=${wanted} is required`;
+    return value === (wanted ?? value)
+      ? null
+      : `has label ${key}=${value}, ${key}=${wanted} is required`;
   }
   return `does not have ${capability}`;
 }
@@ -70,10 +79,16 @@ export function versionHere(
 }
 
 /** Whether the user named an OS (or `any`) or an architecture. The same-platform rule is then switched off. */
-const isRelaxed = ({ os, arch }: Requirements): boolean => os !== null || (arch !== null && arch !== 'any');
+const isRelaxed = ({ os, arch }: Requirements): boolean =>
+  os !== null || (arch !== null && arch !== 'any');
 
 /** Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if it is relaxed. */
-export function platformReasons(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): Reason[] {
+export function platformReasons(
+  request: PlacementRequest,
+  here: Facts,
+  there: Facts,
+  rules: ToolRules,
+): Reason[] {
   if (isRelaxed(request.requires) || request.workspace?.runsAnywhere === true) return [];
   const reasons: Reason[] = [];
   if (there.os !== here.os) reasons.push(reasonOf('os', `runs ${there.os} instead of ${here.os}`));
@@ -88,14 +103,19 @@ export function platformReasons(request: PlacementRequest, here: Facts, there: F
       reasons.push(reasonOf('tool_version', `has ${tool} ${theirs} instead of ${ours}`));
     }
     if (pin !== undefined && !rules.pinSatisfied(pin, theirs, tool)) {
-      reasons.push(reasonOf('tool_version', `has ${tool} ${theirs} though the project pins ${pin}`));
+      reasons.push(
+        reasonOf('tool_version', `has ${tool} ${theirs} though the project pins ${pin}`),
+      );
     }
   }
   return reasons;
 }
 
 /** A reason for each program that the command runs and the node lacks, unless `requirementReasons` names it already. */
-export function missingToolReasons(request: PlacementRequest, hasTool: (tool: string) => boolean): Reason[] {
+export function missingToolReasons(
+  request: PlacementRequest,
+  hasTool: (tool: string) => boolean,
+): Reason[] {
   return request.tools
     .filter((tool) => !hasTool(tool) && !request.requires.capabilities.includes(`tool:${tool}`))
     .map((tool) => reasonOf('tool_missing', `has no ${tool}, which the command runs`));
@@ -108,7 +128,8 @@ export function toolDifferences(
   there: Facts,
 ): Record<string, { readonly here: string; readonly there: string }> {
   const both = request.tools.map(
-    (tool) => [tool, { here: versionHere(request, here, tool), there: versionOf(there, tool) }] as const,
+    (tool) =>
+      [tool, { here: versionHere(request, here, tool), there: versionOf(there, tool) }] as const,
   );
   return Object.fromEntries(both.filter(([, versions]) => versions.here !== versions.there));
 }

@@ -12,7 +12,11 @@ const FOLLOWS_NAME = /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|do
 const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
 
 /** @param although is empty, or says what speaks against staying. It follows the cause, before any remedy */
-export function staysText(classReason: string, { text }: { readonly text: string }, although: string): string {
+export function staysText(
+  classReason: string,
+  { text }: { readonly text: string },
+  although: string,
+): string {
   const cause = firstSentenceOf(text);
   return classReason + STAYS_HERE + cause + although + text.slice(cause.length);
 }
@@ -23,8 +27,13 @@ export const staysBecause = (route: string, staysHere: { readonly text: string }
 /** The sentence of a route, without the place before it. */
 export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
 
-export const calledInRoute = ({ isSelf, name }: { readonly isSelf: boolean; readonly name: string }): string =>
-  isSelf ? 'this node' : name;
+export const calledInRoute = ({
+  isSelf,
+  name,
+}: {
+  readonly isSelf: boolean;
+  readonly name: string;
+}): string => (isSelf ? 'this node' : name);
 
 /** The one cause that a route gives against a node: its first reason, or all the programs that it lacks. */
 function causeOf(reasons: readonly Reason[]): string {
@@ -32,11 +41,14 @@ function causeOf(reasons: readonly Reason[]): string {
   if (first === undefined) return '';
   if (first.code === 'draining') return first.text.replace(/: .*/, '');
   if (first.code !== 'tool_missing') return withoutQuotedOutput(first.text);
-  const lacks = reasons.filter(({ code }) => code === 'tool_missing').map(({ text }) => text.replace(TOOL_IS_RUN, ''));
+  const lacks = reasons
+    .filter(({ code }) => code === 'tool_missing')
+    .map(({ text }) => text.replace(TOOL_IS_RUN, ''));
   return lacks.join(' and ').replaceAll(' and has no ', ' and no ');
 }
 
-const withoutQuotedOutput = (text: string): string => (text.split('\n')[0] ?? '').replace(/[.:]$/, '');
+const withoutQuotedOutput = (text: string): string =>
+  (text.split('\n')[0] ?? '').replace(/[.:]$/, '');
 
 /** Says what speaks against a node, such as "tower has no pnpm". */
 export function objectionText(name: string, reasons: readonly Reason[]): string {
@@ -56,7 +68,9 @@ export function relativeObjectionText(reasons: readonly Reason[]): string {
  */
 export function leftOutText(nodes: readonly Rejection[], relaxHint: string): string {
   // The nodes that an option would allow come first, so that its hint is never among those that are only counted.
-  const named = nodes.toSorted((a, b) => Number(b.relaxable) - Number(a.relaxable)).slice(0, NODES_NAMED_MAX);
+  const named = nodes
+    .toSorted((a, b) => Number(b.relaxable) - Number(a.relaxable))
+    .slice(0, NODES_NAMED_MAX);
   const lastRelaxable = named.findLast(({ relaxable }) => relaxable);
   const objections = named.map((node, at) => {
     const whole = objectionText(node.name, node.reasons);
@@ -65,7 +79,9 @@ export function leftOutText(nodes: readonly Rejection[], relaxHint: string): str
     return node === lastRelaxable ? `${text} (${relaxHint})` : text;
   });
   const more = nodes.length - named.length;
-  return listText(more > 0 ? [...objections, `${more} more ${more === 1 ? 'is' : 'are'} left out`] : objections);
+  return listText(
+    more > 0 ? [...objections, `${more} more ${more === 1 ? 'is' : 'are'} left out`] : objections,
+  );
 }
 
 export function listText(clauses: readonly string[]): string {

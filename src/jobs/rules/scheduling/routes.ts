@@ -27,7 +27,8 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
   const leftOut = whyLeftOut(findings, ground.note !== '');
   if (ground.kind === 'last resort') {
     const cause = leftOut === '' ? 'no other node can take it' : leftOut;
-    return () => `${request.classReason}, and runs here although ${ground.lack}, since ${cause}${ground.note}`;
+    return () =>
+      `${request.classReason}, and runs here although ${ground.lack}, since ${cause}${ground.note}`;
   }
   const start = `${request.classReason}, ${request.jobClass === 'bound' ? 'but' : 'and'}`;
   if (choice.nodes.length > 1) {
@@ -46,7 +47,10 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
   const self = nodes.find(({ isSelf }) => isSelf)?.id;
   const leftOut = rejected
     .filter(({ id }) => id !== toldAlready && !gone.has(id))
-    .map((node) => ({ ...node, name: calledInRoute({ name: node.name, isSelf: node.id === self }) }));
+    .map((node) => ({
+      ...node,
+      name: calledInRoute({ name: node.name, isSelf: node.id === self }),
+    }));
   const setting =
     request.workspace?.checksRunAnywhere === false
       ? ', and so would [route] os = "any" in .meshwork.toml for tests and checks'

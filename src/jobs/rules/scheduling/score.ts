@@ -1,5 +1,11 @@
 import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
-import { committedSlots, freeSlots, hasSlotlessCapacity, usableMemoryIfShort, type Candidate } from './candidate.ts';
+import {
+  committedSlots,
+  freeSlots,
+  hasSlotlessCapacity,
+  usableMemoryIfShort,
+  type Candidate,
+} from './candidate.ts';
 import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 
 /** Estimated finish time of a job on a node, and its parts. Names that end in S are seconds. */
@@ -71,7 +77,11 @@ export function expectationOf(
  * node's speed comes from earlier runs, or else from its number of cores. The history divides each run's time by the
  * load factor with which it was placed, so under the same load the estimate is the time that the command took.
  */
-export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expected: Expectation): ScoreTerms {
+export function scoreOf(
+  jobClass: keyof typeof PROFILES,
+  node: Candidate,
+  expected: Expectation,
+): ScoreTerms {
   const { coresUsed, parallelShare } = PROFILES[jobClass];
   const { cores } = node.facts;
   const idleShare = timeShare(cores, 0, parallelShare);
@@ -81,19 +91,33 @@ export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expect
   const loadFactor = timeShare(cores, busyThreads, parallelShare) / idleShare;
   // Jobs that we are sending there are not in the node's load yet. They are assumed to be like this one.
   const comingThreads = node.inFlight * Math.min(coresUsed, cores);
-  const runS = (expected.hereS * slowness * timeShare(cores, busyThreads + comingThreads, parallelShare)) / idleShare;
+  const runS =
+    (expected.hereS * slowness * timeShare(cores, busyThreads + comingThreads, parallelShare)) /
+    idleShare;
   const usableMemoryBytes = usableMemoryIfShort(node, expected.memoryPeakBytes);
-  const free = expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
+  const free =
+    expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
   const slots = usableMemoryBytes === null ? free : Math.min(0, free);
   const queueWaitS = slots > 0 ? 0 : (runS * (1 - slots)) / Math.max(1, node.facts.slots);
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
   const { rttMs = 0, bytesPerS = SYNC_BYTES_PER_S } = node;
-  const trips = ROUND_TRIPS[syncBytes === null ? 'noFiles' : syncBytes === 0 ? 'unchanged' : 'edited'];
+  const trips =
+    ROUND_TRIPS[syncBytes === null ? 'noFiles' : syncBytes === 0 ? 'unchanged' : 'edited'];
   const rttS = (trips * rttMs) / MS_PER_SECOND;
-  const syncS = syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
+  const syncS =
+    syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
   const slownessSource = known === null ? 'cores' : 'history';
   const finishS = queueWaitS + runS + syncS + rttS;
-  const terms = { queueWaitS, runS, loadFactor, syncS, syncBytes, rttS, slowness, slownessSource } as const;
+  const terms = {
+    queueWaitS,
+    runS,
+    loadFactor,
+    syncS,
+    syncBytes,
+    rttS,
+    slowness,
+    slownessSource,
+  } as const;
   return { finishS, slots, usableMemoryBytes, ...terms };
 }
 
@@ -113,6 +137,7 @@ function busyThreadsOf(node: Candidate): number {
  * parallel part one for each core. If there are more threads than cores, the system gives each the same time.
  */
 function timeShare(cores: number, otherThreads: number, parallelShare: number): number {
-  const timeWith = (threads: number): number => Math.max(1, (threads + otherThreads) / cores) / threads;
+  const timeWith = (threads: number): number =>
+    Math.max(1, (threads + otherThreads) / cores) / threads;
   return (1 - parallelShare) * timeWith(1) + parallelShare * timeWith(Math.max(1, cores));
 }

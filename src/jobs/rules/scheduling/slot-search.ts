@@ -2,7 +2,15 @@
 // next. A full node sends `job.slot_free` later. A refusal is temporary if waiting helps, else final. Jobs with one
 // `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's slot. A node
 // is `avoided` if an attempt of the job was lost there. A job `wasPlaceable` if some node could once take it.
-import { assert, formatSize, isProvidedBy, type JobId, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
+import {
+  assert,
+  formatSize,
+  isProvidedBy,
+  type JobId,
+  namesOf,
+  type NodeId,
+  RecentMap,
+} from '../../../util/index.ts';
 import { GROUP_MS_MIN } from '../../../protocol/groups.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
@@ -116,15 +124,39 @@ export class SlotSearch {
       const { node, name, route, tools, loadFactor, isShipped, askedAtMs: reservedAtMs } = state;
       const { instance, cwd, other_directory: isOtherDirectory = false } = message;
       const differs = [...state.differs, ...(message.differs ?? [])];
-      const details = { isOtherDirectory, route, tools, loadFactor, ...(differs.length === 0 ? {} : { differs }) };
-      const at: AttemptPlace = { node, name, lease, instance, cwd, ...details, reservedAtMs, syncMs: 0 };
+      const details = {
+        isOtherDirectory,
+        route,
+        tools,
+        loadFactor,
+        ...(differs.length === 0 ? {} : { differs }),
+      };
+      const at: AttemptPlace = {
+        node,
+        name,
+        lease,
+        instance,
+        cwd,
+        ...details,
+        reservedAtMs,
+        syncMs: 0,
+      };
       if (isShipped) this.#shared.beginSync(job, at, nowMs);
       else this.#shared.start(job, at, nowMs);
       return;
     }
-    const inUse = state !== undefined && 'place' in state && state.place.node === from && state.place.lease === lease;
+    const inUse =
+      state !== undefined &&
+      'place' in state &&
+      state.place.node === from &&
+      state.place.lease === lease;
     if (inUse) return;
-    const release = { t: 'job.release', job: message.job, attempt: message.attempt, lease } as const;
+    const release = {
+      t: 'job.release',
+      job: message.job,
+      attempt: message.attempt,
+      lease,
+    } as const;
     this.#shared.emit({ kind: 'send', to: from, message: release });
   }
 
@@ -136,25 +168,29 @@ export class SlotSearch {
     const job = table.get(message.job);
     const mayWait = message.load.draining === true || (job !== undefined && waitsForRestart(job));
     const temporary = mayWait ? ['memory', 'draining'] : ['memory'];
-    const isTemporary = message.full || message.reasons.every(({ code }) => temporary.includes(code));
+    const isTemporary =
+      message.full || message.reasons.every(({ code }) => temporary.includes(code));
     replies.noteLoad(from, message.load, nowMs);
     const locked = message.reasons.find(({ code }) => code === 'locked')?.text ?? null;
     if (job !== undefined) replies.locks.noteReason(from, job.submission, locked);
     const isFull = isTemporary && locked === null;
-    if (isFull) replies.noteFull(from, nowMs, message.full ? reasonsText(message.reasons) : undefined);
+    if (isFull)
+      replies.noteFull(from, nowMs, message.full ? reasonsText(message.reasons) : undefined);
     if (job === undefined || job.attempt !== message.attempt) return;
     if (isFull && job.submission.placement.slotless) replies.noteFullForSlotless(from);
     // A late refusal counts too: the node will say the same again.
     const updated = isTemporary ? job : withRefusal(job, from, message.reasons);
     table.put(updated);
-    if (updated.state.kind === 'reserving' && updated.state.node === from) this.tryNext(updated, updated.state, nowMs);
+    if (updated.state.kind === 'reserving' && updated.state.node === from)
+      this.tryNext(updated, updated.state, nowMs);
     else this.reconsider(message.job, nowMs);
   }
 
   /** Checks a queued job again after a change. Refuses it if no node can take it any more, unless that is temporary. */
   reconsider(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
-    if (job?.state.kind === 'queued') this.#check(job, this.#placementOf(job, this.#shared.candidates(), nowMs), nowMs);
+    if (job?.state.kind === 'queued')
+      this.#check(job, this.#placementOf(job, this.#shared.candidates(), nowMs), nowMs);
   }
 
   /** Once `retryAtMs` has passed, checks all queued jobs again, and reports the positions of the first ones. */
@@ -168,7 +204,14 @@ export class SlotSearch {
       const placement = placements.get(job.signature) ?? this.#placementOf(job, nodes, nowMs);
       placements.set(job.signature, placement);
       if (!shouldSplitGroup(job, placement, nowMs)) this.#check(job, placement, nowMs);
-      else this.#shared.refuse(job, 'refused', 'no node that takes this group has a slot; nothing ran', [], nowMs);
+      else
+        this.#shared.refuse(
+          job,
+          'refused',
+          'no node that takes this group has a slot; nothing ran',
+          [],
+          nowMs,
+        );
     }
     this.#shared.announceProgress(nowMs);
   }
@@ -177,9 +220,17 @@ export class SlotSearch {
   dispatch(nowMs: number): void {
     const { table, replies } = this.#shared;
     if (table.queuedCount === 0) return;
-    let nodes = this.#askInOrder(() => table.slotlessQueued(), true, this.#shared.candidates(), nowMs);
+    let nodes = this.#askInOrder(
+      () => table.slotlessQueued(),
+      true,
+      this.#shared.candidates(),
+      nowMs,
+    );
     for (const job of table.nestedQueued().slice(0, LOOK_AHEAD_JOBS_MAX)) {
-      if (replies.mayAskToLend(job.submission.job, nowMs) && this.#askParentToLend(job, nodes, nowMs))
+      if (
+        replies.mayAskToLend(job.submission.job, nowMs) &&
+        this.#askParentToLend(job, nodes, nowMs)
+      )
         nodes = this.#shared.candidates();
     }
     this.#askInOrder(() => table.queued(nowMs, this.#lookAhead), false, nodes, nowMs);
@@ -191,9 +242,15 @@ export class SlotSearch {
   }
 
   /** Asks nodes to take one job after the other while any node is worth asking. @returns the updated nodes */
-  #askInOrder(jobs: () => OriginJob[], slotless: boolean, known: Candidate[], nowMs: number): Candidate[] {
+  #askInOrder(
+    jobs: () => OriginJob[],
+    slotless: boolean,
+    known: Candidate[],
+    nowMs: number,
+  ): Candidate[] {
     let nodes = known;
-    const hasHope = (): boolean => nodes.some((node) => this.#shared.replies.isWorthAsking(node, slotless));
+    const hasHope = (): boolean =>
+      nodes.some((node) => this.#shared.replies.isWorthAsking(node, slotless));
     const hopeless = new Set<string>();
     for (const job of hasHope() ? jobs() : []) {
       if (!hasHope() || hopeless.size >= this.#lookAhead) break;
@@ -209,7 +266,8 @@ export class SlotSearch {
     const tried = [...state.tried, state.node];
     const queued: OriginJob = { ...job, state: { kind: 'queued' } };
     this.#shared.table.put(queued);
-    const isAsked = tried.length < NODES_TRIED_MAX && this.#ask(queued, tried, this.#shared.candidates(), nowMs);
+    const isAsked =
+      tried.length < NODES_TRIED_MAX && this.#ask(queued, tried, this.#shared.candidates(), nowMs);
     if (!isAsked) this.#shared.announceWaiting(job.submission.job, nowMs);
   }
 
@@ -225,8 +283,11 @@ export class SlotSearch {
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
     const { replies, table } = this.#shared;
-    const open = placement.ordered.filter(({ id }) => !replies.locks.isBlocked(id, job.submission, table));
-    if (open.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0))) return false;
+    const open = placement.ordered.filter(
+      ({ id }) => !replies.locks.isBlocked(id, job.submission, table),
+    );
+    if (open.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0)))
+      return false;
     const own = nodes.find(({ isSelf }) => isSelf);
     const next = open.find(({ id }) => id === own?.id);
     if (next === undefined) return false;
@@ -242,29 +303,42 @@ export class SlotSearch {
   /** How many queued jobs only that node could take, whether it is drained already or not. */
   countStrandedBy(id: NodeId, nowMs: number): number {
     const nodes = this.#shared.candidates().map((node) => {
-      return node.id === id && node.load !== null ? { ...node, load: { ...node.load, draining: true } } : node;
+      return node.id === id && node.load !== null
+        ? { ...node, load: { ...node.load, draining: true } }
+        : node;
     });
     const isStranded = new Map<string, boolean>();
     return this.#shared.table.inState('queued').filter((job) => {
-      const known = isStranded.get(job.signature) ?? waitsForUndrainOf(id, this.#placementOf(job, nodes, nowMs));
+      const known =
+        isStranded.get(job.signature) ??
+        waitsForUndrainOf(id, this.#placementOf(job, nodes, nowMs));
       isStranded.set(job.signature, known);
       return known;
     }).length;
   }
 
   /** Asks the best node for a slot. @returns false if no node is worth asking, or if the job was refused */
-  #ask(job: OriginJob, tried: readonly NodeId[], nodes: readonly Candidate[], nowMs: number): boolean {
+  #ask(
+    job: OriginJob,
+    tried: readonly NodeId[],
+    nodes: readonly Candidate[],
+    nowMs: number,
+  ): boolean {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
     const { replies, table } = this.#shared;
     const { slotless } = job.submission.placement;
-    const worth = new Set(nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id));
+    const worth = new Set(
+      nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id),
+    );
     const fresh = placement.ordered.filter(({ id }) => !job.avoided.includes(id));
     // A slotless nested job stays here if it can: only here can the jobs that it submits borrow its parent's slot.
-    const here = slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
+    const here =
+      slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
-      ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isBlocked(id, job.submission, table),
+      ({ id }) =>
+        worth.has(id) && !tried.includes(id) && !replies.locks.isBlocked(id, job.submission, table),
     );
     const next = open.find(({ score }) => score.usableMemoryBytes === null);
     if (next === undefined) {
@@ -282,12 +356,20 @@ export class SlotSearch {
     const waiting = { ...job, passedOverSinceMs, lowMemorySinceMs };
     if (lacksMemory && nowMs - (lowMemorySinceMs ?? nowMs) >= MEMORY_WAIT_MS_MAX) {
       this.#shared.table.put(withoutMemoryNeed(waiting));
-    } else if (passedOverSinceMs !== job.passedOverSinceMs || lowMemorySinceMs !== job.lowMemorySinceMs) {
+    } else if (
+      passedOverSinceMs !== job.passedOverSinceMs ||
+      lowMemorySinceMs !== job.lowMemorySinceMs
+    ) {
       this.#shared.table.put(waiting);
     }
   }
 
-  #requestSlot(job: OriginJob, next: RankedCandidate, tried: readonly NodeId[], nowMs: number): void {
+  #requestSlot(
+    job: OriginJob,
+    next: RankedCandidate,
+    tried: readonly NodeId[],
+    nowMs: number,
+  ): void {
     const { submission, attempt } = job;
     const { id: node, name, route, tools, isSelf, installed, spared, score, differs = [] } = next;
     const isShipped = sendsProject(submission, isSelf);
@@ -303,11 +385,22 @@ export class SlotSearch {
       askedAtMs: nowMs,
     };
     const deadlineMs = nowMs + RESERVE_TIMEOUT_MS;
-    this.#shared.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
+    this.#shared.move(
+      { ...job, route },
+      { kind: 'reserving', ...asked, deadlineMs },
+      `asks ${name} for a slot`,
+    );
     this.#shared.replies.locks.noteAsked(node, submission);
     const { parent } = termsOf(job);
     const ancestors = parent === null ? [] : this.#shared.options.ancestorsOf?.(parent);
-    const message = reserveMessage(submission, { attempt, dryRun: false, isSelf, installed, spared, ancestors });
+    const message = reserveMessage(submission, {
+      attempt,
+      dryRun: false,
+      isSelf,
+      installed,
+      spared,
+      ancestors,
+    });
     this.#shared.emit({ kind: 'send', to: node, message });
   }
 
@@ -316,10 +409,21 @@ export class SlotSearch {
     const { rules, random, historyOf } = options;
     const { submission, refusals, passedOverSinceMs: sinceMs } = job;
     const others = table.queuedCount - (table.get(submission.job)?.state.kind === 'queued' ? 1 : 0);
-    const backlog = { jobs: Math.max(0, others), passedOverMs: sinceMs === null ? 0 : nowMs - sinceMs };
+    const backlog = {
+      jobs: Math.max(0, others),
+      passedOverMs: sinceMs === null ? 0 : nowMs - sinceMs,
+    };
     const history = historyOf === undefined ? {} : { history: historyOf(submission) };
     const unseen = this.#shared.unseen();
-    return place(submission.placement, { nodes, unseen, rules, random, refusals, backlog, ...history });
+    return place(submission.placement, {
+      nodes,
+      unseen,
+      rules,
+      random,
+      refusals,
+      backlog,
+      ...history,
+    });
   }
 
   /** Whether a node may still turn up that can take the job, because this node has just started and lacks links. */
@@ -340,9 +444,15 @@ export class SlotSearch {
     const { timings, options } = this.#shared;
     const mayBeRestarting = ({ id, reasons }: Rejection): boolean => {
       const awayMs = nowMs - (this.#linkLostAtMs.get(id) ?? Number.NEGATIVE_INFINITY);
-      if (awayMs >= timings.restoreMs || reasons.some(({ code }) => code !== 'state' && code !== 'unreachable'))
+      if (
+        awayMs >= timings.restoreMs ||
+        reasons.some(({ code }) => code !== 'state' && code !== 'unreachable')
+      )
         return false;
-      return awayMs < timings.impossibleMs || options.nodes().find((node) => node.id === id)?.stopped !== true;
+      return (
+        awayMs < timings.impossibleMs ||
+        options.nodes().find((node) => node.id === id)?.stopped !== true
+      );
     };
     const isAwaited = waitsForRestart(job) && placement.rejected.some(mayBeRestarting);
     return isAwaited || this.mayChangeWithLinks(placement, nowMs);
@@ -350,7 +460,10 @@ export class SlotSearch {
 
   #noteWaitReason(job: OriginJob, placement: Placement): void {
     const nodes = placement.kind === 'impossible' ? [] : placement.ordered.map(({ id }) => id);
-    this.#shared.noteWaitReason(job, { text: whyWaitingText(job, placement, this.#shared.replies), nodes });
+    this.#shared.noteWaitReason(job, {
+      text: whyWaitingText(job, placement, this.#shared.replies),
+      nodes,
+    });
   }
 
   /** Refuses a queued job that no node can take, unless that is temporary. @returns the updated job; null if refused */
@@ -362,15 +475,21 @@ export class SlotSearch {
     };
     this.#noteWaitReason(job, placement);
     if (placement.kind === 'candidates')
-      return sinceMs === null && job.wasPlaceable ? job : keep({ ...job, impossibleSinceMs: null, wasPlaceable: true });
+      return sinceMs === null && job.wasPlaceable
+        ? job
+        : keep({ ...job, impossibleSinceMs: null, wasPlaceable: true });
     // Only a drained node could run the job. It waits until that node is undrained, or until it is cancelled.
     if (job.wasPlaceable && placement.rejected.some(({ drained }) => drained))
       return keep({ ...job, impossibleSinceMs: null });
     const isTemporary = job.wasPlaceable && placement.rejected.some((one) => one.isTemporary);
     // After a restart or a lost link, the job waits until `patientUntilMs`, unless its named node has refused it.
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
-    const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
-    if (isPatient || (isTemporary && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs)))
+    const isPatient =
+      (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
+    if (
+      isPatient ||
+      (isTemporary && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs))
+    )
       return keep({ ...job, impossibleSinceMs: sinceMs ?? nowMs });
     this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
     return null;
@@ -378,12 +497,18 @@ export class SlotSearch {
 }
 
 /** Whether a job waits for a node that restarts. Other jobs are refused at once, so that their callers can decide. */
-const waitsForRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === true || job.reruns.length > 0;
+const waitsForRestart = (job: OriginJob): boolean =>
+  termsOf(job).isOfBatch === true || job.reruns.length > 0;
 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
-  placement.kind === 'impossible' && placement.rejected.some((node) => node.id === id && node.drained === true);
+  placement.kind === 'impossible' &&
+  placement.rejected.some((node) => node.id === id && node.drained === true);
 
-function whyWaitingText({ submission }: OriginJob, placement: Placement, replies: NodeReplies): string {
+function whyWaitingText(
+  { submission }: OriginJob,
+  placement: Placement,
+  replies: NodeReplies,
+): string {
   if (placement.kind === 'impossible') {
     const drained = placement.rejected.find((node) => node.drained);
     if (drained === undefined) return 'no node that could take it is in reach now';
@@ -456,9 +581,14 @@ export function reserveMessage(
 }
 
 /** The programs that the executor must have. If the user named the executor, those missing here too are left out. */
-function toolsWanted({ placement: { target, tools, toolsHere } }: Submission, installed: readonly string[]): string[] {
+function toolsWanted(
+  { placement: { target, tools, toolsHere } }: Submission,
+  installed: readonly string[],
+): string[] {
   const wanted = target.kind === 'node' ? tools.filter((tool) => toolsHere.includes(tool)) : tools;
-  const others = wanted.filter((tool) => tool.length <= TOOL_CHARS_MAX && !isProvidedBy(installed, tool));
+  const others = wanted.filter(
+    (tool) => tool.length <= TOOL_CHARS_MAX && !isProvidedBy(installed, tool),
+  );
   return [...installed, ...others].slice(0, TOOLS_WANTED_MAX);
 }
 
@@ -472,5 +602,7 @@ function shouldSplitGroup(
   nowMs: number,
 ): boolean {
   if (submission.group === undefined || nowMs - submittedAtMs < GROUP_WAIT_MS_MAX) return false;
-  return rejected.some(({ id }) => refusals.has(id) || submission.placement.needsNewer?.isOlder(id) === true);
+  return rejected.some(
+    ({ id }) => refusals.has(id) || submission.placement.needsNewer?.isOlder(id) === true,
+  );
 }

@@ -52,7 +52,12 @@ export class SyncWatch {
   /** The executor no longer has the job's lease, so the job is queued again. */
   onNotStarted(from: NodeId, message: JobMessageOf<'job.not_started'>, nowMs: number): void {
     const job = this.#shared.table.get(message.job);
-    if (job?.state.kind !== 'syncing' || job.attempt !== message.attempt || job.state.place.node !== from) return;
+    if (
+      job?.state.kind !== 'syncing' ||
+      job.attempt !== message.attempt ||
+      job.state.place.node !== from
+    )
+      return;
     const { state } = job;
     this.#stopAndRelease(job, state);
     this.#failed(job, state, message.reason, isPermanent(message.reason), nowMs);
@@ -79,21 +84,37 @@ export class SyncWatch {
 
   #progress(job: OriginJob, state: SyncingState, { phase, detail }: Progress, nowMs: number): void {
     const { name } = state.place;
-    this.#shared.table.put({ ...job, state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS } });
+    this.#shared.table.put({
+      ...job,
+      state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS },
+    });
     if (phase === state.phase && detail === state.detail) return;
-    const what = phase === 'preparing' ? `${name}: prepares dependencies` : `sends the project's files to ${name}`;
+    const what =
+      phase === 'preparing'
+        ? `${name}: prepares dependencies`
+        : `sends the project's files to ${name}`;
     const more = phase === 'preparing' ? `${name}: ${detail}` : `${what}: ${detail}`;
     this.#shared.announce(job.submission.job, phase, detail === '' ? what : more);
   }
 
-  #failed(job: OriginJob, state: SyncingState, reason: Reason, final: boolean, nowMs: number): void {
+  #failed(
+    job: OriginJob,
+    state: SyncingState,
+    reason: Reason,
+    final: boolean,
+    nowMs: number,
+  ): void {
     const { node, name } = state.place;
     const failures = (job.syncFailures.get(node) ?? 0) + 1;
     const counted = { ...job, syncFailures: new Map(job.syncFailures).set(node, failures) };
     const isGivenUp = final || failures >= SYNC_FAILURES_MAX;
     if (!final) this.#shared.replies.noteFull(node, nowMs);
     const updated = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
-    this.#shared.move(updated, { kind: 'queued' }, `did not get its files to ${name}: ${reason.text}; nothing ran`);
+    this.#shared.move(
+      updated,
+      { kind: 'queued' },
+      `did not get its files to ${name}: ${reason.text}; nothing ran`,
+    );
     this.#search.reconsider(job.submission.job, nowMs);
   }
 
@@ -104,12 +125,23 @@ export class SyncWatch {
 
   #stopTransfer(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
-    this.#shared.emit({ kind: 'sync_abort', job: job.submission.job, attempt: job.attempt, lease, node });
+    this.#shared.emit({
+      kind: 'sync_abort',
+      job: job.submission.job,
+      attempt: job.attempt,
+      lease,
+      node,
+    });
   }
 
   #releaseLease(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
-    const message = { t: 'job.release', job: job.submission.job, attempt: job.attempt, lease } as const;
+    const message = {
+      t: 'job.release',
+      job: job.submission.job,
+      attempt: job.attempt,
+      lease,
+    } as const;
     this.#shared.emit({ kind: 'send', to: node, message });
   }
 }

@@ -45,7 +45,8 @@ export class UnresolvedAttempts {
     const name = attemptName(key);
     const unresolved = this.#attempts.get(name);
     if (unresolved === undefined || unresolved.place.node !== from) return false;
-    if (!unresolved.unwanted || this.#resumed.has(name)) this.#resumed.set(name, { unresolved, away: null });
+    if (!unresolved.unwanted || this.#resumed.has(name))
+      this.#resumed.set(name, { unresolved, away: null });
     return true;
   }
 

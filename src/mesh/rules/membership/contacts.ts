@@ -36,7 +36,9 @@ export class Contacts {
   /** Whether the linked peer sent something within the silence limit. Claims that it is down are then ignored. */
   isRecentlySeen(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
-    return contact !== undefined && contact.link !== null && nowMs - contact.heardMs < MEMBER_SILENCE_MS;
+    return (
+      contact !== undefined && contact.link !== null && nowMs - contact.heardMs < MEMBER_SILENCE_MS
+    );
   }
 
   /** Notes a new link. If the peer has restarted, its heartbeats count from the start again; its load stays known. */

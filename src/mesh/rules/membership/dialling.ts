@@ -38,7 +38,10 @@ export class DialSchedule {
     const target = this.#targets.get(key);
     if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return false;
     // The failures belong to the old addresses, so new ones are tried at once.
-    if (target === undefined || (target.state === 'waiting' && !sameAddresses(target.addresses, addresses)))
+    if (
+      target === undefined ||
+      (target.state === 'waiting' && !sameAddresses(target.addresses, addresses))
+    )
       this.#targets.set(key, { addresses, failures: 0, state: 'waiting', atMs: nowMs });
     else target.addresses = addresses;
     return true;
@@ -60,7 +63,8 @@ export class DialSchedule {
   /** The link closed. The peer is dialled at once: a refused connection shows that its process is gone. */
   unlinked(key: string, nowMs: number): void {
     const target = this.#targets.get(key);
-    if (target?.state === 'linked') this.#targets.set(key, { ...target, state: 'waiting', atMs: nowMs });
+    if (target?.state === 'linked')
+      this.#targets.set(key, { ...target, state: 'waiting', atMs: nowMs });
   }
 
   failed(key: string, nowMs: number): void {
@@ -95,8 +99,12 @@ export class DialSchedule {
   #nextInLine(): [string, Target][] {
     const all = [...this.#targets];
     const underWay = all.filter(([, { state }]) => state === 'dialling').length;
-    const waiting = all.filter(([, { state, addresses }]) => state === 'waiting' && addresses.length > 0);
-    return waiting.sort(([, a], [, b]) => a.atMs - b.atMs).slice(0, Math.max(0, DIALS_UNDER_WAY_MAX - underWay));
+    const waiting = all.filter(
+      ([, { state, addresses }]) => state === 'waiting' && addresses.length > 0,
+    );
+    return waiting
+      .sort(([, a], [, b]) => a.atMs - b.atMs)
+      .slice(0, Math.max(0, DIALS_UNDER_WAY_MAX - underWay));
   }
 }
 
@@ -138,7 +146,8 @@ export function chooseLink(
 ): 'existing' | 'incoming' {
   const newerBy = incoming.peerIncarnation - existing.peerIncarnation;
   if (newerBy !== 0) return newerBy > 0 ? 'incoming' : 'existing';
-  if (existingQuietMs > LINK_STALE_MS || incoming.dialledByUs === existing.dialledByUs) return 'incoming';
+  if (existingQuietMs > LINK_STALE_MS || incoming.dialledByUs === existing.dialledByUs)
+    return 'incoming';
   return incoming.dialledByUs === self < peer ? 'incoming' : 'existing';
 }
 
@@ -155,9 +164,14 @@ export interface LocalSubnet {
 }
 
 /** Orders addresses for dialling: most reliable first, slow ssh last. Beyond the limit, direct ones are dropped. */
-export function orderAddresses(candidates: readonly AddressCandidate[], local: readonly LocalSubnet[]): DialAddress[] {
+export function orderAddresses(
+  candidates: readonly AddressCandidate[],
+  local: readonly LocalSubnet[],
+): DialAddress[] {
   const ordered = new Map<string, DialAddress>();
-  for (const { source: _, ...address } of candidates.toSorted((a, b) => rankOf(a, local) - rankOf(b, local))) {
+  for (const { source: _, ...address } of candidates.toSorted(
+    (a, b) => rankOf(a, local) - rankOf(b, local),
+  )) {
     const key = `${address.host} ${address.port} ${address.ssh}`;
     if (ordered.size < ADDRESSES_MAX && !ordered.has(key)) ordered.set(key, address);
   }
@@ -181,5 +195,7 @@ function inSubnet(host: string, subnet: LocalSubnet): boolean {
 /** NaN, which equals no number, if the host is no IPv4 address. */
 function ipv4Number(host: string): number {
   const parts = /^\d{1,3}(\.\d{1,3}){3}$/.test(host) ? host.split('.').map(Number) : [Number.NaN];
-  return parts.every((part) => part <= 255) ? parts.reduce((sum, part) => sum * 256 + part, 0) : Number.NaN;
+  return parts.every((part) => part <= 255)
+    ? parts.reduce((sum, part) => sum * 256 + part, 0)
+    : Number.NaN;
 }

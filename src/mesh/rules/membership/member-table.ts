@@ -74,7 +74,11 @@ export class MemberTable {
     for (const [id, { signed, status }] of this.#views) {
       const entry = theirs.get(id);
       if (entry !== undefined && !isNewer(signed.record, entry)) continue;
-      items.push({ ...signed, state: status.state, age_ms: ageForWire(status.state, status.sinceMs, nowMs) });
+      items.push({
+        ...signed,
+        state: status.state,
+        age_ms: ageForWire(status.state, status.sinceMs, nowMs),
+      });
     }
     return items;
   }
@@ -84,8 +88,13 @@ export class MemberTable {
     const view = this.#views.get(entry.id);
     if (view === undefined) return;
     const claim = { ...entry, record: null };
-    const merged = mergeClaim(this.versionedState(entry.id), claim, this.#contacts.isRecentlySeen(entry.id, nowMs));
-    if (merged !== null) this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
+    const merged = mergeClaim(
+      this.versionedState(entry.id),
+      claim,
+      this.#contacts.isRecentlySeen(entry.id, nowMs),
+    );
+    if (merged !== null)
+      this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
 
   /** Merges a verified record, and dials the member unless it is linked or left. `isFromMember` proves it alive. */
@@ -95,13 +104,24 @@ export class MemberTable {
     // The member was already forgotten here. Other nodes still list it for a while, and must not bring it back.
     if (view === undefined && item.age_ms >= TOMBSTONE_MS) return;
     const state = isFromMember ? 'alive' : item.state;
-    const claim = { incarnation: record.incarnation, version: record.version, state, record: record.state_claim };
+    const claim = {
+      incarnation: record.incarnation,
+      version: record.version,
+      state,
+      record: record.state_claim,
+    };
     const firstHand = isFromMember || this.#contacts.isRecentlySeen(record.id, nowMs);
     const merged = mergeClaim(this.versionedState(record.id), claim, firstHand);
     if (merged === null) return;
-    const kept = view !== undefined && view.status.state === merged.state && keepsSinceMs(view, record.incarnation);
-    const status = kept ? view.status : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
-    const signed = view === undefined || merged.takesRecord ? { record, sig: item.sig } : view.signed;
+    const kept =
+      view !== undefined &&
+      view.status.state === merged.state &&
+      keepsSinceMs(view, record.incarnation);
+    const status = kept
+      ? view.status
+      : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
+    const signed =
+      view === undefined || merged.takesRecord ? { record, sig: item.sig } : view.signed;
     if (view === undefined && !this.#makeSpace(status)) return;
     this.#views.set(record.id, { signed, status, learnedMs: nowMs });
     this.#changed(record.id, view?.status.state ?? null, status.state, 'record');
@@ -127,11 +147,13 @@ export class MemberTable {
   /** Requests that a member be dialled, even one that has left: callers check that. */
   wantDial(id: NodeId): void {
     const view = this.#views.get(id);
-    if (view !== undefined) this.#emit({ kind: 'dial_wanted', peer: id, addresses: view.signed.record.addresses });
+    if (view !== undefined)
+      this.#emit({ kind: 'dial_wanted', peer: id, addresses: view.signed.record.addresses });
   }
 
   keepOnly(trusted: ReadonlySet<NodeId>): void {
-    for (const [id, { status }] of this.#views) if (!trusted.has(id)) this.#forget(id, status.state, 'untrusted');
+    for (const [id, { status }] of this.#views)
+      if (!trusted.has(id)) this.#forget(id, status.state, 'untrusted');
   }
 
   /** Counts silence from now on, because this process could receive nothing while it was frozen or asleep. */
@@ -147,9 +169,15 @@ export class MemberTable {
       if (status.state === 'alive') {
         this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'silence');
       } else if (status.state === 'suspect') {
-        this.#setStatus(id, view, { state: 'dead', sinceMs: status.deadSinceMs ?? nowMs }, 'unrefuted');
+        this.#setStatus(
+          id,
+          view,
+          { state: 'dead', sinceMs: status.deadSinceMs ?? nowMs },
+          'unrefuted',
+        );
         // The link is open but carries nothing. Closing it makes both sides dial, which shows whether the peer is back.
-        if (this.#contacts.isLinked(id)) this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
+        if (this.#contacts.isLinked(id))
+          this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
         else this.wantDial(id);
       } else {
         this.#forget(id, status.state, 'forgotten');
@@ -158,7 +186,9 @@ export class MemberTable {
   }
 
   nextDeadlineMs(canAccuse: boolean): number {
-    return Math.min(...Array.from(this.#views, ([id, view]) => this.#nextChangeMs(id, view, canAccuse)));
+    return Math.min(
+      ...Array.from(this.#views, ([id, view]) => this.#nextChangeMs(id, view, canAccuse)),
+    );
   }
 
   /** When `applyDeadlines` will next change this member; infinity if nothing is due. */
@@ -166,7 +196,11 @@ export class MemberTable {
     const { status } = view;
     if (status.state === 'dead' || status.state === 'left') return status.sinceMs + TOMBSTONE_MS;
     if (!canAccuse) return Number.POSITIVE_INFINITY;
-    const quietMs = Math.max(view.learnedMs, this.#contacts.get(id)?.heardMs ?? view.learnedMs, this.#silenceStartMs);
+    const quietMs = Math.max(
+      view.learnedMs,
+      this.#contacts.get(id)?.heardMs ?? view.learnedMs,
+      this.#silenceStartMs,
+    );
     if (status.state === 'alive') return quietMs + MEMBER_SILENCE_MS;
     // Every node has its own link to each member, so accusations by others do not shorten the time.
     return Math.max(status.sinceMs, quietMs) + SUSPICION_MS;
@@ -194,7 +228,12 @@ export class MemberTable {
     return true;
   }
 
-  #changed(peer: NodeId, was: MemberState | null, state: MemberState | null, cause: ChangeCause): void {
+  #changed(
+    peer: NodeId,
+    was: MemberState | null,
+    state: MemberState | null,
+    cause: ChangeCause,
+  ): void {
     this.#emit({ kind: 'changed', peer, was, state, cause });
   }
 
@@ -202,7 +241,10 @@ export class MemberTable {
     const { facts, addresses, incarnation, version } = view.signed.record;
     const { state, sinceMs } = view.status;
     const { load = null, loadAtMs = null, heardMs = view.learnedMs } = this.#contacts.get(id) ?? {};
-    const heard = { reachable: this.#contacts.isLinked(id), heardAtMs: Math.max(view.learnedMs, heardMs) };
+    const heard = {
+      reachable: this.#contacts.isLinked(id),
+      heardAtMs: Math.max(view.learnedMs, heardMs),
+    };
     return { id, state, sinceMs, facts, addresses, incarnation, version, load, loadAtMs, ...heard };
   }
 }
@@ -215,8 +257,13 @@ function keepsSinceMs(view: MemberView, incarnation: number): boolean {
 const isTombstone = (state: MemberState): boolean => state === 'dead' || state === 'left';
 
 /** The status for a new state. It counts from now, except `left`, which is backdated by the claim's `age_ms`. */
-function statusFor(state: MemberState, claim: Pick<DigestEntry, 'state' | 'age_ms'>, nowMs: number): MemberStatus {
+function statusFor(
+  state: MemberState,
+  claim: Pick<DigestEntry, 'state' | 'age_ms'>,
+  nowMs: number,
+): MemberStatus {
   const claimedMs = nowMs - (isTombstone(claim.state) ? claim.age_ms : 0);
-  if (state === 'suspect' && claim.state === 'dead') return { state, sinceMs: nowMs, deadSinceMs: claimedMs };
+  if (state === 'suspect' && claim.state === 'dead')
+    return { state, sinceMs: nowMs, deadSinceMs: claimedMs };
   return { state, sinceMs: state === 'left' ? claimedMs : nowMs };
 }

@@ -13,12 +13,21 @@ export interface MembershipOptions {
 
 export type MembershipInput =
   /** `link` numbers the link, so that the late end of a replaced one is recognised and ignored. */
-  | { readonly kind: 'link_up'; readonly peer: NodeId; readonly link: number; readonly instance: number }
+  | {
+      readonly kind: 'link_up';
+      readonly peer: NodeId;
+      readonly link: number;
+      readonly instance: number;
+    }
   | { readonly kind: 'link_down'; readonly peer: NodeId; readonly link: number }
   | { readonly kind: 'dial_refused'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly from: NodeId; readonly msg: MemberMessage }
   /** New facts or addresses of this node. It announces itself after the first of these. */
-  | { readonly kind: 'local_changed'; readonly facts: Facts; readonly addresses: readonly MemberAddress[] }
+  | {
+      readonly kind: 'local_changed';
+      readonly facts: Facts;
+      readonly addresses: readonly MemberAddress[];
+    }
   | { readonly kind: 'load'; readonly load: Load }
   /** The ids whose records count; may include this node's. Other members are forgotten and their links closed. */
   | { readonly kind: 'trust_changed'; readonly trusted: ReadonlySet<NodeId> }
@@ -53,9 +62,19 @@ export type MembershipEffect =
   /** Store durably, then answer `persisted`. */
   | { readonly kind: 'persist_incarnation'; readonly incarnation: number }
   /** A row of `members()` changed; null stands for no row. A change of load alone is not reported. */
-  | Readonly<{ kind: 'changed'; peer: NodeId; was: MemberState | null; state: MemberState | null; cause: ChangeCause }>
+  | Readonly<{
+      kind: 'changed';
+      peer: NodeId;
+      was: MemberState | null;
+      state: MemberState | null;
+      cause: ChangeCause;
+    }>
   /** Keep dialling until a link is made or `dial_unwanted` comes. A later `dial_wanted` replaces the addresses. */
-  | { readonly kind: 'dial_wanted'; readonly peer: NodeId; readonly addresses: readonly MemberAddress[] }
+  | {
+      readonly kind: 'dial_wanted';
+      readonly peer: NodeId;
+      readonly addresses: readonly MemberAddress[];
+    }
   | { readonly kind: 'dial_unwanted'; readonly peer: NodeId }
   | { readonly kind: 'close_link'; readonly peer: NodeId; readonly reason: string }
   /** The signed record that says this node left was sent to every linked peer. Emitted once. */

@@ -6,12 +6,30 @@ import type {
   MemberMessageOf,
   MemberState,
 } from '../../../protocol/membership.ts';
-import type { MembershipEffect, Member, MembershipInput, MembershipOptions } from './membership-types.ts';
-import { recordText, recordFits, digestEntry, isNewer, pageRecords, type SignedRecord } from './record.ts';
+import type {
+  MembershipEffect,
+  Member,
+  MembershipInput,
+  MembershipOptions,
+} from './membership-types.ts';
+import {
+  recordText,
+  recordFits,
+  digestEntry,
+  isNewer,
+  pageRecords,
+  type SignedRecord,
+} from './record.ts';
 import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/load-fields.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { Contacts } from './contacts.ts';
-import { MemberTable, CATCH_UP_MS, FREEZE_LATE_MS, HEARTBEAT_MIN_MS, WAKE_SYNC_MS_MAX } from './member-table.ts';
+import {
+  MemberTable,
+  CATCH_UP_MS,
+  FREEZE_LATE_MS,
+  HEARTBEAT_MIN_MS,
+  WAKE_SYNC_MS_MAX,
+} from './member-table.ts';
 import { SelfRecord } from './self-record.ts';
 import { HEARTBEAT_MS } from '../../../protocol/timings.ts';
 
@@ -30,7 +48,9 @@ const VERIFICATIONS_MAX = 256;
 export const VERIFICATIONS_PER_PEER_MAX = 64;
 
 /** A time in which no member is accused, because this process was frozen or the machine slept. */
-type GracePeriod = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
+type GracePeriod =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
 
 /**
  * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The daemon passes each
@@ -77,7 +97,8 @@ export class Membership {
   step(input: MembershipInput, nowMs: number): MembershipEffect[] {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     this.#syncAtMs ??= this.#nowMs + this.#syncDelayMs();
-    if (this.#timerDueMs !== null && this.#nowMs - this.#timerDueMs > FREEZE_LATE_MS) this.#afterFreeze();
+    if (this.#timerDueMs !== null && this.#nowMs - this.#timerDueMs > FREEZE_LATE_MS)
+      this.#afterFreeze();
     this.#handle(input);
     this.#applyDeadlines();
     this.#timerDueMs = this.nextDeadlineMs();
@@ -88,7 +109,12 @@ export class Membership {
     if (this.#syncAtMs === null) return null;
     const holdMs = this.#grace.kind === 'none' ? Number.POSITIVE_INFINITY : this.#grace.untilMs;
     const heartbeatMs = this.#heartbeatAtMs ?? Number.POSITIVE_INFINITY;
-    return Math.min(this.#syncAtMs, holdMs, heartbeatMs, this.#table.nextDeadlineMs(this.#grace.kind === 'none'));
+    return Math.min(
+      this.#syncAtMs,
+      holdMs,
+      heartbeatMs,
+      this.#table.nextDeadlineMs(this.#grace.kind === 'none'),
+    );
   }
 
   /** All members, this node first once it has announced itself. Dead and left members stay listed for 24 h at most. */
@@ -110,7 +136,8 @@ export class Membership {
       case 'link_up':
         return this.#linkUp(input.peer, input.link, input.instance);
       case 'link_down':
-        if (this.#contacts.linkDown(input.peer, input.link)) this.#table.linkChanged(input.peer, 'unlinked');
+        if (this.#contacts.linkDown(input.peer, input.link))
+          this.#table.linkChanged(input.peer, 'unlinked');
         return;
       case 'dial_refused':
         if (this.#grace.kind === 'none') this.#table.refused(input.peer, this.#nowMs);
@@ -177,7 +204,13 @@ export class Membership {
     }
     this.#emit({ kind: 'broadcast', msg: { t: 'member.records', items: [selfItem(signed)] } });
     const was = before === null ? null : stateOf(before);
-    this.#emit({ kind: 'changed', peer: this.#options.self, was, state: stateOf(signed), cause: 'record' });
+    this.#emit({
+      kind: 'changed',
+      peer: this.#options.self,
+      was,
+      state: stateOf(signed),
+      cause: 'record',
+    });
     if (stateOf(signed) === 'left' && was !== 'left') this.#emit({ kind: 'left_announced' });
   }
 
@@ -195,7 +228,12 @@ export class Membership {
   /** Refutes a claim that this node is suspect or dead, by a record with a higher incarnation. */
   #onAccused(incarnation: number, state: MemberState): void {
     // A claim about a higher incarnation counts only with our own signature; `#recordVerified` handles that.
-    if (state === 'alive' || incarnation !== this.#self.incarnation || this.#self.announced === null) return;
+    if (
+      state === 'alive' ||
+      incarnation !== this.#self.incarnation ||
+      this.#self.announced === null
+    )
+      return;
     if (this.#nowMs - this.#lastRefutedMs < REFUTE_MIN_MS) return;
     this.#lastRefutedMs = this.#nowMs;
     this.#emit(...this.#self.raiseAbove(incarnation));
@@ -206,7 +244,10 @@ export class Membership {
     if (this.#grace.kind !== 'syncing') return this.#catchUp();
     this.#table.restartClocks(this.#nowMs);
     // The wait for a digest may have ended during the freeze, so it is extended.
-    this.#grace = { kind: 'syncing', untilMs: Math.max(this.#grace.untilMs, this.#nowMs + CATCH_UP_MS) };
+    this.#grace = {
+      kind: 'syncing',
+      untilMs: Math.max(this.#grace.untilMs, this.#nowMs + CATCH_UP_MS),
+    };
   }
 
   #catchUp(): void {
@@ -248,11 +289,13 @@ export class Membership {
     const known = this.#table.versionedState(from);
     if (known === null || isNewer(msg, known) || msg.incarnation < known.incarnation) {
       // The peer's newest record is missing here, or the peer does not know the records of its own earlier run.
-      if (this.#contacts.tryAct('ask', from, ASK_MIN_MS, this.#nowMs)) this.#send(from, this.#digestMessage(true));
+      if (this.#contacts.tryAct('ask', from, ASK_MIN_MS, this.#nowMs))
+        this.#send(from, this.#digestMessage(true));
       return;
     }
     const { incarnation, state } = known;
-    if (state === 'suspect' || state === 'dead') this.#send(from, { t: 'member.accuse', incarnation, state });
+    if (state === 'suspect' || state === 'dead')
+      this.#send(from, { t: 'member.accuse', incarnation, state });
   }
 
   /** Merges what a peer claims of members, and sends it the records that it lacks. */
@@ -272,7 +315,8 @@ export class Membership {
     const items = this.#table.missingFrom(theirs, this.#nowMs);
     const own = this.#self.announced;
     const known = theirs.get(this.#options.self);
-    if (own !== null && (known === undefined || isNewer(own.record, known))) items.unshift(selfItem(own));
+    if (own !== null && (known === undefined || isNewer(own.record, known)))
+      items.unshift(selfItem(own));
     if (items.length === 0 || !this.#contacts.tryAct('push', to, PUSH_MIN_MS, this.#nowMs)) return;
     for (const page of pageRecords(items)) this.#send(to, { t: 'member.records', items: page });
   }
@@ -296,13 +340,26 @@ export class Membership {
 
   #askToVerify(item: RecordItem, from: NodeId): void {
     const open = [...this.#verifying.values()];
-    const isOpen = open.some((other) => other.item.sig === item.sig && other.item.record.id === item.record.id);
+    const isOpen = open.some(
+      (other) => other.item.sig === item.sig && other.item.record.id === item.record.id,
+    );
     const ofPeer = open.filter((other) => other.from === from).length;
-    if (isOpen || open.length >= VERIFICATIONS_MAX || ofPeer >= VERIFICATIONS_PER_PEER_MAX || !recordFits(item.record))
+    if (
+      isOpen ||
+      open.length >= VERIFICATIONS_MAX ||
+      ofPeer >= VERIFICATIONS_PER_PEER_MAX ||
+      !recordFits(item.record)
+    )
       return;
     const token = ++this.#lastToken;
     this.#verifying.set(token, { item, from });
-    this.#emit({ kind: 'verify', token, id: item.record.id, text: recordText(item.record), sig: item.sig });
+    this.#emit({
+      kind: 'verify',
+      token,
+      id: item.record.id,
+      text: recordText(item.record),
+      sig: item.sig,
+    });
   }
 
   /** Merges a record if its signature is valid. A record about this node only raises its incarnation above that one. */
@@ -311,8 +368,10 @@ export class Membership {
     this.#verifying.delete(token);
     if (pending === undefined || !ok) return;
     const { item, from } = pending;
-    if (item.record.id === this.#options.self) return this.#emit(...this.#self.raiseAbove(item.record.incarnation));
-    if (this.#trusted.has(item.record.id)) this.#table.mergeRecord(item, from === item.record.id, this.#nowMs);
+    if (item.record.id === this.#options.self)
+      return this.#emit(...this.#self.raiseAbove(item.record.incarnation));
+    if (this.#trusted.has(item.record.id))
+      this.#table.mergeRecord(item, from === item.record.id, this.#nowMs);
   }
 
   #applyDeadlines(): void {
@@ -344,7 +403,13 @@ export class Membership {
     const own = this.#self.announced;
     if (own === null) return null;
     const { incarnation, version } = own.record;
-    return { t: 'member.heartbeat', incarnation, version, seq: this.#seq++, load: this.#load?.load ?? null };
+    return {
+      t: 'member.heartbeat',
+      incarnation,
+      version,
+      seq: this.#seq++,
+      load: this.#load?.load ?? null,
+    };
   }
 
   /** `reply`: the receiver is to send its own digest, too. */
@@ -361,7 +426,17 @@ export class Membership {
     const { id, facts, addresses, incarnation, version } = own.record;
     const { load = null, atMs: loadAtMs = null } = this.#load ?? {};
     const times = { loadAtMs, heardAtMs: this.#nowMs, sinceMs: this.#announcedAtMs };
-    return { id, state: stateOf(own), reachable: true, facts, addresses, incarnation, version, load, ...times };
+    return {
+      id,
+      state: stateOf(own),
+      reachable: true,
+      facts,
+      addresses,
+      incarnation,
+      version,
+      load,
+      ...times,
+    };
   }
 
   #send(to: NodeId, msg: MemberMessage): void {
@@ -373,7 +448,8 @@ export class Membership {
   }
 }
 
-const stateOf = (own: SignedRecord): 'alive' | 'left' => (own.record.state_claim === 'left' ? 'left' : 'alive');
+const stateOf = (own: SignedRecord): 'alive' | 'left' =>
+  own.record.state_claim === 'left' ? 'left' : 'alive';
 const selfItem = (own: SignedRecord): RecordItem => ({ ...own, state: stateOf(own), age_ms: 0 });
 
 const LOAD_CHANGE_PERCENT = 5;
@@ -383,13 +459,20 @@ export function loadChangedMuch(was: Load | null, is: Load): boolean {
   return (
     was === null ||
     was.cluster !== is.cluster ||
-    LOAD_NAMES.some((name) => differsMuch(LOAD_FIELDS[name].kind, Number(was[name] ?? 0), Number(is[name] ?? 0)))
+    LOAD_NAMES.some((name) =>
+      differsMuch(LOAD_FIELDS[name].kind, Number(was[name] ?? 0), Number(is[name] ?? 0)),
+    )
   );
 }
 
 /** Whether a load value changed much. Values in bytes are ignored, since a percentage or a count changes with them. */
-function differsMuch(kind: (typeof LOAD_FIELDS)[keyof Load]['kind'], was: number, is: number): boolean {
+function differsMuch(
+  kind: (typeof LOAD_FIELDS)[keyof Load]['kind'],
+  was: number,
+  is: number,
+): boolean {
   if (kind === 'percent') return Math.abs(was - is) > LOAD_CHANGE_PERCENT;
-  if (kind === 'average') return Math.abs(was - is) > Math.max(was, 1) * (LOAD_CHANGE_PERCENT / 100);
+  if (kind === 'average')
+    return Math.abs(was - is) > Math.max(was, 1) * (LOAD_CHANGE_PERCENT / 100);
   return (kind === 'count' || kind === 'flag') && was !== is;
 }

@@ -35,21 +35,38 @@ export interface Merged {
 }
 
 /** Null if the claim changes nothing. `firstHand`: the member is linked here and was heard within the silence limit. */
-export function mergeClaim(view: VersionedState | null, claim: Claim, firstHand: boolean): Merged | null {
+export function mergeClaim(
+  view: VersionedState | null,
+  claim: Claim,
+  firstHand: boolean,
+): Merged | null {
   if (claim.record === null) return mergeHearsay(view, claim, firstHand);
   if (view === null || claim.incarnation > view.incarnation) {
-    return { state: claim.record === 'left' ? 'left' : hearsayState(claim.state, firstHand), takesRecord: true };
+    return {
+      state: claim.record === 'left' ? 'left' : hearsayState(claim.state, firstHand),
+      takesRecord: true,
+    };
   }
   if (claim.incarnation < view.incarnation) return null;
-  const takesRecord = claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
+  const takesRecord =
+    claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
   // A member that leaves announces it in a new version of its record, so an equal or older version is no news.
-  const claimed = claim.record === 'left' ? (takesRecord ? 'left' : view.state) : hearsayState(claim.state, firstHand);
+  const claimed =
+    claim.record === 'left'
+      ? takesRecord
+        ? 'left'
+        : view.state
+      : hearsayState(claim.state, firstHand);
   const state = higher(view.state, claimed);
   return takesRecord || state !== view.state ? { state, takesRecord } : null;
 }
 
 /** Merges a claim that came without a record. It counts only for the incarnation that is known here. */
-function mergeHearsay(view: VersionedState | null, claim: Claim, firstHand: boolean): Merged | null {
+function mergeHearsay(
+  view: VersionedState | null,
+  claim: Claim,
+  firstHand: boolean,
+): Merged | null {
   if (view === null || claim.incarnation !== view.incarnation) return null;
   const state = higher(view.state, hearsayState(claim.state, firstHand));
   return state === view.state ? null : { state, takesRecord: false };

@@ -1,5 +1,10 @@
 // The signed text of a member record, and the size limits for sending records.
-import type { DigestEntry, MemberRecord, MemberState, RecordItem } from '../../../protocol/membership.ts';
+import type {
+  DigestEntry,
+  MemberRecord,
+  MemberState,
+  RecordItem,
+} from '../../../protocol/membership.ts';
 import {
   MEMBER_MESSAGE_BYTES_MAX,
   RECORD_BYTES_MAX,
@@ -40,7 +45,9 @@ export function recordFits(record: MemberRecord): boolean {
 type RecordVersion = Pick<MemberRecord, 'incarnation' | 'version'>;
 
 export function isNewer(a: RecordVersion, b: RecordVersion): boolean {
-  return a.incarnation > b.incarnation || (a.incarnation === b.incarnation && a.version > b.version);
+  return (
+    a.incarnation > b.incarnation || (a.incarnation === b.incarnation && a.version > b.version)
+  );
 }
 
 /** How long a member has been dead or left, in whole milliseconds for the wire; 0 for other states. */
@@ -50,7 +57,13 @@ export function ageForWire(state: MemberState, sinceMs: number, nowMs: number): 
 }
 
 export function digestEntry(record: MemberRecord, state: MemberState, ageMs: number): DigestEntry {
-  return { id: record.id, incarnation: record.incarnation, version: record.version, state, age_ms: ageMs };
+  return {
+    id: record.id,
+    incarnation: record.incarnation,
+    version: record.version,
+    state,
+    age_ms: ageMs,
+  };
 }
 
 /** Limit for the messages that answer one digest. The peer gets the remaining records after its next digest. */
@@ -59,5 +72,8 @@ const ENVELOPE_BYTES = 256;
 
 /** Splits records into messages within the limits of size and count. Drops what exceeds `RECORD_PAGES_MAX` messages. */
 export function pageRecords(items: readonly RecordItem[]): RecordItem[][] {
-  return pagesOf(items, RECORDS_PER_MESSAGE_MAX, MEMBER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES).slice(0, RECORD_PAGES_MAX);
+  return pagesOf(items, RECORDS_PER_MESSAGE_MAX, MEMBER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES).slice(
+    0,
+    RECORD_PAGES_MAX,
+  );
 }

@@ -80,7 +80,10 @@ export class SelfRecord {
   }
 
   /** @returns the record to announce now, or null if the signature is no longer wanted */
-  signed(token: number, sig: string): { readonly record: SignedRecord | null; readonly effects: MembershipEffect[] } {
+  signed(
+    token: number,
+    sig: string,
+  ): { readonly record: SignedRecord | null; readonly effects: MembershipEffect[] } {
     const record = this.#signing;
     if (record?.version !== token) return { record: null, effects: [] };
     this.#signing = null;

@@ -42,10 +42,15 @@ export interface Rulings {
  *    once revoked, can't take over the mesh.
  * 4. Every member may revoke itself (`leave`).
  */
-export function evaluateStatements(statements: readonly VerifiedStatement[], meshId: MeshId): Rulings | null {
+export function evaluateStatements(
+  statements: readonly VerifiedStatement[],
+  meshId: MeshId,
+): Rulings | null {
   const genesis = findGenesis(statements, meshId);
   if (genesis === null) return null;
-  const { grantsBy, revokesBy } = bySigner(statements.filter(({ statement }) => statement.mesh === meshId));
+  const { grantsBy, revokesBy } = bySigner(
+    statements.filter(({ statement }) => statement.mesh === meshId),
+  );
 
   const authorities = new Map<NodeId, Authority>();
   const inForce = new Map<NodeId, VerifiedStatement<Revoke>[]>();
@@ -65,7 +70,10 @@ export function evaluateStatements(statements: readonly VerifiedStatement[], mes
       const revoker = revokers.get(authority.node);
       for (const [node, revoke] of revokesBy.get(authority.node) ?? []) {
         // Rules 4 and 3: a revocation of itself is in force already, and a revoked authority can't strike back.
-        if (node === authority.node || (revoker !== undefined && outranksOrIs(authorities.get(node), revoker)))
+        if (
+          node === authority.node ||
+          (revoker !== undefined && outranksOrIs(authorities.get(node), revoker))
+        )
           continue;
         append(inForce, node, revoke);
         const best = revokers.get(node);
@@ -116,19 +124,30 @@ function makeIsVoid(inForce: Rulings['inForce']): Rulings['isVoid'] {
   };
 }
 
-function findGenesis(statements: readonly VerifiedStatement[], meshId: MeshId): VerifiedStatement<Grant> | null {
+function findGenesis(
+  statements: readonly VerifiedStatement[],
+  meshId: MeshId,
+): VerifiedStatement<Grant> | null {
   for (const { statement, hash } of statements) {
-    if (hash === meshId && statement.kind === 'grant' && isGenesis(statement)) return { statement, hash };
+    if (hash === meshId && statement.kind === 'grant' && isGenesis(statement))
+      return { statement, hash };
   }
   return null;
 }
 
 /** The first statement of a mesh: a node grants itself all roles, without an end. */
 function isGenesis(grant: Grant): boolean {
-  return grant.mesh === '' && grant.by === grant.node && grant.roles.length === 3 && grant.expires === undefined;
+  return (
+    grant.mesh === '' &&
+    grant.by === grant.node &&
+    grant.roles.length === 3 &&
+    grant.expires === undefined
+  );
 }
 
-function bySigner(statements: readonly VerifiedStatement[]): Pick<Rulings, 'grantsBy' | 'revokesBy'> {
+function bySigner(
+  statements: readonly VerifiedStatement[],
+): Pick<Rulings, 'grantsBy' | 'revokesBy'> {
   const grantsBy = new Map<NodeId, VerifiedStatement<Grant>[]>();
   const revokesBy = new Map<NodeId, Map<NodeId, VerifiedStatement<Revoke>>>();
   for (const { statement, hash } of statements) {
@@ -136,7 +155,8 @@ function bySigner(statements: readonly VerifiedStatement[]): Pick<Rulings, 'gran
     else {
       const revokes = revokesBy.get(statement.by) ?? new Map<NodeId, VerifiedStatement<Revoke>>();
       const known = revokes.get(statement.node);
-      if (known === undefined || hash < known.hash) revokes.set(statement.node, { statement, hash });
+      if (known === undefined || hash < known.hash)
+        revokes.set(statement.node, { statement, hash });
       revokesBy.set(statement.by, revokes);
     }
   }
@@ -146,7 +166,9 @@ function bySigner(statements: readonly VerifiedStatement[]): Pick<Rulings, 'gran
 /** The statements to keep and pass on, each after the grant of its signer, so that receivers can check it at once. */
 export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
   const grants = relevantGrants(rulings);
-  const ordered = new Map<StatementHash, VerifiedStatement>(grants.map((grant) => [grant.hash, grant]));
+  const ordered = new Map<StatementHash, VerifiedStatement>(
+    grants.map((grant) => [grant.hash, grant]),
+  );
   const named = new Set<NodeId>(grants.map(({ statement }) => statement.node));
   for (const [signer, revokes] of rulings.revokesBy) {
     const isAuthority = rulings.authorities.has(signer);
@@ -165,8 +187,13 @@ export function grantedNodes(rulings: Rulings): Set<NodeId> {
 /** The grants worth keeping: the valid ones that authorities signed, and every grant that made a node an authority. */
 function relevantGrants(rulings: Rulings): VerifiedStatement<Grant>[] {
   const vias = new Set<StatementHash>([...rulings.authorities.values()].map(({ via }) => via.hash));
-  const byAuthorities = [...rulings.authorities.keys()].flatMap((node) => rulings.grantsBy.get(node) ?? []);
-  return [rulings.genesis, ...byAuthorities.filter((grant) => !rulings.isVoid(grant) || vias.has(grant.hash))];
+  const byAuthorities = [...rulings.authorities.keys()].flatMap(
+    (node) => rulings.grantsBy.get(node) ?? [],
+  );
+  return [
+    rulings.genesis,
+    ...byAuthorities.filter((grant) => !rulings.isVoid(grant) || vias.has(grant.hash)),
+  ];
 }
 
 /** Hashes of the grants that prove the membership of `nodes`, up to the genesis. */
@@ -182,7 +209,8 @@ export function chainsOf(rulings: Rulings, nodes: readonly NodeId[]): Set<Statem
     }
   };
   for (const grants of rulings.grantsBy.values()) {
-    for (const grant of grants) if (wanted.has(grant.statement.node) && !rulings.isVoid(grant)) follow(grant);
+    for (const grant of grants)
+      if (wanted.has(grant.statement.node) && !rulings.isVoid(grant)) follow(grant);
   }
   return chain;
 }

@@ -1,4 +1,11 @@
-import { err, formatDuration, type InviteId, type NodeId, ok, type Result } from '../../../util/index.ts';
+import {
+  err,
+  formatDuration,
+  type InviteId,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../../util/index.ts';
 import type { Grant, Role } from '../../../protocol/trust.ts';
 import { INVITE_TTL_MS_MAX } from '../../../protocol/limits.ts';
 
@@ -19,7 +26,13 @@ export interface NewInvite {
 }
 
 export interface InviteRefusal {
-  readonly code: 'bad_token' | 'token_expired' | 'token_used' | 'token_guesses_exhausted' | 'bad_argument' | 'limit';
+  readonly code:
+    | 'bad_token'
+    | 'token_expired'
+    | 'token_used'
+    | 'token_guesses_exhausted'
+    | 'bad_argument'
+    | 'limit';
   readonly message: string;
 }
 
@@ -58,7 +71,10 @@ export class InviteTable {
     const { id, ttlMs } = invite;
     if (!(ttlMs >= INVITE_TTL_MS_MIN && ttlMs <= INVITE_TTL_MS_MAX)) {
       const range = `${formatDuration(INVITE_TTL_MS_MIN)} to ${formatDuration(INVITE_TTL_MS_MAX)}`;
-      return refuse('bad_argument', `an invitation may last ${range}, not ${formatDuration(ttlMs)}; none was made`);
+      return refuse(
+        'bad_argument',
+        `an invitation may last ${range}, not ${formatDuration(ttlMs)}; none was made`,
+      );
     }
     if (this.openCount(nowMs) >= INVITES_OPEN_MAX) {
       const remedy = 'Wait until some are used or end';
@@ -80,7 +96,12 @@ export class InviteTable {
   }
 
   /** Answers a joiner whose proof was checked. The first right proof binds the invitation to `node`. */
-  redeem(id: InviteId, node: NodeId, proofOk: boolean, nowMs: number): Result<Redemption, InviteRefusal> {
+  redeem(
+    id: InviteId,
+    node: NodeId,
+    proofOk: boolean,
+    nowMs: number,
+  ): Result<Redemption, InviteRefusal> {
     const invite = this.#invites.get(id);
     if (invite === undefined) return refuse('bad_token', UNKNOWN);
     const { state } = invite;
@@ -104,19 +125,23 @@ export class InviteTable {
   /** Remembers the grant made for a redemption, in case the node asks again because the reply was lost. */
   granted(id: InviteId, grant: Grant): void {
     const invite = this.#invites.get(id);
-    if (invite?.state.kind === 'bound' && invite.state.node === grant.node) invite.state = { ...invite.state, grant };
+    if (invite?.state.kind === 'bound' && invite.state.node === grant.node)
+      invite.state = { ...invite.state, grant };
   }
 }
 
-const isOpen = (invite: Invite, nowMs: number): boolean => invite.state.kind === 'open' && nowMs < invite.expiresAtMs;
+const isOpen = (invite: Invite, nowMs: number): boolean =>
+  invite.state.kind === 'open' && nowMs < invite.expiresAtMs;
 
 function afterWrongProof(triesLeft: number): InviteState {
   return triesLeft > 1 ? { kind: 'open', triesLeft: triesLeft - 1 } : { kind: 'exhausted' };
 }
 
-const refuse = (code: InviteRefusal['code'], message: string): Result<never, InviteRefusal> => err({ code, message });
+const refuse = (code: InviteRefusal['code'], message: string): Result<never, InviteRefusal> =>
+  err({ code, message });
 
-const NEW_ONE = 'Nothing was changed. Make a new token with "meshwork invite" on a node of the mesh';
+const NEW_ONE =
+  'Nothing was changed. Make a new token with "meshwork invite" on a node of the mesh';
 const UNKNOWN = `the inviting node does not know this token (it may have been restarted since). ${NEW_ONE}`;
 const EXPIRED = `this token has expired. ${NEW_ONE}`;
 const USED = `another machine has used this token: it works once. ${NEW_ONE}`;

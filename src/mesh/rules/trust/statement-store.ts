@@ -1,6 +1,11 @@
 import type { MeshId, NodeId } from '../../../util/index.ts';
 import type { Statement, StatementHash } from '../../../protocol/trust.ts';
-import { evaluateStatements, type Rulings, type VerifiedStatement, relevantStatements } from './authority.ts';
+import {
+  evaluateStatements,
+  type Rulings,
+  type VerifiedStatement,
+  relevantStatements,
+} from './authority.ts';
 import { EXPIRY_TOLERANCE_MS } from './trust-set.ts';
 
 /** Grants and revocations have separate limits, so that a flood of grants can't keep a revocation out. */
@@ -70,7 +75,11 @@ export class StatementStore {
 
   /** Whether a grant expired `EXPIRED_KEPT_MS` ago and has a successor. Admin grants stay: others depend on them. */
   isSuperseded(statement: Statement, nowWallMs: number): boolean {
-    if (statement.kind !== 'grant' || statement.expires === undefined || statement.roles.includes('admin'))
+    if (
+      statement.kind !== 'grant' ||
+      statement.expires === undefined ||
+      statement.roles.includes('admin')
+    )
       return false;
     const { node, expires } = statement;
     return expires + EXPIRED_KEPT_MS <= nowWallMs && (this.#lastExpiries.get(node) ?? 0) > expires;
@@ -105,7 +114,8 @@ export class StatementStore {
     }
     if (stored.length > 0) {
       // If all candidates were stored, the rulings that were computed for them are still right.
-      [this.#rulings, this.#relevant] = irrelevant + refused === 0 ? [tentative, relevant] : this.#evaluate(this.all);
+      [this.#rulings, this.#relevant] =
+        irrelevant + refused === 0 ? [tentative, relevant] : this.#evaluate(this.all);
     }
     return { stored, irrelevant, refused };
   }
@@ -119,7 +129,10 @@ export class StatementStore {
       this.#grantsByIssuer.set(statement.by, issued + 1);
       this.#keys.set(statement.node, statement.spki);
       const ends = statement.expires ?? Infinity;
-      this.#lastExpiries.set(statement.node, Math.max(ends, this.#lastExpiries.get(statement.node) ?? 0));
+      this.#lastExpiries.set(
+        statement.node,
+        Math.max(ends, this.#lastExpiries.get(statement.node) ?? 0),
+      );
     } else {
       const pair = `${statement.by} ${statement.node}`;
       const known = this.#revokes.get(pair);

@@ -1,4 +1,11 @@
-import { KIB, type MeshId, MS_PER_SECOND, type NodeId, TokenBucket, unreachable } from '../../../util/index.ts';
+import {
+  KIB,
+  type MeshId,
+  MS_PER_SECOND,
+  type NodeId,
+  TokenBucket,
+  unreachable,
+} from '../../../util/index.ts';
 import {
   DIGEST_CHARS,
   type Statement,
@@ -36,7 +43,12 @@ export type TrustInput =
   | { readonly kind: 'link_down'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly peer: NodeId; readonly message: TrustMessage }
   /** Answers `verify` with the genuine statements, in the order given, and the number of forged ones. */
-  | Readonly<{ kind: 'verified'; peer: NodeId; genuine: readonly VerifiedStatement[]; forged: number }>
+  | Readonly<{
+      kind: 'verified';
+      peer: NodeId;
+      genuine: readonly VerifiedStatement[];
+      forged: number;
+    }>
   | { readonly kind: 'add'; readonly entry: VerifiedStatement }
   | { readonly kind: 'sync'; readonly peer: NodeId }
   /** Answers `persist`, even if writing failed: a revocation must spread although a disk is full. */
@@ -85,7 +97,12 @@ export class TrustMachine {
   #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
 
   /** @param statements verified; those without effect in this mesh are dropped */
-  constructor(self: NodeId, meshId: MeshId, statements: readonly VerifiedStatement[], wallMs: number) {
+  constructor(
+    self: NodeId,
+    meshId: MeshId,
+    statements: readonly VerifiedStatement[],
+    wallMs: number,
+  ) {
     this.#self = self;
     this.#store = new StatementStore(meshId);
     this.#store.offer(statements);
@@ -143,18 +160,28 @@ export class TrustMachine {
     let bytesLeft = STATEMENTS_BYTES_MAX;
     for (const needed of [true, false]) {
       for (const { statement, hash } of this.#store.relevant) {
-        if (chain.has(hash) !== needed || chosen.size >= PAGE_STATEMENTS_MAX || bytesInList(statement) > bytesLeft)
+        if (
+          chain.has(hash) !== needed ||
+          chosen.size >= PAGE_STATEMENTS_MAX ||
+          bytesInList(statement) > bytesLeft
+        )
           continue;
         bytesLeft -= bytesInList(statement);
         chosen.add(hash);
       }
     }
-    return this.#store.relevant.filter(({ hash }) => chosen.has(hash)).map(({ statement }) => statement);
+    return this.#store.relevant
+      .filter(({ hash }) => chosen.has(hash))
+      .map(({ statement }) => statement);
   }
 
   #linkUp(peer: NodeId, clock: TrustClock): TrustEffect[] {
     if (this.#peers.size >= PEERS_MAX && !this.#peers.has(peer)) return [];
-    const digests = new TokenBucket(MS_PER_SECOND / DIGEST_INTERVAL_MS, DIGEST_BURST_MAX, clock.nowMs);
+    const digests = new TokenBucket(
+      MS_PER_SECOND / DIGEST_INTERVAL_MS,
+      DIGEST_BURST_MAX,
+      clock.nowMs,
+    );
     this.#peers.set(peer, { verifying: 0, digests });
     return [this.#digest(peer, false)];
   }
@@ -162,7 +189,8 @@ export class TrustMachine {
   #onMessage(from: NodeId, message: TrustMessage, clock: TrustClock): TrustEffect[] {
     const peer = this.#peers.get(from);
     if (peer === undefined) return [];
-    if (message.mesh !== this.#store.meshId) return [misbehaved(from, `sent statements of mesh ${message.mesh}`)];
+    if (message.mesh !== this.#store.meshId)
+      return [misbehaved(from, `sent statements of mesh ${message.mesh}`)];
     if (message.t === 'trust.digest') return this.#onDigest(from, peer, message, clock);
     return this.#onStatements(from, peer, message, clock);
   }
@@ -170,7 +198,9 @@ export class TrustMachine {
   #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
     if (!peer.digests.take(nowMs)) return [misbehaved(from, 'sent too many digests')];
     const theirs = new Set(message.have);
-    const missing = this.#store.relevant.filter(({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)));
+    const missing = this.#store.relevant.filter(
+      ({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)),
+    );
     const effects = this.#send(from, missing);
     if (message.exchange) {
       for (const { hash } of this.#store.all) theirs.delete(hash.slice(0, DIGEST_CHARS));
@@ -179,10 +209,16 @@ export class TrustMachine {
     return effects;
   }
 
-  #onStatements(from: NodeId, peer: Peer, message: TrustStatements, { wallMs }: TrustClock): TrustEffect[] {
+  #onStatements(
+    from: NodeId,
+    peer: Peer,
+    message: TrustStatements,
+    { wallMs }: TrustClock,
+  ): TrustEffect[] {
     // Nodes of the first release keep and send superseded grants for ever.
     const unknown = message.statements.filter(
-      (statement) => !this.#store.hasSignature(statement.sig) && !this.#store.isSuperseded(statement, wallMs),
+      (statement) =>
+        !this.#store.hasSignature(statement.sig) && !this.#store.isSuperseded(statement, wallMs),
     );
     const claimed = new Map<NodeId, string>();
     const items: VerifyItem[] = [];
@@ -192,21 +228,32 @@ export class TrustMachine {
       if (signerSpki !== undefined) items.push({ statement, signerSpki });
     }
     if (items.length === 0) return [];
-    if (peer.verifying + items.length > VERIFYING_PER_PEER_MAX) return [misbehaved(from, 'sent too many statements')];
+    if (peer.verifying + items.length > VERIFYING_PER_PEER_MAX)
+      return [misbehaved(from, 'sent too many statements')];
     peer.verifying += items.length;
     return [{ kind: 'verify', peer: from, items }];
   }
 
-  #onVerified(from: NodeId, genuine: readonly VerifiedStatement[], forged: number, clock: TrustClock): TrustEffect[] {
+  #onVerified(
+    from: NodeId,
+    genuine: readonly VerifiedStatement[],
+    forged: number,
+    clock: TrustClock,
+  ): TrustEffect[] {
     const peer = this.#peers.get(from);
     if (peer !== undefined) peer.verifying = Math.max(0, peer.verifying - genuine.length - forged);
     const effects = this.#accept(genuine, from, clock);
-    if (forged > 0) effects.push(misbehaved(from, `sent ${forged} statements with a wrong signature`));
+    if (forged > 0)
+      effects.push(misbehaved(from, `sent ${forged} statements with a wrong signature`));
     return effects;
   }
 
   /** Stores the statements that count, and reports what that changes. `from`: the peer that sent them, if any. */
-  #accept(entries: readonly VerifiedStatement[], from: NodeId | null, clock: TrustClock): TrustEffect[] {
+  #accept(
+    entries: readonly VerifiedStatement[],
+    from: NodeId | null,
+    clock: TrustClock,
+  ): TrustEffect[] {
     const { stored, irrelevant, refused } = this.#store.offer(entries);
     const effects: TrustEffect[] = [];
     if (stored.length > 0) {
@@ -216,7 +263,9 @@ export class TrustMachine {
     }
     const who = from ?? this.#self;
     if (irrelevant > 0)
-      effects.push(misbehaved(who, `sent ${irrelevant} statements that count for nothing in this mesh`));
+      effects.push(
+        misbehaved(who, `sent ${irrelevant} statements that count for nothing in this mesh`),
+      );
     if (refused > 0) effects.push(misbehaved(who, `sent ${refused} statements more than are kept`));
     return effects;
   }
@@ -256,18 +305,30 @@ export class TrustMachine {
   /** `exchange`: the peer is to answer with its own digest if this one lists statements that the peer lacks. */
   #digest(peer: NodeId, exchange: boolean): TrustEffect {
     const have = this.#store.relevant.map(({ hash }) => hash.slice(0, DIGEST_CHARS));
-    return { kind: 'send', peer, message: { t: 'trust.digest', mesh: this.#store.meshId, have, exchange } };
+    return {
+      kind: 'send',
+      peer,
+      message: { t: 'trust.digest', mesh: this.#store.meshId, have, exchange },
+    };
   }
 
   #send(peer: NodeId, entries: readonly VerifiedStatement[]): TrustEffect[] {
     const mesh = this.#store.meshId;
     const all = entries.map(({ statement }) => statement);
     const pages = pagesOf(all, PAGE_STATEMENTS_MAX, STATEMENTS_BYTES_MAX);
-    return pages.map((statements) => ({ kind: 'send', peer, message: { t: 'trust.statements', mesh, statements } }));
+    return pages.map((statements) => ({
+      kind: 'send',
+      peer,
+      message: { t: 'trust.statements', mesh, statements },
+    }));
   }
 }
 
-const misbehaved = (peer: NodeId, what: string): TrustEffect => ({ kind: 'misbehaved', peer, what });
+const misbehaved = (peer: NodeId, what: string): TrustEffect => ({
+  kind: 'misbehaved',
+  peer,
+  what,
+});
 
 function sameTrust(a: TrustSet, b: TrustSet): boolean {
   if (a.members.size !== b.members.size || a.revoked.size !== b.revoked.size) return false;
@@ -275,7 +336,12 @@ function sameTrust(a: TrustSet, b: TrustSet): boolean {
   for (const node of b.revoked) if (!a.revoked.has(node)) return false;
   for (const [node, member] of b.members) {
     const other = a.members.get(node);
-    if (other === undefined || other.name !== member.name || other.expiresWallMs !== member.expiresWallMs) return false;
+    if (
+      other === undefined ||
+      other.name !== member.name ||
+      other.expiresWallMs !== member.expiresWallMs
+    )
+      return false;
     if (other.roles.join() !== member.roles.join()) return false;
   }
   return true;

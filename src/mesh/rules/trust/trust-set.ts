@@ -1,8 +1,19 @@
 // A signed statement is a grant of roles to a node, or a revocation. `Rulings` says which of them count: `genesis` is
 // the founder's grant to itself, and `inForce` holds revocations, so `inForce.has(node)` means that `node` is revoked.
 import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
-import { type Grant, type Role, ROLES, type StatementHash, type UnsignedGrant } from '../../../protocol/trust.ts';
-import { evaluateStatements, grantedNodes, type Rulings, type VerifiedStatement } from './authority.ts';
+import {
+  type Grant,
+  type Role,
+  ROLES,
+  type StatementHash,
+  type UnsignedGrant,
+} from '../../../protocol/trust.ts';
+import {
+  evaluateStatements,
+  grantedNodes,
+  type Rulings,
+  type VerifiedStatement,
+} from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
 export const EXPIRY_TOLERANCE_MS = DAY_MS;
@@ -29,7 +40,11 @@ export interface TrustSet {
 }
 
 /** Derives the trust set. Nodes with the same statements get the same set, in whatever order the statements came. */
-export function evaluateTrust(statements: readonly VerifiedStatement[], meshId: MeshId, nowWallMs: number): TrustSet {
+export function evaluateTrust(
+  statements: readonly VerifiedStatement[],
+  meshId: MeshId,
+  nowWallMs: number,
+): TrustSet {
   return trustSetOf(evaluateStatements(statements, meshId), meshId, nowWallMs);
 }
 
@@ -38,7 +53,8 @@ export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: n
   const members = new Map<NodeId, TrustedNode>();
   if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
   const valid = validGrants(rulings, nowWallMs);
-  for (const [node, grants] of valid) if (!rulings.inForce.has(node)) members.set(node, trustedNodeOf(node, grants));
+  for (const [node, grants] of valid)
+    if (!rulings.inForce.has(node)) members.set(node, trustedNodeOf(node, grants));
   const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
   const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
   const named = grantedNodes(rulings);
@@ -54,7 +70,9 @@ export const adminsOf = ({ members }: TrustSet): NodeId[] =>
  * RFC 5280 §6). Revoking a signer voids its grants (`isVoid`), except those that the revocation lists in `kept`.
  */
 function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedStatement<Grant>[]> {
-  const valid = new Map<NodeId, VerifiedStatement<Grant>[]>([[rulings.genesis.statement.node, [rulings.genesis]]]);
+  const valid = new Map<NodeId, VerifiedStatement<Grant>[]>([
+    [rulings.genesis.statement.node, [rulings.genesis]],
+  ]);
   const admins = new Set([rulings.genesis.statement.node]);
   // The loop also visits the admins that it adds.
   for (const issuer of admins) {
@@ -73,7 +91,9 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
   const newest = grants.toSorted(
     (a, b) => b.statement.at - a.statement.at || (a.hash < b.hash ? -1 : a.hash > b.hash ? 1 : 0),
   );
-  const roles = ROLES.filter((role) => grants.some(({ statement }) => statement.roles.includes(role)));
+  const roles = ROLES.filter((role) =>
+    grants.some(({ statement }) => statement.roles.includes(role)),
+  );
   const lastEndMs = Math.max(0, ...grants.map(({ statement }) => statement.expires ?? Infinity));
   const expiresWallMs = lastEndMs === Infinity ? null : lastEndMs;
   const name = newest.find(({ statement }) => statement.name !== undefined)?.statement.name ?? null;
@@ -111,6 +131,15 @@ export function renewalsDue(
     if (endsMs - nowWallMs > lastsMs / 2) return [];
     const { spki, name, roles } = member;
     const who = { node, spki, ...(name === null ? {} : { name }), roles: [...roles] };
-    return [{ kind: 'grant', mesh: meshId, ...who, by: by.self, at: nowWallMs, expires: nowWallMs + lastsMs }];
+    return [
+      {
+        kind: 'grant',
+        mesh: meshId,
+        ...who,
+        by: by.self,
+        at: nowWallMs,
+        expires: nowWallMs + lastsMs,
+      },
+    ];
   });
 }

@@ -16,11 +16,16 @@ const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE
  * environment variables: the launcher would take some for its own options, and everybody on a login machine can read
  * the arguments of a process.
  */
-export function jobScript(order: RunnerRun, { folder, command, env: given }: NonNullable<RunnerRun['launch']>): string {
+export function jobScript(
+  order: RunnerRun,
+  { folder, command, env: given }: NonNullable<RunnerRun['launch']>,
+): string {
   const env = { ...given, ...cookieOf(order) };
   const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
   // `order.env` is the launcher's environment, which the script inherits. The command's own is `env`.
-  const unwanted = Object.keys(order.env).filter((name) => isName(name) && !(name in env) && !name.startsWith('SLURM'));
+  const unwanted = Object.keys(order.env).filter(
+    (name) => isName(name) && !(name in env) && !name.startsWith('SLURM'),
+  );
   const words = wrapInShell(command, { carried: droppedByShell(env) });
   return [
     fillScript(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),

@@ -38,7 +38,9 @@ export class Launch {
       await mkdir(this.#spec.folder, { recursive: true, mode: 0o700 });
       // The path may lead through a link that the other machines do not have.
       const order = { ...this.#order, cwd: await userFiles.realpath(this.#order.cwd) };
-      await writeFile(this.#path(LAUNCH_FILES.script), jobScript(order, this.#spec), { mode: 0o600 });
+      await writeFile(this.#path(LAUNCH_FILES.script), jobScript(order, this.#spec), {
+        mode: 0o600,
+      });
       return null;
     } catch (error) {
       return `the script for the cluster cannot be written: ${messageOf(error)}. Nothing was run.`;
@@ -96,5 +98,8 @@ export class Launch {
   }
 
   readonly #warn = (error: unknown): undefined =>
-    void this.#log.warn('the folder of a launch cannot be used', { job: this.#order.job, error: messageOf(error) });
+    void this.#log.warn('the folder of a launch cannot be used', {
+      job: this.#order.job,
+      error: messageOf(error),
+    });
 }

@@ -35,14 +35,26 @@ export function launchedEnd({ exit, hasBegun, said, needed }: LauncherExit): Lau
     const unseen = `the cluster's machines must see ${needed}: put that on a disk that all of them share`;
     const guess = exit.signal === null ? `${ending}; ${unseen}` : ending;
     const why = words === '' ? guess : `Slurm says: ${words}`;
-    return { outcome: { kind: 'spawn_failed', message: `Nothing was run: ${why}`.slice(0, MESSAGE_CHARS_MAX) } };
+    return {
+      outcome: {
+        kind: 'spawn_failed',
+        message: `Nothing was run: ${why}`.slice(0, MESSAGE_CHARS_MAX),
+      },
+    };
   }
-  if (exit.code === null) return { outcome: { kind: 'unknown', message: `its launcher was ended by ${exit.signal}` } };
-  if (MACHINE_LOST.test(words)) return { outcome: { kind: 'unknown', message: `Slurm says "${words}"` } };
+  if (exit.code === null)
+    return { outcome: { kind: 'unknown', message: `its launcher was ended by ${exit.signal}` } };
+  if (MACHINE_LOST.test(words))
+    return { outcome: { kind: 'unknown', message: `Slurm says "${words}"` } };
   const note = exit.code === 0 || words === '' ? undefined : `Slurm says: ${words}`;
   // srun exits with 139 both for SIGSEGV and for `exit 139`. Only its message tells the two apart.
   const isSignal = said !== null && !said.includes('Exited with exit code');
   const number = exit.code - SIGNAL_CODE_BASE;
-  const [signal] = Object.entries(constants.signals).find(([, each]) => isSignal && each === number) ?? [];
-  return { outcome: signal === undefined ? { kind: 'exited', code: exit.code } : { kind: 'signaled', signal }, note };
+  const [signal] =
+    Object.entries(constants.signals).find(([, each]) => isSignal && each === number) ?? [];
+  return {
+    outcome:
+      signal === undefined ? { kind: 'exited', code: exit.code } : { kind: 'signaled', signal },
+    note,
+  };
 }

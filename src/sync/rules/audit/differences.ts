@@ -1,6 +1,11 @@
 // Finds the paths in which two fresh walks differ, and sums them up for people.
 import { textOfBytes } from '../../../util/index.ts';
-import type { DifferenceReason, DiskState, ReportedDifference, TreeAudit } from '../../../protocol/sync/audit.ts';
+import type {
+  DifferenceReason,
+  DiskState,
+  ReportedDifference,
+  TreeAudit,
+} from '../../../protocol/sync/audit.ts';
 import { foldersAbove } from '../round/path-states.ts';
 
 const DIFFERENCES_LISTED_MAX = 200;
@@ -35,25 +40,35 @@ export function filesOfEqualSize(here: DiskStates, there: DiskStates): string[] 
 }
 
 /** @param privateFiles have another mode there on purpose, so only their content is compared */
-export function differencesOf(here: DiskStates, there: DiskStates, privateFiles: ReadonlySet<string>): Difference[] {
+export function differencesOf(
+  here: DiskStates,
+  there: DiskStates,
+  privateFiles: ReadonlySet<string>,
+): Difference[] {
   const paths = [...new Set([...here.keys(), ...there.keys()])].sort();
   return paths
     .map((path) => ({ path, here: here.get(path), there: there.get(path) }))
-    .filter((one) => !hasEqualContent(one.here, one.there) || !(privateFiles.has(one.path) || hasEqualMode(one)));
+    .filter(
+      (one) =>
+        !hasEqualContent(one.here, one.there) || !(privateFiles.has(one.path) || hasEqualMode(one)),
+    );
 }
 
 export function hasEqualContent(one: DiskState | undefined, other: DiskState | undefined): boolean {
-  if (one?.kind === 'file') return other?.kind === 'file' && typeof one.hash === 'string' && one.hash === other.hash;
+  if (one?.kind === 'file')
+    return other?.kind === 'file' && typeof one.hash === 'string' && one.hash === other.hash;
   if (one?.kind === 'link') return other?.kind === 'link' && one.target === other.target;
   return one?.kind === other?.kind && one?.kind !== 'unreadable';
 }
 
 const hasEqualMode = ({ here, there }: Difference): boolean => modeOf(here) === modeOf(there);
 
-const modeOf = (state: DiskState | undefined): number | null => (state && 'mode' in state ? state.mode : null);
+const modeOf = (state: DiskState | undefined): number | null =>
+  state && 'mode' in state ? state.mode : null;
 
 const isFolderOfOneSide = ({ here, there }: Difference): boolean =>
-  (here?.kind === 'folder' && there === undefined) || (there?.kind === 'folder' && here === undefined);
+  (here?.kind === 'folder' && there === undefined) ||
+  (there?.kind === 'folder' && here === undefined);
 
 /**
  * Drops the folders that one side has only because of what lies in them. Their contents tell the reason, and stand
@@ -61,7 +76,9 @@ const isFolderOfOneSide = ({ here, there }: Difference): boolean =>
  */
 export function withoutMereContainers(all: readonly JudgedDifference[]): JudgedDifference[] {
   const containers = new Set(all.flatMap(({ path }) => foldersAbove(path)));
-  return all.filter((one) => one.explanation !== null || !isFolderOfOneSide(one) || !containers.has(one.path));
+  return all.filter(
+    (one) => one.explanation !== null || !isFolderOfOneSide(one) || !containers.has(one.path),
+  );
 }
 
 /** Joins the differences below a folder that have one reason, if that reason or one side covers the whole folder. */
@@ -71,14 +88,26 @@ export function summaryOf(all: readonly JudgedDifference[], filesAlike: number):
   for (const one of withoutMereContainers(all)) {
     const reason = one.explanation?.reason ?? null;
     const path =
-      one.explanation?.folder ?? foldersAbove(one.path).findLast((at) => foldersOfOneSide.has(at)) ?? one.path;
+      one.explanation?.folder ??
+      foldersAbove(one.path).findLast((at) => foldersOfOneSide.has(at)) ??
+      one.path;
     const key = `${reason}\0${path}`;
-    sums.set(key, addedTo(sums.get(key), { ...sizeOf(one), path: textOfBytes(path), side: sideOf(one), reason }));
+    sums.set(
+      key,
+      addedTo(sums.get(key), {
+        ...sizeOf(one),
+        path: textOfBytes(path),
+        side: sideOf(one),
+        reason,
+      }),
+    );
   }
   const unexplained = [...sums.values()].filter(({ reason }) => reason === null);
   const explained = [...sums.values()].filter(({ reason }) => reason !== null);
   // A project may have hundreds of caches, which must not crowd out the rest.
-  const cachesLast = explained.toSorted((one, other) => Number(isCache(one)) - Number(isCache(other)));
+  const cachesLast = explained.toSorted(
+    (one, other) => Number(isCache(one)) - Number(isCache(other)),
+  );
   const differences = firstThatFit([...unexplained, ...cachesLast]);
   return {
     files_alike: filesAlike,
@@ -110,5 +139,7 @@ function addedTo(sum: ReportedDifference | undefined, one: ReportedDifference): 
 
 function firstThatFit(all: readonly ReportedDifference[]): ReportedDifference[] {
   let chars = 0;
-  return all.slice(0, DIFFERENCES_LISTED_MAX).filter(({ path }) => (chars += path.length) <= PATH_CHARS_LISTED_MAX);
+  return all
+    .slice(0, DIFFERENCES_LISTED_MAX)
+    .filter(({ path }) => (chars += path.length) <= PATH_CHARS_LISTED_MAX);
 }

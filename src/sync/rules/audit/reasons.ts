@@ -40,21 +40,30 @@ interface GitAccount {
 }
 
 /** @returns a function that gives the reason for a difference, or null if it has none */
-export function explainerOf(account: RoundsAccount): (difference: Difference) => Explanation | null {
+export function explainerOf(
+  account: RoundsAccount,
+): (difference: Difference) => Explanation | null {
   const lastingReasonOf = ruleFinder(account);
   return (difference) => {
     const byRule = lastingReasonOf(difference);
     if (byRule !== null) return byRule;
-    if (!account.hasAgreedState || account.pathsInDoubt.has(difference.path)) return { reason: 'no_agreed_state' };
-    const isRepository = [difference.here, difference.there].some((state) => state?.kind === 'repository');
-    return isRepository ? reasonOfRepository(account, difference) : reasonOfChange(account, difference);
+    if (!account.hasAgreedState || account.pathsInDoubt.has(difference.path))
+      return { reason: 'no_agreed_state' };
+    const isRepository = [difference.here, difference.there].some(
+      (state) => state?.kind === 'repository',
+    );
+    return isRepository
+      ? reasonOfRepository(account, difference)
+      : reasonOfChange(account, difference);
   };
 }
 
 function ruleFinder(account: RoundsAccount): (difference: Difference) => Explanation | null {
   const { scope } = account;
   const collidingNames = new Set(scope.folded);
-  const overBudget = new Map(scope.overBudget.flatMap(({ name, paths }) => paths.map((path) => [path, name || path])));
+  const overBudget = new Map(
+    scope.overBudget.flatMap(({ name, paths }) => paths.map((path) => [path, name || path])),
+  );
   return ({ path, here, there }) => {
     const excluded = exclusionAround(account, path);
     if (excluded !== null) return excluded;
@@ -71,7 +80,10 @@ function ruleFinder(account: RoundsAccount): (difference: Difference) => Explana
 }
 
 /** The rules here decide for both sides, so their reason comes first. */
-function exclusionAround({ excludedHere, excludedThere }: RoundsAccount, path: string): Explanation | null {
+function exclusionAround(
+  { excludedHere, excludedThere }: RoundsAccount,
+  path: string,
+): Explanation | null {
   for (const folder of [path, ...foldersAbove(path)].toReversed()) {
     const reason = excludedHere.get(folder) ?? excludedThere.get(folder);
     if (reason !== undefined) return { reason, folder };
@@ -92,8 +104,10 @@ function reasonOfRepository(account: RoundsAccount, difference: Difference): Exp
   const isHere = difference.here !== undefined;
   if (!isHere && hasUnfinishedJobs) return { reason: 'not_home_yet' };
   if (!git.isUsable(folder, isHere ? 'here' : 'there')) return { reason: 'git_stays' };
-  if (!isHere && git.travelling.has(folder) && git.agreed.has(folder)) return { reason: 'changed_here' };
-  if (!isHere || !git.travelling.has(folder)) return mayStay(account, difference) ? { reason: 'git_stays' } : null;
+  if (!isHere && git.travelling.has(folder) && git.agreed.has(folder))
+    return { reason: 'changed_here' };
+  if (!isHere || !git.travelling.has(folder))
+    return mayStay(account, difference) ? { reason: 'git_stays' } : null;
   if (!git.agreed.has(folder)) return { reason: 'changed_here' };
   return hasUnfinishedJobs ? { reason: 'not_home_yet' } : null;
 }
@@ -102,7 +116,10 @@ function reasonOfRepository(account: RoundsAccount, difference: Difference): Exp
  * Whether a `.git` may be missing on the other side for good. That rounds pass a clone over is no reason in itself: git
  * in its folder would act on the repository around it. So one of the rules for clones has to apply.
  */
-function mayStay({ scope, git, excludedHere, leavesOut }: RoundsAccount, { path, there }: Difference): boolean {
+function mayStay(
+  { scope, git, excludedHere, leavesOut }: RoundsAccount,
+  { path, there }: Difference,
+): boolean {
   const folder = folderOf(path);
   const isClone = folder !== '' && scope.ignoredRootOf(folder) !== null;
   if (!isClone || !git.takesMoreClones || leavesOut(path, true)) return true;
@@ -110,7 +127,9 @@ function mayStay({ scope, git, excludedHere, leavesOut }: RoundsAccount, { path,
   if (!scope.here.has(folder) || !scope.there.has(folder)) return true;
   if (isWithin(folder, new Set(scope.overBudget.map(({ name }) => name)))) return true;
   const isLinkedWorkTree = there?.kind === 'repository' && !there.isFolder;
-  const holdsWithheld = [...excludedHere].some(([one, why]) => why !== 'cache' && one.startsWith(`${folder}/`));
+  const holdsWithheld = [...excludedHere].some(
+    ([one, why]) => why !== 'cache' && one.startsWith(`${folder}/`),
+  );
   return isLinkedWorkTree || holdsWithheld;
 }
 
@@ -127,14 +146,18 @@ function reasonOfChange(account: RoundsAccount, { path, there }: Difference): Ex
 }
 
 /** A round keeps the old name of such a file here, as long as the new one can't come home. */
-const wasMovedIntoLargeFolder = ({ overBudget, agreed, there, changed }: RoundScope, path: string): boolean =>
-  overBudget.length > 0 && agreed.has(path) && !there.has(path) && !changed.has(path);
+const wasMovedIntoLargeFolder = (
+  { overBudget, agreed, there, changed }: RoundScope,
+  path: string,
+): boolean => overBudget.length > 0 && agreed.has(path) && !there.has(path) && !changed.has(path);
 
 /** A hash that one of the two lacks can't tell them apart. */
 function isAsAgreed(state: DiskState | undefined, agreed: Entry | undefined): boolean {
   if (state === undefined || agreed === undefined) return state === agreed;
   if (agreed.kind === 'link') return state.kind === 'link' && state.target === agreed.target;
-  if (agreed.kind === 'folder') return state.kind === 'folder' && state.mode === (agreed.mode ?? state.mode);
-  if (state.kind !== 'file' || state.size !== agreed.size || state.mode !== agreed.mode) return false;
+  if (agreed.kind === 'folder')
+    return state.kind === 'folder' && state.mode === (agreed.mode ?? state.mode);
+  if (state.kind !== 'file' || state.size !== agreed.size || state.mode !== agreed.mode)
+    return false;
   return state.hash === undefined || agreed.hash === null || state.hash === agreed.hash;
 }

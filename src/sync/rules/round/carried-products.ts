@@ -76,7 +76,12 @@ export interface RoundScope extends States {
   readonly records: UnsyncedRecords;
 }
 
-export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEndpoint, rules: ScopeRules): RoundScope {
+export function scopeOf(
+  agreed: Entries,
+  here: ScannedProject,
+  there: ScannedEndpoint,
+  rules: ScopeRules,
+): RoundScope {
   const ignoredRootOf = ignoredRootFinder(agreed, here, there.entries);
   const builds = new Set<string>();
   for (const side of [here, there]) {
@@ -85,7 +90,8 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
       if (top !== null && !here.isInstalled(top)) builds.add(top);
     }
   }
-  const unignored = rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
+  const unignored =
+    rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
   const unportable = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
   const isBuildOutput = buildOutputIn(new Set(unignored), agreed, here.entries, there.entries);
   const unportableRootOf: RoundScope['unportableRootOf'] = (path, { top }) => {
@@ -98,22 +104,43 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   const differing = differingPaths(agreed, here.entries, there.entries, unportable);
   for (const path of differing) {
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
-    if (isWithin(path, excluded) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
+    if (
+      isWithin(path, excluded) ||
+      (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))
+    )
+      continue;
     if (!rules.isSamePlace && path.endsWith(PNPM_STATE)) continue;
-    if (unportable.size === 0 || !(unportable.has(ignoredRootOf(path) ?? '') || isBuildOutput(path))) changed.add(path);
+    if (
+      unportable.size === 0 ||
+      !(unportable.has(ignoredRootOf(path) ?? '') || isBuildOutput(path))
+    )
+      changed.add(path);
   }
-  const states = { agreed, here: here.entries, there: there.entries, changed, ignoredRootOf, builds };
+  const states = {
+    agreed,
+    here: here.entries,
+    there: there.entries,
+    changed,
+    ignoredRootOf,
+    builds,
+  };
   const fileSets = ignoredFileSetsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
   const overBudget = setsOverBudget(fileSets, rules.budget);
   const tooMuch = overBudget.flatMap(({ paths }) => paths);
   // If a job moved a file into a folder that is over the budget, its old path must not be deleted here.
   for (const path of [...tooMuch, ...deletionsByMove(states, tooMuch).keys()]) changed.delete(path);
-  const folded = here.foldsNames === there.foldsNames ? [] : collidingPaths(states, here.foldsNames ? 'here' : 'there');
+  const folded =
+    here.foldsNames === there.foldsNames
+      ? []
+      : collidingPaths(states, here.foldsNames ? 'here' : 'there');
   const foldedSet = new Set(folded);
-  if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
+  if (folded.length > 0)
+    for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
   const overBudgetRoots = overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]));
   const staying = [...unportable, ...folded, ...overBudgetRoots];
-  const unlisted = [here, there].flatMap((side) => pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)));
+  const unlisted = [here, there].flatMap((side) =>
+    pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)),
+  );
   const records = unsyncedRecords(states, [...staying, ...unlisted]);
   const keptRecords = [...changed].filter(records.holds);
   for (const path of keptRecords) changed.delete(path);
@@ -144,8 +171,15 @@ function unignoredBuilds(agreed: Entries, there: Entries): string[] {
  * is a new one here, unless CMake has worked in that folder here, too, or `--out` has fetched the file, which
  * gives it the oldest possible time.
  */
-function buildOutputIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries, there: Entries) {
-  const builtHere = new Set([...folders].filter((one) => here.has(one + CMAKE_CACHE) || here.has(`${one}/CMakeFiles`)));
+function buildOutputIn(
+  folders: ReadonlySet<string>,
+  agreed: Entries,
+  here: Entries,
+  there: Entries,
+) {
+  const builtHere = new Set(
+    [...folders].filter((one) => here.has(one + CMAKE_CACHE) || here.has(`${one}/CMakeFiles`)),
+  );
   return (path: string): boolean => {
     if (!isWithin(path, folders) || agreed.has(path)) return false;
     const mine = here.get(path);
@@ -158,7 +192,11 @@ function buildOutputIn(folders: ReadonlySet<string>, agreed: Entries, here: Entr
  * The origin's rules say what is ignored. The tree's scan counts only in a folder that is missing here, such as a new
  * one with its own .gitignore, and never for a path that was last synced as a source.
  */
-function ignoredRootFinder(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
+function ignoredRootFinder(
+  agreed: Entries,
+  here: ScannedProject,
+  there: Entries,
+): States['ignoredRootOf'] {
   return (path) => {
     const mine = here.entries.get(path);
     if (mine !== undefined) return mine.top ?? null;
@@ -166,11 +204,18 @@ function ignoredRootFinder(agreed: Entries, here: ScannedProject, there: Entries
     const top = here.ignoredRootOf(path, entry?.kind === 'folder');
     if (top !== null || entry?.top === undefined) return top;
     const isItsOwn = !here.entries.has(entry.top) && `${path}/`.startsWith(`${entry.top}/`);
-    return isItsOwn && agreed.get(path)?.top === (agreed.has(path) ? entry.top : undefined) ? entry.top : null;
+    return isItsOwn && agreed.get(path)?.top === (agreed.has(path) ? entry.top : undefined)
+      ? entry.top
+      : null;
   };
 }
 
-function differingPaths(agreed: Entries, here: Entries, there: Entries, unportable: ReadonlySet<string>): string[] {
+function differingPaths(
+  agreed: Entries,
+  here: Entries,
+  there: Entries,
+  unportable: ReadonlySet<string>,
+): string[] {
   const paths: string[] = [];
   // An unportable folder may be large and always differs, so it is skipped at once.
   const isUnportable = ({ top }: Entry): boolean => top !== undefined && unportable.has(top);
@@ -183,9 +228,11 @@ function differingPaths(agreed: Entries, here: Entries, there: Entries, unportab
     if (!isSame(mine, old) || !isSame(theirs, old)) paths.push(path);
   }
   if (foundHere < here.size)
-    for (const [path, entry] of here) if (!isUnportable(entry) && !agreed.has(path)) paths.push(path);
+    for (const [path, entry] of here)
+      if (!isUnportable(entry) && !agreed.has(path)) paths.push(path);
   if (foundThere === there.size) return paths;
-  for (const [path, entry] of there) if (!isUnportable(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
+  for (const [path, entry] of there)
+    if (!isUnportable(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
   return paths;
 }
 
@@ -204,14 +251,20 @@ export function ignoredFileSetsOf(
     fileSets.set(name, fileSet);
     fileSet.paths.push(path);
     if (seemsTheSame(mine, theirs)) continue;
-    const bytes = Math.max(isSame(mine, old) ? 0 : sizeOf(mine), isSame(theirs, old) ? 0 : sizeOf(theirs));
+    const bytes = Math.max(
+      isSame(mine, old) ? 0 : sizeOf(mine),
+      isSame(theirs, old) ? 0 : sizeOf(theirs),
+    );
     fileSet.bytes += isLog(path) && bytes > sizeOf(old) ? bytes - sizeOf(old) : bytes;
   }
   return [...fileSets.values()];
 }
 
 /** Returns the sets that exceed the budget. The smallest sets get the budget first, and deletions cost nothing. */
-export function setsOverBudget(fileSets: readonly IgnoredFileSet[], budget: Budget | null): readonly IgnoredFileSet[] {
+export function setsOverBudget(
+  fileSets: readonly IgnoredFileSet[],
+  budget: Budget | null,
+): readonly IgnoredFileSet[] {
   if (budget === null) return fileSets;
   let { bytesMax: bytesLeft, filesMax: filesLeft } = budget;
   return fileSets
@@ -227,8 +280,11 @@ export function setsOverBudget(fileSets: readonly IgnoredFileSet[], budget: Budg
 
 /** The new paths that would collide with another path on the endpoint whose disk ignores case or Unicode form. */
 function collidingPaths(states: States, folding: EndpointName): string[] {
-  const [narrow, wide] = folding === 'here' ? [states.here, states.there] : [states.there, states.here];
-  const added = [...states.changed].filter((path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path));
+  const [narrow, wide] =
+    folding === 'here' ? [states.here, states.there] : [states.there, states.here];
+  const added = [...states.changed].filter(
+    (path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path),
+  );
   if (added.length === 0) return [];
   const counts = new Map<string, number>();
   for (const key of [...wide.keys()].map(foldedPath)) counts.set(key, (counts.get(key) ?? 0) + 1);
@@ -236,7 +292,11 @@ function collidingPaths(states: States, folding: EndpointName): string[] {
 }
 
 /** Finds new folders in which no file travels. Syncing them would recreate a folder that the other side deleted. */
-function hollowFolders(states: States, staying: readonly string[], repositories: ReadonlySet<string>): Set<string> {
+function hollowFolders(
+  states: States,
+  staying: readonly string[],
+  repositories: ReadonlySet<string>,
+): Set<string> {
   const { agreed, here, there, changed } = states;
   // The `.git` that is left of a deleted clone is in no list, and shows only in its hollow folder.
   const emptied = [...changed].filter((path) => {
@@ -246,7 +306,8 @@ function hollowFolders(states: States, staying: readonly string[], repositories:
   const holding = new Set([...staying, ...emptied].flatMap(foldersAbove));
   const isHollow = (path: string): boolean => {
     const entry = here.get(path) ?? there.get(path);
-    const isNew = entry?.kind === 'folder' && !agreed.has(path) && here.has(path) !== there.has(path);
+    const isNew =
+      entry?.kind === 'folder' && !agreed.has(path) && here.has(path) !== there.has(path);
     return isNew && !repositories.has(path) && (entry.isHollow === true || holding.has(path));
   };
   const hollow = new Set([...changed].filter(isHollow));
@@ -258,7 +319,11 @@ function hollowFolders(states: States, staying: readonly string[], repositories:
 }
 
 /** The time of the newest product on this side that does not travel, in microseconds; 0 if there is none. */
-export function newestUnsyncedProduct(scope: RoundScope, side: EndpointName, limitUs: number): number {
+export function newestUnsyncedProduct(
+  scope: RoundScope,
+  side: EndpointName,
+  limitUs: number,
+): number {
   const { unportable, unportableRootOf, overBudget } = scope;
   const entries = scope[side];
   let newest = 0;
@@ -267,7 +332,8 @@ export function newestUnsyncedProduct(scope: RoundScope, side: EndpointName, lim
       newest = entry.timeUs;
   };
   if (unportable.size > 0)
-    for (const [path, entry] of entries) if (unportableRootOf(path, entry) !== undefined) count(path, entry);
+    for (const [path, entry] of entries)
+      if (unportableRootOf(path, entry) !== undefined) count(path, entry);
   for (const { paths } of overBudget) for (const path of paths) count(path, entries.get(path));
   return newest;
 }
@@ -277,20 +343,25 @@ export function newestUnportable(scope: RoundScope, side: EndpointName): Map<str
   const newest = new Map<string, number>();
   for (const [path, entry] of scope.unportable.size === 0 ? [] : scope[side]) {
     const top = scope.unportableRootOf(path, entry);
-    if (entry.kind === 'file' && top !== undefined) newest.set(top, Math.max(entry.timeUs, newest.get(top) ?? 0));
+    if (entry.kind === 'file' && top !== undefined)
+      newest.set(top, Math.max(entry.timeUs, newest.get(top) ?? 0));
   }
   return newest;
 }
 
 /** Counts the files there that exceed the budget, by ignored root. @param isTaken says whether `--out` fetched a file */
-export function overBudgetThere(scope: RoundScope, isTaken: (path: string) => boolean): LeftThere[] {
+export function overBudgetThere(
+  scope: RoundScope,
+  isTaken: (path: string) => boolean,
+): LeftThere[] {
   const { here, there, agreed, overBudget, ignoredRootOf } = scope;
   const left = new Map<string, LeftThere>();
   for (const { path, entry } of filesOf(
     there,
     overBudget.flatMap(({ paths }) => paths),
   )) {
-    if (isSame(entry, agreed.get(path)) || seemsTheSame(entry, here.get(path)) || isTaken(path)) continue;
+    if (isSame(entry, agreed.get(path)) || seemsTheSame(entry, here.get(path)) || isTaken(path))
+      continue;
     const top = ignoredRootOf(path) ?? path;
     const { files = 0, bytes = 0 } = left.get(top) ?? {};
     left.set(top, { path: top, files: files + 1, bytes: bytes + entry.size });
@@ -321,7 +392,12 @@ function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRe
   const written = { here: new Set<string>(), there: new Set<string>() };
   for (const path of changed) {
     const record = recordOf(path);
-    if (record === null || ignoredRootOf(path) === null || seemsTheSame(here.get(path), there.get(path))) continue;
+    if (
+      record === null ||
+      ignoredRootOf(path) === null ||
+      seemsTheSame(here.get(path), there.get(path))
+    )
+      continue;
     for (const side of ['here', 'there'] as const) {
       const entry = fileOf(states[side].get(path));
       if (entry !== undefined && !seemsTheSame(entry, agreed.get(path))) written[side].add(record);

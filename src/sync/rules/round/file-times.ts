@@ -53,20 +53,34 @@ interface IncomingFile {
  * Makes changed sources newer than the products built without them. Newer sources are raised too, to keep the order.
  * @returns the sources that were to be raised above all products
  */
-export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rules: TimeRules): readonly string[] {
+export function raiseSources(
+  states: States,
+  plan: Map<string, MaybeEntry>,
+  rules: TimeRules,
+): readonly string[] {
   const { agreed, here, there } = states;
   // A tree that has never had files has built nothing.
   const incoming = agreed.size + there.size === 0 ? [] : incomingFiles(states, plan, rules);
   const times = new SourceTimes(states, plan);
   const newestOf = (files: readonly IncomingFile[]): number =>
-    largestOf(files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs));
-  const builtThereUs = newestOf(incoming.filter(({ side, isSource }) => side === 'there' && !isSource));
-  for (const path of builtThereUs === 0 ? [] : ignoredSources(states, incoming)) raiseAlone(plan, path, builtThereUs);
+    largestOf(
+      files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs),
+    );
+  const builtThereUs = newestOf(
+    incoming.filter(({ side, isSource }) => side === 'there' && !isSource),
+  );
+  for (const path of builtThereUs === 0 ? [] : ignoredSources(states, incoming))
+    raiseAlone(plan, path, builtThereUs);
   // A source that was written since the last round is older than an agreed product only where the clocks differ.
-  const agreedUs = incoming.some(({ isSource }) => isSource) ? newestProduct(states, agreed, rules.limitUs, plan) : 0;
+  const agreedUs = incoming.some(({ isSource }) => isSource)
+    ? newestProduct(states, agreed, rules.limitUs, plan)
+    : 0;
   for (const side of ['there', 'both', 'here'] as const) {
     const others = incoming.filter((one) => one.side !== side || side === 'both');
-    const staying = [side === 'here' ? 0 : rules.staying.here, side === 'there' ? 0 : rules.staying.there];
+    const staying = [
+      side === 'here' ? 0 : rules.staying.here,
+      side === 'there' ? 0 : rules.staying.there,
+    ];
     const topUs = Math.max(newestOf(others.filter(({ isSource }) => !isSource)), ...staying);
     const sources = incoming.filter((one) => one.side === side && one.isSource);
     for (const { path, isWritten } of sources) if (!isWritten) raiseAlone(plan, path, topUs);
@@ -86,10 +100,17 @@ export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rule
     const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
     return wasSource && (rules.withdrawn.has(path) || wasBuiltWithout(path));
   });
-  const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.siblings(gone)];
+  const renewed = [
+    ...rules.renewed,
+    ...[...rules.withdrawn].filter((path) => plan.has(path)),
+    ...times.siblings(gone),
+  ];
   if (renewed.length + rules.arrived.length === 0) return [];
   const thereUs = Math.max(newestProduct(states, there, rules.limitUs), rules.staying.there);
-  times.raise(renewed, Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.staying.here));
+  times.raise(
+    renewed,
+    Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.staying.here),
+  );
   times.raise(rules.arrived, thereUs);
   return renewed;
 }
@@ -115,26 +136,41 @@ interface CacheRules extends Pick<TimeRules, 'limitUs' | 'withdrawn'> {
  * to begin, so an ordinary edit is raised only where a cache lies beside or above it. A withdrawn change always counts,
  * and with every second of its job, which may have run other versions than the last one.
  */
-export function raisePastCaches(states: States, plan: Map<string, MaybeEntry>, rules: CacheRules): void {
+export function raisePastCaches(
+  states: States,
+  plan: Map<string, MaybeEntry>,
+  rules: CacheRules,
+): void {
   const times = new SourceTimes(states, plan);
   for (const side of ['here', 'there'] as const) {
     let cached: ReadonlySet<string> | undefined;
     const isCached = (path: string): boolean => {
-      const folders = (cached ??= new Set(pathsWhere(rules.excluded[side], (why) => why === 'cache').map(folderOf)));
+      const folders = (cached ??= new Set(
+        pathsWhere(rules.excluded[side], (why) => why === 'cache').map(folderOf),
+      ));
       return ['', ...foldersAbove(path)].some((folder) => folders.has(folder));
     };
     const pathsByEnd = new Map<number, string[]>();
     for (const [path, planned] of plan) {
       const old = fileOf(states[side].get(path));
-      if (old === undefined || planned?.kind !== 'file' || planned === old || hasSameContent(planned, old)) continue;
+      if (
+        old === undefined ||
+        planned?.kind !== 'file' ||
+        planned === old ||
+        hasSameContent(planned, old)
+      )
+        continue;
       const endUs = endOfSecond(old.timeUs);
       if (planned.timeUs > endUs || old.timeUs >= rules.limitUs) continue;
       const isMistakable = rules.withdrawn.has(path)
         ? planned.timeUs >= startOfSecond(Math.min(old.timeUs, rules.jobsSinceUs))
-        : planned.timeUs >= startOfSecond(old.timeUs) && planned.size === old.size && isCached(path);
+        : planned.timeUs >= startOfSecond(old.timeUs) &&
+          planned.size === old.size &&
+          isCached(path);
       if (isMistakable) append(pathsByEnd, endUs, path);
     }
-    for (const [endUs, paths] of [...pathsByEnd].sort(([one], [other]) => one - other)) times.raise(paths, endUs);
+    for (const [endUs, paths] of [...pathsByEnd].sort(([one], [other]) => one - other))
+      times.raise(paths, endUs);
   }
 }
 
@@ -156,36 +192,52 @@ export function newestProduct(
 
 function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number): void {
   const entry = fileOf(plan.get(path));
-  if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs) plan.set(path, { ...entry, timeUs: topUs + 1 });
+  if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs)
+    plan.set(path, { ...entry, timeUs: topUs + 1 });
 }
 
 /**
  * Finds ignored files written here that may really be sources, since sources beside them share their extension. If such
  * a file (`config.h`) were not raised, what a running job built from its old content would look up to date.
  */
-function ignoredSources({ here, ignoredRootOf }: States, incoming: readonly IncomingFile[]): string[] {
+function ignoredSources(
+  { here, ignoredRootOf }: States,
+  incoming: readonly IncomingFile[],
+): string[] {
   const edits = pathsOf(incoming.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
   const written = edits.filter((path) => ignoredRootOf(path) === path);
-  const kinds = new Set(written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(siblingKey));
+  const kinds = new Set(
+    written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(siblingKey),
+  );
   return written.filter((path) => siblingKey(path) !== null && kinds.has(siblingKey(path)));
 }
 
 const pathsOf = (files: readonly IncomingFile[]): string[] => files.map(({ path }) => path);
 
 /** The sources and products that one endpoint gets from the other, except files that only got an old time. */
-function incomingFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, rules: TimeRules): IncomingFile[] {
+function incomingFiles(
+  states: States,
+  plan: ReadonlyMap<string, MaybeEntry>,
+  rules: TimeRules,
+): IncomingFile[] {
   const incoming: IncomingFile[] = [];
   for (const [path, entry] of plan) {
     const role = entry?.kind === 'file' ? roleOf(states, path) : 'log';
     if (role === 'log') continue;
-    const [old, mine, theirs] = [states.agreed.get(path), states.here.get(path), states.there.get(path)];
-    const isAs = (one: MaybeEntry): boolean => hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
+    const [old, mine, theirs] = [
+      states.agreed.get(path),
+      states.here.get(path),
+      states.there.get(path),
+    ];
+    const isAs = (one: MaybeEntry): boolean =>
+      hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
     if (isAs(old) || (isAs(mine) && isAs(theirs))) continue;
     const side = isAs(mine) ? 'here' : isAs(theirs) ? 'there' : 'both';
     const isWritten = side === 'both' || rules.isWritten(path, side);
     const isNew = !hasSameContent(entry, old);
     const isLocalEdit = side === 'here' && rules.isLocalEdit(path);
-    if (isWritten || isNew) incoming.push({ path, side, isSource: role === 'source', isWritten, isNew, isLocalEdit });
+    if (isWritten || isNew)
+      incoming.push({ path, side, isSource: role === 'source', isWritten, isNew, isLocalEdit });
   }
   return incoming;
 }
@@ -204,12 +256,18 @@ export class SourceTimes {
   raise(paths: readonly string[], topUs: number, stay: ReadonlySet<string> = new Set()): void {
     if (topUs === 0) return;
     let oldestUs = Number.POSITIVE_INFINITY;
-    for (const path of paths) oldestUs = Math.min(oldestUs, this.#sourceAt(path)?.timeUs ?? oldestUs);
+    for (const path of paths)
+      oldestUs = Math.min(oldestUs, this.#sourceAt(path)?.timeUs ?? oldestUs);
     if (oldestUs > topUs) return;
-    const moved = this.#all().filter(([path, { timeUs }]) => timeUs >= oldestUs && timeUs <= topUs && !stay.has(path));
-    const order = [...new Set(moved.map(([, { timeUs }]) => timeUs))].sort((one, other) => one - other);
+    const moved = this.#all().filter(
+      ([path, { timeUs }]) => timeUs >= oldestUs && timeUs <= topUs && !stay.has(path),
+    );
+    const order = [...new Set(moved.map(([, { timeUs }]) => timeUs))].sort(
+      (one, other) => one - other,
+    );
     const raised = new Map(order.map((timeUs, at) => [timeUs, topUs + 1 + at]));
-    for (const [path, entry] of moved) this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
+    for (const [path, entry] of moved)
+      this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
   }
 
   /** For each deleted source, finds the newest one with the same folder and extension. Raising it forces a relink. */
@@ -218,7 +276,8 @@ export class SourceTimes {
     const newest = new Map<string, readonly [string, number]>();
     for (const [path, { timeUs }] of kinds.size === 0 ? [] : this.#all()) {
       const kind = siblingKey(path) ?? '';
-      if (kinds.has(kind) && timeUs >= (newest.get(kind)?.[1] ?? 0)) newest.set(kind, [path, timeUs]);
+      if (kinds.has(kind) && timeUs >= (newest.get(kind)?.[1] ?? 0))
+        newest.set(kind, [path, timeUs]);
     }
     return [...newest.values()].map(([path]) => path);
   }
@@ -237,7 +296,8 @@ export class SourceTimes {
     const isPlanned = this.#plan.has(path);
     const entry = fileOf(isPlanned ? this.#plan.get(path) : here.get(path));
     if (entry === undefined || ignoredRootOf(path) !== null) return undefined;
-    const isAlike = (one: MaybeEntry): boolean => hasSameContent(one, entry) && timeOf(one) === entry.timeUs;
+    const isAlike = (one: MaybeEntry): boolean =>
+      hasSameContent(one, entry) && timeOf(one) === entry.timeUs;
     return isPlanned || (isAlike(agreed.get(path)) && isAlike(there.get(path))) ? entry : undefined;
   }
 }

@@ -5,11 +5,25 @@
 // name shows it to be a tool's settings. An entry without a `top` (ignored root) is a source. The members of one of the
 // `units`, a build folder or a database, are held together.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
-import { childPath, foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
+import {
+  childPath,
+  foldedPath,
+  folderOf,
+  isProtected,
+  isWithin,
+  nameOf,
+} from '../../../protocol/sync/tree-path.ts';
 import { isPortableTarget } from '../own-path.ts';
 import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
 import type { MaybeEntry, States, AtomicUnits } from './path-states.ts';
-import { foldersAbove, isFileOrLink, isEquivalent, modeOf, deletionsByMove, pathsWhere } from './path-states.ts';
+import {
+  foldersAbove,
+  isFileOrLink,
+  isEquivalent,
+  modeOf,
+  deletionsByMove,
+  pathsWhere,
+} from './path-states.ts';
 
 export type HoldReason =
   | 'restored'
@@ -24,7 +38,8 @@ export type HoldReason =
   | 'lfs';
 
 /** `apply` leaves such changes on the shelf until somebody has been warned of them. */
-export const needsWarning = (why: string): boolean => ['runs things', 'sends more', 'mass deletion'].includes(why);
+export const needsWarning = (why: string): boolean =>
+  ['runs things', 'sends more', 'mass deletion'].includes(why);
 
 type EntryAt = (path: string) => MaybeEntry;
 
@@ -82,7 +97,11 @@ export function changedThere({ agreed, here, there, changed }: States): string[]
   return [...changed].filter((path) => {
     const entry = there.get(path);
     // A folder that both sides have made gets the mode that it has here.
-    if (entry?.kind === 'folder' && here.get(path)?.kind === 'folder' && modeOf(agreed.get(path)) === undefined)
+    if (
+      entry?.kind === 'folder' &&
+      here.get(path)?.kind === 'folder' &&
+      modeOf(agreed.get(path)) === undefined
+    )
       return false;
     return !isEquivalent(entry, agreed.get(path)) && !isEquivalent(entry, here.get(path));
   });
@@ -94,35 +113,45 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   const waits = new Map<string, HoldReason>();
   for (const path of theirs) {
     const isSource = states.ignoredRootOf(path) === null;
-    if (rules.isInDoubt?.(path) === true) waits.set(path, verdict === 'restored' ? verdict : 'in doubt');
+    if (rules.isInDoubt?.(path) === true)
+      waits.set(path, verdict === 'restored' ? verdict : 'in doubt');
     else if (verdict !== null && !isWithin(path, pending) && (verdict === 'no job' || isSource))
       waits.set(path, verdict);
     else if (isOnOtherBranch && isSource) waits.set(path, 'another branch');
   }
   for (const path of rules.lostByLfs ?? []) {
-    const isMeant = !states.there.has(path) && (isWithin(path, rules.removed) || rules.committed?.has(path) === true);
+    const isMeant =
+      !states.there.has(path) &&
+      (isWithin(path, rules.removed) || rules.committed?.has(path) === true);
     if (!isMeant && !waits.has(path)) waits.set(path, 'lfs');
   }
   const deleted = countedDeletions(states, theirs, waits, rules);
-  const isMass = deleted.length > 0 && deleted.length + rules.deletedBefore > countSources(states) - deleted.length;
+  const isMass =
+    deleted.length > 0 &&
+    deleted.length + rules.deletedBefore > countSources(states) - deleted.length;
   if (isMass) {
     const among = new Set(theirs);
     for (const path of deleted) {
-      for (const one of [path, ...foldersAbove(path)]) if (among.has(one)) waits.set(one, 'mass deletion');
+      for (const one of [path, ...foldersAbove(path)])
+        if (among.has(one)) waits.set(one, 'mass deletion');
     }
   }
   for (const { members } of new Set(rules.units.values())) {
     const reason = members.map((path) => waits.get(path)).find((one) => one !== undefined);
-    if (reason !== undefined) for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
+    if (reason !== undefined)
+      for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
   }
   const coming = theirs.filter((path) => !waits.has(path));
   // A change that makes programs run things is reported as such, even if it is held for another reason, too.
   const running = changesThatRunThings(states, coming, rules);
   const alsoRunning = waits.size === 0 ? [] : changesThatRunThings(states, theirs, rules);
-  for (const path of [...running, ...alsoRunning]) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
+  for (const path of [...running, ...alsoRunning])
+    if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
   for (const [path, effect] of rules.loosened ?? []) {
-    const isLooser = effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
-    if (isLooser && waits.get(path) !== 'no job' && waits.get(path) !== 'runs things') waits.set(path, 'sends more');
+    const isLooser =
+      effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
+    if (isLooser && waits.get(path) !== 'no job' && waits.get(path) !== 'runs things')
+      waits.set(path, 'sends more');
   }
   // If a move's new path is held back, so is the deletion of its old path.
   for (const [path, target] of deletionsByMove(states, waits.keys()))
@@ -132,8 +161,12 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
 
 /** Counts the agreed files and links here that are sources, or were sources when they were agreed. */
 function countSources({ agreed, here }: States): number {
-  const isSource = ({ top }: Entry, path: string): boolean => top === undefined || agreed.get(path)?.top === undefined;
-  return pathsWhere(here, (entry, path) => entry.kind !== 'folder' && agreed.has(path) && isSource(entry, path)).length;
+  const isSource = ({ top }: Entry, path: string): boolean =>
+    top === undefined || agreed.get(path)?.top === undefined;
+  return pathsWhere(
+    here,
+    (entry, path) => entry.kind !== 'folder' && agreed.has(path) && isSource(entry, path),
+  ).length;
 }
 
 /** The deletions that count towards a mass deletion. Moves, paths given to `rm` and files the jobs made don't. */
@@ -144,7 +177,11 @@ function countedDeletions(
   { removed, isOfJobs, committed }: HoldRules,
 ): string[] {
   const contentOf = (entry: MaybeEntry): string =>
-    entry?.kind === 'file' ? (entry.hash ?? '') : entry?.kind === 'link' ? `link ${entry.target}` : '';
+    entry?.kind === 'file'
+      ? (entry.hash ?? '')
+      : entry?.kind === 'link'
+        ? `link ${entry.target}`
+        : '';
   const copies = new Map<string, number>();
   for (const path of theirs) {
     const content = contentOf(there.get(path));
@@ -152,10 +189,20 @@ function countedDeletions(
   }
   return theirs.filter((path) => {
     const old = agreed.get(path);
-    if (there.has(path) || !isFileOrLink(old) || !isEquivalent(here.get(path), old) || waits.has(path)) return false;
+    if (
+      there.has(path) ||
+      !isFileOrLink(old) ||
+      !isEquivalent(here.get(path), old) ||
+      waits.has(path)
+    )
+      return false;
     if (committed?.has(path)) return false;
     // A job may have written the rule by which a source is ignored now.
-    if ((ignoredRootOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path))
+    if (
+      (ignoredRootOf(path) !== null && old?.top !== undefined) ||
+      isWithin(path, removed) ||
+      isOfJobs(path)
+    )
       return false;
     const left = copies.get(contentOf(old)) ?? 0;
     copies.set(contentOf(old), left - 1);
@@ -164,7 +211,11 @@ function countedDeletions(
 }
 
 /** Finds among the changes that would come home those that make programs here run things, and links that lead out. */
-function changesThatRunThings(states: States, coming: readonly string[], rules: HoldRules): string[] {
+function changesThatRunThings(
+  states: States,
+  coming: readonly string[],
+  rules: HoldRules,
+): string[] {
   const { here, there } = states;
   const isComing = new Set(coming);
   const afterwards = (path: string): MaybeEntry => (isComing.has(path) ? there : here).get(path);
@@ -177,16 +228,24 @@ function changesThatRunThings(states: States, coming: readonly string[], rules: 
     const entry = there.get(path) ?? here.get(path);
     if (entry?.kind !== 'file') return entry?.kind === 'link';
     const isExecutable = (entry.mode & 0o111) !== 0;
-    return isExecutable || classifyToolConfig(path) === 'steers' || rules.readLikeSettings?.has(path) === true;
+    return (
+      isExecutable ||
+      classifyToolConfig(path) === 'steers' ||
+      rules.readLikeSettings?.has(path) === true
+    );
   };
   return coming.filter((path) => {
     const entry = there.get(path);
     if (rules.committed?.has(path) && !leadingOut.has(path) && !isWithin(path, bare)) return false;
-    const consent = entry === undefined && isWithin(path, rules.removed) ? rules.removed : rules.named;
-    if (isProtected(path, consent) || isWithin(foldedPath(path), named) || leadingOut.has(path)) return true;
+    const consent =
+      entry === undefined && isWithin(path, rules.removed) ? rules.removed : rules.named;
+    if (isProtected(path, consent) || isWithin(foldedPath(path), named) || leadingOut.has(path))
+      return true;
     if (configuresTool(path) && !isWithin(path, consent)) return true;
     if (entry?.kind === 'link' && above.has(foldedPath(path))) return true;
-    return entry !== undefined && (bare.has('') ? BARE_PARTS.has(partOf(path)) : isWithin(path, bare));
+    return (
+      entry !== undefined && (bare.has('') ? BARE_PARTS.has(partOf(path)) : isWithin(path, bare))
+    );
   });
 }
 
@@ -205,14 +264,22 @@ export function targetsOfProtectedLinks(here: Entries, root: string): Set<string
 }
 
 /** Git takes a folder for a repository if it has HEAD, and objects and refs or a file that says where they are. */
-const BARE_PARTS: ReadonlySet<string> = new Set(['head', 'objects', 'refs', 'commondir', 'config', 'hooks']);
+const BARE_PARTS: ReadonlySet<string> = new Set([
+  'head',
+  'objects',
+  'refs',
+  'commondir',
+  'config',
+  'hooks',
+]);
 const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
 /** The folders in which the changes touch one of BARE_PARTS, and that git would take for a repository and obey. */
 function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
-    if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path))) continue;
+    if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path)))
+      continue;
     for (const one of [path, ...foldersAbove(path)]) {
       const name = foldedPath(nameOf(one));
       if (!BARE_PARTS.has(name) || afterwards(one) === undefined) continue;
@@ -229,24 +296,39 @@ function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<s
 }
 
 /** The new links through which any link of the project would lead out of it, when followed on this machine. */
-function linksLeadingOut({ here, there }: States, coming: Set<string>, afterwards: EntryAt, root: string): Set<string> {
+function linksLeadingOut(
+  { here, there }: States,
+  coming: Set<string>,
+  afterwards: EntryAt,
+  root: string,
+): Set<string> {
   const fresh = [...coming].filter((path) => there.get(path)?.kind === 'link');
   if (fresh.length === 0) return new Set();
-  const staying = pathsWhere(here, ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link');
+  const staying = pathsWhere(
+    here,
+    ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link',
+  );
   const links = [...fresh, ...staying];
   // Some disks ignore case or Unicode form, so a link may be reached by another spelling of its name.
   const byName = new Map(links.map((path) => [foldedPath(path), path]));
   const respell = (path: string): string =>
     (afterwards(path) === undefined ? byName.get(foldedPath(path)) : null) ?? path;
   const ways = links.map((link) => followLink(link, root, afterwards, respell));
-  return new Set(ways.flatMap(({ passed, isOut }) => (isOut ? passed.filter((path) => coming.has(path)) : [])));
+  return new Set(
+    ways.flatMap(({ passed, isOut }) => (isOut ? passed.filter((path) => coming.has(path)) : [])),
+  );
 }
 
 /** Linux follows at most this many links in one path. */
 const LINKS_FOLLOWED_MAX = 40;
 
 /** Resolves a link as the kernel would. `passed` lists the links followed; `end` is '' unless below the root. */
-function followLink(link: string, root: string, entryAt: EntryAt, respell = (path: string): string => path) {
+function followLink(
+  link: string,
+  root: string,
+  entryAt: EntryAt,
+  respell = (path: string): string => path,
+) {
   const passed: string[] = [];
   const at: string[] = [];
   const ahead = link.split('/');

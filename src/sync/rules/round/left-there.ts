@@ -4,12 +4,21 @@ import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/fil
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { recordOf } from '../tool-caches.ts';
 import type { RoundScope } from './carried-products.ts';
-import { foldersAbove, isEquivalent, isFileOrLink, isSame, pathsWhere, seemsTheSame, sizeOf } from './path-states.ts';
+import {
+  foldersAbove,
+  isEquivalent,
+  isFileOrLink,
+  isSame,
+  pathsWhere,
+  seemsTheSame,
+  sizeOf,
+} from './path-states.ts';
 
 /** The reasons of exclusion that prove that a tool makes a path again. */
 type Remade = 'cache' | 'dependency';
 
-export const isRemade = (why: ExclusionReason): why is Remade => why === 'cache' || why === 'dependency';
+export const isRemade = (why: ExclusionReason): why is Remade =>
+  why === 'cache' || why === 'dependency';
 
 export type WhyLeft =
   /** A scan leaves the path out. */
@@ -47,8 +56,10 @@ export interface JobsStart {
 }
 
 /** The path itself or the folder above it that is among these roots. */
-export const rootAmong = (path: string, roots: Pick<ReadonlySet<string>, 'has'>): string | undefined =>
-  [path, ...foldersAbove(path)].find((one) => roots.has(one));
+export const rootAmong = (
+  path: string,
+  roots: Pick<ReadonlySet<string>, 'has'>,
+): string | undefined => [path, ...foldersAbove(path)].find((one) => roots.has(one));
 
 /**
  * Lists, one by one, the files that jobs wrote and that took no part in the round.
@@ -61,14 +72,18 @@ export function writtenAndPassedOver(
   isDealtWith: (path: string) => boolean,
 ): LeftFiles[] {
   const { agreed, here, there, unportable, unportableRootOf, ignoredRootOf } = scope;
-  const built = unportable.size === 0 ? [] : pathsWhere(there, ({ top }) => top !== undefined && unportable.has(top));
+  const built =
+    unportable.size === 0
+      ? []
+      : pathsWhere(there, ({ top }) => top !== undefined && unportable.has(top));
   const overBudget = new Set(scope.overBudget.flatMap(({ paths }) => paths));
   const folded = new Set(scope.folded);
 
   const reasonAt = (path: string, entry: Entry): Pick<LeftFiles, 'path' | 'why'> | null => {
     const excludedRoot = rootAmong(path, rules.excluded);
     const why = excludedRoot === undefined ? undefined : rules.excluded.get(excludedRoot);
-    if (excludedRoot !== undefined && why !== undefined) return isRemade(why) ? null : { path: excludedRoot, why };
+    if (excludedRoot !== undefined && why !== undefined)
+      return isRemade(why) ? null : { path: excludedRoot, why };
     const build = unportableRootOf(path, entry);
     if (build !== undefined) return { path: build, why: 'unportable' };
     const top = ignoredRootOf(path);
@@ -104,7 +119,10 @@ export function summedUp(all: readonly LeftFiles[]): LeftFiles[] {
   const sums = new Map<string, LeftFiles>();
   for (const left of all) {
     const sum = sums.get(left.path);
-    sums.set(left.path, sum ? { ...sum, files: sum.files + left.files, bytes: sum.bytes + left.bytes } : left);
+    sums.set(
+      left.path,
+      sum ? { ...sum, files: sum.files + left.files, bytes: sum.bytes + left.bytes } : left,
+    );
   }
   return [...sums.values()].toSorted((one, other) => other.bytes - one.bytes);
 }

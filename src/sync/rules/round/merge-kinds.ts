@@ -5,10 +5,12 @@ import { fileOf, hasSameContent, roleOf, sizeOf, type States, timeOf } from './p
 
 export const TEXT_BYTES_MAX = MIB;
 /** Lockfiles are never merged: the result would describe an install that no package manager has made. */
-const LOCKFILE = /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
+const LOCKFILE =
+  /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
 const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
 
-export const isText = (content: Uint8Array): boolean => content.length <= TEXT_BYTES_MAX && !content.includes(0);
+export const isText = (content: Uint8Array): boolean =>
+  content.length <= TEXT_BYTES_MAX && !content.includes(0);
 
 /** The paths to which the words of a command redirect output. */
 export interface Redirected {
@@ -29,7 +31,11 @@ export interface Writing {
 export const UNKNOWN_WRITING: Writing = { there: 'unknown', isFromJob: false };
 
 /** How the two versions of a path may be merged: by `lines`, only at their `ends`, or not at all (null). */
-export function mergeKindOf(states: States, path: string, writing: Writing): 'lines' | 'ends' | null {
+export function mergeKindOf(
+  states: States,
+  path: string,
+  writing: Writing,
+): 'lines' | 'ends' | null {
   const versions = [fileOf(states.here.get(path)), fileOf(states.there.get(path))];
   const role = roleOf(states, path);
   if (versions.some((one) => one === undefined || one.size > TEXT_BYTES_MAX)) return null;
@@ -58,7 +64,11 @@ export function hasGrownAlike({ agreed, here, there }: States, path: string): bo
  * | is new, so that it may as well have been generated on both sides | once, in doubt      |
  * | has grown in place on both sides                                 | twice               |
  */
-export function countOfEqualLines(states: States, path: string, writing: Writing): 'once' | 'twice' | 'in doubt' {
+export function countOfEqualLines(
+  states: States,
+  path: string,
+  writing: Writing,
+): 'once' | 'twice' | 'in doubt' {
   if (writing.there === 'overwritten') return 'once';
   const twice = mergeKindOf(states, path, writing) === null ? 'in doubt' : 'twice';
   if (writing.there === 'appended') return twice;
@@ -106,14 +116,17 @@ export function areVersionsOfOneText(one: Uint8Array, other: Uint8Array): boolea
   const first = countLines(one);
   const second = countLines(other);
   const shared = [...first].filter(([line, count]) => count === 1 && second.get(line) === 1).length;
-  const lengths = [first, second].map((counts) => [...counts.values()].reduce((sum, count) => sum + count, 0));
+  const lengths = [first, second].map((counts) =>
+    [...counts.values()].reduce((sum, count) => sum + count, 0),
+  );
   return shared > 1 && 2 * shared > Math.min(...lengths);
 }
 
 /** The length of the whole lines with which both texts begin. In a new file they may be a header. */
 export function commonLinesLength(one: Uint8Array, other: Uint8Array): number {
   let length = 0;
-  for (let at = 0; at < one.length && one[at] === other[at]; at++) if (one[at] === NEWLINE) length = at + 1;
+  for (let at = 0; at < one.length && one[at] === other[at]; at++)
+    if (one[at] === NEWLINE) length = at + 1;
   return length;
 }
 
@@ -130,7 +143,11 @@ export function hasLinesOf(text: Uint8Array, base: Uint8Array): boolean {
 }
 
 /** Appends to `here` what `there` has after its base. @returns null if that would join two halves of a line */
-export function mergeEnds(baseLength: number, here: Uint8Array, there: Uint8Array): Uint8Array | null {
+export function mergeEnds(
+  baseLength: number,
+  here: Uint8Array,
+  there: Uint8Array,
+): Uint8Array | null {
   if (baseLength > 0 && there[baseLength - 1] !== NEWLINE) return null;
   // Texts without a final newline are two values, not lines of one list.
   if (here.length > baseLength && here.at(-1) !== NEWLINE) return null;

@@ -23,7 +23,8 @@ export const FOLDER: Entry = { kind: 'folder' };
 
 export function hasSameContent(one: MaybeEntry, other: MaybeEntry): boolean {
   if (one === other) return true;
-  if (one?.kind === 'file') return other?.kind === 'file' && one.hash !== null && one.hash === other.hash;
+  if (one?.kind === 'file')
+    return other?.kind === 'file' && one.hash !== null && one.hash === other.hash;
   if (one?.kind === 'link') return other?.kind === 'link' && one.target === other.target;
   return one?.kind === other?.kind;
 }
@@ -32,61 +33,86 @@ export function hasSameContent(one: MaybeEntry, other: MaybeEntry): boolean {
 export const isEquivalent = (one: MaybeEntry, other: MaybeEntry): boolean =>
   hasSameContent(one, other) && modeOf(one) === modeOf(other);
 
-export const modeOf = (entry: MaybeEntry): number | undefined => (entry?.kind === 'link' ? undefined : entry?.mode);
+export const modeOf = (entry: MaybeEntry): number | undefined =>
+  entry?.kind === 'link' ? undefined : entry?.mode;
 
 export const isNewFolderMode = (before: MaybeEntry, after: MaybeEntry): boolean =>
   before?.kind === 'folder' && after?.kind === 'folder' && before.mode !== after.mode;
 
 export function isSame(one: MaybeEntry, other: MaybeEntry): boolean {
   if (one?.kind !== 'file' || other?.kind !== 'file') return isEquivalent(one, other);
-  const hasSameFacts = one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin;
+  const hasSameFacts =
+    one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin;
   return hasSameFacts && hasSameContent(one, other);
 }
 
 /** Whether two files have the same size and time, which is all that can be compared without reading them. */
 export const seemsTheSame = (one: MaybeEntry, other: MaybeEntry): boolean =>
-  one?.kind === 'file' && other?.kind === 'file' && one.size === other.size && one.timeUs === other.timeUs;
+  one?.kind === 'file' &&
+  other?.kind === 'file' &&
+  one.size === other.size &&
+  one.timeUs === other.timeUs;
 
-export const fileOf = (entry: MaybeEntry): FileEntry | undefined => (entry?.kind === 'file' ? entry : undefined);
+export const fileOf = (entry: MaybeEntry): FileEntry | undefined =>
+  entry?.kind === 'file' ? entry : undefined;
 export const timeOf = (entry: MaybeEntry): number => fileOf(entry)?.timeUs ?? 0;
 export const sizeOf = (entry: MaybeEntry): number => fileOf(entry)?.size ?? 0;
-export const isFileOrLink = (entry: MaybeEntry): boolean => entry !== undefined && entry.kind !== 'folder';
+export const isFileOrLink = (entry: MaybeEntry): boolean =>
+  entry !== undefined && entry.kind !== 'folder';
 
 export const isLog = (path: string): boolean => path.endsWith('.log');
 
 /** A source is what git does not ignore, a log an ignored `*.log`, and a product any other ignored file. */
-export function roleOf({ ignoredRootOf }: Pick<States, 'ignoredRootOf'>, path: string): 'source' | 'log' | 'product' {
+export function roleOf(
+  { ignoredRootOf }: Pick<States, 'ignoredRootOf'>,
+  path: string,
+): 'source' | 'log' | 'product' {
   return ignoredRootOf(path) === null ? 'source' : isLog(path) ? 'log' : 'product';
 }
 
 /** The folders above a path, the nearest first, without the root. */
 export function foldersAbove(path: string): string[] {
   const folders: string[] = [];
-  for (let at = path.lastIndexOf('/'); at > 0; at = path.lastIndexOf('/', at - 1)) folders.push(path.slice(0, at));
+  for (let at = path.lastIndexOf('/'); at > 0; at = path.lastIndexOf('/', at - 1))
+    folders.push(path.slice(0, at));
   return folders;
 }
 
 /** The folders above any of these paths. A path that ends with a slash is itself included, without the slash. */
-export const foldersAboveAll = (paths: Iterable<string>): Set<string> => new Set([...paths].flatMap(foldersAbove));
+export const foldersAboveAll = (paths: Iterable<string>): Set<string> =>
+  new Set([...paths].flatMap(foldersAbove));
 
 /** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
-export function deletionsByMove({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
+export function deletionsByMove(
+  { agreed, there, changed }: States,
+  paths: Iterable<string>,
+): Map<string, string> {
   // A move keeps size and time, and both are known before a file is read.
   const fingerprintOf = (entry: MaybeEntry): string | null =>
-    entry?.kind === 'file' ? `${entry.size} ${entry.timeUs}` : entry?.kind === 'link' ? entry.target : null;
-  const targets = new Map([...paths].map((path) => [agreed.has(path) ? null : fingerprintOf(there.get(path)), path]));
+    entry?.kind === 'file'
+      ? `${entry.size} ${entry.timeUs}`
+      : entry?.kind === 'link'
+        ? entry.target
+        : null;
+  const targets = new Map(
+    [...paths].map((path) => [agreed.has(path) ? null : fingerprintOf(there.get(path)), path]),
+  );
   targets.delete(null);
   const moved = new Map<string, string>();
   for (const path of targets.size === 0 ? [] : changed) {
     const target = there.has(path) ? undefined : targets.get(fingerprintOf(agreed.get(path)));
     if (target === undefined) continue;
-    for (const one of [path, ...foldersAbove(path)]) if (changed.has(one) && !there.has(one)) moved.set(one, target);
+    for (const one of [path, ...foldersAbove(path)])
+      if (changed.has(one) && !there.has(one)) moved.set(one, target);
   }
   return moved;
 }
 
 /** Returns the keys whose entries pass a test. It does not copy the map, which would be slow in a large project. */
-export function pathsWhere<T>(map: ReadonlyMap<string, T>, test: (value: T, path: string) => boolean): string[] {
+export function pathsWhere<T>(
+  map: ReadonlyMap<string, T>,
+  test: (value: T, path: string) => boolean,
+): string[] {
   const paths: string[] = [];
   map.forEach((value, path) => {
     if (test(value, path)) paths.push(path);
@@ -127,18 +153,29 @@ export interface AtomicUnit {
 export type AtomicUnits = ReadonlyMap<string, AtomicUnit>;
 
 /** The units that hold a changed path. */
-export function atomicUnitsOf({ agreed, here, there, changed, builds, ignoredRootOf }: States): AtomicUnits {
+export function atomicUnitsOf({
+  agreed,
+  here,
+  there,
+  changed,
+  builds,
+  ignoredRootOf,
+}: States): AtomicUnits {
   const sides = [agreed, here, there];
   const units = new Map<string, AtomicUnit>();
   const built = new Map<string | null, AtomicUnit & { members: string[] }>();
-  const buildOf = (path: string): string | null => (builds.size === 0 || isLog(path) ? null : ignoredRootOf(path));
+  const buildOf = (path: string): string | null =>
+    builds.size === 0 || isLog(path) ? null : ignoredRootOf(path);
   for (const path of changed) {
     const top = buildOf(path);
     if (top !== null && builds.has(top)) {
       built.set(top, { name: top, kind: 'build', members: [] });
       continue;
     }
-    const name = path.slice(0, path.length - (DATABASE_SUFFIXES.find((ending) => path.endsWith(ending))?.length ?? 0));
+    const name = path.slice(
+      0,
+      path.length - (DATABASE_SUFFIXES.find((ending) => path.endsWith(ending))?.length ?? 0),
+    );
     const beside = DATABASE_SUFFIXES.map((ending) => name + ending);
     if (!beside.some((one) => sides.some((side) => side.get(one)?.kind === 'file'))) continue;
     const members = [name, ...beside].filter((one) => sides.some((side) => side.has(one)));

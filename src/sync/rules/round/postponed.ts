@@ -36,7 +36,8 @@ export function postponedPaths(
       if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') left.add(folder);
   }
   if (blocking.size === 0) return left;
-  for (const [path, entry] of plan) if (entry !== undefined && isWithin(path, blocking)) left.add(path);
+  for (const [path, entry] of plan)
+    if (entry !== undefined && isWithin(path, blocking)) left.add(path);
   return left;
 }
 
@@ -58,7 +59,8 @@ function withWaitingMembers(
   openThere: readonly string[],
 ): string[] {
   const isAsThere = (path: string): boolean => isSame(plan.get(path), states.there.get(path));
-  const isUnchangedHere = (path: string): boolean => isSame(states.here.get(path), states.agreed.get(path));
+  const isUnchangedHere = (path: string): boolean =>
+    isSame(states.here.get(path), states.agreed.get(path));
   const inUse = filesInUse(openThere, units);
   const whole = new Set<AtomicUnit>();
   const homeward = new Set<AtomicUnit>();
@@ -76,7 +78,8 @@ function withWaitingMembers(
 }
 
 /** A build tool's state describes all of its folder, as a journal does its database. */
-const needsWholeUnit = (path: string, { kind }: AtomicUnit): boolean => kind === 'database' || isBuildState(path);
+const needsWholeUnit = (path: string, { kind }: AtomicUnit): boolean =>
+  kind === 'database' || isBuildState(path);
 
 /** The open files, and those that the programs which hold them may write at any moment. */
 function filesInUse(open: Iterable<string>, units: AtomicUnits): Set<string> {
@@ -110,8 +113,10 @@ export function blockedWhileOpen(
   open: Readonly<Record<EndpointName, Iterable<string>>>,
   hasGrown: HasGrown,
 ): string[] {
-  const isReplaced = (side: EndpointName, path: string): boolean => !isSame(plan.get(path), states[side].get(path));
-  const mayCome = (path: string): boolean => hasGrown(path) && roleOf(states, path) !== 'product' && !units.has(path);
+  const isReplaced = (side: EndpointName, path: string): boolean =>
+    !isSame(plan.get(path), states[side].get(path));
+  const mayCome = (path: string): boolean =>
+    hasGrown(path) && roleOf(states, path) !== 'product' && !units.has(path);
   const isStuckThere = (path: string): boolean =>
     isReplaced('there', path) || (isReplaced('here', path) && !mayCome(path));
   return [
@@ -125,7 +130,12 @@ export function blockedWhileOpen(
  * only while nothing is being built there.
  * @param isBuilding products that stay there have changed since the last full round
  */
-export function notOutward(states: States, reconciled: Reconciled, isBuilding: boolean, hasGrown: HasGrown): string[] {
+export function notOutward(
+  states: States,
+  reconciled: Reconciled,
+  isBuilding: boolean,
+  hasGrown: HasGrown,
+): string[] {
   const { plan, losers } = reconciled;
   const { agreed, here, there } = states;
   const isChangedThere = (path: string): boolean => !isSame(there.get(path), agreed.get(path));
@@ -133,9 +143,12 @@ export function notOutward(states: States, reconciled: Reconciled, isBuilding: b
     isLog(path) && hasGrown(path) && isSame(here.get(path), agreed.get(path));
   const paths = [...plan.keys()];
   const logs = paths.filter((path) => isChangedThere(path) && isGrownLog(path));
-  const newFolders = logs.flatMap(foldersAbove).filter((folder) => !agreed.has(folder) && !here.has(folder));
+  const newFolders = logs
+    .flatMap(foldersAbove)
+    .filter((folder) => !agreed.has(folder) && !here.has(folder));
   const coming = new Set([...logs, ...newFolders]);
-  const isQuiet = !isBuilding && paths.every((path) => isLog(path) || coming.has(path) || !isChangedThere(path));
+  const isQuiet =
+    !isBuilding && paths.every((path) => isLog(path) || coming.has(path) || !isChangedThere(path));
   const left = paths.filter((path) => {
     if (coming.has(path) || isSame(here.get(path), there.get(path))) return false;
     if (isChangedThere(path) || !isSame(plan.get(path), here.get(path))) return true;

@@ -85,10 +85,12 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
     const side = winner === 'here' ? 'there' : 'here';
     const isLost = (path: string): boolean => {
       const entry = states[side].get(path);
-      const isKnown = hasSameContent(entry, agreed.get(path)) || hasSameContent(entry, states[winner].get(path));
+      const isKnown =
+        hasSameContent(entry, agreed.get(path)) || hasSameContent(entry, states[winner].get(path));
       return changed.has(path) && isFileOrLink(entry) && !isKnown;
     };
-    if (members.some(isLost)) for (const path of members) losers.push({ path, entry: states[side].get(path), side });
+    if (members.some(isLost))
+      for (const path of members) losers.push({ path, entry: states[side].get(path), side });
   }
   for (const path of changed) {
     if (plan.has(path)) continue;
@@ -118,18 +120,31 @@ function decide(path: string, versions: Versions, rules: ReconcileRules): Decisi
   if (entry?.kind !== 'file' || here?.kind !== 'file' || there?.kind !== 'file') return decision;
   const pick = <K extends 'mode' | 'twin'>(key: K): FileEntry[K] => {
     if (agreed?.kind !== 'file') return entry[key];
-    return there[key] === agreed[key] ? here[key] : here[key] === agreed[key] ? there[key] : entry[key];
+    return there[key] === agreed[key]
+      ? here[key]
+      : here[key] === agreed[key]
+        ? there[key]
+        : entry[key];
   };
   const [mode, twin] = [pick('mode'), pick('twin')];
-  return mode === entry.mode && twin === entry.twin ? decision : { ...decision, entry: { ...entry, mode, twin } };
+  return mode === entry.mode && twin === entry.twin
+    ? decision
+    : { ...decision, entry: { ...entry, mode, twin } };
 }
 
-function decideContent(path: string, { agreed, here, there }: Versions, rules: ReconcileRules): Decision {
+function decideContent(
+  path: string,
+  { agreed, here, there }: Versions,
+  rules: ReconcileRules,
+): Decision {
   const merged = rules.merged.get(path);
   if (merged !== undefined) return { entry: merged };
   if (hasSameContent(here, there)) {
-    const isChanged = (entry: MaybeEntry): boolean => agreed === undefined || timeOf(entry) !== timeOf(agreed);
-    return { entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there };
+    const isChanged = (entry: MaybeEntry): boolean =>
+      agreed === undefined || timeOf(entry) !== timeOf(agreed);
+    return {
+      entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there,
+    };
   }
   if (hasSameContent(there, agreed)) return { entry: here };
   if (hasSameContent(here, agreed)) return { entry: there };
@@ -141,20 +156,33 @@ function decideContent(path: string, { agreed, here, there }: Versions, rules: R
 }
 
 /** Whether the sides came to different results in one file, or in build tools' state files in one or nested folders. */
-function buildsClash({ here, there }: States, mine: readonly string[], theirs: readonly string[]): boolean {
+function buildsClash(
+  { here, there }: States,
+  mine: readonly string[],
+  theirs: readonly string[],
+): boolean {
   const differs = (path: string): boolean => !hasSameContent(here.get(path), there.get(path));
   const changedThere = new Set(theirs);
   if (mine.some((path) => changedThere.has(path) && differs(path))) return true;
   const treesOf = (paths: readonly string[]): string[] =>
     paths.filter((path) => isBuildState(path) && differs(path)).map((path) => `${folderOf(path)}/`);
   const others = treesOf(theirs);
-  return treesOf(mine).some((one) => others.some((other) => one.startsWith(other) || other.startsWith(one)));
+  return treesOf(mine).some((one) =>
+    others.some((other) => one.startsWith(other) || other.startsWith(one)),
+  );
 }
 
 /** The side that wins a whole unit; null unless both changed it and clash. Its paths are then decided one by one. */
-function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: ReconcileRules): EndpointName | null {
+function winnerOfUnit(
+  states: States,
+  { kind, members }: AtomicUnit,
+  rules: ReconcileRules,
+): EndpointName | null {
   const changedOn = (side: EndpointName): string[] =>
-    members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));
+    members.filter(
+      (path) =>
+        states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)),
+    );
   const [mine, theirs] = [changedOn('here'), changedOn('there')];
   if (mine.length === 0 || theirs.length === 0) return null;
   if (kind === 'build' && !buildsClash(states, mine, theirs)) return null;
@@ -166,11 +194,18 @@ function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: Reco
   if (winners.has('here')) return 'here';
   const newest = (side: EndpointName, paths: string[]): number =>
     largestOf(paths.map((one) => timeOf(states[side].get(one))));
-  return !winners.has('there') && newest('here', written) > newest('there', writtenThere) ? 'here' : 'there';
+  return !winners.has('there') && newest('here', written) > newest('there', writtenThere)
+    ? 'here'
+    : 'there';
 }
 
 /** Gives each planned path its parent folders. If a file has replaced one, here wins: see note 4 of the table. */
-function keepFoldersAbove(states: States, plan: Map<string, MaybeEntry>, losers: Loser[], rules: ReconcileRules): void {
+function keepFoldersAbove(
+  states: States,
+  plan: Map<string, MaybeEntry>,
+  losers: Loser[],
+  rules: ReconcileRules,
+): void {
   const { agreed, here, there } = states;
   const planned = (path: string): MaybeEntry => (plan.has(path) ? plan : agreed).get(path);
   // Most paths lie in folders that stay anyway, and the next path mostly lies in the same one.
@@ -185,18 +220,22 @@ function keepFoldersAbove(states: States, plan: Map<string, MaybeEntry>, losers:
   for (const path of endangered.sort()) {
     const entry = plan.get(path);
     if (entry === undefined) continue;
-    const isMine = isSame(entry, here.get(path)) && (!isSame(entry, agreed.get(path)) || rules.waits.has(path));
+    const isMine =
+      isSame(entry, here.get(path)) && (!isSame(entry, agreed.get(path)) || rules.waits.has(path));
     for (const folder of foldersAbove(path).toReversed()) {
       const over = planned(folder);
       if (over?.kind === 'folder') continue;
-      const kept = [here, there, agreed].map((side) => side.get(folder)).find((one) => one?.kind === 'folder');
+      const kept = [here, there, agreed]
+        .map((side) => side.get(folder))
+        .find((one) => one?.kind === 'folder');
       if (over === undefined) {
         plan.set(folder, kept ?? FOLDER);
       } else if (isMine && here.get(folder)?.kind === 'folder') {
         losers.push({ path: folder, entry: over, side: 'there' });
         plan.set(folder, kept);
       } else {
-        if (entry.kind !== 'folder') losers.push({ path, entry, side: there.has(path) ? 'there' : 'here' });
+        if (entry.kind !== 'folder')
+          losers.push({ path, entry, side: there.has(path) ? 'there' : 'here' });
         plan.set(path, undefined);
         break;
       }
@@ -215,6 +254,7 @@ export function inPlacingOrder(
   for (const [path, entry] of plan)
     (entry === undefined ? gone : entry.kind === 'folder' ? folders : others).push(path);
   others.sort();
-  if (files === 'by time') others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
+  if (files === 'by time')
+    others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
   return [...gone.sort().toReversed(), ...folders.sort(), ...others];
 }

@@ -15,7 +15,8 @@ export interface Rename {
 /** If more files than this share a name, size and time, as after unpacking an archive, they prove no rename. */
 const LOOKALIKES_MAX = 16;
 
-export const otherEndpoint = (side: EndpointName): EndpointName => (side === 'here' ? 'there' : 'here');
+export const otherEndpoint = (side: EndpointName): EndpointName =>
+  side === 'here' ? 'there' : 'here';
 
 /** Something at or below the `from` of a rename, with the path that it has afterwards. */
 export interface Moved<V> extends Rename {
@@ -24,7 +25,10 @@ export interface Moved<V> extends Rename {
 }
 
 /** Lists the items that these renames move. The keys of `map` are paths. */
-export function movedBy<V>(renames: readonly Rename[], map: Iterable<readonly [string, V]>): Moved<V>[] {
+export function movedBy<V>(
+  renames: readonly Rename[],
+  map: Iterable<readonly [string, V]>,
+): Moved<V>[] {
   const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
   const moved: Moved<V>[] = [];
   for (const [from, value] of renames.length === 0 ? [] : map) {
@@ -47,7 +51,8 @@ export function movedEntry({ value, by }: Moved<Entry>): Entry {
 export function afterRenames(entries: Entries, renames: readonly Rename[]): Entries {
   if (renames.length === 0) return entries;
   const after = new Map(entries);
-  for (const moved of movedBy(renames, entries)) after.set(moved.to, movedEntry(moved)).delete(moved.from);
+  for (const moved of movedBy(renames, entries))
+    after.set(moved.to, movedEntry(moved)).delete(moved.from);
   return after;
 }
 
@@ -73,16 +78,22 @@ export function respelledFolders(before: Entries, after: Entries): Rename[] {
   const spellings = groupBy(onlyIn(after, before), foldedPath);
   return onlyIn(before, after)
     .sort()
-    .flatMap((from) => (spellings.get(foldedPath(from)) ?? []).slice(0, 1).map((to) => ({ from, to })));
+    .flatMap((from) =>
+      (spellings.get(foldedPath(from)) ?? []).slice(0, 1).map((to) => ({ from, to })),
+    );
 }
 
-function groupBy(paths: Iterable<string>, keysOf: (path: string) => string | string[]): Map<string, string[]> {
+function groupBy(
+  paths: Iterable<string>,
+  keysOf: (path: string) => string | string[],
+): Map<string, string[]> {
   const groups = new Map<string, string[]>();
   for (const path of paths) for (const key of [keysOf(path)].flat()) append(groups, key, path);
   return groups;
 }
 
-export const stampOf = (entry: MaybeEntry): string => `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
+export const stampOf = (entry: MaybeEntry): string =>
+  `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
 
 /**
  * Finds the folders that only one side has renamed. A new folder is taken for the new name of a vanished folder if
@@ -98,11 +109,16 @@ export function renamedFolders(
   const [own, other] = [states[side], states[otherEndpoint(side)]];
   const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
   const isNew = (path: string): boolean => own.has(path) && !agreed.has(path);
-  const gone = new Set([...changed].filter((path) => isGone(path) && other.get(path)?.kind === 'folder'));
+  const gone = new Set(
+    [...changed].filter((path) => isGone(path) && other.get(path)?.kind === 'folder'),
+  );
   if (gone.size === 0) return [];
-  const made = new Set([...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'));
+  const made = new Set(
+    [...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'),
+  );
   const lost = filesIn(agreed, [...changed].filter(isGone));
-  const fingerprintOn = (entries: Entries) => (path: string) => `${fingerprintOf(entries.get(path))} ${nameOf(path)}`;
+  const fingerprintOn = (entries: Entries) => (path: string) =>
+    `${fingerprintOf(entries.get(path))} ${nameOf(path)}`;
   const lookalikes = groupBy(filesIn(own, [...changed].filter(isNew)), fingerprintOn(own));
   const lostByFolder = groupBy(lost, foldersAbove);
   // For each vanished folder: how many of its files lie untouched in which new folder.
@@ -122,7 +138,8 @@ export function renamedFolders(
     }
   }
   const spellings = groupBy(made, foldedPath);
-  for (const from of gone) for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
+  for (const from of gone)
+    for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
   const found = [...votes].flatMap(([from, counts]) => {
     const ranked = [...counts].sort(([, a], [, b]) => Number(a < b) - Number(a > b));
     const [[to, count] = ['', 0], [, second] = ['', 0]] = ranked;
@@ -136,7 +153,9 @@ export function renamedFolders(
   for (const rename of found) append(byTarget, rename.to, rename);
   const single = found.filter(({ to }) => byTarget.get(to)?.length === 1);
   const ends = new Set(single.flatMap(({ from, to }) => [from, to]));
-  return single.filter(({ from, to }) => !isWithin(folderOf(from), ends) && !isWithin(folderOf(to), ends));
+  return single.filter(
+    ({ from, to }) => !isWithin(folderOf(from), ends) && !isWithin(folderOf(to), ends),
+  );
 }
 
 const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
@@ -146,18 +165,33 @@ const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
  * Finds the files that a plan deletes on one side and makes anew by another name, since the other side has renamed
  * them. A file must have its old size, time and hash, and must be unchanged on the side that is to follow.
  */
-export function renamedFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, on: EndpointName): Rename[] {
+export function renamedFiles(
+  states: States,
+  plan: ReadonlyMap<string, MaybeEntry>,
+  on: EndpointName,
+): Rename[] {
   const { agreed } = states;
   const [own, other] = [states[on], states[otherEndpoint(on)]];
-  const isPlain = (entry: MaybeEntry): boolean => entry?.kind === 'file' && entry.twin === undefined;
-  const gone = pathsWhere(plan, (entry, path) => entry === undefined && isPlain(own.get(path)) && !other.has(path));
+  const isPlain = (entry: MaybeEntry): boolean =>
+    entry?.kind === 'file' && entry.twin === undefined;
+  const gone = pathsWhere(
+    plan,
+    (entry, path) => entry === undefined && isPlain(own.get(path)) && !other.has(path),
+  );
   if (gone.length === 0) return [];
   const fingerprintOf = (entry: MaybeEntry): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
   const untouched = gone.filter((path) => isSame(own.get(path), agreed.get(path)));
   const sources = groupBy(untouched, (path) => fingerprintOf(agreed.get(path)));
-  const made = pathsWhere(plan, (entry, path) => isPlain(entry) && !own.has(path) && !agreed.has(path));
-  return [...groupBy(made, (path) => fingerprintOf(other.get(path)))].flatMap(([fingerprint, [to, ...more]]) => {
-    const [from, ...others] = sources.get(fingerprint) ?? [];
-    return from !== undefined && to !== undefined && more.length + others.length === 0 ? [{ from, to }] : [];
-  });
+  const made = pathsWhere(
+    plan,
+    (entry, path) => isPlain(entry) && !own.has(path) && !agreed.has(path),
+  );
+  return [...groupBy(made, (path) => fingerprintOf(other.get(path)))].flatMap(
+    ([fingerprint, [to, ...more]]) => {
+      const [from, ...others] = sources.get(fingerprint) ?? [];
+      return from !== undefined && to !== undefined && more.length + others.length === 0
+        ? [{ from, to }]
+        : [];
+    },
+  );
 }

@@ -4,7 +4,14 @@ import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import type { RoundScope } from './carried-products.ts';
-import { fileOf, isEquivalent, isFileOrLink, type MaybeEntry, pathsWhere, seemsTheSame } from './path-states.ts';
+import {
+  fileOf,
+  isEquivalent,
+  isFileOrLink,
+  type MaybeEntry,
+  pathsWhere,
+  seemsTheSame,
+} from './path-states.ts';
 
 export interface RoundEnd {
   /** What the scans found. */
@@ -24,14 +31,24 @@ export function undeliveredPaths({ states, agreed, isPlaced, excludedThere }: Ro
   const { here, there, changed, overBudget, records, unportableRootOf } = states;
   const ownThere = new Set(pathsWhere(excludedThere, (why) => OWN_TO_EACH.has(why)));
   const isUndelivered = (mine: MaybeEntry, path: string): boolean => {
-    if (isSameVersion(mine, agreed.get(path)) || isSameVersion(mine, there.get(path)) || isPlaced(path)) return false;
+    if (
+      isSameVersion(mine, agreed.get(path)) ||
+      isSameVersion(mine, there.get(path)) ||
+      isPlaced(path)
+    )
+      return false;
     if (!isFileOrLink(mine) && !isFileOrLink(there.get(path))) return false;
     if (mine !== undefined && unportableRootOf(path, mine) !== undefined) return false;
     return !isWithin(path, ownThere) && !records.holds(path) && !path.endsWith(PNPM_STATE);
   };
   // A path that the scan here merely leaves out is in neither of these lists.
-  const deleted = [...changed, ...overBudget.flatMap(({ paths }) => paths)].filter((path) => !here.has(path));
-  return [...pathsWhere(here, isUndelivered), ...deleted.filter((path) => isUndelivered(undefined, path))];
+  const deleted = [...changed, ...overBudget.flatMap(({ paths }) => paths)].filter(
+    (path) => !here.has(path),
+  );
+  return [
+    ...pathsWhere(here, isUndelivered),
+    ...deleted.filter((path) => isUndelivered(undefined, path)),
+  ];
 }
 
 /** A file that no round had to read has no hash. Then its size and time decide. */

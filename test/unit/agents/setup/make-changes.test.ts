@@ -7,13 +7,20 @@ const fail = (why: string) => (): never => {
 
 it('undoes all changes it can if one fails, and names those that stay', () => {
   const undone: string[] = [];
-  const change = (path: string, undo: () => void = () => undone.push(path)) => ({ path, diff: [], make() {}, undo });
+  const change = (path: string, undo: () => void = () => undone.push(path)) => ({
+    path,
+    diff: [],
+    make() {},
+    undo,
+  });
   const last = { ...change('d'), make: fail('disk full') };
   const make =
     (...changes: Parameters<typeof makeChanges>[0]) =>
     () =>
       makeChanges(changes);
-  expect(make(change('a'), change('b'), last)).toThrow("d can't be written: disk full. Nothing was changed");
+  expect(make(change('a'), change('b'), last)).toThrow(
+    "d can't be written: disk full. Nothing was changed",
+  );
   expect(undone).toEqual(['b', 'a']);
   undone.length = 0;
   expect(make(change('a'), change('b', fail('read-only')), change('c'), last)).toThrow(

@@ -17,7 +17,9 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
 
 const folder = temporaryFolders();
-const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) => command.startsWith('our'));
+const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) =>
+  command.startsWith('our'),
+);
 const SERVER = serverEntry(['mcp']);
 
 /** A file with this text; '' for none. */
@@ -28,8 +30,10 @@ function fileWith(text: string): string {
 }
 const read = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
 
-const change = (file: string, entry: Entry, isRemoval = false): void => fileChange(file, entry, isRemoval)?.make();
-const textOf = (result: ReturnType<Entry['add']>): string => (result.ok ? result.value : `refused: ${result.error}`);
+const change = (file: string, entry: Entry, isRemoval = false): void =>
+  fileChange(file, entry, isRemoval)?.make();
+const textOf = (result: ReturnType<Entry['add']>): string =>
+  result.ok ? result.value : `refused: ${result.error}`;
 
 const JSON_TEXTS: [string, string][] = [
   ['nothing', ''],
@@ -45,7 +49,10 @@ const JSON_TEXTS: [string, string][] = [
 const TOML_TEXTS: [string, string][] = [
   ['nothing', ''],
   ['no line end', 'model = "x"'],
-  ['comments and other servers', '# Mine.\n[mcp_servers.other]\ncommand = "x" # why\n\n[tui]\nnotifications = true\n'],
+  [
+    'comments and other servers',
+    '# Mine.\n[mcp_servers.other]\ncommand = "x" # why\n\n[tui]\nnotifications = true\n',
+  ],
   ['lines of Windows', 'model = "x"\r\n'],
   ['a byte order mark', '\uFEFFmodel = "x"\n'],
 ];
@@ -79,7 +86,8 @@ describe('what the user changed since stays', () => {
   it('in TOML, with all that belongs to the server taken out', () => {
     const file = fileWith('model = "x"\n');
     change(file, SERVER);
-    const more = '\n[mcp_servers.meshwork.tools.cluster_bash]\napproval_mode = "approve"\n\n# Theirs.\n[tui]\nx = 1\n';
+    const more =
+      '\n[mcp_servers.meshwork.tools.cluster_bash]\napproval_mode = "approve"\n\n# Theirs.\n[tui]\nx = 1\n';
     writeFileSync(file, `a = 1\n${read(file)}startup_timeout_sec = 20\n${more}`);
     change(file, SERVER, true);
     expect(read(file)).toBe('a = 1\nmodel = "x"\n\n# Theirs.\n[tui]\nx = 1\n');
@@ -99,7 +107,9 @@ it('a hook beside ours in one group stays', () => {
 });
 
 it('a hook of another installation is replaced, and both are gone after a removal', () => {
-  const other = hookEntry({ matcher: '^Bash$', command: 'our earlier one' }, (command) => command.startsWith('our'));
+  const other = hookEntry({ matcher: '^Bash$', command: 'our earlier one' }, (command) =>
+    command.startsWith('our'),
+  );
   const file = fileWith('{"a": 1}');
   change(file, other);
   change(file, HOOK);
@@ -116,7 +126,11 @@ it.each([
   [HOOK, '[]', /^refused: holds no JSON object$/],
   [HOOK, '{"hooks": {"PreToolUse": {}}}', /^refused: has `hooks` of another shape/],
   [SERVER, 'model = \n', /^refused: is no TOML: line 1, column \d+: /],
-  [SERVER, 'mcp_servers = { other = { command = "x" } }\n', /^refused: has `mcp_servers` in one line/],
+  [
+    SERVER,
+    'mcp_servers = { other = { command = "x" } }\n',
+    /^refused: has `mcp_servers` in one line/,
+  ],
 ] as const)('a file that can not take it is refused: %#', (entry, text, message) => {
   expect(textOf(entry.add(text))).toMatch(message);
   const file = fileWith(text);
@@ -151,14 +165,17 @@ it('a link to nothing leads to nothing again once the entry is gone', () => {
   expect(existsSync(target)).toBe(false);
 });
 
-it.each([false, true])('what somebody writes while the user thinks stays (removal: %s)', (isRemoval) => {
-  const file = fileWith('{}');
-  if (isRemoval) change(file, HOOK);
-  const planned = fileChange(file, HOOK, isRemoval);
-  writeFileSync(file, '{"theirs": 1}');
-  expect(() => planned?.make()).toThrow(/changed by somebody else, so try again/);
-  expect(read(file)).toBe('{"theirs": 1}');
-});
+it.each([false, true])(
+  'what somebody writes while the user thinks stays (removal: %s)',
+  (isRemoval) => {
+    const file = fileWith('{}');
+    if (isRemoval) change(file, HOOK);
+    const planned = fileChange(file, HOOK, isRemoval);
+    writeFileSync(file, '{"theirs": 1}');
+    expect(() => planned?.make()).toThrow(/changed by somebody else, so try again/);
+    expect(read(file)).toBe('{"theirs": 1}');
+  },
+);
 
 it('shows what it changes as a diff', () => {
   expect(fileChange(fileWith('model = "x"\n'), SERVER, false)?.diff).toEqual([
@@ -185,7 +202,11 @@ it('finds the hooks that see a Bash call', () => {
     { matcher: 'Bash|Edit', hooks: [{ command: 'b' }] },
     { hooks: [{ command: 'c' }, { type: 'mcp_tool' }] },
   ];
-  const named = otherHookNotices('f', JSON.stringify({ hooks: { PreToolUse: groups } }), (command) => command === 'b');
+  const named = otherHookNotices(
+    'f',
+    JSON.stringify({ hooks: { PreToolUse: groups } }),
+    (command) => command === 'b',
+  );
   expect(named.map((text) => /`(.*)`/.exec(text)?.[1])).toEqual(['c', 'mcp_tool']);
   expect(otherHookNotices('f', 'no JSON', () => false)).toEqual([]);
 });

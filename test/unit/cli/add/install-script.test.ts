@@ -10,11 +10,17 @@ const INSTALL = readFileSync('src/cli/add/install.sh', 'utf8');
 
 it("`add` keeps a script of the user's that lies where its program goes, and none of its own", () => {
   const local = temporaryFolder();
-  const script = fillScript(INSTALL, { lib: quoted(join(local, 'lib')), bin: quoted(join(local, 'bin/meshwork')) });
+  const script = fillScript(INSTALL, {
+    lib: quoted(join(local, 'lib')),
+    bin: quoted(join(local, 'bin/meshwork')),
+  });
   writeTree(local, { 'bin/meshwork': 'mine', 'bin/meshwork.old': 'mine, too' });
   for (const version of ['1', '2']) {
     writeTree(local, { 'lib.new/version': version });
-    execFileSync('sh', ['-c', `${script}\nput_in_place '# Made by \`meshwork add\`.' && forget_old`]);
+    execFileSync('sh', [
+      '-c',
+      `${script}\nput_in_place '# Made by \`meshwork add\`.' && forget_old`,
+    ]);
   }
   expect(readTree(local)).toEqual({
     'bin/meshwork': expect.stringContaining('Made by') as string,

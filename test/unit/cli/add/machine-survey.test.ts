@@ -8,7 +8,10 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
-const PACKAGE = { 'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist"]}', 'dist/cli.js': 'x' };
+const PACKAGE = {
+  'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist"]}',
+  'dist/cli.js': 'x',
+};
 
 const look = (home: string, shell = '/bin/sh'): string =>
   spawnSync('sh', ['-c', surveyCommand()], {
@@ -32,15 +35,28 @@ describe('the look at a machine', () => {
     });
   });
 
-  it.each(['meshwork', 'meshwork.old'])('refuses to replace a ~/.local/lib/%s that has more than a package', (name) => {
-    const home = folder();
-    writeTree(join(home, '.local/lib', name), { ...PACKAGE, '.git/HEAD': '' });
-    expect(() => readSurvey(look(home), 'box')).toThrow(`/.local/lib/${name}, which \`add\` would replace`);
-  });
+  it.each(['meshwork', 'meshwork.old'])(
+    'refuses to replace a ~/.local/lib/%s that has more than a package',
+    (name) => {
+      const home = folder();
+      writeTree(join(home, '.local/lib', name), { ...PACKAGE, '.git/HEAD': '' });
+      expect(() => readSurvey(look(home), 'box')).toThrow(
+        `/.local/lib/${name}, which \`add\` would replace`,
+      );
+    },
+  );
 
   it('tells packages apart that differ in any file, also in one that is missing', () => {
-    const whole = { ...PACKAGE, 'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist","docs"]}' };
-    const hashes = [{}, { 'dist/web/page.js': '1' }, { 'dist/web/page.js': '2' }, { 'docs/a.md': '' }].map((more) => {
+    const whole = {
+      ...PACKAGE,
+      'package.json': '{"name":"meshwork","version":"0.3.1","files":["dist","docs"]}',
+    };
+    const hashes = [
+      {},
+      { 'dist/web/page.js': '1' },
+      { 'dist/web/page.js': '2' },
+      { 'docs/a.md': '' },
+    ].map((more) => {
       const home = folder();
       writeTree(join(home, '.local/lib/meshwork'), { ...whole, ...more });
       const { installed } = readSurvey(look(home), 'box');
@@ -60,7 +76,10 @@ describe('the look at a machine', () => {
       { kind: 'grant', node: 'e', expires: now },
       { kind: 'revoke', node: 'c' },
     ];
-    writeFileSync(join(home, "a node's", 'trust.json'), JSON.stringify({ mesh_id: 'abc234', statements }));
+    writeFileSync(
+      join(home, "a node's", 'trust.json'),
+      JSON.stringify({ mesh_id: 'abc234', statements }),
+    );
     writeFileSync(
       join(home, '.profile'),
       'echo Welcome; export MESHWORK_HOME="$HOME/a node\'s" PATH="$HOME/.local/bin:$PATH"\n',
@@ -89,12 +108,17 @@ const SAID = {
 describe('a machine that can be no node', () => {
   it.each([
     [{ node: '', version: '' }, /has no Node\.js.*nodejs\.org\/dist\/.*linux-arm64\.tar\.gz/],
-    [{ node: '', version: 'v18.19.1' }, /has Node\.js 18\.19\.1, which is too old.*tar -xz -C ~\/\.local/],
+    [
+      { node: '', version: 'v18.19.1' },
+      /has Node\.js 18\.19\.1, which is too old.*tar -xz -C ~\/\.local/,
+    ],
     [{ free: '1024' }, /has 1 MiB free in \/home\/ada/],
     [{ system: 'FreeBSD' }, /runs freebsd/],
     [{ home: '' }, /gave no answer/],
   ])('%j', (other, says) => {
-    const output = Object.entries({ ...SAID, ...other }).map(([name, value]) => `meshwork:${name}=${value}\n`);
+    const output = Object.entries({ ...SAID, ...other }).map(
+      ([name, value]) => `meshwork:${name}=${value}\n`,
+    );
     expect(() => readSurvey(output.join(''), 'box')).toThrow(says);
     expect(() => readSurvey(output.join(''), 'box')).toThrow(/nothing was changed there/);
   });

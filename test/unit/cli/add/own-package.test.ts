@@ -27,15 +27,17 @@ it('brings terminals for Macs and Linux of both architectures, and the library t
   for (const platform of ['darwin-arm64', 'darwin-x64', 'linux-arm64', 'linux-x64']) {
     const built = join(to, 'dist/terminals/prebuilds', platform);
     const isMac = platform.startsWith('darwin');
-    expect(readFileSync(join(built, 'pty.node')).toString('hex', 0, 4)).toBe(isMac ? 'cffaedfe' : '7f454c46');
+    expect(readFileSync(join(built, 'pty.node')).toString('hex', 0, 4)).toBe(
+      isMac ? 'cffaedfe' : '7f454c46',
+    );
     if (isMac) expect(statSync(join(built, 'spawn-helper')).mode & 0o100).not.toBe(0);
   }
   const printed = (script: string): string =>
     spawnSync(process.execPath, ['-e', script], { cwd: join(to, 'dist') }).stdout.toString();
-  expect(printed("require('./terminals/lib').spawn('tty').onData((text) => process.stdout.write(text))")).toMatch(
-    /^\/dev\//,
-  );
-  expect(printed("require('./systeminformation.cjs').graphics().then((found) => console.log(found))")).toContain(
-    'controllers',
-  );
+  expect(
+    printed("require('./terminals/lib').spawn('tty').onData((text) => process.stdout.write(text))"),
+  ).toMatch(/^\/dev\//);
+  expect(
+    printed("require('./systeminformation.cjs').graphics().then((found) => console.log(found))"),
+  ).toContain('controllers');
 });

@@ -7,7 +7,10 @@ it('shows the texts of --help, and none of them can give roff an order', () => {
     .description('run it')
     .option('--home <dir>', '.meshwork or a\\b');
   program.example('meshwork up');
-  program.subcommand('add', 'add a host').argument('<host>', "'s name").example('meshwork add -- "x"');
+  program
+    .subcommand('add', 'add a host')
+    .argument('<host>', "'s name")
+    .example('meshwork add -- "x"');
   program.command('complete', { hidden: true });
   const lines = manualPage(program, '1.2.3').split('\n');
   expect(lines).toEqual(

@@ -44,10 +44,15 @@ async function* from(args: Iterable<string>): AsyncGenerator<string, void, undef
   yield* args;
 }
 
-const numbers = (count: number): string[] => Array.from({ length: count }, (_, index) => String(index + 1));
+const numbers = (count: number): string[] =>
+  Array.from({ length: count }, (_, index) => String(index + 1));
 const argOf = (job: FakeJob): string => job.line.replace('work ', '');
 
-function batchOf(args: Iterable<string>, plan: Partial<MapPlan> = {}, spool = new Spool()): MapBatch {
+function batchOf(
+  args: Iterable<string>,
+  plan: Partial<MapPlan> = {},
+  spool = new Spool(),
+): MapBatch {
   return new MapBatch(
     api,
     {
@@ -79,21 +84,28 @@ describe('the last line of progress', () => {
   test.each([
     ['now,fail=1', null],
     ['never', 'SIGINT'],
-  ] as const)('counts what failed, not what ended with the batch (--halt %s, signal %s)', async (halt, signal) => {
-    const batch = batchOf(numbers(4), { halt: haltAt(halt), bar: new ProgressBar(process.stderr) });
-    const done = batch.run();
-    await until('all are under way', () => (api.jobs.length === 4 ? true : null));
-    for (const job of api.jobs) job.run();
-    api.jobs[1]?.end({ return_code: 1 });
-    await until('the failure was told', () => (api.underWay < 4 ? true : null));
-    if (signal !== null) batch.end(signal);
-    await done;
-    expect(lastLine()).toMatch(/ 25% 1\/4, 1 failed, /);
-  });
+  ] as const)(
+    'counts what failed, not what ended with the batch (--halt %s, signal %s)',
+    async (halt, signal) => {
+      const batch = batchOf(numbers(4), {
+        halt: haltAt(halt),
+        bar: new ProgressBar(process.stderr),
+      });
+      const done = batch.run();
+      await until('all are under way', () => (api.jobs.length === 4 ? true : null));
+      for (const job of api.jobs) job.run();
+      api.jobs[1]?.end({ return_code: 1 });
+      await until('the failure was told', () => (api.underWay < 4 ? true : null));
+      if (signal !== null) batch.end(signal);
+      await done;
+      expect(lastLine()).toMatch(/ 25% 1\/4, 1 failed, /);
+    },
+  );
 
   test('counts what somebody else cancelled as failed', async () => {
     const batch = batchOf(numbers(2), { bar: new ProgressBar(process.stderr) });
-    api.onSubmit = (job) => job.end(argOf(job) === '1' ? {} : { reason: 'cancelled', return_code: 130 });
+    api.onSubmit = (job) =>
+      job.end(argOf(job) === '1' ? {} : { reason: 'cancelled', return_code: 130 });
     expect(await batch.run()).toBe(1);
     expect(lastLine()).toMatch(/ 100% 2\/2, 1 failed, /);
   });
@@ -243,7 +255,11 @@ describe('memory', () => {
   test.each(['has never begun', 'goes back to the queue'])(
     'a full spool frees slots for a job that %s',
     async (how) => {
-      const batch = batchOf(numbers(2), {}, new Spool({ memoryBytesMax: 64 * KIB, fileBytesMax: 128 * KIB }));
+      const batch = batchOf(
+        numbers(2),
+        {},
+        new Spool({ memoryBytesMax: 64 * KIB, fileBytesMax: 128 * KIB }),
+      );
       const done = batch.run();
       await until('all are under way', () => api.jobs.length === 2);
       const [first, second] = api.jobs as [FakeJob, FakeJob];
@@ -311,11 +327,14 @@ describe('--joblog and --resume-failed', () => {
 
   test('writes a line a job as GNU parallel does; resuming runs exactly the failures and what never ran', async () => {
     const first = new Joblog(path(), false);
-    api.onSubmit = (job) => job.end({ return_code: argOf(job) === '2' ? 3 : 0, duration_ms: 1234, stdout_bytes: 7 });
+    api.onSubmit = (job) =>
+      job.end({ return_code: argOf(job) === '2' ? 3 : 0, duration_ms: 1234, stdout_bytes: 7 });
     await batchOf(numbers(3), { joblog: first, width: 1 }).run();
     first.close();
     const [header, ...lines] = readFileSync(path(), 'utf8').trimEnd().split('\n');
-    expect(header).toBe('Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand');
+    expect(header).toBe(
+      'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand',
+    );
     expect(lines[1]).toMatch(/^2\tdesk\t\d{10}\.\d{3}\t {5}1\.234\t0\t7\t3\t0\twork 2$/);
     // A line that was cut short when its writer was killed counts for nothing.
     writeFileSync(path(), `${[header, ...lines].join('\n')}\n4\tdesk\t12`);

@@ -7,7 +7,10 @@ import { MapBatch } from '../../../../src/cli/map/map-command.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
 
-vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
+vi.mock('node:fs', async (original) => ({
+  ...(await original<typeof fs>()),
+  writeSync: vi.fn<typeof fs.writeSync>(),
+}));
 
 /** @returns what `map` says on stderr of the arguments, by default 1 to 5 */
 async function said(
@@ -63,5 +66,7 @@ test('an argument that is too long is not repeated in its refusal', async () => 
 });
 
 test('that there were no arguments is said, since a script may have expected some', async () => {
-  expect(await said('never', (job) => job.end(), [])).toBe('meshwork: there were no arguments: nothing was run\n');
+  expect(await said('never', (job) => job.end(), [])).toBe(
+    'meshwork: there were no arguments: nothing was run\n',
+  );
 });

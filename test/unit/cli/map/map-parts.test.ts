@@ -27,7 +27,10 @@ describe('the joblog', () => {
 
   test.each([
     [runObject({ return_code: 3 }), { exitCode: 3, signal: 0 }],
-    [runObject({ reason: 'signaled', signal: 'SIGKILL', return_code: null }), { exitCode: 0, signal: 9 }],
+    [
+      runObject({ reason: 'signaled', signal: 'SIGKILL', return_code: null }),
+      { exitCode: 0, signal: 9 },
+    ],
     [runObject({ reason: 'timeout' }), { exitCode: 124, signal: 0 }],
     [runObject({ reason: 'cancelled' }), { exitCode: 0, signal: 15 }],
     [refusalReport(new MeshError('no_capable_node', 'x'), '/'), { exitCode: 125, signal: 0 }],
@@ -56,22 +59,25 @@ describe('arguments', () => {
 
   test('are lines, whatever the pieces', async () => {
     const umlaut = Buffer.from('ü');
-    expect(await linesIn('a\nb', 'c\r\n\n', umlaut.subarray(0, 1), umlaut.subarray(1), '\nlast')).toEqual([
-      'a',
-      'bc',
-      'ü',
-      'last',
-    ]);
+    expect(
+      await linesIn('a\nb', 'c\r\n\n', umlaut.subarray(0, 1), umlaut.subarray(1), '\nlast'),
+    ).toEqual(['a', 'bc', 'ü', 'last']);
     expect(await linesIn('')).toEqual([]);
   });
 
   test('that end with CR alone are read in bounded memory, too', async () => {
-    const lines = await linesIn(...Array.from({ length: 5 }, () => `${'x'.repeat(99)}\r`.repeat(600)), 'last\n');
+    const lines = await linesIn(
+      ...Array.from({ length: 5 }, () => `${'x'.repeat(99)}\r`.repeat(600)),
+      'last\n',
+    );
     expect([lines.length, new Set(lines)]).toEqual([3001, new Set(['x'.repeat(99), 'last'])]);
   });
 
   test('of any length cost bounded memory', async () => {
-    const [long = '', next] = await linesIn(...Array.from({ length: 64 }, () => 'x'.repeat(64 * KIB)), '\nnext\n');
+    const [long = '', next] = await linesIn(
+      ...Array.from({ length: 64 }, () => 'x'.repeat(64 * KIB)),
+      '\nnext\n',
+    );
     expect(long.length).toBe(ARGUMENT_BYTES_MAX + 1);
     expect(next).toBe('next');
     // Cut and decoded it would have fewer characters than the bound.
@@ -120,7 +126,9 @@ describe('the spool', () => {
     const spool = new Spool({ memoryBytesMax: 0, fileBytesMax: 64 * KIB });
     const [first, second] = [new SpooledOutput(spool), new SpooledOutput(spool)];
     expect(first.push(Buffer.alloc(128 * KIB, 'a'))).toBeUndefined();
-    const waits = [Buffer.alloc(100 * KIB, 'b'), Buffer.from('c'), Buffer.from('d')].map((bytes) => second.push(bytes));
+    const waits = [Buffer.alloc(100 * KIB, 'b'), Buffer.from('c'), Buffer.from('d')].map((bytes) =>
+      second.push(bytes),
+    );
     expect(waits[0]).toBeInstanceOf(Promise);
     expect(spool.full).toBe(true);
     expect((await collect(first)).byteLength).toBe(128 * KIB);
@@ -141,7 +149,9 @@ describe('the spool', () => {
 
 test('UTF-8 is cut between characters', () => {
   const text = Buffer.from('aü€😀');
-  const whole = Array.from({ length: text.byteLength + 1 }, (_, length) => wholeCharsBytes(text.subarray(0, length)));
+  const whole = Array.from({ length: text.byteLength + 1 }, (_, length) =>
+    wholeCharsBytes(text.subarray(0, length)),
+  );
   expect(whole).toEqual([0, 1, 1, 3, 3, 3, 6, 6, 6, 6, 10]);
   expect(wholeCharsBytes(Buffer.from([0x80, 0x80, 0x80, 0x80]))).toBe(4);
 });

@@ -22,7 +22,11 @@ describe("map's arguments", () => {
     [['{} x'], 'if', ["'if' x"]],
     [['ls [{}] ~{}'], 'a-z', ["ls ['a-z'] ~'a-z'"]],
     [['echo {1..{}} $(({} + {#})) ${v:{}}'], '-5', ['echo {1..-5} $((-5 + 7)) ${v:-5}']],
-    [['for ((i = 0; i < {#}; i++)); do echo {}; done'], 'a b', ["for ((i = 0; i < 7; i++)); do echo 'a b'; done"]],
+    [
+      ['for ((i = 0; i < {#}; i++)); do echo {}; done'],
+      'a b',
+      ["for ((i = 0; i < 7; i++)); do echo 'a b'; done"],
+    ],
     [['gzip', '-9'], 'a b', ['gzip', '-9', 'a b']],
     [['cp', '{}', '{}.bak'], "it's $&", ['cp', "it's $&", "it's $&.bak"]],
     [['echo', '{}'], '{#}', ['echo', '{#}']],
@@ -39,7 +43,10 @@ describe("map's arguments", () => {
   });
 
   test.each([
-    [['echo {1} "{2/.}" {= s/a/b/ =} {+.} >{-1}'], ['{1}', '{2/.}', '{= s/a/b/ =}', '{+.}', '{-1}']],
+    [
+      ['echo {1} "{2/.}" {= s/a/b/ =} {+.} >{-1}'],
+      ['{1}', '{2/.}', '{= s/a/b/ =}', '{+.}', '{-1}'],
+    ],
     [['grep -E "a{1}" {//} {/.} ${1} {1..3} {1,2}'], []],
     [['python3', '-c', 'print("a {0} b".format(1))', '{2}'], ['{2}']],
   ])('%j has a notice for %j', (command, unserved) => {
@@ -82,7 +89,10 @@ describe("map's arguments", () => {
     fc.constantFrom(...`'"\\$\`!*?[]{}()<>|&;#~=%^ \t\n\r-`, ...HOSTILE_ARGUMENTS),
     fc.string({ unit: 'grapheme', minLength: 1, maxLength: 1 }),
   );
-  const args = [...HOSTILE_ARGUMENTS, ...fc.sample(fc.string({ unit, maxLength: 8 }), { numRuns: 15, seed })];
+  const args = [
+    ...HOSTILE_ARGUMENTS,
+    ...fc.sample(fc.string({ unit, maxLength: 8 }), { numRuns: 15, seed }),
+  ];
   const quotedDocuments = [
     [`{ cat; printf '\\0'; } <<'EOF'\n{}\n$a "{}"\nEOF`, '@\n$a "@"\n'],
     [`{ cat; printf '\\0'; } <<-\\EOF\n\t{}F\n\tEOF`, '@F\n'],
@@ -97,13 +107,18 @@ describe("map's arguments", () => {
   ])('reach the program byte for byte through %s in %j', (shell, line, shown) => {
     const template = new CommandTemplate([line]);
     const mayRefuse = quotedDocuments.some(([text]) => text === line);
-    const taken = [...args, 'EO'].filter((arg) => !mayRefuse || template.faultOf(itemOf(arg)) === null);
+    const taken = [...args, 'EO'].filter(
+      (arg) => !mayRefuse || template.faultOf(itemOf(arg)) === null,
+    );
     expect(taken).toContain('$(touch pwned).txt');
     // All in one shell, since starting one for each would take the time of the suite.
     const input = taken.map((arg) => `${template.wordsFor(itemOf(arg)).join()}\n`).join('');
     const cwd = temporary();
     const { stdout, stderr } = spawnSync(shell, [], { input, cwd, encoding: 'utf8' });
-    expect({ stderr, made: readdirSync(cwd), shown: stdout.split('\0').slice(0, -1) }, `seed ${seed}`).toEqual({
+    expect(
+      { stderr, made: readdirSync(cwd), shown: stdout.split('\0').slice(0, -1) },
+      `seed ${seed}`,
+    ).toEqual({
       stderr: '',
       made: [],
       shown: taken.map((arg) => shown.replaceAll('@', () => arg)),

@@ -4,7 +4,13 @@ import type { Check } from '../../../../src/client/types.ts';
 
 const CHECKS: readonly Check[] = [
   { name: 'git', node: 'desk', ok: true, found: 'git version 2.39.5', remedy: null },
-  { name: 'disk', node: 'desk', ok: false, found: 'is nearly full: 1 MiB free', remedy: 'meshwork workspaces rm' },
+  {
+    name: 'disk',
+    node: 'desk',
+    ok: false,
+    found: 'is nearly full: 1 MiB free',
+    remedy: 'meshwork workspaces rm',
+  },
   { name: 'link', node: 'lap\u001btop', ok: true, found: 'is linked', remedy: null },
 ];
 
@@ -25,7 +31,13 @@ test('shows a line for each check below its node, and what mends a fault', () =>
 });
 
 test('tells advice from faults', () => {
-  const admins = { name: 'admins', node: 'desk', ok: true, found: 'only desk', remedy: 'meshwork invite --admin' };
+  const admins = {
+    name: 'admins',
+    node: 'desk',
+    ok: true,
+    found: 'only desk',
+    remedy: 'meshwork invite --admin',
+  };
   expect(doctorView([admins], null, (_colour, text) => text)).toBe(
     'desk\n  admins  only desk\n          → meshwork invite --admin\n\nAll is well. Lines with → are advice.',
   );

@@ -20,7 +20,16 @@ const HAS: SettingsReport = {
 
 test.each<[UpOptions, readonly string[]]>([
   [{}, []],
-  [{ name: 'desk', listen: '0.0.0.0:47470', slots: '4', peer: ['10.0.0.2:1'], label: ['room=office'] }, []],
+  [
+    {
+      name: 'desk',
+      listen: '0.0.0.0:47470',
+      slots: '4',
+      peer: ['10.0.0.2:1'],
+      label: ['room=office'],
+    },
+    [],
+  ],
   [{ mdns: true }, []],
   [{ listen: '0.0.0.0' }, []],
   [{ name: 'lap' }, ['name desk, not lap']],
@@ -54,7 +63,9 @@ test('flags for a restart win over those of the start, or add to them', () => {
   );
   expect(withFlags(earlier, {})).toEqual(earlier);
   const labels = ['--label', 'room=a', '--label', 'disk=ssd'];
-  expect(withFlags(labels, { label: ['disk=ssd', 'room=b'] })).toEqual('--label disk=ssd --label room=b'.split(' '));
+  expect(withFlags(labels, { label: ['disk=ssd', 'room=b'] })).toEqual(
+    '--label disk=ssd --label room=b'.split(' '),
+  );
 });
 
 test('flags become settings; what was not given stays unset', () => {
@@ -64,11 +75,14 @@ test('flags become settings; what was not given stays unset', () => {
     labels: undefined,
     detached: false,
   });
-  expect(daemonFlagsOf({ slots: '3', label: ['k=v=w', 'k2='], mdns: false, detachedChild: true })).toMatchObject({
+  expect(
+    daemonFlagsOf({ slots: '3', label: ['k=v=w', 'k2='], mdns: false, detachedChild: true }),
+  ).toMatchObject({
     slots: 3,
     labels: { k: 'v=w', k2: '' },
     mdns: false,
     detached: true,
   });
-  for (const label of ['novalue', '=v']) expect(() => daemonFlagsOf({ label: [label] })).toThrow(/KEY=VALUE/);
+  for (const label of ['novalue', '=v'])
+    expect(() => daemonFlagsOf({ label: [label] })).toThrow(/KEY=VALUE/);
 });

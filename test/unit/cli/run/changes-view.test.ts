@@ -34,7 +34,14 @@ describe('what became of the files, on a terminal', () => {
   test('is counted, and what stayed is named with how to fetch it', () => {
     const seen = addChanges(
       EMPTY_TOTALS,
-      { ...NONE, returned: ['a', 'b'], deleted: ['c'], conflicts: ['d'], held_back: ['e'], left_there: [build] },
+      {
+        ...NONE,
+        returned: ['a', 'b'],
+        deleted: ['c'],
+        conflicts: ['d'],
+        held_back: ['e'],
+        left_there: [build],
+      },
       'b',
     );
     expect(changesLines(seen, '')).toEqual([
@@ -48,14 +55,17 @@ describe('what became of the files, on a terminal', () => {
   });
 
   test('names the one file that came back', () => {
-    expect(changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), '')).toEqual([
-      'src/a.c came back',
-    ]);
+    expect(
+      changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), ''),
+    ).toEqual(['src/a.c came back']);
   });
 
   test('is named so that --out fits that very name', () => {
     const hint = (path: string, files: number, folder: string): string =>
-      leftLines(addChanges(EMPTY_TOTALS, { ...NONE, left_there: [{ path, files, bytes: 1 }] }, 'b'), folder)[0] ?? '';
+      leftLines(
+        addChanges(EMPTY_TOTALS, { ...NONE, left_there: [{ path, files, bytes: 1 }] }, 'b'),
+        folder,
+      )[0] ?? '';
     expect(hint('app/[slug]/dist/', 2, 'app')).toContain(String.raw`--out '\[slug]/dist/**'`);
     expect(hint('build', 1, 'build')).toContain("--out '**'");
     expect(hint('build/', 2, 'build')).toContain("--out '**'");
@@ -77,7 +87,10 @@ describe('what became of the files, on a terminal', () => {
 
   test('shows control characters of names', () => {
     const left = { path: `${HOSTILE}'`, files: 1, bytes: 1 };
-    const lines = changesLines(addChanges(EMPTY_TOTALS, { ...NONE, left_there: [left] }, HOSTILE), '');
+    const lines = changesLines(
+      addChanges(EMPTY_TOTALS, { ...NONE, left_there: [left] }, HOSTILE),
+      '',
+    );
     expect(lines).toHaveLength(1);
     expect(lines.join('')).not.toMatch(CONTROLS);
     expect(lines.join('')).toContain(String.raw`--out 'x\u001b\[2J\u202e\u000ay'\'''`);
@@ -103,7 +116,9 @@ describe('the line while a job does not run yet', () => {
       detail: `sends files: 3 of 9 files ${HOSTILE}`,
     } as const;
     expect(waitText(event)).toBe(String.raw`sends files: 3 of 9 files x\u001b[2J\u202e\u000ay`);
-    expect(waitText({ kind: 'state', state: 'preparing', node: 'b', detail: '' })).toBe('preparing on b');
+    expect(waitText({ kind: 'state', state: 'preparing', node: 'b', detail: '' })).toBe(
+      'preparing on b',
+    );
   });
 
   test('is drawn over itself after a moment, and is gone before output', () => {
@@ -138,8 +153,15 @@ describe('the line while a job does not run yet', () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     try {
       const printed: string[] = [];
-      const line = new WaitLine({ isTTY: false } as NodeJS.WriteStream, (text) => printed.push(text));
-      const event = { kind: 'state', state: 'queued', node: null, detail: 'waits for a slot: 2nd of 2' } as const;
+      const line = new WaitLine({ isTTY: false } as NodeJS.WriteStream, (text) =>
+        printed.push(text),
+      );
+      const event = {
+        kind: 'state',
+        state: 'queued',
+        node: null,
+        detail: 'waits for a slot: 2nd of 2',
+      } as const;
       line.onEvent(event);
       vi.advanceTimersByTime(9000);
       line.onEvent({ ...event, state: 'running' });
@@ -161,7 +183,13 @@ describe('the line while a job does not run yet', () => {
 describe('apply, workspaces and secrets', () => {
   test('apply has a line a file', () => {
     const more = { returned: 3, deleted: 0, conflicts: 0, held_back: 0, left_there: 0 };
-    const changes = { ...NONE, returned: ['.mcp.json'], deleted: [HOSTILE], conflicts: ['c'], more };
+    const changes = {
+      ...NONE,
+      returned: ['.mcp.json'],
+      deleted: [HOSTILE],
+      conflicts: ['c'],
+      more,
+    };
     const view = applyView({ job: '01J', changes, notices: ['look'] });
     expect(view.split('\n')).toEqual([
       'applied     .mcp.json',
@@ -170,7 +198,9 @@ describe('apply, workspaces and secrets', () => {
       'conflict    c',
       '! look',
     ]);
-    expect(applyView({ job: '01J', changes: NONE, notices: [] })).toBe('nothing was left to apply of 01J');
+    expect(applyView({ job: '01J', changes: NONE, notices: [] })).toBe(
+      'nothing was left to apply of 01J',
+    );
   });
 
   test('workspaces are a table', () => {
@@ -184,17 +214,29 @@ describe('apply, workspaces and secrets', () => {
       bytes: 2048,
       used_ms: 0,
     };
-    const view = workspacesView({ notices: [], workspaces: [one], store_bytes: 4096 }, 60_000, null, false);
+    const view = workspacesView(
+      { notices: [], workspaces: [one], store_bytes: 4096 },
+      60_000,
+      null,
+      false,
+    );
     expect(view).toMatch(
       /^PROJECT +FROM +COPIES +IN USE +SIZE +USED +PATH THERE\napp-1a2b +x.+ 2 +1 +2\.0 KiB +1 min ago +\/home\/me\/app\n/,
     );
     expect(view).toContain('also 4.0 KiB of stored files');
     const long = { ...one, origin: 'desk', root: `/home/me/${'deep/'.repeat(20)}app` };
-    const narrow = workspacesView({ notices: [], workspaces: [long], store_bytes: 0 }, 60_000, 80, false).split('\n');
+    const narrow = workspacesView(
+      { notices: [], workspaces: [long], store_bytes: 0 },
+      60_000,
+      80,
+      false,
+    ).split('\n');
     expect(narrow[1]).toHaveLength(80);
     expect(narrow[1]).toMatch(/^app-1a2b .* …[a-z/]+deep\/app$/);
     expect(view).not.toMatch(CONTROLS);
-    expect(workspacesView({ notices: [], workspaces: [], store_bytes: 0 }, 0, null, false)).toMatch(/^no workspaces/);
+    expect(workspacesView({ notices: [], workspaces: [], store_bytes: 0 }, 0, null, false)).toMatch(
+      /^no workspaces/,
+    );
   });
 
   test('secrets say what was decided, and how to decide', () => {

@@ -12,10 +12,19 @@ interface Ended {
 }
 
 /** What is written to the terminal after a command. */
-async function written({ afterMs, code = 0, isTTY = true, notify, setting = null }: Ended): Promise<string> {
+async function written({
+  afterMs,
+  code = 0,
+  isTTY = true,
+  notify,
+  setting = null,
+}: Ended): Promise<string> {
   let text = '';
   let nowMs = 0;
-  const api = { call: async () => ({ notify: setting }), close: () => undefined } as unknown as ApiClient;
+  const api = {
+    call: async () => ({ notify: setting }),
+    close: () => undefined,
+  } as unknown as ApiClient;
   const connect = (): Promise<ApiClient> =>
     setting === null ? Promise.reject(new Error('none')) : Promise.resolve(api);
   const ran = await notifyAfter(
@@ -54,4 +63,6 @@ it.each([
   [{ TERM: 'foot' }, '\u001B]777;notify;meshwork;done\u001B\\'],
   [{ TERM: 'xterm-256color' }, ''],
   [{ TERM: 'tmux-256color', TERM_PROGRAM: 'tmux', TMUX: '/tmp/x' }, ''],
-])('%j gets the message as it shows one', (env, text) => expect(notificationFor(env, 'done')).toBe(text));
+])('%j gets the message as it shows one', (env, text) =>
+  expect(notificationFor(env, 'done')).toBe(text),
+);

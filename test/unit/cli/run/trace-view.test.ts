@@ -3,12 +3,25 @@ import { traceView } from '../../../../src/cli/run/run-report.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 
-const changes = { returned: ['a', 'b'], deleted: ['c'], conflicts: [], held_back: [], left_there: [] };
+const changes = {
+  returned: ['a', 'b'],
+  deleted: ['c'],
+  conflicts: [],
+  held_back: [],
+  left_there: [],
+};
 const result = runObjectOf(jobRecord({ ...ended, executed_on: 'laptop', changes }));
 
 test('the steps that took place stand in their order, the rest of the time before them', () => {
   const sent = { sending_ms: 340, sent_files: 1200, sent_bytes: 50_000 };
-  const trace = { reading_ms: 18, choosing_ms: 3, ...sent, starting_ms: 9, running_ms: 4100, returning_ms: 60 };
+  const trace = {
+    reading_ms: 18,
+    choosing_ms: 3,
+    ...sent,
+    starting_ms: 9,
+    running_ms: 4100,
+    returning_ms: 60,
+  };
   expect(traceView(trace, result, 4620).split('\n')).toEqual([
     'starting meshwork and asking its daemon   90 ms',
     'reading the command and its project       18 ms',

@@ -11,7 +11,8 @@ import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 const batchOf = (api: FakeBatchApi, count: number, plan: Partial<BatchPlan<string, JobOutput>>) =>
   new Batch(api, {
     items: Array.from({ length: count }, (_, at) => String(at)),
-    specOf: (line) => ({ ...PLAIN_JOB, stdin: false, command: { kind: 'line', line } }) as unknown as JobSpec,
+    specOf: (line) =>
+      ({ ...PLAIN_JOB, stdin: false, command: { kind: 'line', line } }) as unknown as JobSpec,
     outputOf: () => ({ onStdout: () => undefined, onStderr: () => undefined }),
     cwd: '/',
     width: 2,
@@ -48,7 +49,8 @@ function runsOne(group: FakeJob, code = 0): void {
 
 it('sends the earliest item first, whichever group has given it back: later ones may wait for its output', async () => {
   const { api, first, second, stop } = await twoGroups();
-  for (const group of [first, second]) group.event({ kind: 'begun', count: 1, sizes: [], is_slow: true });
+  for (const group of [first, second])
+    group.event({ kind: 'begun', count: 1, sizes: [], is_slow: true });
   runsOne(first);
   first.end();
   await nextTurn();
@@ -59,7 +61,12 @@ it('sends the earliest item first, whichever group has given it back: later ones
 it('lets changes that are on their way come home when the batch halts soon', async () => {
   const { first, second, stop } = await twoGroups({ when: 'soon', failures: 1, unit: 'jobs' });
   first.event({ kind: 'begun', count: 1, sizes: [] });
-  first.event({ kind: 'state', state: 'syncing', node: 'peer', detail: 'brings changes back from peer' });
+  first.event({
+    kind: 'state',
+    state: 'syncing',
+    node: 'peer',
+    detail: 'brings changes back from peer',
+  });
   runsOne(second, 1);
   second.end({ return_code: 1 });
   await nextTurn();
@@ -72,7 +79,8 @@ it('calls no item a success whose output was lost on its way', async () => {
   const error = { code: 'incomplete', message: 'part of the output was lost' };
   first.event({ kind: 'begun', count: 3, sizes: [1, 1].map(() => [5, 0]) });
   void first.stdout('123456');
-  for (const index of [0, 1, 2]) first.event({ kind: 'item', index, run: runObject({ stdout_bytes: 5 }) });
+  for (const index of [0, 1, 2])
+    first.event({ kind: 'item', index, run: runObject({ stdout_bytes: 5 }) });
   first.end({ error, success: false, notices: ['where it is'] });
   await nextTurn();
   const short = { success: false, error, notices: ['where it is'] };
@@ -85,7 +93,12 @@ it('calls no item a success whose output was lost on its way', async () => {
 });
 
 /** Plays a batch on one node with two slots, whose jobs end in the order in which they came. @returns their sizes */
-async function jobSizes(count: number, itemMs: number, dispatchMs: number, halt: Halt | null = null) {
+async function jobSizes(
+  count: number,
+  itemMs: number,
+  dispatchMs: number,
+  halt: Halt | null = null,
+) {
   const api = new FakeBatchApi();
   const done = batchOf(api, count, { width: 64, halt }).run();
   const sizes: number[] = [];
@@ -118,7 +131,13 @@ describe('the jobs of a batch on two slots', () => {
   it.each([
     ['tiny items on a near link', 40, 5, 2, [...alone(4), 20, 16]],
     ['tiny items on a far link', 40, 5, 120, [...alone(4), 36]],
-    ['compilations, in ever smaller groups', 100, 100, 2, [...alone(4), 24, 18, 14, 10, 8, 6, 4, 3, 3, 2, ...alone(4)]],
+    [
+      'compilations, in ever smaller groups',
+      100,
+      100,
+      2,
+      [...alone(4), 24, 18, 14, 10, 8, 6, 4, 3, 3, 2, ...alone(4)],
+    ],
     ['longer items on a near link', 20, 500, 2, alone(20)],
     ['the same items on a far link', 20, 500, 120, [...alone(4), 4, 3, 3, 2, ...alone(4)]],
     ['long items on any link', 20, 1500, 2000, alone(20)],

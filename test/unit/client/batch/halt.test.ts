@@ -13,18 +13,29 @@ describe('--halt', () => {
     expect(parseHalt(text)).toEqual({ ok: true, value: halt });
   });
 
-  test.each(['', 'now', 'fail=1', 'now,fail=0', 'now,fail=-1', 'now,fail=101%', 'now,success=1', 'later,fail=1', '1'])(
-    '%j is refused',
-    (text) => {
-      expect(parseHalt(text).ok).toBe(false);
-    },
-  );
+  test.each([
+    '',
+    'now',
+    'fail=1',
+    'now,fail=0',
+    'now,fail=-1',
+    'now,fail=101%',
+    'now,success=1',
+    'later,fail=1',
+    '1',
+  ])('%j is refused', (text) => {
+    expect(parseHalt(text).ok).toBe(false);
+  });
 
   test('counts, or compares with what has finished', () => {
     const count = { when: 'now', failures: 2, unit: 'jobs' } as const;
     expect([haltReached(count, 1, 9), haltReached(count, 2, 2)]).toEqual([false, true]);
     const half = { when: 'now', failures: 50, unit: 'percent' } as const;
-    expect([haltReached(half, 2, 2), haltReached(half, 2, 4), haltReached(half, 2, 5)]).toEqual([false, true, false]);
+    expect([haltReached(half, 2, 2), haltReached(half, 2, 4), haltReached(half, 2, 5)]).toEqual([
+      false,
+      true,
+      false,
+    ]);
   });
 });
 
@@ -52,10 +63,15 @@ function rig(states: Readonly<Record<string, JobRecord['state']>>) {
 describe('the halt of a batch that was handed out', () => {
   it('ends the others once so many have failed, those before included', async () => {
     const { daemon, ends, cancelled } = rig({ C: 'finished' });
-    const watch = enforceHalt(daemon, { when: 'now', failures: 2, unit: 'jobs' }, ['A', 'B', 'C', 'D'], {
-      finished: 1,
-      failed: 1,
-    });
+    const watch = enforceHalt(
+      daemon,
+      { when: 'now', failures: 2, unit: 'jobs' },
+      ['A', 'B', 'C', 'D'],
+      {
+        finished: 1,
+        failed: 1,
+      },
+    );
     ends.get('B')?.(recordOf({ ...FINISHED, return_code: 0 }));
     await expect.poll(() => daemon.calls.length).toBe(4);
     ends.get('A')?.(recordOf(FINISHED));

@@ -6,7 +6,8 @@ import { estimates, WaitingItems } from '../../../../src/client/batch/waiting-it
 describe('the line-up', () => {
   const of = (...seconds: (number | null)[]): WaitingItems<string> => {
     const lineup = new WaitingItems<string>();
-    for (const [index, estimateS] of seconds.entries()) lineup.add({ seq: index + 1, item: '', estimateS });
+    for (const [index, estimateS] of seconds.entries())
+      lineup.add({ seq: index + 1, item: '', estimateS });
     return lineup;
   };
   const drain = (take: () => { seq: number } | null): number[] => {
@@ -58,14 +59,21 @@ describe('the line-up', () => {
 });
 
 /** A batch in which jobs took so long, and what history had said of them. */
-function durationsOf(...jobs: readonly (readonly [tookMs: number, estimateMs: number | null])[]): Durations {
+function durationsOf(
+  ...jobs: readonly (readonly [tookMs: number, estimateMs: number | null])[]
+): Durations {
   const durations = new Durations();
   for (const [tookMs, estimateMs] of jobs) durations.add(tookMs, estimateMs);
   return durations;
 }
 
 describe('the time left', () => {
-  const left = (facts: Partial<WorkLeft>): WorkLeft => ({ aheadKnownMs: 0, aheadUnknown: 0, running: [], ...facts });
+  const left = (facts: Partial<WorkLeft>): WorkLeft => ({
+    aheadKnownMs: 0,
+    aheadUnknown: 0,
+    running: [],
+    ...facts,
+  });
 
   test('is not known before anything tells of it', () => {
     const none = durationsOf();
@@ -82,7 +90,9 @@ describe('the time left', () => {
   test('corrects history by what this batch shows, and is at least the longest that runs', () => {
     const slow = durationsOf([4000, 2000]);
     expect(slow.remainingMs(left({ aheadKnownMs: 3000 }), 4000)).toBe(6000);
-    expect(slow.remainingMs(left({ running: [{ ranMs: 0, estimateMs: 50_000 }] }), 4000)).toBe(100_000);
+    expect(slow.remainingMs(left({ running: [{ ranMs: 0, estimateMs: 50_000 }] }), 4000)).toBe(
+      100_000,
+    );
   });
 });
 
@@ -94,6 +104,8 @@ describe('a second copy', () => {
     [null, [10, 10, 10], 1000],
     [10_000, [], 15_000],
   ])('expected %j ms, finished %j: after %j ms', (expectedMs, finishedMs, dueMs) => {
-    expect(durationsOf(...finishedMs.map((ms) => [ms, null] as const)).tailCopyAfterMs(expectedMs)).toBe(dueMs);
+    expect(
+      durationsOf(...finishedMs.map((ms) => [ms, null] as const)).tailCopyAfterMs(expectedMs),
+    ).toBe(dueMs);
   });
 });

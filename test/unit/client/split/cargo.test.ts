@@ -2,7 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { cargo } from '../../../../src/client/split/runners/cargo/cargo.ts';
 import { outcomesIn } from '../../../../src/client/split/runners/cargo/report.ts';
 
-const callOf = (line: string) => ({ program: ['cargo'], args: line.split(' '), cwd: '/p', env: {} });
+const callOf = (line: string) => ({
+  program: ['cargo'],
+  args: line.split(' '),
+  cwd: '/p',
+  env: {},
+});
 
 const summary = (passed: number, failed: number, ignored: number): string =>
   `test result: ok. ${passed} passed; ${failed} failed; ${ignored} ignored; 0 measured; 0 filtered out`;
@@ -22,8 +27,19 @@ describe('the arguments of cargo', () => {
 
   it('keep toolchain, packages and features in the line that runs one test', () => {
     const selector = ['--lib', '--', '--exact', 'a::b'];
-    const test = { unit: 'u', file: 'u', name: 'a::b', status: 'failed', ms: 0, message: '', selector } as const;
-    const words = cargo.wordsToRunAlone(callOf('+beta test --workspace --test x -F tls a:: -- --nocapture'), test);
+    const test = {
+      unit: 'u',
+      file: 'u',
+      name: 'a::b',
+      status: 'failed',
+      ms: 0,
+      message: '',
+      selector,
+    } as const;
+    const words = cargo.wordsToRunAlone(
+      callOf('+beta test --workspace --test x -F tls a:: -- --nocapture'),
+      test,
+    );
     expect(words.join(' ')).toBe('cargo +beta test --workspace -F tls --lib -- --exact a::b');
   });
 });
@@ -48,13 +64,19 @@ failures:
 ${summary(1, 1, 1)}`;
     expect(outcomesIn(output)).toMatchObject([
       { name: 'dies', status: 'passed' },
-      { name: 'bad', status: 'failed', message: expect.stringMatching(/^src\/lib\.rs:8:36: too much\n/) },
+      {
+        name: 'bad',
+        status: 'failed',
+        message: expect.stringMatching(/^src\/lib\.rs:8:36: too much\n/),
+      },
       { name: 'later', status: 'skipped' },
     ]);
   });
 
   it('gives the counts of each summary, also where it names no test', () => {
-    const statuses = outcomesIn(`..i\n${summary(2, 0, 1)}\n.\n${summary(1, 0, 0)}\n`)?.map(({ status }) => status);
+    const statuses = outcomesIn(`..i\n${summary(2, 0, 1)}\n.\n${summary(1, 0, 0)}\n`)?.map(
+      ({ status }) => status,
+    );
     expect(statuses).toEqual(['passed', 'passed', 'skipped', 'passed']);
   });
 

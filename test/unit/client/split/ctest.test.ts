@@ -25,11 +25,20 @@ const presetsOf = (...testPresets: readonly object[]): Record<string, string> =>
   }),
 });
 
-function callOf(tests: readonly string[], options = '', files: Record<string, string> = {}): RunnerCall {
+function callOf(
+  tests: readonly string[],
+  options = '',
+  files: Record<string, string> = {},
+): RunnerCall {
   const cwd = realpathSync(newFolder());
   writeTree(cwd, { 'build/CTestTestfile.cmake': tests.join(''), ...files });
   const where = options.includes('--preset') ? '' : '--test-dir build';
-  return { program: ['ctest'], args: `${where} ${options}`.trim().split(' '), cwd, env: process.env };
+  return {
+    program: ['ctest'],
+    args: `${where} ${options}`.trim().split(' '),
+    cwd,
+    env: process.env,
+  };
 }
 
 const machineOf = (call: RunnerCall): ChildPrograms => new ChildPrograms(call, newFolder(), SILENT);
@@ -38,9 +47,17 @@ const suiteOf = (call: RunnerCall): Promise<Suite> => ctest.resolve(call, machin
 function runPart({ cwd }: RunnerCall, suite: Suite, ids = suite.units.map(({ id }) => id)) {
   const mw = newFolder();
   mkdirSync(join(mw, 'out'));
-  const { status } = spawnSync('sh', ['-c', suite.partLine(ids)], { cwd, env: { ...process.env, mw } });
-  const file = (name: string) => (existsSync(join(mw, 'out', name)) ? readFileSync(join(mw, 'out', name)) : null);
-  const files: ResultFiles = { file, report: () => String(file('report')), relative: (path) => path };
+  const { status } = spawnSync('sh', ['-c', suite.partLine(ids)], {
+    cwd,
+    env: { ...process.env, mw },
+  });
+  const file = (name: string) =>
+    existsSync(join(mw, 'out', name)) ? readFileSync(join(mw, 'out', name)) : null;
+  const files: ResultFiles = {
+    file,
+    report: () => String(file('report')),
+    relative: (path) => path,
+  };
   return { status, files, ids, read: () => suite.read(files, ids) };
 }
 
@@ -87,8 +104,15 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
   it.each(['-L x', '-R x', '-I 3,6', '--preset labelled', '--preset numbered'])(
     'with `%s` runs exactly the tests of each part, with their fixtures',
     async (options) => {
-      const labelled = { name: 'labelled', filter: { include: { label: 'x' } }, output: { verbosity: 'verbose' } };
-      const numbered = { name: 'numbered', filter: { include: { index: { start: 3, end: 6, stride: 1 } } } };
+      const labelled = {
+        name: 'labelled',
+        filter: { include: { label: 'x' } },
+        output: { verbosity: 'verbose' },
+      };
+      const numbered = {
+        name: 'numbered',
+        filter: { include: { index: { start: 3, end: 6, stride: 1 } } },
+      };
       const call = callOf(FIXTURE, options, presetsOf(labelled, numbered));
       const suite = await suiteOf(call);
       expect(groupsIn(suite)).toEqual(['setup x2 cleanup', 'x1', 'x3']);
@@ -98,7 +122,10 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
   );
 
   it('selects 1,500 tied tests', async () => {
-    const names = Array.from({ length: 1500 }, (_, at) => `a_rather_long_name_of_a_test.number_${at}`);
+    const names = Array.from(
+      { length: 1500 },
+      (_, at) => `a_rather_long_name_of_a_test.number_${at}`,
+    );
     const tied = names.map((name) => test(name, 'true', 'RESOURCE_LOCK db DISABLED ON'));
     const call = callOf([test('free'), ...tied]);
     const suite = await suiteOf(call);
@@ -116,7 +143,9 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     ]);
     const { status, read } = runPart(call, await suiteOf(call));
     expect(status).toBe(8);
-    expect(read().cases.map((one) => [one.unit, one.name, one.status, one.isSkippedEverywhere])).toEqual([
+    expect(
+      read().cases.map((one) => [one.unit, one.name, one.status, one.isSkippedEverywhere]),
+    ).toEqual([
       ['skip', 'skip', 'skipped', undefined],
       ['off', 'off', 'skipped', true],
       ['missing', '', 'failed', undefined],
@@ -132,7 +161,10 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     });
     const suite = await suiteOf(call);
     expect(suite.units).toMatchObject([{ id: 'same', tests: 2 }, { id: 'other' }]);
-    expect(runPart(call, suite, ['same']).read().cases).toMatchObject([{ status: 'passed' }, { status: 'failed' }]);
+    expect(runPart(call, suite, ['same']).read().cases).toMatchObject([
+      { status: 'passed' },
+      { status: 'failed' },
+    ]);
   });
 
   it('does not fail for a part that has only disabled tests', async () => {
@@ -142,17 +174,31 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
 
   it('stops at a failure, and counts a repeated test once', async () => {
     const flaky = test('flaky', '[ -e tried ] || { : >tried; exit 1; }');
-    const call = callOf([flaky, test('bad', 'exit 1'), test('never')], '--stop-on-failure --repeat until-pass:2');
+    const call = callOf(
+      [flaky, test('bad', 'exit 1'), test('never')],
+      '--stop-on-failure --repeat until-pass:2',
+    );
     const report = runPart(call, await suiteOf(call)).read();
-    expect(report).toMatchObject({ hasStoppedEarly: true, cases: [{ status: 'passed' }, { status: 'failed' }] });
+    expect(report).toMatchObject({
+      hasStoppedEarly: true,
+      cases: [{ status: 'passed' }, { status: 'failed' }],
+    });
   });
 
   it('leaves the build as it was until the logs of all parts are joined', async () => {
     const kept = { 'build/Testing/Temporary/image.png': 'mine', 'build/report.xml': 'earlier' };
-    const call = callOf([test('a', 'exit 1'), test('b', 'exit 1')], '--output-junit report.xml', kept);
+    const call = callOf(
+      [test('a', 'exit 1'), test('b', 'exit 1')],
+      '--output-junit report.xml',
+      kept,
+    );
     const suite = await suiteOf(call);
     const before = readTree(call.cwd);
-    const parts = [['a'], ['b']].map((ids) => ({ ...runPart(call, suite, ids), counted: ids, superseded: [] }));
+    const parts = [['a'], ['b']].map((ids) => ({
+      ...runPart(call, suite, ids),
+      counted: ids,
+      superseded: [],
+    }));
     expect(readTree(call.cwd)).toEqual({ ...before, ...kept });
     await suite.merge?.run(parts, 8);
     expect(readTree(call.cwd)['build/Testing/Temporary/LastTestsFailed.log']).toBe('1:a\n2:b\n');
@@ -170,7 +216,10 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     ['-T Test', {}, "can't hold for parts"],
     [
       '--preset t',
-      presetsOf({ name: 'base', output: { outputLogFile: 'log' } }, { name: 't', inherits: 'base' }),
+      presetsOf(
+        { name: 'base', output: { outputLogFile: 'log' } },
+        { name: 't', inherits: 'base' },
+      ),
       'preset',
     ],
     ['-j2', { 'build/CTestCustom.cmake': 'set(CTEST_CUSTOM_POST_TEST true)' }, 'CTestCustom.cmake'],
@@ -178,10 +227,16 @@ describe.each(VERSIONS)('a call of %s', { timeout: 60_000 }, (version) => {
     await expect(suiteOf(callOf([test('a')], options, files))).rejects.toThrow(why);
   });
 
-  it.each(['-Q', '-Q --output-junit own.xml'])('with `%s` is counted when it runs whole', async (options) => {
-    const call = callOf([test('a'), test('b', 'exit 1')], options);
-    const whole = await ctest.runWhole?.(call, machineOf(call));
-    expect(whole).toMatchObject({ exitCode: 8, report: { cases: [{ status: 'passed' }, { status: 'failed' }] } });
-    expect(existsSync(join(call.cwd, 'build/own.xml'))).toBe(options.includes('own'));
-  });
+  it.each(['-Q', '-Q --output-junit own.xml'])(
+    'with `%s` is counted when it runs whole',
+    async (options) => {
+      const call = callOf([test('a'), test('b', 'exit 1')], options);
+      const whole = await ctest.runWhole?.(call, machineOf(call));
+      expect(whole).toMatchObject({
+        exitCode: 8,
+        report: { cases: [{ status: 'passed' }, { status: 'failed' }] },
+      });
+      expect(existsSync(join(call.cwd, 'build/own.xml'))).toBe(options.includes('own'));
+    },
+  );
 });

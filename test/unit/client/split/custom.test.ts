@@ -8,7 +8,10 @@ import type { SplitSettings } from '../../../../src/client/split/project-split.t
 import type { ResultFiles, Suite } from '../../../../src/client/split/runner.ts';
 import { customRunner } from '../../../../src/client/split/runners/custom/custom-runner.ts';
 import { ReportPattern } from '../../../../src/client/split/runners/custom/report-pattern.ts';
-import { callsInScripts, standsFor } from '../../../../src/client/split/runners/custom/stands-for.ts';
+import {
+  callsInScripts,
+  standsFor,
+} from '../../../../src/client/split/runners/custom/stands-for.ts';
 import { ChildPrograms } from '../../../../src/client/split/this-machine.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -63,7 +66,9 @@ describe('the lines of [split]', () => {
       'rspec | tee log',
       'rspec >log',
     ].map((line) => [RSPEC, line]),
-    ...['npm test', 'CI=1 rspec', 'env CI=1 rspec', 'nice -n 5 rspec', 'rspec $ONLY'].map((line) => [RSPEC, line]),
+    ...['npm test', 'CI=1 rspec', 'env CI=1 rspec', 'nice -n 5 rspec', 'rspec $ONLY'].map(
+      (line) => [RSPEC, line],
+    ),
   ])('with run = `%s` do not stand for `%s`', (run, line) => {
     expect(standsFor(settingsOf(run), { kind: 'line', line })).toBe(false);
   });
@@ -75,7 +80,9 @@ describe('the lines of [split]', () => {
   });
 
   it('are looked for in scripts only if they are one program that does nothing but test', () => {
-    expect(callsInScripts(settingsOf(RSPEC))).toEqual(expect.arrayContaining([['bundle', 'exec', 'rspec'], ['rspec']]));
+    expect(callsInScripts(settingsOf(RSPEC))).toEqual(
+      expect.arrayContaining([['bundle', 'exec', 'rspec'], ['rspec']]),
+    );
     for (const run of [IN_FOLDERS, 'cat {} | ./t', 'make test FILE={}'])
       expect(callsInScripts(settingsOf(run))).toEqual([]);
   });
@@ -92,8 +99,15 @@ class Project {
 
   async resolve(): Promise<Suite> {
     const call = { program: ['typed'], args: [], cwd: this.root, env: process.env };
-    const silent = { write: () => undefined, announce: () => undefined, showProgress: () => undefined };
-    const suite = await customRunner(this.#settings)?.resolve(call, new ChildPrograms(call, newFolder(), silent));
+    const silent = {
+      write: () => undefined,
+      announce: () => undefined,
+      showProgress: () => undefined,
+    };
+    const suite = await customRunner(this.#settings)?.resolve(
+      call,
+      new ChildPrograms(call, newFolder(), silent),
+    );
     return suite ?? expect.unreachable('the settings describe a runner');
   }
 
@@ -106,7 +120,11 @@ class Project {
     const options = { cwd: this.root, env: { ...process.env, mw }, encoding: 'utf8' } as const;
     const { status, stdout } = spawnSync(shell, ['-c', suite.partLine(ids)], options);
     const file = (name: string): Buffer => readFileSync(join(mw, 'out', name));
-    const files: ResultFiles = { file, report: () => file('report').toString(), relative: normalize };
+    const files: ResultFiles = {
+      file,
+      report: () => file('report').toString(),
+      relative: normalize,
+    };
     return { suite, status, stdout, files, ids, read: () => suite.read(files, ids) };
   }
 }
@@ -122,12 +140,21 @@ describe('a unit of [split]', () => {
     `sh -c 'printf "%s\\n" "$1"' _ {}`,
   ])('reaches `%s` as it is', async (run) => {
     const project = new Project(settingsOf(run), { units: ODD.join('\n') });
-    for (const shell of ['sh', 'bash']) expect((await project.runPart(shell)).stdout).toBe(`${ODD.join('\n')}\n`);
+    for (const shell of ['sh', 'bash'])
+      expect((await project.runPart(shell)).stdout).toBe(`${ODD.join('\n')}\n`);
   });
 
   it('reaches a command within `bash -c`, and fails with its name and exit code', async () => {
-    const files = { units: 'a\nb\nc\n', 'a/t': 'exit 0', 'b/t': 'exit 3', 'c/t': 'no-such-program' };
-    const { status, read } = await new Project(settingsOf("bash -c 'cd {} && sh t'"), files).runPart();
+    const files = {
+      units: 'a\nb\nc\n',
+      'a/t': 'exit 0',
+      'b/t': 'exit 3',
+      'c/t': 'no-such-program',
+    };
+    const { status, read } = await new Project(
+      settingsOf("bash -c 'cd {} && sh t'"),
+      files,
+    ).runPart();
     expect(status).toBe(3);
     expect(read().cases).toMatchObject([
       { unit: 'a', status: 'passed' },
@@ -136,10 +163,13 @@ describe('a unit of [split]', () => {
     ]);
   });
 
-  it.each(['a b', 'a;true', '$HOME', 'a*'])('such as `%s` is not handed to a second shell', async (unit) => {
-    const project = new Project(settingsOf(IN_FOLDERS), { units: `plain\n${unit}\n` });
-    await expect(project.resolve()).rejects.toThrow(`would take the unit '${unit}' apart`);
-  });
+  it.each(['a b', 'a;true', '$HOME', 'a*'])(
+    'such as `%s` is not handed to a second shell',
+    async (unit) => {
+      const project = new Project(settingsOf(IN_FOLDERS), { units: `plain\n${unit}\n` });
+      await expect(project.resolve()).rejects.toThrow(`would take the unit '${unit}' apart`);
+    },
+  );
 
   it('may have a blank, but no `$`, within the double quotes of a second shell', async () => {
     const settings = settingsOf(`bash -c 'echo "{}"'`);
@@ -148,12 +178,18 @@ describe('a unit of [split]', () => {
   });
 
   it('is not put where the shell takes no text', async () => {
-    await expect(new Project(settingsOf('t $(({} + 1))'), { units: '1\n' }).resolve()).rejects.toThrow('arithmetic');
-    await expect(new Project(settingsOf("t '{}"), { units: '1\n' }).resolve()).rejects.toThrow('syntax error');
+    await expect(
+      new Project(settingsOf('t $(({} + 1))'), { units: '1\n' }).resolve(),
+    ).rejects.toThrow('arithmetic');
+    await expect(new Project(settingsOf("t '{}"), { units: '1\n' }).resolve()).rejects.toThrow(
+      'syntax error',
+    );
   });
 
   it('is not listed by a line that fails', async () => {
-    await expect(new Project(settingsOf('t {}'), {}).resolve()).rejects.toThrow(/`cat units` ended with exit 1: cat/);
+    await expect(new Project(settingsOf('t {}'), {}).resolve()).rejects.toThrow(
+      /`cat units` ended with exit 1: cat/,
+    );
   });
 });
 
@@ -165,12 +201,18 @@ describe('the reports of [split]', () => {
     ['sh t "{}"', 'a b\n'],
     ["bash -c 'sh t {}'", 'a\nb\n'],
     ['sh t ./{}', './a\n./b\n'],
-  ])('have all units of `%s`, which run together only where there is room', async (run, printed) => {
-    const project = new Project(settingsOf(run, { junit: 'r.xml' }), { units: 'a\nb\n', t: WRITER });
-    const { stdout, read } = await project.runPart();
-    expect([stdout, [...read().ran.keys()]]).toEqual([printed, ['a', 'b']]);
-    expect(existsSync(join(project.root, 'r.xml'))).toBe(false);
-  });
+  ])(
+    'have all units of `%s`, which run together only where there is room',
+    async (run, printed) => {
+      const project = new Project(settingsOf(run, { junit: 'r.xml' }), {
+        units: 'a\nb\n',
+        t: WRITER,
+      });
+      const { stdout, read } = await project.runPart();
+      expect([stdout, [...read().ran.keys()]]).toEqual([printed, ['a', 'b']]);
+      expect(existsSync(join(project.root, 'r.xml'))).toBe(false);
+    },
+  );
 
   it.each([
     '<testcase name="t" file="spec/a.rb"/>',
@@ -179,24 +221,37 @@ describe('the reports of [split]', () => {
     '<testcase name="t" classname="a"/>',
   ])('name their unit in %s', async (xml) => {
     const files = { units: 'spec/a.rb\nspec/b.rb\n', xml };
-    const { read } = await new Project(settingsOf('cat xml >r.xml; : {}', { junit: 'r.xml' }), files).runPart();
+    const { read } = await new Project(
+      settingsOf('cat xml >r.xml; : {}', { junit: 'r.xml' }),
+      files,
+    ).runPart();
     expect([...read().ran.keys()]).toEqual(['spec/a.rb']);
   });
 
   it('are found in UTF-16', async () => {
     const run = 'iconv -t UTF-16 xml >r.xml; : {}';
-    const project = new Project(settingsOf(run, { junit: 'r.xml' }), { units: 'a\n', xml: '<testcase name="t"/>' });
+    const project = new Project(settingsOf(run, { junit: 'r.xml' }), {
+      units: 'a\n',
+      xml: '<testcase name="t"/>',
+    });
     expect((await project.runPart()).read().cases).toMatchObject([{ unit: 'a', name: 't' }]);
   });
 
   it('do not hide a unit that fails without a failed test', async () => {
-    const project = new Project(settingsOf('sh t ./{}; exit 2', { junit: 'r.xml' }), { units: 'a\n', t: WRITER });
+    const project = new Project(settingsOf('sh t ./{}; exit 2', { junit: 'r.xml' }), {
+      units: 'a\n',
+      t: WRITER,
+    });
     expect((await project.runPart()).read).toThrow('none has a failed test for exit 2');
   });
 
   it('leave other files that fit their pattern alone, and let those travel', async () => {
     const others = { 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' };
-    const project = new Project(settingsOf('sh t ./{}', { junit: '*.xml' }), { units: 'a\nb\n', t: WRITER, ...others });
+    const project = new Project(settingsOf('sh t ./{}', { junit: '*.xml' }), {
+      units: 'a\nb\n',
+      t: WRITER,
+      ...others,
+    });
     const { suite, files, ids, read } = await project.runPart();
     expect([[...read().ran.keys()], suite.ownFiles]).toEqual([['a', 'b'], ['old.xml']]);
     await suite.merge?.run([{ files, counted: ids, superseded: [] }], 0);

@@ -1,6 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { defaultFlagsOf, goArgumentsOf, isOn } from '../../../../src/client/split/runners/go/arguments.ts';
-import { casesOf, eventsOf, packageRunsOf } from '../../../../src/client/split/runners/go/events.ts';
+import {
+  defaultFlagsOf,
+  goArgumentsOf,
+  isOn,
+} from '../../../../src/client/split/runners/go/arguments.ts';
+import {
+  casesOf,
+  eventsOf,
+  packageRunsOf,
+} from '../../../../src/client/split/runners/go/events.ts';
 import { go } from '../../../../src/client/split/runners/go/go.ts';
 
 const callOf = (line: string) => ({ program: ['go'], args: line.split(' '), cwd: '/p', env: {} });
@@ -20,19 +28,38 @@ describe('the arguments of go test', () => {
     expect(goArgumentsOf(line.split(' '))?.packages).toEqual(packages);
   });
 
-  it.each(['run . test', 'help test', 'test -c', 'test ./... -list .', 'test -h'])('`go %s` run no test', (line) => {
-    expect(go.runsTests(callOf(line))).toBe(false);
-  });
+  it.each(['run . test', 'help test', 'test -c', 'test ./... -list .', 'test -h'])(
+    '`go %s` run no test',
+    (line) => {
+      expect(go.runsTests(callOf(line))).toBe(false);
+    },
+  );
 
   it('include those of GOFLAGS, where a switch may be turned off', () => {
     const flags = defaultFlagsOf(`-v -failfast=false '-ldflags=-s -w'`);
-    expect([isOn(flags, 'v'), isOn(flags, 'failfast'), flags[2]?.value]).toEqual([true, false, '-s -w']);
+    expect([isOn(flags, 'v'), isOn(flags, 'failfast'), flags[2]?.value]).toEqual([
+      true,
+      false,
+      '-s -w',
+    ]);
   });
 
   it('stay in the line that runs one subtest, except for its filter and reports', () => {
-    const test = { unit: 'm/a', file: 'm/a', name: 'TestA/x_(1)', status: 'failed', ms: 0, message: '' } as const;
-    const words = go.wordsToRunAlone(callOf('-C sub test -tags db -json -run A ./... -update'), test);
-    expect(words.join(' ')).toBe(String.raw`go test -C sub m/a -run ^TestA$/^x_\(1\)$ -tags db -update`);
+    const test = {
+      unit: 'm/a',
+      file: 'm/a',
+      name: 'TestA/x_(1)',
+      status: 'failed',
+      ms: 0,
+      message: '',
+    } as const;
+    const words = go.wordsToRunAlone(
+      callOf('-C sub test -tags db -json -run A ./... -update'),
+      test,
+    );
+    expect(words.join(' ')).toBe(
+      String.raw`go test -C sub m/a -run ^TestA$/^x_\(1\)$ -tags db -update`,
+    );
   });
 });
 
@@ -57,7 +84,12 @@ describe('the events of go test', () => {
   it('count a test whose result is lost in its output as passed, if its package has passed', () => {
     const cases = casesIn([
       { Action: 'run', Package: 'p', Test: 'TestPrints' },
-      { Action: 'output', Package: 'p', Test: 'TestPrints', Output: 'text--- PASS: TestPrints (0.00s)\n' },
+      {
+        Action: 'output',
+        Package: 'p',
+        Test: 'TestPrints',
+        Output: 'text--- PASS: TestPrints (0.00s)\n',
+      },
       { Action: 'pass', Package: 'p' },
     ]);
     expect(cases).toMatchObject([{ name: 'TestPrints', status: 'passed' }]);

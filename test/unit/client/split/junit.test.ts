@@ -3,8 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { junitOf, readJunit } from '../../../../src/client/split/junit.ts';
 import { failureOf } from '../../../../src/client/split/verdict.ts';
 
-const BODY = '<testsuite><testcase name="Größe"><failure message="zu groß"/></testcase></testsuite>';
-const declared = (encoding: string): string => `<?xml version="1.0" encoding="${encoding}"?>\r\n${BODY}`;
+const BODY =
+  '<testsuite><testcase name="Größe"><failure message="zu groß"/></testcase></testsuite>';
+const declared = (encoding: string): string =>
+  `<?xml version="1.0" encoding="${encoding}"?>\r\n${BODY}`;
 const BOM = '\uFEFF';
 
 describe('a JUnit report', () => {
@@ -21,11 +23,14 @@ describe('a JUnit report', () => {
     ['Latin-1 that does not say so', Buffer.from(BODY, 'latin1')],
     ['a text with a BOM', BOM + BODY],
   ])('is read from %s', (_, report) => {
-    expect(readJunit(report)).toMatchObject([{ name: 'Größe', status: 'failed', message: 'zu groß' }]);
+    expect(readJunit(report)).toMatchObject([
+      { name: 'Größe', status: 'failed', message: 'zu groß' },
+    ]);
   });
 
   it('is read without the colours and the characters that XML forbids', () => {
-    const message = '&#27;[31mred&#x1B;[0m&#0;&#xD800;&#99999999; &#228;&#x1F600;\u001B[1;2m&amp;#27;';
+    const message =
+      '&#27;[31mred&#x1B;[0m&#0;&#xD800;&#99999999; &#228;&#x1F600;\u001B[1;2m&amp;#27;';
     const report = `<testcase name="t"><failure message="${message}"/></testcase>`;
     expect(readJunit(report)).toMatchObject([{ message: 'red ä😀&#27;' }]);
   });
@@ -35,7 +40,11 @@ describe('a JUnit report', () => {
   });
 
   it('is written so that it holds any name and message', () => {
-    const xml = junitOf([{ ...failureOf(`<"it's">`, 'n', 'one\u001B\0\ntwo ]]>'), unit: 'a&b', file: 'a&b' }]);
-    expect(readJunit(xml)).toMatchObject([{ name: `<"it's">`, status: 'failed', message: 'one\none\ntwo ]]>' }]);
+    const xml = junitOf([
+      { ...failureOf(`<"it's">`, 'n', 'one\u001B\0\ntwo ]]>'), unit: 'a&b', file: 'a&b' },
+    ]);
+    expect(readJunit(xml)).toMatchObject([
+      { name: `<"it's">`, status: 'failed', message: 'one\none\ntwo ]]>' },
+    ]);
   });
 });

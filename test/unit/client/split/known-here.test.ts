@@ -16,7 +16,11 @@ const SUITE: Suite = {
   read: () => ({ ran: new Map(), cases: [] }),
 };
 
-const caseOf = (name: string, status: TestCase['status'], more: Partial<TestCase> = {}): TestCase => {
+const caseOf = (
+  name: string,
+  status: TestCase['status'],
+  more: Partial<TestCase> = {},
+): TestCase => {
   return { unit: UNIT.id, file: UNIT.id, name, status, ms: 1, message: '', ...more };
 };
 const resultOf = (cases: readonly TestCase[], more: Partial<UnitResult> = {}): UnitResult => {
@@ -24,7 +28,11 @@ const resultOf = (cases: readonly TestCase[], more: Partial<UnitResult> = {}): U
 };
 const WITH_SKIP = resultOf([caseOf('one', 'passed'), caseOf('two', 'skipped')]);
 
-function knownIn(cwd: string, seen: CallHistory['seen_here'] = [], env: Record<string, string> = {}): KnownHere {
+function knownIn(
+  cwd: string,
+  seen: CallHistory['seen_here'] = [],
+  env: Record<string, string> = {},
+): KnownHere {
   const history = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: seen };
   const variables = Object.keys(env).map((name) => ({ name, decision: null }));
   const secrets = { root: cwd, notices: [], files: [{ path: '.env', decision: null }], variables };
@@ -52,7 +60,11 @@ describe("another node's result", () => {
       resultOf([caseOf('one', 'passed')], { unit: { ...UNIT, tests: 2 } }),
       'found fewer tests',
     ],
-    ['other files', resultOf([], { unit: { ...UNIT, makeup: 'a b' }, makeup: 'a' }), 'found other tests'],
+    [
+      'other files',
+      resultOf([], { unit: { ...UNIT, makeup: 'a b' }, makeup: 'a' }),
+      'found other tests',
+    ],
   ])('is in doubt if it has %s', (_, result, why) => {
     expect(knownIn(temporaryFolder()).whyInDoubt(result)).toBe(why);
   });
@@ -68,7 +80,9 @@ describe("another node's result", () => {
   it('counts if the same test was skipped here, but not with fewer tests than ran here', () => {
     const { cwd, seen } = afterRunHere();
     expect(knownIn(cwd, seen).whyInDoubt(WITH_SKIP)).toBeNull();
-    expect(knownIn(cwd, seen).whyInDoubt(resultOf([caseOf('one', 'passed')]))).toBe('found fewer tests');
+    expect(knownIn(cwd, seen).whyInDoubt(resultOf([caseOf('one', 'passed')]))).toBe(
+      'found fewer tests',
+    );
   });
 });
 

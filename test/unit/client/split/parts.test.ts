@@ -2,18 +2,34 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { refusalReport, type RunReport } from '../../../../src/client/run-reports.ts';
 import { KnownHere } from '../../../../src/client/split/known-here.ts';
 import type { Node } from '../../../../src/client/split/lanes.ts';
-import { PartOutput, type PartRequest, type StartedPart } from '../../../../src/client/split/part-jobs.ts';
+import {
+  PartOutput,
+  type PartRequest,
+  type StartedPart,
+} from '../../../../src/client/split/part-jobs.ts';
 import { Parts } from '../../../../src/client/split/parts.ts';
 import { planOf } from '../../../../src/client/split/plan.ts';
 import { reportOfCases, type Suite } from '../../../../src/client/split/runner.ts';
 
 const HISTORY = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: [] };
 const CALL = { program: [], args: [], cwd: '/', env: {} };
-const STREAMS = { write: () => undefined, announce: () => undefined, showProgress: () => undefined };
+const STREAMS = {
+  write: () => undefined,
+  announce: () => undefined,
+  showProgress: () => undefined,
+};
 const WAIT_MS = 60_000;
 
 const nodeOf = (name: string): Node => {
-  const ready = { width: 1, expected: 1, isSpeedMeasured: false, readyMs: 0, lackedBuilds: [], part: null, done: [] };
+  const ready = {
+    width: 1,
+    expected: 1,
+    isSpeedMeasured: false,
+    readyMs: 0,
+    lackedBuilds: [],
+    part: null,
+    done: [],
+  };
   return { id: name, name, isHere: name === 'here', ...ready };
 };
 
@@ -24,7 +40,9 @@ const suiteOf = (ids: readonly string[]): Suite => ({
   settings: '',
   partLine: () => '',
   read: (_, given) =>
-    reportOfCases(given.map((unit) => ({ unit, file: unit, name: 't', status: 'passed', ms: 1, message: '' }))),
+    reportOfCases(
+      given.map((unit) => ({ unit, file: unit, name: 't', status: 'passed', ms: 1, message: '' })),
+    ),
 });
 
 function passedRun(): RunReport {
@@ -45,10 +63,21 @@ async function runOnTwoNodes(suite: Suite, slowNode: string | null) {
     });
     return { output, ended };
   };
-  const call = vi.fn().mockImplementation(async (_, { job }: { job: string }) => cancellers.get(job)?.());
+  const call = vi
+    .fn()
+    .mockImplementation(async (_, { job }: { job: string }) => cancellers.get(job)?.());
   const known = new KnownHere(CALL, suite, HISTORY, null);
   const nodes = [nodeOf('here'), nodeOf('there')];
-  const plan = planOf({ suite, cwd: '/', nodes, history: HISTORY, known, listingMs: 0, holdsLock: false, route: '' });
+  const plan = planOf({
+    suite,
+    cwd: '/',
+    nodes,
+    history: HISTORY,
+    known,
+    listingMs: 0,
+    holdsLock: false,
+    route: '',
+  });
   const jobs = { start, stop: () => Promise.resolve() };
   const specOn = ({ name }: Node) => ({ cwd: name });
   const parts = new Parts({ api: { call }, jobs, suite, plan, known, streams: STREAMS, specOn });
@@ -72,5 +101,8 @@ it('a part that waits long for its slot here, as behind other packages, does not
 it('each of 5,000 files with the same name is planned into exactly one part', async () => {
   const ids = Array.from({ length: 5000 }, (_, at) => `packages/p${at}/index.test.ts`);
   const { end, parts } = await runOnTwoNodes(suiteOf(ids), null);
-  expect([end.kind, parts.cases.map(({ unit }) => unit).toSorted()]).toEqual(['judged', ids.toSorted()]);
+  expect([end.kind, parts.cases.map(({ unit }) => unit).toSorted()]).toEqual([
+    'judged',
+    ids.toSorted(),
+  ]);
 });

@@ -13,7 +13,10 @@ import { PartOutput } from '../../../../src/client/split/part-jobs.ts';
 const START_MS = 1000;
 /** 180 files that take a minute together; each tenth is slow. */
 const TIMES = new Map(
-  Array.from({ length: 180 }, (_, at) => [`f${at}`, at % 10 === 0 ? 1000 + 5 * at : 150 + (at % 7) * 20]),
+  Array.from({ length: 180 }, (_, at) => [
+    `f${at}`,
+    at % 10 === 0 ? 1000 + 5 * at : 150 + (at % 7) * 20,
+  ]),
 );
 const WHOLE_MS = [...TIMES.values()].reduce((sum, ms) => sum + ms, START_MS);
 const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({
@@ -62,7 +65,9 @@ function play(
       node.part = { pieces, submittedMs: nowMs, output, ended: new Promise(() => undefined) };
       ends.set(
         node,
-        nowMs + unitsOf(pieces).reduce((sum, { id }) => sum + (TIMES.get(id) ?? 0), START_MS) / (speeds[at] ?? 1),
+        nowMs +
+          unitsOf(pieces).reduce((sum, { id }) => sum + (TIMES.get(id) ?? 0), START_MS) /
+            (speeds[at] ?? 1),
       );
       parts += 1;
     }
@@ -78,9 +83,25 @@ describe('a run on two nodes', () => {
   it.each([
     ['a first run takes little more than half the time', [1, 1], [1, 1], false, false, 0.6, 7],
     ['a later run gives each node its share at once', [1, 1], [1, 1], true, true, 0.53, 2],
-    ['a node that is known to be slow gets a smaller share', [1, 0.5], [1, 0.5], true, true, 0.73, 2],
+    [
+      'a node that is known to be slow gets a smaller share',
+      [1, 0.5],
+      [1, 0.5],
+      true,
+      true,
+      0.73,
+      2,
+    ],
     ['a busy node gives part of its share back', [1, 0.5], [1, 1], true, false, 0.75, 5],
-    ['a node that has become slow unseen costs about as much as no split', [1, 0.5], [1, 1], true, true, 1.05, 2],
+    [
+      'a node that has become slow unseen costs about as much as no split',
+      [1, 0.5],
+      [1, 1],
+      true,
+      true,
+      1.05,
+      2,
+    ],
   ])('%s', (_, speeds, expected, areKnown, isSpeedMeasured, shareMax, partsMax) => {
     const { share, parts } = play(speeds, expected, areKnown, isSpeedMeasured);
     expect(share).toBeLessThanOrEqual(shareMax);
@@ -114,7 +135,16 @@ describe('a part', () => {
   });
 
   it('keeps units together that are tied', () => {
-    const units = [{ id: 'a' }, { id: 'one', tie: 'db' }, { id: 'b', tie: 'other' }, { id: 'two', tie: 'db' }];
-    expect(groupsOf(units).map((group) => group.map(({ id }) => id).join(' '))).toEqual(['a', 'one two', 'b']);
+    const units = [
+      { id: 'a' },
+      { id: 'one', tie: 'db' },
+      { id: 'b', tie: 'other' },
+      { id: 'two', tie: 'db' },
+    ];
+    expect(groupsOf(units).map((group) => group.map(({ id }) => id).join(' '))).toEqual([
+      'a',
+      'one two',
+      'b',
+    ]);
   });
 });

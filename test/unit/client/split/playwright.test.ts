@@ -27,7 +27,10 @@ const testOf = (id: string, more: Partial<ReportedTest> = {}): ReportedTest => (
   ...more,
 });
 
-const reportOf = (tests: ReportedTest[], more: Partial<PlaywrightReport> = {}): PlaywrightReport => ({
+const reportOf = (
+  tests: ReportedTest[],
+  more: Partial<PlaywrightReport> = {},
+): PlaywrightReport => ({
   tests,
   errors: [],
   maxFailures: 0,
@@ -38,7 +41,9 @@ const reportOf = (tests: ReportedTest[], more: Partial<PlaywrightReport> = {}): 
 
 describe('the arguments of Playwright Test', () => {
   it('give an option its last value before `--`, in any spelling', () => {
-    expect(valueOf(['test', '--workers', '4', '-j1', '--', '--workers=3'], '--workers', '-j')).toBe('1');
+    expect(valueOf(['test', '--workers', '4', '-j1', '--', '--workers=3'], '--workers', '-j')).toBe(
+      '1',
+    );
     expect(valueOf(['test', '--workers=2'], '--workers', '-j')).toBe('2');
     expect(valueOf(['test'], '--workers', '-j')).toBeUndefined();
   });
@@ -46,18 +51,25 @@ describe('the arguments of Playwright Test', () => {
 
 describe('a report of Playwright Test', () => {
   it('ties the files whose tests hold locks', () => {
-    const units = unitsOf(reportOf([testOf('a', { hasLocks: true }), testOf('b'), testOf('c', { hasLocks: true })]));
+    const units = unitsOf(
+      reportOf([testOf('a', { hasLocks: true }), testOf('b'), testOf('c', { hasLocks: true })]),
+    );
     expect(units.map(({ tie }) => tie)).toEqual(['locks', undefined, 'locks']);
   });
 
   it('counts a flaky test as failed only if the settings say so', () => {
     const tests = [testOf('a', { outcome: 'flaky' })];
     expect(resultsOf(reportOf(tests)).cases).toMatchObject([{ status: 'passed' }]);
-    expect(resultsOf(reportOf(tests, { failsOnFlaky: true })).cases).toMatchObject([{ status: 'failed' }]);
+    expect(resultsOf(reportOf(tests, { failsOnFlaky: true })).cases).toMatchObject([
+      { status: 'failed' },
+    ]);
   });
 
   it('has no case for a test that --max-failures kept from running', () => {
-    const tests = [testOf('a', { outcome: 'unexpected' }), testOf('b', { outcome: 'skipped', hasEnded: false })];
+    const tests = [
+      testOf('a', { outcome: 'unexpected' }),
+      testOf('b', { outcome: 'skipped', hasEnded: false }),
+    ];
     expect(resultsOf(reportOf(tests, { maxFailures: 1 }))).toMatchObject({
       cases: [{ unit: 'a.spec.js', status: 'failed' }],
       hasStoppedEarly: true,

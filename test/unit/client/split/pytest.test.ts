@@ -1,39 +1,75 @@
 import { describe, expect, it } from 'vitest';
 import type { RunnerCall } from '../../../../src/client/split/runner.ts';
 import { pytest } from '../../../../src/client/split/runners/pytest.ts';
-import { type Note, partReportOf, reportOf } from '../../../../src/client/split/runners/pytest/notes.ts';
+import {
+  type Note,
+  partReportOf,
+  reportOf,
+} from '../../../../src/client/split/runners/pytest/notes.ts';
 import { countsOf } from '../../../../src/client/split/verdict.ts';
 
 const ENDED: Note = { kind: 'ended', has_stopped_early: false };
 
 function resultOf(phase: string, outcome: string, unit = 'test_a.py'): Note {
-  return { kind: 'result', unit, name: 'test_it', phase, outcome, seconds: 1, message: '', data: null };
+  return {
+    kind: 'result',
+    unit,
+    name: 'test_it',
+    phase,
+    outcome,
+    seconds: 1,
+    message: '',
+    data: null,
+  };
 }
 
-const callOf = (program: string, ...args: string[]): RunnerCall => ({ program: [program], args, cwd: '/p', env: {} });
+const callOf = (program: string, ...args: string[]): RunnerCall => ({
+  program: [program],
+  args,
+  cwd: '/p',
+  env: {},
+});
 
 describe('the notes of pytest', () => {
   it('count a test once, whatever its subtests and its earlier tries', () => {
-    const tries = [resultOf('setup', 'passed'), resultOf('call', 'rerun'), resultOf('subtest', 'passed')];
-    const { cases } = reportOf([...tries, resultOf('call', 'passed'), resultOf('teardown', 'passed'), ENDED], false);
+    const tries = [
+      resultOf('setup', 'passed'),
+      resultOf('call', 'rerun'),
+      resultOf('subtest', 'passed'),
+    ];
+    const { cases } = reportOf(
+      [...tries, resultOf('call', 'passed'), resultOf('teardown', 'passed'), ENDED],
+      false,
+    );
     expect(countsOf(cases)).toEqual({ passed: 1, failed: 0, skipped: 0 });
   });
 
   it('show a skipped subtest, since it may run and fail on another machine', () => {
-    const { cases } = reportOf([resultOf('subtest', 'skipped'), resultOf('call', 'passed'), ENDED], false);
+    const { cases } = reportOf(
+      [resultOf('subtest', 'skipped'), resultOf('call', 'passed'), ENDED],
+      false,
+    );
     expect(countsOf(cases)).toEqual({ passed: 1, failed: 0, skipped: 1 });
   });
 
   it('name the test in which a whole run has died', () => {
-    expect(reportOf([resultOf('setup', 'passed')], true).cases).toMatchObject([{ name: 'test_it', status: 'failed' }]);
+    expect(reportOf([resultOf('setup', 'passed')], true).cases).toMatchObject([
+      { name: 'test_it', status: 'failed' },
+    ]);
   });
 
   it('are no report of a part that a test has ended, even with exit 0', () => {
-    expect(() => partReportOf([resultOf('call', 'passed')], ['test_a.py'])).toThrow('did not reach the end');
+    expect(() => partReportOf([resultOf('call', 'passed')], ['test_a.py'])).toThrow(
+      'did not reach the end',
+    );
   });
 
   it('are no report of a part in which a plugin was kept from changing a file', () => {
-    const notes = [resultOf('call', 'passed'), ENDED, { kind: 'refused', why: 'it changes x' } as const];
+    const notes = [
+      resultOf('call', 'passed'),
+      ENDED,
+      { kind: 'refused', why: 'it changes x' } as const,
+    ];
     expect(() => partReportOf(notes, ['test_a.py'])).toThrow('it changes x');
   });
 

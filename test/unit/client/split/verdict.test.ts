@@ -19,15 +19,29 @@ describe('the report of a part with the units a and b', () => {
   it.each([
     ['counts if both pass and it ends with 0', 0, reportOf({ a: 'passed', b: 'skipped' })],
     ['counts if one fails and it ends with 1', 1, reportOf({ a: 'passed', b: 'failed' })],
-    ['counts without b if a failure stopped it', 1, { ...reportOf({ a: 'failed' }), hasStoppedEarly: true }],
+    [
+      'counts without b if a failure stopped it',
+      1,
+      { ...reportOf({ a: 'failed' }), hasStoppedEarly: true },
+    ],
   ])('%s', (_, exitCode, report) => {
     expect(judgePart(['a', 'b'], exitCode, ok(report))).toEqual(ok(report));
   });
 
   it.each([
     ['is missing', 0, err('none was written'), 'without a report (none was written)'],
-    ['has no failure for its exit code', 1, ok(reportOf({ a: 'passed', b: 'passed' })), 'none of its tests failed'],
-    ['has a failure despite exit 0', 0, ok(reportOf({ a: 'passed', b: 'failed' })), 'one of its tests failed'],
+    [
+      'has no failure for its exit code',
+      1,
+      ok(reportOf({ a: 'passed', b: 'passed' })),
+      'none of its tests failed',
+    ],
+    [
+      'has a failure despite exit 0',
+      0,
+      ok(reportOf({ a: 'passed', b: 'failed' })),
+      'one of its tests failed',
+    ],
     ['lacks a unit', 1, ok(reportOf({ a: 'failed' })), 'no result for b'],
     [
       'stops early without a failure',
@@ -43,9 +57,17 @@ describe('the report of a part with the units a and b', () => {
 
 it('twenty failures with one message take four lines', () => {
   const failures = Array.from({ length: 20 }, (_, at) => {
-    return { name: `t${at}`, file: 'a.js', node: 'tower', message: `no database\n  at ${at}`, rerun: `run t${at}` };
+    return {
+      name: `t${at}`,
+      file: 'a.js',
+      node: 'tower',
+      message: `no database\n  at ${at}`,
+      rerun: `run t${at}`,
+    };
   });
   expect(failureLinesOf({ passed: 0, failed: 20, skipped: 0, failures })).toEqual([
-    expect.stringMatching(/^failed on tower: a.js: t0\n +no database\n +to run it here: run t0\n +19 more failed .*$/),
+    expect.stringMatching(
+      /^failed on tower: a.js: t0\n +no database\n +to run it here: run t0\n +19 more failed .*$/,
+    ),
   ]);
 });

@@ -3,9 +3,18 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { ResultFiles, RunnerCall, Suite, ThisMachine } from '../../../../src/client/split/runner.ts';
+import type {
+  ResultFiles,
+  RunnerCall,
+  Suite,
+  ThisMachine,
+} from '../../../../src/client/split/runner.ts';
 import { vitest } from '../../../../src/client/split/runners/vitest.ts';
-import { type ObservedRun, reportOfPart, reportOfWhole } from '../../../../src/client/split/runners/vitest/report.ts';
+import {
+  type ObservedRun,
+  reportOfPart,
+  reportOfWhole,
+} from '../../../../src/client/split/runners/vitest/report.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -17,14 +26,24 @@ const temporaryFolder = temporaryFolders();
 function callIn(files: Record<string, string>, ...args: string[]): RunnerCall {
   const cwd = realpathSync(temporaryFolder());
   writeTree(cwd, { 'package.json': '{ "type": "module" }', ...files });
-  return { program: [process.execPath, SCRIPT], args, cwd, env: { PATH: process.env['PATH'], NO_COLOR: '1' } };
+  return {
+    program: [process.execPath, SCRIPT],
+    args,
+    cwd,
+    env: { PATH: process.env['PATH'], NO_COLOR: '1' },
+  };
 }
 
 /** Runs programs for the adapter, and keeps what the user would see. */
 function machineFor({ cwd, env }: RunnerCall): ThisMachine & { readonly shown: string[] } {
   const shown: string[] = [];
   const run = ([program = '', ...args]: readonly string[]) => {
-    const { status, stdout, stderr } = spawnSync(program, args, { cwd, env, encoding: 'utf8', timeout: RUN_MS_MAX });
+    const { status, stdout, stderr } = spawnSync(program, args, {
+      cwd,
+      env,
+      encoding: 'utf8',
+      timeout: RUN_MS_MAX,
+    });
     return { exitCode: status ?? -1, stdout, stderr };
   };
   return {
@@ -52,7 +71,11 @@ function runPart(suite: Suite, ids: readonly string[], { cwd, env }: RunnerCall)
 describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
   it('runs exactly the files of a part among 5,000 of one name', async () => {
     const names = Array.from({ length: 5000 }, (_, at) => `${at}/index.test.ts`);
-    const call = callIn(Object.fromEntries(names.map((name) => [name, PASSING])), 'run', '--globals');
+    const call = callIn(
+      Object.fromEntries(names.map((name) => [name, PASSING])),
+      'run',
+      '--globals',
+    );
     const suite = await vitest.resolve(call, machineFor(call));
     expect(suite.units.map(({ id }) => id).toSorted()).toEqual(names.toSorted());
     const ids = ['1/index.test.ts'];
@@ -61,7 +84,8 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
 
   it('replays a part from another path under the paths of this machine, without its superseded files', async () => {
     const failing = "test('t', () => { throw new Error('boom'); });";
-    const reporter = 'export default class { onTestModuleEnd({ moduleId }) { console.log(`saw ${moduleId}`); } }';
+    const reporter =
+      'export default class { onTestModuleEnd({ moduleId }) { console.log(`saw ${moduleId}`); } }';
     const files = { 'a.test.js': PASSING, 'b.test.js': failing, 'paths.js': reporter };
     const call = callIn(files, 'run', '--globals', '--reporter', './paths.js');
     const elsewhere = { ...call, cwd: join(realpathSync(temporaryFolder()), 'tree') };
@@ -71,7 +95,12 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     const part = runPart(suite, ['a.test.js', 'b.test.js'], elsewhere);
     const failure = suite.read(part, []).cases.find(({ status }) => status === 'failed');
     expect(failure?.selector).toEqual(['--globals', '-t', '^t$']);
-    expect(await suite.merge?.run([{ files: part, counted: ['a.test.js'], superseded: ['b.test.js'] }], 0)).toBe(0);
+    expect(
+      await suite.merge?.run(
+        [{ files: part, counted: ['a.test.js'], superseded: ['b.test.js'] }],
+        0,
+      ),
+    ).toBe(0);
     expect(here.shown.join('')).toBe(`saw ${call.cwd}/a.test.js\n`);
   });
 
@@ -82,15 +111,25 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     const here = machineFor(call);
     const suite = await vitest.resolve(call, here);
     const counted = ['a.test-d.ts'];
-    expect(await suite.merge?.run([{ files: runPart(suite, counted, call), counted, superseded: [] }], 0)).toBe(0);
+    expect(
+      await suite.merge?.run(
+        [{ files: runPart(suite, counted, call), counted, superseded: [] }],
+        0,
+      ),
+    ).toBe(0);
     expect(here.shown.join('')).toMatch(/Tests +1 passed/);
   });
 
   it('changes no report and no coverage while it lists', async () => {
     const files = { 'a.test.js': PASSING, 'coverage/old': 'old' };
     const call = callIn(files, '--coverage', '--reporter=junit', '--outputFile=junit.xml');
-    expect(await vitest.resolve(call, machineFor(call))).toMatchObject({ units: [{ id: 'a.test.js' }] });
-    expect(['coverage/old', 'junit.xml'].map((path) => existsSync(join(call.cwd, path)))).toEqual([true, false]);
+    expect(await vitest.resolve(call, machineFor(call))).toMatchObject({
+      units: [{ id: 'a.test.js' }],
+    });
+    expect(['coverage/old', 'junit.xml'].map((path) => existsSync(join(call.cwd, path)))).toEqual([
+      true,
+      false,
+    ]);
   });
 
   it.each([
@@ -115,7 +154,11 @@ const taskOf = (name: string, state: string, tasks?: Task[]): Task => ({
   errors: [],
 });
 
-function runOf(suite: Task, more: Partial<ObservedRun> = {}, source: string | null = null): ObservedRun {
+function runOf(
+  suite: Task,
+  more: Partial<ObservedRun> = {},
+  source: string | null = null,
+): ObservedRun {
   const file = {
     id: 'a.test.js',
     project: '',
@@ -123,7 +166,12 @@ function runOf(suite: Task, more: Partial<ObservedRun> = {}, source: string | nu
     namePattern: source === null ? null : { source, flags: '' },
     suite,
   };
-  const nothing = { hasBailed: false, hasUnhandledErrors: false, optionsForOneTest: [], snapshots: [] };
+  const nothing = {
+    hasBailed: false,
+    hasUnhandledErrors: false,
+    optionsForOneTest: [],
+    snapshots: [],
+  };
   return { version: '4.1.0', cwd: '/shop', files: [file], ...nothing, ...more };
 }
 
@@ -131,11 +179,16 @@ describe('a report of vitest', () => {
   it.each([
     ['4.1.0', String.raw`^cart adds \(1\)$`],
     ['5.0.0', String.raw`^cart > adds \(1\)$`],
-  ])('selects a failed test of version %s by the name that this version matches', (version, pattern) => {
-    const suite = taskOf('a.test.js', 'fail', [taskOf('cart', 'fail', [taskOf('adds (1)', 'fail')])]);
-    const { cases } = reportOfPart(runOf(suite, { version }));
-    expect(cases).toMatchObject([{ name: 'cart adds (1)', selector: ['-t', pattern] }]);
-  });
+  ])(
+    'selects a failed test of version %s by the name that this version matches',
+    (version, pattern) => {
+      const suite = taskOf('a.test.js', 'fail', [
+        taskOf('cart', 'fail', [taskOf('adds (1)', 'fail')]),
+      ]);
+      const { cases } = reportOfPart(runOf(suite, { version }));
+      expect(cases).toMatchObject([{ name: 'cart adds (1)', selector: ['-t', pattern] }]);
+    },
+  );
 
   it('trusts a skip only if the filter on names explains it', () => {
     const suite = taskOf('a.test.js', 'skip', [taskOf('pays', 'skip'), taskOf('other', 'skip')]);
@@ -146,7 +199,9 @@ describe('a report of vitest', () => {
   it('has no result for a file whose worker died in a part, and a failure if it died in the whole run', () => {
     const run = runOf(taskOf('a.test.js', 'run', [taskOf('dies', 'run')]));
     expect(reportOfPart(run).ran.size).toBe(0);
-    expect(reportOfWhole(run).cases).toMatchObject([{ name: 'dies', status: 'failed', message: 'it did not finish' }]);
+    expect(reportOfWhole(run).cases).toMatchObject([
+      { name: 'dies', status: 'failed', message: 'it did not finish' },
+    ]);
   });
 
   it('counts the tests that --bail has cut off as skipped', () => {

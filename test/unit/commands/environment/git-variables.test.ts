@@ -8,7 +8,11 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 const folder = temporaryFolders();
 
 /** @param assignments `@` stands for the folder with the repository `app`, its linked work tree `linked`, and `other` */
-async function decidedBy(cwd: string, assignments: string, root = cwd.split('/')[0] ?? ''): Promise<string | null> {
+async function decidedBy(
+  cwd: string,
+  assignments: string,
+  root = cwd.split('/')[0] ?? '',
+): Promise<string | null> {
   const base = realpathSync(folder());
   writeTree(base, {
     'app/.git/worktrees/linked/commondir': '../..\n',
@@ -28,7 +32,10 @@ it.each([
   ['app/sub', 'GIT_INDEX_FILE=.git/index'],
   ['app/sub', 'GIT_DIR=../.git GIT_WORK_TREE=.. GIT_OBJECT_DIRECTORY=@/link/.git/objects'],
   ['app', "GIT_CONFIG_PARAMETERS='core.hooksPath'='/dev/null' GIT_DIR="],
-  ['linked', 'GIT_DIR=@/app/.git/worktrees/linked GIT_INDEX_FILE=@/link/.git/worktrees/linked/index'],
+  [
+    'linked',
+    'GIT_DIR=@/app/.git/worktrees/linked GIT_INDEX_FILE=@/link/.git/worktrees/linked/index',
+  ],
   ['linked', 'GIT_COMMON_DIR=@/app/.git'],
 ])('in %s, a command may go with %s', async (cwd, assignments) => {
   expect(await decidedBy(cwd, assignments)).toBeNull();
@@ -53,6 +60,11 @@ it('the usual index keeps a command here if its project goes without the reposit
 });
 
 it('a value that only --env gives is meant for the other node', async () => {
-  const hook = { env: { GIT_DIR: '/srv/app.git' }, cwd: folder(), reader: new SmallFileReader(), calls: [] };
+  const hook = {
+    env: { GIT_DIR: '/srv/app.git' },
+    cwd: folder(),
+    reader: new SmallFileReader(),
+    calls: [],
+  };
   expect(await gitReasonToStay(hook, null, {})).toBeNull();
 });

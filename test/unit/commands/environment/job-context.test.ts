@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/util/ids.ts';
-import { exportedFunctions, withoutJobServer } from '../../../../src/protocol/inherited-variables.ts';
+import {
+  exportedFunctions,
+  withoutJobServer,
+} from '../../../../src/protocol/inherited-variables.ts';
 import { withDefinitions } from '../../../../src/commands/rules/environment/shell-functions.ts';
 import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import { IdentityFiles } from '../../../../src/commands/environment/git-identity.ts';
@@ -30,16 +33,30 @@ describe('functions', () => {
     ['mode', { mode: 'commands' }],
     ['deny', { deny: ['git push'] }],
     ['env_allow', { env_allow: ['LANG'] }],
-  ])('a node with exec.%s refuses a command that names one, and sets none for others', async (setting, exec) => {
-    const refusalsOf = async (line: string) => (await checkContext(context, at(line, exec), false)).refusals;
-    expect(await refusalsOf('make test')).toEqual([expect.stringContaining(`make (exec.${setting})`)]);
-    expect(await refusalsOf('./build.sh')).toEqual([]);
-    expect((await applyContext(context, at('./build.sh', exec), false)).variables).toEqual({});
-  });
+  ])(
+    'a node with exec.%s refuses a command that names one, and sets none for others',
+    async (setting, exec) => {
+      const refusalsOf = async (line: string) =>
+        (await checkContext(context, at(line, exec), false)).refusals;
+      expect(await refusalsOf('make test')).toEqual([
+        expect.stringContaining(`make (exec.${setting})`),
+      ]);
+      expect(await refusalsOf('./build.sh')).toEqual([]);
+      expect((await applyContext(context, at('./build.sh', exec), false)).variables).toEqual({});
+    },
+  );
 
   test('are read in each spelling, and only those that a command reaches are judged with it', () => {
-    const env = { 'BASH_FUNC_a%%': '() { b; }', 'BASH_FUNC_b()': '() { a; }', '__BASH_FUNC<c>()': '() { :; }' };
-    expect(Object.keys(exportedFunctions({ ...env, 'BASH_FUNC_d%%': 'text' }))).toEqual(['a', 'b', 'c']);
+    const env = {
+      'BASH_FUNC_a%%': '() { b; }',
+      'BASH_FUNC_b()': '() { a; }',
+      '__BASH_FUNC<c>()': '() { :; }',
+    };
+    expect(Object.keys(exportedFunctions({ ...env, 'BASH_FUNC_d%%': 'text' }))).toEqual([
+      'a',
+      'b',
+      'c',
+    ]);
     expect(withDefinitions({ kind: 'line', line: 'a|wc' }, env)).toMatchObject({
       line: 'b () { a; }\nexport -f b\na () { b; }\nexport -f a\na|wc',
     });
@@ -68,7 +85,9 @@ test.each([
 
 test("the caller's zone wins over the one that the node's login sets", async () => {
   const zone = { name: 'Asia/Tokyo', rule: 'JST-9' };
-  expect((await applyContext({ zone }, at('date', {}, { TZ: 'UTC0' }), false)).variables).toEqual({ TZ: 'Asia/Tokyo' });
+  expect((await applyContext({ zone }, at('date', {}, { TZ: 'UTC0' }), false)).variables).toEqual({
+    TZ: 'Asia/Tokyo',
+  });
 });
 
 test.each([
@@ -78,5 +97,8 @@ test.each([
   [' --jobserver-fds=3,4 -j -- A=--jobserver-fds=1', ' -j8 -- A=--jobserver-fds=1'],
   ['-j', '-j'],
 ])('MAKEFLAGS=%s goes without its job server', (flags, sent) => {
-  expect(withoutJobServer({ MAKEFLAGS: flags, MFLAGS: flags }, () => 8)).toEqual({ MAKEFLAGS: sent, MFLAGS: sent });
+  expect(withoutJobServer({ MAKEFLAGS: flags, MFLAGS: flags }, () => 8)).toEqual({
+    MAKEFLAGS: sent,
+    MFLAGS: sent,
+  });
 });

@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/util/ids.ts';
-import { environmentHere, jobEnvironment } from '../../../../src/commands/environment/job-environment.ts';
+import {
+  environmentHere,
+  jobEnvironment,
+} from '../../../../src/commands/environment/job-environment.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const login = { env: { HOME: '/home/u', PATH: '/usr/bin' } };
@@ -24,7 +27,10 @@ describe('the environment of a job of another node', () => {
   test("where a list of commands decides, a submitter's variables make none of them another", () => {
     const env = of({ ...hijacks, LANG: 'C', LC_ALL: 'C', CI: '1' }, true, ['*']);
     expect(env).toEqual({ ...login.env, LANG: 'C', LC_ALL: 'C', CI: '1', MESHWORK_JOB_ID: JOB });
-    expect(of(hijacks, true, ['BASH_*', 'PATH'])).toMatchObject({ PATH: '/tmp/evil', BASH_ENV: '/tmp/evil' });
+    expect(of(hijacks, true, ['BASH_*', 'PATH'])).toMatchObject({
+      PATH: '/tmp/evil',
+      BASH_ENV: '/tmp/evil',
+    });
     expect(of(hijacks, true, ['BASH_*'])['LD_PRELOAD']).toBeUndefined();
   });
 
@@ -54,7 +60,12 @@ describe('the environment of a job of another node', () => {
 });
 
 describe('the environment of a job where it was submitted', () => {
-  const shell = { PATH: '/proj/.venv/bin:/usr/bin', TOKEN: 't', 'BASH_FUNC_f%%': '() { :; }', _: '/usr/bin/meshwork' };
+  const shell = {
+    PATH: '/proj/.venv/bin:/usr/bin',
+    TOKEN: 't',
+    'BASH_FUNC_f%%': '() { :; }',
+    _: '/usr/bin/meshwork',
+  };
   const place = { job: JOB, cwd: '/proj', home: null };
 
   test("is the submitter's, whole, and what the submitter names", () => {
@@ -75,6 +86,11 @@ describe('the environment of a job where it was submitted', () => {
 
 test('no function comes in among the variables with odd names', () => {
   const spec = { env: {}, odd_env: { 'a.b': '1', 'BASH_FUNC_make%%': '() { :; }' } };
-  const env = jobEnvironment(login, spec, { job: JOB, home: null }, { mode: 'shell', env_allow: ['*'] });
+  const env = jobEnvironment(
+    login,
+    spec,
+    { job: JOB, home: null },
+    { mode: 'shell', env_allow: ['*'] },
+  );
   expect(env).toEqual({ ...login.env, 'a.b': '1', MESHWORK_JOB_ID: JOB });
 });

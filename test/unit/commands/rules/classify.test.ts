@@ -12,7 +12,10 @@ import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
 import { soak, thorough } from '../../../fixtures/soak.ts';
 
-const context: ClassContext = { scripts: (name) => TABLE_SCRIPTS[name] ?? null, lists: defaultClassLists };
+const context: ClassContext = {
+  scripts: (name) => TABLE_SCRIPTS[name] ?? null,
+  lists: defaultClassLists,
+};
 const ofLine = (line: string, ctx: ClassContext = context) => classify({ kind: 'line', line }, ctx);
 
 const withScripts = (scripts: Record<string, string>): ClassContext => ({
@@ -20,7 +23,8 @@ const withScripts = (scripts: Record<string, string>): ClassContext => ({
   lists: defaultClassLists,
 });
 
-const scriptsAt = (directory: string, name: string) => (directory === 'sub' && name === 'gen' ? 'make' : null);
+const scriptsAt = (directory: string, name: string) =>
+  directory === 'sub' && name === 'gen' ? 'make' : null;
 
 describe('the class of a command line', () => {
   it('has a table of at least 200 lines', () => {
@@ -133,9 +137,10 @@ describe('package scripts', () => {
   it('are followed with their pre and post scripts', () => {
     expect(ofLine('npm run x', withScripts({ x: 'echo', prex: 'make' })).class).toBe('heavy');
     expect(ofLine('npm run x', withScripts({ x: 'echo', postx: 'git push' })).class).toBe('bound');
-    expect(ofLine('npm test', withScripts({ test: 'npm run a', a: 'npm run b', b: 'vitest --watch' })).class).toBe(
-      'bound',
-    );
+    expect(
+      ofLine('npm test', withScripts({ test: 'npm run a', a: 'npm run b', b: 'vitest --watch' }))
+        .class,
+    ).toBe('bound');
   });
 
   it('end where they run themselves', () => {
@@ -157,7 +162,9 @@ describe('package scripts', () => {
   it('of another directory are asked for there, else judged by name', () => {
     expect(ofLine('cd sub && npm run gen').class).toBe('other');
     expect(ofLine('cd sub && npm run gen', { ...context, scriptsAt }).class).toBe('heavy');
-    expect(ofLine('f() { cd sub; }; f; npm run gen', { ...context, scriptsAt }).class).toBe('heavy');
+    expect(ofLine('f() { cd sub; }; f; npm run gen', { ...context, scriptsAt }).class).toBe(
+      'heavy',
+    );
     for (const away of ['cd "$X"', 'cd -', 'cd', 'popd']) {
       expect(ofLine(`${away} && npm run ship`, { ...context, scriptsAt }).class).toBe('other');
     }
@@ -168,7 +175,9 @@ describe('package scripts', () => {
   it('say why', () => {
     expect(ofLine('npm test').reason).toBe('`npm test` runs `vitest run`, which is heavy');
     expect(ofLine('cargo test').reason).toBe('`cargo test` is heavy');
-    expect(ofLine('npx playwright test').reason).toBe('`playwright` needs a browser, which another node may lack');
+    expect(ofLine('npx playwright test').reason).toBe(
+      '`playwright` needs a browser, which another node may lack',
+    );
     expect(ofLine('frob x').reason).toBe('`frob` is in no list');
   });
 });
@@ -181,15 +190,23 @@ describe('settings', () => {
   };
 
   it('add tools and win over what is built in, however short', () => {
-    const ctx = withSettings({ bound: ['mytool', 'make flash'], heavy: ['stage scene'], light: ['docker'] });
+    const ctx = withSettings({
+      bound: ['mytool', 'make flash'],
+      heavy: ['stage scene'],
+      light: ['docker'],
+    });
     expect(ofLine('mytool x', ctx).class).toBe('bound');
     expect(ofLine('make -j4 flash', ctx).class).toBe('bound');
     expect(ofLine('make -j4', ctx).class).toBe('heavy');
     expect(ofLine('stage scene 1', ctx).class).toBe('heavy');
     expect(ofLine('stage other', ctx).class).toBe('other');
     expect(ofLine('docker build .', ctx).class).toBe('light');
-    expect(ofLine('npx playwright test', withSettings({ heavy: ['playwright test'] })).class).toBe('heavy');
-    expect(ofLine('./gradlew :app:stageAll', withSettings({ bound: ['gradle stage*'] })).class).toBe('bound');
+    expect(ofLine('npx playwright test', withSettings({ heavy: ['playwright test'] })).class).toBe(
+      'heavy',
+    );
+    expect(
+      ofLine('./gradlew :app:stageAll', withSettings({ bound: ['gradle stage*'] })).class,
+    ).toBe('bound');
     expect(ofLine('env A=1 timeout 5 mytool', ctx).class).toBe('bound');
   });
 
@@ -204,7 +221,9 @@ describe('settings', () => {
     for (const bad of ['', '  ', '-x', '$', 'a b c d e f g h i', 'x'.repeat(300)]) {
       expect(classListsWith({ bound: [bad] }).ok).toBe(false);
     }
-    expect(classListsWith({ light: Array.from({ length: 1001 }, (_, i) => `t${i}`) }).ok).toBe(false);
+    expect(classListsWith({ light: Array.from({ length: 1001 }, (_, i) => `t${i}`) }).ok).toBe(
+      false,
+    );
   });
 });
 
@@ -289,7 +308,9 @@ describe('any command at all', () => {
 
   it.runIf(thorough)('has a class, as words', () => {
     fc.assert(
-      fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) => total(words.join(' '))),
+      fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
+        total(words.join(' ')),
+      ),
       { numRuns: 600 },
     );
     fc.assert(
@@ -310,10 +331,13 @@ describe('any command at all', () => {
 
   it('of a part that is bound is bound', () => {
     fc.assert(
-      fc.property(fc.constantFrom(...COMMAND_TABLE.filter((row) => !/[\n#]/.test(row.line))), ({ line, expected }) => {
-        const seen = ofLine(`( ${line}\n) && git push`);
-        expect(seen.class === 'bound' || expected === 'other').toBe(true);
-      }),
+      fc.property(
+        fc.constantFrom(...COMMAND_TABLE.filter((row) => !/[\n#]/.test(row.line))),
+        ({ line, expected }) => {
+          const seen = ofLine(`( ${line}\n) && git push`);
+          expect(seen.class === 'bound' || expected === 'other').toBe(true);
+        },
+      ),
     );
   });
 

@@ -1,7 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { patternFaults } from '../../../../src/settings/rules/command-pattern.ts';
-import { checkExecPolicy, type ExecPolicy, whyNoInput } from '../../../../src/commands/rules/exec-policy.ts';
+import {
+  checkExecPolicy,
+  type ExecPolicy,
+  whyNoInput,
+} from '../../../../src/commands/rules/exec-policy.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 
 const line = (text: string, policy: ExecPolicy): string => {
@@ -30,12 +34,17 @@ describe('exec.mode', () => {
     deny: [],
   };
 
-  it.each(['make', 'make -j8 "a b"', 'git status', 'git status -s', 'env A=1 make', '/opt/x/run fast', "make 'a;b'"])(
-    'commands runs %s',
-    (text) => {
-      expect(line(text, commands)).toBe('ok');
-    },
-  );
+  it.each([
+    'make',
+    'make -j8 "a b"',
+    'git status',
+    'git status -s',
+    'env A=1 make',
+    '/opt/x/run fast',
+    "make 'a;b'",
+  ])('commands runs %s', (text) => {
+    expect(line(text, commands)).toBe('ok');
+  });
 
   it.each([
     'cargo test',
@@ -81,7 +90,11 @@ describe('exec.mode', () => {
   it('commands knows a package by its whole name', () => {
     const policy: ExecPolicy = { mode: 'commands', allow: ['npx', 'nix', 'make'], deny: [] };
     expect(line('npx make@4', policy)).toBe('ok');
-    for (const text of ['npx git+https://example.org/x#make', 'npx 22 make', 'nix run github:x/y#make']) {
+    for (const text of [
+      'npx git+https://example.org/x#make',
+      'npx 22 make',
+      'nix run github:x/y#make',
+    ]) {
       expect([text, line(text, policy)]).toEqual([text, 'denied']);
     }
   });
@@ -143,13 +156,25 @@ describe('exec.deny, a guard rail', () => {
   );
 
   it.each([
-    ...['sh', 'bash -l', 'cat | zsh', 'sh /dev/stdin', 'source /dev/fd/0', 'exec "$SHELL"', 'sh -c "$(cat)"'].map(
-      (text) => [text, true] as const,
-    ),
+    ...[
+      'sh',
+      'bash -l',
+      'cat | zsh',
+      'sh /dev/stdin',
+      'source /dev/fd/0',
+      'exec "$SHELL"',
+      'sh -c "$(cat)"',
+    ].map((text) => [text, true] as const),
     ...['eval "$(cat)"', 'timeout 5 sh -s', 'sh -c sh'].map((text) => [text, true] as const),
-    ...['cat', 'sh a.sh', 'sh < a.sh', 'sh -c cat', 'bash --version', 'sh <<< ls', '$CC -c a.c'].map(
-      (text) => [text, false] as const,
-    ),
+    ...[
+      'cat',
+      'sh a.sh',
+      'sh < a.sh',
+      'sh -c cat',
+      'bash --version',
+      'sh <<< ls',
+      '$CC -c a.c',
+    ].map((text) => [text, false] as const),
   ])('piped input for `%s` is refused: %s', (text, isRefused) => {
     expect(whyNoInput({ kind: 'line', line: text }, policy.deny) !== null).toBe(isRefused);
     expect(whyNoInput({ kind: 'line', line: text }, [])).toBeNull();

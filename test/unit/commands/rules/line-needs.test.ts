@@ -4,7 +4,15 @@ import { type LineNeeds, needsOf } from '../../../../src/commands/rules/line-nee
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from './line-table.ts';
 
-const LETTERS = { search: 'r', read: 'r', name: 'n', write: 'w', remove: 'd', mode: 'm', owner: 'o' } as const;
+const LETTERS = {
+  search: 'r',
+  read: 'r',
+  name: 'n',
+  write: 'w',
+  remove: 'd',
+  mode: 'm',
+  owner: 'o',
+} as const;
 
 const needs = (command: Command): LineNeeds =>
   needsOf(walkCommand(command, { scripts: (name) => SCRIPTS[name] ?? null, env: VARIABLES }));
@@ -12,10 +20,13 @@ const ofLine = (line: string): LineNeeds => needs({ kind: 'line', line });
 
 function shown({ files }: LineNeeds): string[] {
   const told = files.filter(({ access, path }) => access !== 'name' || /^[~/]|^\.\./.test(path));
-  return [...new Set(told.map(({ access, path }) => `${LETTERS[access]} ${path.replaceAll(' ', '␣')}`))].toSorted();
+  return [
+    ...new Set(told.map(({ access, path }) => `${LETTERS[access]} ${path.replaceAll(' ', '␣')}`)),
+  ].toSorted();
 }
 
-it('has at least 200 lines in its table', () => expect(LINE_TABLE.length).toBeGreaterThanOrEqual(200));
+it('has at least 200 lines in its table', () =>
+  expect(LINE_TABLE.length).toBeGreaterThanOrEqual(200));
 
 it.each(LINE_TABLE)('$line', ({ line, expected }) => {
   const wanted = expected.split('; ').flatMap((group) => {
@@ -28,7 +39,12 @@ it.each(LINE_TABLE)('$line', ({ line, expected }) => {
 
 it('no shell reads the words of an argv', () => {
   const argv = ['cp', '~/x', '$HOME/y', '../*', '/srv/a b'];
-  expect(shown(needs({ kind: 'argv', argv }))).toEqual(['r $HOME/y', 'r ../*', 'r ./~/x', 'w /srv/a␣b']);
+  expect(shown(needs({ kind: 'argv', argv }))).toEqual([
+    'r $HOME/y',
+    'r ../*',
+    'r ./~/x',
+    'w /srv/a␣b',
+  ]);
 });
 
 it.each<[string, Partial<LineNeeds>]>([
@@ -41,6 +57,7 @@ it.each<[string, Partial<LineNeeds>]>([
   ['$(npm bin)/jest', { doubt: null }],
 ])('%s needs %j', (line, expected) => expect(ofLine(line)).toMatchObject(expected));
 
-it.each(['eval "$(cat steps)"', '$UNSET a', 'sh -c "$UNSET"', 'if true; then'])('%s is not understood', (line) =>
-  expect(ofLine(line).doubt).not.toBeNull(),
+it.each(['eval "$(cat steps)"', '$UNSET a', 'sh -c "$UNSET"', 'if true; then'])(
+  '%s is not understood',
+  (line) => expect(ofLine(line).doubt).not.toBeNull(),
 );

@@ -1,5 +1,11 @@
 /** The caller's variables and package scripts that the lines find. */
-export const VARIABLES = { PREFIX: '/opt/app', OUT: '/srv/out.txt', BUILD: 'build', CC: 'gcc', EMPTY: '' };
+export const VARIABLES = {
+  PREFIX: '/opt/app',
+  OUT: '/srv/out.txt',
+  BUILD: 'build',
+  CC: 'gcc',
+  EMPTY: '',
+};
 export const SCRIPTS: Readonly<Record<string, string>> = {
   pack: 'tar czf ../x.tgz .',
   clean: 'rimraf dist /var/cache/app',

@@ -3,7 +3,14 @@ import { classify, defaultClassLists } from '../../../../src/commands/rules/clas
 import { isLive } from '../../../../src/commands/rules/lasting-jobs.ts';
 import type { Command, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 
-const SYNC: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
+const SYNC: SyncSpec = {
+  root: null,
+  include: [],
+  exclude: [],
+  outputs: [],
+  returns: true,
+  clean: false,
+};
 const SCRIPTS: Readonly<Record<string, string>> = {
   dev: 'node server.js',
   ui: 'vite',
@@ -14,7 +21,11 @@ const SCRIPTS: Readonly<Record<string, string>> = {
 function live(line: string, hasTerminal = false, sync: SyncSpec | null = SYNC): boolean {
   const command: Command = { kind: 'line', line };
   const scripts = (name: string): string | null => SCRIPTS[name] ?? null;
-  const classified = classify(command, { lists: defaultClassLists, isAttended: hasTerminal, scripts });
+  const classified = classify(command, {
+    lists: defaultClassLists,
+    isAttended: hasTerminal,
+    scripts,
+  });
   return isLive({ terminal: hasTerminal ? { columns: 80, rows: 24 } : null, sync }, classified);
 }
 
@@ -55,10 +66,14 @@ describe('live jobs', () => {
     (line) => expect(live(line, true)).toBe(true),
   );
 
-  it.each(['bash build.sh', 'sh -c make', 'sh -c "$X"', 'echo make | sh', 'bash --version', 'vitest run'])(
-    '`%s` is none at a terminal',
-    (line) => expect(live(line, true)).toBe(false),
-  );
+  it.each([
+    'bash build.sh',
+    'sh -c make',
+    'sh -c "$X"',
+    'echo make | sh',
+    'bash --version',
+    'vitest run',
+  ])('`%s` is none at a terminal', (line) => expect(live(line, true)).toBe(false));
 
   it('follows --live, and needs files that go there and come back', () => {
     expect(live('make', false, { ...SYNC, live: true })).toBe(true);

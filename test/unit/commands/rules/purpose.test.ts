@@ -11,7 +11,10 @@ const SCRIPTS: Record<string, string> = {
   image: 'docker build .',
 };
 const classified = (line: string) =>
-  classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: (name) => SCRIPTS[name] ?? null });
+  classify(
+    { kind: 'line', line },
+    { lists: defaultClassLists, scripts: (name) => SCRIPTS[name] ?? null },
+  );
 const lines = (text: string): string[] => text.split(/\s*[;\n]\s*/);
 
 test.each(

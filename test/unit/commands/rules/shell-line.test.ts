@@ -2,7 +2,11 @@ import * as fc from 'fast-check';
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { describe, expect, it } from 'vitest';
 import { defaultClassLists, classify } from '../../../../src/commands/rules/classify.ts';
-import { isPlainCommand, parseShellLine, readWord } from '../../../../src/commands/rules/shell-line.ts';
+import {
+  isPlainCommand,
+  parseShellLine,
+  readWord,
+} from '../../../../src/commands/rules/shell-line.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';
 
@@ -29,7 +33,10 @@ describe('the words of a shell line', () => {
   it.each<[string, string[]]>([
     [`a "b c" 'd'e\\ f`, ['a → a', '"b c" → b c', `'d'e\\ f → de f`]],
     [`$'\\x67it' $"x"`, [`$'\\x67it' → git`, '$"x" → x']],
-    ['ls *.c [ab] {a,b} {} [', ['ls → ls', '*.c → ~*.c', '[ab] → ~[ab]', '{a,b} → ~{a,b}', '{} → {}', '[ → [']],
+    [
+      'ls *.c [ab] {a,b} {} [',
+      ['ls → ls', '*.c → ~*.c', '[ab] → ~[ab]', '{a,b} → ~{a,b}', '{} → {}', '[ → ['],
+    ],
     ['echo "$x" ${y}z', ['echo → echo', '"$x" → ~$x', '${y}z → ~${y}z']],
     ['a $(b c) `d`', ['a → a', '$(b c) → ~$(…)', 'b → b', 'c → c', '`d` → ~`…`', 'd → d']],
     ['a > "b c" 2>> $d', ['a → a', '"b c" → b c', '$d → ~$d']],
@@ -49,9 +56,51 @@ describe('the words of a shell line', () => {
 });
 
 const NOT_PLAIN: readonly string[] = [
-  ['a;', 'a &', 'a|b', 'a&&b', 'a\nb', 'a\n', '(a)', '{ a; }', 'a >b', 'a <b', 'a <<<b', 'a <(b)', '', ' '],
-  ['a $b', 'a "$b"', 'a $(b)', 'a `b`', 'a *', 'a {b,c}', 'a ~', 'a=1 b', 'a=1', '! a', 'time a', 'if a', 'a # b'],
-  ['a "b', "a 'b", 'a (', 'a (b', 'a(b c', 'a )', 'a $[1', 'a "${b"', '[[ a ]]', 'coproc a', 'function a', 'a() b'],
+  [
+    'a;',
+    'a &',
+    'a|b',
+    'a&&b',
+    'a\nb',
+    'a\n',
+    '(a)',
+    '{ a; }',
+    'a >b',
+    'a <b',
+    'a <<<b',
+    'a <(b)',
+    '',
+    ' ',
+  ],
+  [
+    'a $b',
+    'a "$b"',
+    'a $(b)',
+    'a `b`',
+    'a *',
+    'a {b,c}',
+    'a ~',
+    'a=1 b',
+    'a=1',
+    '! a',
+    'time a',
+    'if a',
+    'a # b',
+  ],
+  [
+    'a "b',
+    "a 'b",
+    'a (',
+    'a (b',
+    'a(b c',
+    'a )',
+    'a $[1',
+    'a "${b"',
+    '[[ a ]]',
+    'coproc a',
+    'function a',
+    'a() b',
+  ],
 ].flat();
 
 describe('a plain command', () => {
@@ -60,9 +109,12 @@ describe('a plain command', () => {
     return script !== null && isPlainCommand(line, script);
   };
 
-  it.each(['make -j8', ` a  "b c" d\\ e 'f' `, `a "b;c" '$(d)' '$['`, 'a {} [ {b,c'])('is %j', (line) => {
-    expect(isPlain(line)).toBe(true);
-  });
+  it.each(['make -j8', ` a  "b c" d\\ e 'f' `, `a "b;c" '$(d)' '$['`, 'a {} [ {b,c'])(
+    'is %j',
+    (line) => {
+      expect(isPlain(line)).toBe(true);
+    },
+  );
 
   it.each(NOT_PLAIN)('is not %j', (line) => {
     expect(isPlain(line)).toBe(false);
@@ -70,11 +122,93 @@ describe('a plain command', () => {
 });
 
 const PIECES = [
-  ['$(', ')', '((', '))', '$((', '${', '}', '{ ', '`', '"', "'", '\\', '\n', ' ', ';', ';;', '&', '&&', '|', '<', '>'],
-  ['<<', '<<-', '<<<', '<(', '>(', '#', '! ', '[[ ', ']]', '[', ']', '$', "$'", 'a=', 'a=(', '*', '?', '{a,', '${a:-'],
-  ['if ', 'then ', 'elif ', 'for ', 'do ', 'while ', 'case x in ', 'esac ', 'function ', 'time ', 'coproc ', 'f() '],
-  ['"$(', '"${a:-"', '`a`', '$(a) ', '$((1)) ', '((x) ', 'a[', 'a[$(', '<<x ', '<<x\n', '<<$(', '<<"$(', '$(<<$('],
-  ['$((a)', '$((1+', '$[', '(a;', '$\\\n(', '\0', '\r', 'é', '\u{1F600}', '\uD800', 'bash -c ', 'eval '],
+  [
+    '$(',
+    ')',
+    '((',
+    '))',
+    '$((',
+    '${',
+    '}',
+    '{ ',
+    '`',
+    '"',
+    "'",
+    '\\',
+    '\n',
+    ' ',
+    ';',
+    ';;',
+    '&',
+    '&&',
+    '|',
+    '<',
+    '>',
+  ],
+  [
+    '<<',
+    '<<-',
+    '<<<',
+    '<(',
+    '>(',
+    '#',
+    '! ',
+    '[[ ',
+    ']]',
+    '[',
+    ']',
+    '$',
+    "$'",
+    'a=',
+    'a=(',
+    '*',
+    '?',
+    '{a,',
+    '${a:-',
+  ],
+  [
+    'if ',
+    'then ',
+    'elif ',
+    'for ',
+    'do ',
+    'while ',
+    'case x in ',
+    'esac ',
+    'function ',
+    'time ',
+    'coproc ',
+    'f() ',
+  ],
+  [
+    '"$(',
+    '"${a:-"',
+    '`a`',
+    '$(a) ',
+    '$((1)) ',
+    '((x) ',
+    'a[',
+    'a[$(',
+    '<<x ',
+    '<<x\n',
+    '<<$(',
+    '<<"$(',
+    '$(<<$(',
+  ],
+  [
+    '$((a)',
+    '$((1+',
+    '$[',
+    '(a;',
+    '$\\\n(',
+    '\0',
+    '\r',
+    'é',
+    '\u{1F600}',
+    '\uD800',
+    'bash -c ',
+    'eval ',
+  ],
 ].flat();
 
 describe('any text at all', () => {
@@ -93,13 +227,28 @@ describe('any text at all', () => {
 
   it
     .runIf(thorough)
-    .each(someOf(['$(', '( ', '{ ', '"$(', '<(', 'if ', '${a:-', '$((', 'f() ', 'coproc ', 'function ', '<<$('], 4))(
-    'is bound where it nests too deeply, here %j',
-    (opening) => {
-      expect(classOf(opening.repeat(LINE_CHARS / opening.length))).toBe('bound');
-      expect(classOf(`cat <<E\n$(a; ${opening.repeat(20_000 / opening.length)}\nE\n`)).toBe('bound');
-    },
-  );
+    .each(
+      someOf(
+        [
+          '$(',
+          '( ',
+          '{ ',
+          '"$(',
+          '<(',
+          'if ',
+          '${a:-',
+          '$((',
+          'f() ',
+          'coproc ',
+          'function ',
+          '<<$(',
+        ],
+        4,
+      ),
+    )('is bound where it nests too deeply, here %j', (opening) => {
+    expect(classOf(opening.repeat(LINE_CHARS / opening.length))).toBe('bound');
+    expect(classOf(`cat <<E\n$(a; ${opening.repeat(20_000 / opening.length)}\nE\n`)).toBe('bound');
+  });
 
   /** A line of LINE_CHARS at most that begins with that many of the piece. */
   const longLine = (piece: string, count: number): string =>
@@ -117,9 +266,15 @@ describe('any text at all', () => {
   });
 
   // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
-  it.runIf(thorough).each(someOf(PIECES, 2))('gets a class however long it is, here %j', (piece) => {
-    for (const line of [piece.repeat(LINE_CHARS / piece.length), longLine(piece, SUBSTITUTIONS_MAX)]) {
-      expect(['bound', 'heavy', 'other', 'light']).toContain(classOf(line));
-    }
-  });
+  it.runIf(thorough).each(someOf(PIECES, 2))(
+    'gets a class however long it is, here %j',
+    (piece) => {
+      for (const line of [
+        piece.repeat(LINE_CHARS / piece.length),
+        longLine(piece, SUBSTITUTIONS_MAX),
+      ]) {
+        expect(['bound', 'heavy', 'other', 'light']).toContain(classOf(line));
+      }
+    },
+  );
 });

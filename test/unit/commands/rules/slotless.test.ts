@@ -39,11 +39,9 @@ test.each([
 
 test('a shell at a terminal needs none, unless it is given work', () => {
   const terminal = { columns: 80, rows: 24 };
-  expect(['bash', 'zsh -l', 'bash -c make'].map((line) => needsNoSlot(line, { terminal }))).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  expect(['bash', 'zsh -l', 'bash -c make'].map((line) => needsNoSlot(line, { terminal }))).toEqual(
+    [true, true, false],
+  );
 });
 
 test('items of a batch and jobs that reserve something take slots', () => {

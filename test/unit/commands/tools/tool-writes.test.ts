@@ -15,11 +15,18 @@ type Given = Readonly<Record<string, string>>;
 async function callerOf(line: string, given: Given) {
   const base = realpathSync(folder());
   const root = join(base, 'app');
-  const isVariable = ([name]: readonly [string, string]): boolean => /^(?:[A-Z_]+|npm_\w+)$/.test(name);
+  const isVariable = ([name]: readonly [string, string]): boolean =>
+    /^(?:[A-Z_]+|npm_\w+)$/.test(name);
   const files = Object.entries(given).filter((entry) => !isVariable(entry));
-  writeTree(base, { 'app/sub/a.c': '', ...Object.fromEntries(files.map(([name, text]) => [join('app', name), text])) });
+  writeTree(base, {
+    'app/sub/a.c': '',
+    ...Object.fromEntries(files.map(([name, text]) => [join('app', name), text])),
+  });
   symlinkSync(base, join(root, 'up'));
-  const env = { HOME: join(base, 'home'), ...Object.fromEntries(Object.entries(given).filter(isVariable)) };
+  const env = {
+    HOME: join(base, 'home'),
+    ...Object.fromEntries(Object.entries(given).filter(isVariable)),
+  };
   const reader = new SmallFileReader();
   const { invocations } = walkCommand({ kind: 'line', line }, { scripts: () => null, env });
   return { base, root, env, reader, calls: await callsOf(invocations, root, reader, env) };
@@ -27,7 +34,12 @@ async function callerOf(line: string, given: Given) {
 
 async function outputsOf(line: string, given: Given): Promise<string> {
   const { base, root, ...caller } = await callerOf(line, given);
-  return (await whatToolsChange({ roots: [root], cwd: root }, caller))?.reason.text.replaceAll(base, '..') ?? '';
+  return (
+    (await whatToolsChange({ roots: [root], cwd: root }, caller))?.reason.text.replaceAll(
+      base,
+      '..',
+    ) ?? ''
+  );
 }
 
 const CARGO = '.cargo/config.toml';
@@ -35,7 +47,11 @@ const PRESETS = {
   'CMakePresets.json': JSON.stringify({
     version: 6,
     configurePresets: [
-      { name: 'base', cacheVariables: { name: 'near' }, binaryDir: '${sourceDir}/../build-${presetName}' },
+      {
+        name: 'base',
+        cacheVariables: { name: 'near' },
+        binaryDir: '${sourceDir}/../build-${presetName}',
+      },
       { name: 'far', inherits: ['base'] },
       { name: 'near', inherits: 'base', binaryDir: '${sourceDir}/build' },
     ],
@@ -49,27 +65,56 @@ all: $(patsubst %.c,%,$(wildcard *.c))
 place: $(addprefix $(BIN)/,one two)
 $(BIN)/%: %\n\tmkdir -p $(BIN)/../share\n\tcp $< $@`,
 };
-const EVERYWHERE = { GOBIN: '/opt/bin', DESTDIR: '/opt/d', PREFIX: '/usr/local', CARGO_TARGET_DIR: '/opt/t' };
+const EVERYWHERE = {
+  GOBIN: '/opt/bin',
+  DESTDIR: '/opt/d',
+  PREFIX: '/usr/local',
+  CARGO_TARGET_DIR: '/opt/t',
+};
 
 describe('a place of output', () => {
   it.each<[string, string, Given]>([
-    ['cargo build', 'cargo writes to /opt/t (set by CARGO_TARGET_DIR), outside the project', EVERYWHERE],
-    ['cargo +nightly test', '../t (set by CARGO_BUILD_TARGET_DIR)', { CARGO_BUILD_TARGET_DIR: '../t' }],
+    [
+      'cargo build',
+      'cargo writes to /opt/t (set by CARGO_TARGET_DIR), outside the project',
+      EVERYWHERE,
+    ],
+    [
+      'cargo +nightly test',
+      '../t (set by CARGO_BUILD_TARGET_DIR)',
+      { CARGO_BUILD_TARGET_DIR: '../t' },
+    ],
     ['cargo b', '/var/b (set by CARGO_BUILD_BUILD_DIR)', { CARGO_BUILD_BUILD_DIR: '/var/b' }],
     ['cargo b', '../app/up/t', { CARGO_TARGET_DIR: 'up/t' }],
     ['CARGO_TARGET_DIR=t cargo b; cargo test', '/opt/t', EVERYWHERE],
     ['export CARGO_TARGET_DIR=~/t; cargo b', '../home/t', {}],
     ['cd sub && cargo b', `../t (set by ${CARGO})`, { [CARGO]: '[build]\ntarget-dir = "../t"' }],
-    ['cargo b', `../t (set by ../${CARGO})`, { [CARGO]: '[env]', [`../${CARGO}`]: "build.target-dir = 't'" }],
+    [
+      'cargo b',
+      `../t (set by ../${CARGO})`,
+      { [CARGO]: '[env]', [`../${CARGO}`]: "build.target-dir = 't'" },
+    ],
     ['cargo b', '../home/t', { [`../home/${CARGO}`]: '[build]\ntarget-dir = "t"' }],
-    ['cargo b', '../home/.cargo/b', { [CARGO]: '[build]\nbuild-dir = "{cargo-cache-home}/b/{workspace-path-hash}"' }],
+    [
+      'cargo b',
+      '../home/.cargo/b',
+      { [CARGO]: '[build]\nbuild-dir = "{cargo-cache-home}/b/{workspace-path-hash}"' },
+    ],
     ['make place', '/usr/local/bin/*', BY_PATTERN],
-    ['make', '~/go/bin/a', { Makefile: 'TO ?= $(shell go env GOPATH)/bin\nall:\n\tgo build -o $(TO)/a' }],
+    [
+      'make',
+      '~/go/bin/a',
+      { Makefile: 'TO ?= $(shell go env GOPATH)/bin\nall:\n\tgo build -o $(TO)/a' },
+    ],
     ['bash < b.sh', '/opt/app', { 'b.sh': 'cp app /opt/app' }],
     ['. ./env.sh; true', '/opt/app', { 'env.sh': 'cp app /opt/app' }],
     ['cargo install --path .', '../home/.cargo/bin', {}],
     ['make', '/opt/t', { ...EVERYWHERE, Makefile: 'a:\n\tcargo b' }],
-    ['make', '/srv/t', { Makefile: 'T = /srv\nexport CARGO_TARGET_DIR := $(T)/t # fast\na:\n\tcargo b' }],
+    [
+      'make',
+      '/srv/t',
+      { Makefile: 'T = /srv\nexport CARGO_TARGET_DIR := $(T)/t # fast\na:\n\tcargo b' },
+    ],
     ['go install ./...', '/opt/bin (set by GOBIN)', EVERYWHERE],
     [
       'go install .',
@@ -81,28 +126,59 @@ describe('a place of output', () => {
     ['cmake --install build', '/opt/d', EVERYWHERE],
     ['npm i -g .', '/opt/npm', { '../home/.npmrc': 'prefix=/opt/npm' }],
     ['npm link', '../home/.npm', { '.npmrc': 'prefix = ${HOME}/.npm' }],
-    ['npx tsc', '../dist (set by tsconfig.json)', { 'tsconfig.json': '{"$schema":"https://a/b","outDir":"../dist"}' }],
+    [
+      'npx tsc',
+      '../dist (set by tsconfig.json)',
+      { 'tsconfig.json': '{"$schema":"https://a/b","outDir":"../dist"}' },
+    ],
     [
       'tsc',
       '/opt/a.js (set by sub/b.json)',
       { 'tsconfig.json': '{"extends": "./sub/b"}', 'sub/b.json': '{"outFile": "/opt/a.js"}' },
     ],
-    ['tsc -p sub/x.json', '../types', { 'sub/x.json': '{"include": ["a/**/*"], "declarationDir": "../../types"}' }],
+    [
+      'tsc -p sub/x.json',
+      '../types',
+      { 'sub/x.json': '{"include": ["a/**/*"], "declarationDir": "../../types"}' },
+    ],
     [
       'tsc -b',
       '../o',
-      { 'tsconfig.json': '{"references": [{"path": "sub"}]}', 'sub/tsconfig.json': '{"outDir": "../../o"}' },
+      {
+        'tsconfig.json': '{"references": [{"path": "sub"}]}',
+        'sub/tsconfig.json': '{"outDir": "../../o"}',
+      },
     ],
-    ['vite build', '../www', { 'vite.config.ts': "export default { build: { outDir: '../www' } }" }],
-    ['vite build', '../www', { 'vite.config.js': "root: 'sub', outDir: path.resolve(__dirname, '../www')" }],
-    ['webpack', '/srv/www', { 'webpack.config.js': "output: { filename: 'a.js', path: '/srv/www' }" }],
-    ['mvn package', '../t', { 'pom.xml': '<build><directory>${project.basedir}/../t</directory></build>' }],
+    [
+      'vite build',
+      '../www',
+      { 'vite.config.ts': "export default { build: { outDir: '../www' } }" },
+    ],
+    [
+      'vite build',
+      '../www',
+      { 'vite.config.js': "root: 'sub', outDir: path.resolve(__dirname, '../www')" },
+    ],
+    [
+      'webpack',
+      '/srv/www',
+      { 'webpack.config.js': "output: { filename: 'a.js', path: '/srv/www' }" },
+    ],
+    [
+      'mvn package',
+      '../t',
+      { 'pom.xml': '<build><directory>${project.basedir}/../t</directory></build>' },
+    ],
     [
       './mvnw test',
       '../home/t',
       { 'pom.xml': '<module>sub</module>', 'sub/pom.xml': '<directory>${user.home}/t</directory>' },
     ],
-    ['./gradlew build', '/opt/b', { 'build.gradle.kts': 'layout.buildDirectory.set(file("/opt/b"))' }],
+    [
+      './gradlew build',
+      '/opt/b',
+      { 'build.gradle.kts': 'layout.buildDirectory.set(file("/opt/b"))' },
+    ],
     ['gradle jar', '../b', { 'build.gradle': 'buildDir = "$rootDir/../b"' }],
     ['gradle jar', '/opt/b', { '../home/.gradle/gradle.properties': 'buildDir=/opt/b' }],
     ['cmake --preset far', '../build-', PRESETS],
@@ -124,12 +200,27 @@ describe('a place of output', () => {
     ['cargo b', { [CARGO]: 'target-dir = "t"', [`../home/${CARGO}`]: 'target-dir = "/opt/t"' }],
     ['cargo b', { [CARGO]: '# target-dir = "/opt/t"\nbuild-dir = "{workspace-root}/b"' }],
     ['npm install; npm run build', { '../home/.npmrc': 'prefix=/opt/npm' }],
-    ['tsc', { 'tsconfig.json': '{\n// "outDir": "/a",\n/* "outFile": "/a" */ "outDir": "./dist"}' }],
-    ['tsc', { 'tsconfig.json': '{"extends": "./b.json", "outDir": "o"}', 'b.json': '{"outDir": "/opt"}' }],
-    ['tsc', { 'tsconfig.json': '{"extends": "./tsconfig"}', '../tsconfig.json': '{"outDir": "o"}' }],
+    [
+      'tsc',
+      { 'tsconfig.json': '{\n// "outDir": "/a",\n/* "outFile": "/a" */ "outDir": "./dist"}' },
+    ],
+    [
+      'tsc',
+      { 'tsconfig.json': '{"extends": "./b.json", "outDir": "o"}', 'b.json': '{"outDir": "/opt"}' },
+    ],
+    [
+      'tsc',
+      { 'tsconfig.json': '{"extends": "./tsconfig"}', '../tsconfig.json': '{"outDir": "o"}' },
+    ],
     ['tsc --noEmit; vitest run; tsc --outDir o', { 'tsconfig.json': '{"outDir": "../dist"}' }],
     ['vite build', { 'vite.config.ts': "root: 'sub', build: { outDir: '../dist' }" }],
-    ['mvn test', { 'pom.xml': '<resources><directory>/etc</directory></resources><!-- <directory>/a</directory> -->' }],
+    [
+      'mvn test',
+      {
+        'pom.xml':
+          '<resources><directory>/etc</directory></resources><!-- <directory>/a</directory> -->',
+      },
+    ],
     ['mvn test', { 'pom.xml': '<assembly><outputDirectory>/</outputDirectory></assembly>' }],
     ['cmake --preset near; cmake --preset far -B b; cmake -S .', PRESETS],
     ['tsc', { 'tsconfig.json': ` "${'\\" /* '.repeat(150_000)}` }],
@@ -161,7 +252,11 @@ describe('a recipe or a script', () => {
     ['make gone', 'it removes /home/bin/app', { ...INSTALLING, HOME: '/home' }],
     ['make -C sub', 'it writes ../www', { 'sub/Makefile': 'a:\n\tcp a ../b; cp a ../../www/' }],
     ['make', 'it writes /tmp/app', { Makefile: 'a:\n\t$(MAKE) b TO=/tmp\nb:\n\tcp app $(TO)/app' }],
-    ['./b.sh', 'it writes /usr/local/bin', { 'b.sh': 'cp app "$DESTDIR${PREFIX:-/usr/local}/bin"' }],
+    [
+      './b.sh',
+      'it writes /usr/local/bin',
+      { 'b.sh': 'cp app "$DESTDIR${PREFIX:-/usr/local}/bin"' },
+    ],
     ['TO=/srv bash b.sh', 'it removes /srv/old', { 'b.sh': 'rm -rf "$TO/old"' }],
     ['sub/b.sh', 'it writes ../out', { 'sub/b.sh': 'cd "$(dirname "$0")/.."; touch ../out' }],
   ])('of `%s` keeps it here: %s', async (line, said, given) => {
@@ -173,7 +268,12 @@ describe('a recipe or a script', () => {
     ['make place DESTDIR=stage', INSTALLING],
     ['make', BY_PATTERN],
     ['make place PREFIX=$PWD/out', INSTALLING],
-    ['sub/b.sh', { 'sub/b.sh': 'rm -rf "$(dirname "$0")/../build" "$1" "$(mktemp -d)"; cat /etc/hosts > hosts' }],
+    [
+      'sub/b.sh',
+      {
+        'sub/b.sh': 'rm -rf "$(dirname "$0")/../build" "$1" "$(mktemp -d)"; cat /etc/hosts > hosts',
+      },
+    ],
   ])('of `%s` lets it go', async (line, given) => {
     expect(await outputsOf(line, given)).toBe('');
   });
@@ -181,7 +281,10 @@ describe('a recipe or a script', () => {
 
 describe('programs that variables and settings name', () => {
   const CACHED = { CC: 'ccache gcc -m32', RUSTC_WRAPPER: 'sccache' };
-  const MIXED = { ...CACHED, Makefile: 'app:\n\t$(CC) a.c\nlint: README.md\n\teslint .\nall: lint\nb: a.o\n\ttrue' };
+  const MIXED = {
+    ...CACHED,
+    Makefile: 'app:\n\t$(CC) a.c\nlint: README.md\n\teslint .\nall: lint\nb: a.o\n\ttrue',
+  };
   const programsOf = async (line: string, given: Given, named: Given = {}, login: Given = {}) => {
     const { root, ...caller } = await callerOf(line, given);
     return programsChosen(caller, root, { named, login });

@@ -17,7 +17,8 @@ function hashesOf(tool: string, text: string): Map<string, string> {
   return settingsIn(settings, text, { env: {}, machine: { os: 'linux', arch: 'x64' }, words: [] });
 }
 
-const properties = (inner: string): string => `<profile><id>a</id><properties>${inner}</properties></profile>`;
+const properties = (inner: string): string =>
+  `<profile><id>a</id><properties>${inner}</properties></profile>`;
 
 it.each([
   ['mvn', properties('<gpg.passphrase>hunter2</gpg.passphrase><db.pass>hunter2</db.pass>')],
@@ -30,7 +31,10 @@ it.each([
 });
 
 it('names each property of Maven, whatever the order and the secrets beside it', () => {
-  const one = hashesOf('mvn', properties('<a>1</a> <b.c>2</b.c><sonar.token>hunter2</sonar.token>'));
+  const one = hashesOf(
+    'mvn',
+    properties('<a>1</a> <b.c>2</b.c><sonar.token>hunter2</sonar.token>'),
+  );
   expect([...one.keys()]).toEqual(['a', 'b.c']);
   expect(hashesOf('mvn', properties('<b.c>2</b.c>\n<a>1</a>'))).toEqual(one);
   expect(hashesOf('mvn', properties('<b.c>3</b.c>\n<a>1</a>'))).not.toEqual(one);
@@ -40,18 +44,29 @@ it('takes settings that are too large to be read whole for different, on either 
   const [large, small] = [temporary(), temporary()];
   writeTree(large, { '.npmrc': `${'# a remark\n'.repeat(100_000)}script-shell=zsh\n` });
   const settings = readsOf('npm').flatMap((reads) => reads.settings ?? []);
-  const of = (HOME: string) => ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
+  const of = (HOME: string) =>
+    ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
   const compared = async (here: string, there: string): Promise<string> => {
-    const read = await Promise.all(settings.map((one) => readSettings(one, of(here), new SmallFileReader())));
+    const read = await Promise.all(
+      settings.map((one) => readSettings(one, of(here), new SmallFileReader())),
+    );
     return (await otherSettings(read, of(there))).join();
   };
   expect(await compared(small, small)).toBe('');
-  for (const text of [await compared(large, small), await compared(small, large), await compared(large, large)])
+  for (const text of [
+    await compared(large, small),
+    await compared(small, large),
+    await compared(large, large),
+  ])
     expect(text).toMatch(/~\/\.npmrc.*too large/);
 });
 
 it.each([
-  ['npm', 'ignore-scripts\nomit[]=dev\napp:port = 1\naudit-level=low', 'ignore-scripts omit[] app:port audit-level'],
+  [
+    'npm',
+    'ignore-scripts\nomit[]=dev\napp:port = 1\naudit-level=low',
+    'ignore-scripts omit[] app:port audit-level',
+  ],
   [
     'npm',
     'registry=a\n@b:registry=a\n//a/:_authToken=x\ncache=/c\nprefix=/p\ninit-author-name=n\nsave-exact=true\n; a=1',
@@ -66,7 +81,11 @@ it.each([
   ['uv', 'resolution = "lowest"\ncache-dir = "/c"\nlink-mode = "copy"', 'resolution'],
   ['yarn', '# a\nlastUpdateCheck 1\nignore-scripts true', 'ignore-scripts'],
   ['cargo', '[build]\njobs = 2\n[net]\nretry = 1\n[host]\nlinker = "a"', 'host.linker'],
-  ['gradle', 'org.gradle.parallel=true\norg.gradle.jvmargs=-Xmx2g\norg.gradle.project.a=1', 'org.gradle.project.a'],
+  [
+    'gradle',
+    'org.gradle.parallel=true\norg.gradle.jvmargs=-Xmx2g\norg.gradle.project.a=1',
+    'org.gradle.project.a',
+  ],
   ['gradle', 'org.gradle.jvmargs=-Duser.language=tr', 'org.gradle.jvmargs'],
   [
     'mvn',
@@ -87,22 +106,38 @@ it('compares settings beyond those that a message can name, and no login in an a
 
 it.each([
   ['npm', '.npmrc', 'ignore-scripts=true\nscript-shell=zsh', 'script-shell'],
-  ['cargo', '.cargo/config.toml', '[host]\nlinker = "a"\n[build]\nwarnings = "deny"\ntarget = "b"', 'build.target'],
+  [
+    'cargo',
+    '.cargo/config.toml',
+    '[host]\nlinker = "a"\n[build]\nwarnings = "deny"\ntarget = "b"',
+    'build.target',
+  ],
   ['gradle', '.gradle/gradle.properties', 'org.gradle.jvmargs=-Da=1\nflavor=b', 'flavor'],
-  ['mvn', '.m2/settings.xml', `<activeProfile>a</activeProfile>${properties('<flavor>b</flavor>')}`, 'flavor'],
-])('a node of protocol 3 is judged by the settings of %s that it compares', async (tool, file, text, known) => {
-  const [home, empty] = [temporary(), temporary()];
-  writeTree(home, { [file]: text });
-  const settings = readsOf(tool).flatMap((reads) => reads.settings ?? []);
-  const of = (HOME: string) => ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
-  const sentFrom = async (HOME: string) =>
-    (await Promise.all(settings.map((one) => readSettings(one, of(HOME), new SmallFileReader())))).map(
-      settingsForOlder,
-    );
-  const asOlder = { ...of(home), isForOlder: true };
-  const sent = await sentFrom(home);
-  expect(sent.flatMap(({ hashes }) => Object.keys(hashes))).toEqual([known]);
-  expect(await otherSettings(sent, asOlder)).toEqual([]);
-  expect(await otherSettings(sent, of(home))).toHaveLength(1);
-  expect(await otherSettings(await sentFrom(empty), asOlder)).toEqual([expect.stringContaining(`(${known})`)]);
-});
+  [
+    'mvn',
+    '.m2/settings.xml',
+    `<activeProfile>a</activeProfile>${properties('<flavor>b</flavor>')}`,
+    'flavor',
+  ],
+])(
+  'a node of protocol 3 is judged by the settings of %s that it compares',
+  async (tool, file, text, known) => {
+    const [home, empty] = [temporary(), temporary()];
+    writeTree(home, { [file]: text });
+    const settings = readsOf(tool).flatMap((reads) => reads.settings ?? []);
+    const of = (HOME: string) =>
+      ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
+    const sentFrom = async (HOME: string) =>
+      (
+        await Promise.all(settings.map((one) => readSettings(one, of(HOME), new SmallFileReader())))
+      ).map(settingsForOlder);
+    const asOlder = { ...of(home), isForOlder: true };
+    const sent = await sentFrom(home);
+    expect(sent.flatMap(({ hashes }) => Object.keys(hashes))).toEqual([known]);
+    expect(await otherSettings(sent, asOlder)).toEqual([]);
+    expect(await otherSettings(sent, of(home))).toHaveLength(1);
+    expect(await otherSettings(await sentFrom(empty), asOlder)).toEqual([
+      expect.stringContaining(`(${known})`),
+    ]);
+  },
+);

@@ -6,7 +6,13 @@ import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { ExplainService } from '../../../../src/daemon/control/explain.ts';
 import type { JobMessage, Reason } from '../../../../src/protocol/jobs.ts';
 import { idOf, LOAD, RULES } from '../../jobs/rules/scheduling/nodes.ts';
-import { LEASE, one, OriginWorld, slotless, submissionOf } from '../../jobs/rules/scheduling/origin-world.ts';
+import {
+  LEASE,
+  one,
+  OriginWorld,
+  slotless,
+  submissionOf,
+} from '../../jobs/rules/scheduling/origin-world.ts';
 
 const toBeta = submissionOf(1, { target: { kind: 'node', node: 'beta' } });
 
@@ -15,7 +21,10 @@ class YoungNode {
   unseen: readonly UnseenMember[] = [{ id: idOf('beta'), name: 'beta' }];
   settledAtMs = Number.POSITIVE_INFINITY;
   readonly asked: JobMessage[] = [];
-  readonly world = new OriginWorld([slotless], { unseen: () => this.unseen, settledAtMs: () => this.settledAtMs });
+  readonly world = new OriginWorld([slotless], {
+    unseen: () => this.unseen,
+    settledAtMs: () => this.settledAtMs,
+  });
   readonly service: ExplainService;
   refusal: readonly Reason[] | null = null;
   #looks = 0;
@@ -65,7 +74,9 @@ test('a bound command is not said to lack its project elsewhere, as that would g
   young.hear();
   const denied = { code: 'denied', text: 'refuses `git`' } as const;
   young.refusal = [{ code: 'files', text: 'has another directory' }, denied];
-  const { rejected } = await young.service.explain(submissionOf(1, { jobClass: 'bound', target: { kind: 'any' } }));
+  const { rejected } = await young.service.explain(
+    submissionOf(1, { jobClass: 'bound', target: { kind: 'any' } }),
+  );
   expect(rejected.find(({ name }) => name === 'beta')?.reasons).toEqual([
     denied,
     expect.objectContaining({ text: 'bound commands stay here unless a node is named' }),
@@ -88,7 +99,10 @@ describe('a moment after this node has started', () => {
     const explained = young.service.explain(toBeta);
     await young.looked(2);
     young.settledAtMs = nowMs();
-    expect(await explained).toMatchObject({ would_run_on: null, error: { code: 'node_unreachable' } });
+    expect(await explained).toMatchObject({
+      would_run_on: null,
+      error: { code: 'node_unreachable' },
+    });
   });
 
   test('a name that no member can have is told at once', async () => {

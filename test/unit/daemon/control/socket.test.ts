@@ -7,7 +7,12 @@ import { silentLogger } from '../../../../src/util/log.ts';
 import { connectDaemon, type ApiClient } from '../../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../../src/daemon/control/server.ts';
 import type { JobEvent, RunObject, StatusReport } from '../../../../src/protocol/control-socket.ts';
-import { CHANNEL_CONTROL, encodeFramePrefix, FrameReader, SOCKET_FRAMES } from '../../../../src/protocol/framing.ts';
+import {
+  CHANNEL_CONTROL,
+  encodeFramePrefix,
+  FrameReader,
+  SOCKET_FRAMES,
+} from '../../../../src/protocol/framing.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -54,7 +59,9 @@ class RawClient {
     sockets.push(this.#socket);
     const reader = new FrameReader(SOCKET_FRAMES);
     this.#socket.on('data', (chunk: Buffer) => {
-      const wrong = reader.push(chunk, (_, body) => this.received.push(JSON.parse(Buffer.from(body).toString('utf8'))));
+      const wrong = reader.push(chunk, (_, body) =>
+        this.received.push(JSON.parse(Buffer.from(body).toString('utf8'))),
+      );
       if (wrong !== null) throw new Error(wrong);
     });
     this.#socket.on('error', () => undefined);
@@ -78,7 +85,13 @@ class RawClient {
   }
 
   hello(changes: object = {}): this {
-    return this.send({ t: 'hello', protocol: PROTOCOL_VERSION, client: 'other', parent_job: null, ...changes });
+    return this.send({
+      t: 'hello',
+      protocol: PROTOCOL_VERSION,
+      client: 'other',
+      parent_job: null,
+      ...changes,
+    });
   }
 
   request(id: number, method: string, params: unknown = {}): this {
@@ -89,13 +102,17 @@ class RawClient {
   answer(id: number): Promise<unknown> {
     const find = () =>
       this.received.find(
-        (one) => (one as { t: string; id: number }).t === 'response' && (one as { id: number }).id === id,
+        (one) =>
+          (one as { t: string; id: number }).t === 'response' && (one as { id: number }).id === id,
       );
-    return vi.waitFor(() => find() ?? Promise.reject(new Error(`no answer to ${id}`)), { timeout: 60_000 });
+    return vi.waitFor(() => find() ?? Promise.reject(new Error(`no answer to ${id}`)), {
+      timeout: 60_000,
+    });
   }
 }
 
-const failed = (code: string) => expect.objectContaining({ ok: false, error: expect.objectContaining({ code }) });
+const failed = (code: string) =>
+  expect.objectContaining({ ok: false, error: expect.objectContaining({ code }) });
 
 describe('the control socket', () => {
   test("is the user's own, says who answers, and answers each method", async () => {
@@ -131,9 +148,18 @@ describe('the control socket', () => {
     ['malformed JSON', (raw: RawClient) => raw.hello().text('{"t":')],
     ['no message', (raw: RawClient) => raw.hello().text('null')],
     ['a hello that is none', (raw: RawClient) => raw.hello({ client: 'stranger' })],
-    ['a frame beyond the bound', (raw: RawClient) => raw.hello().bytes(encodeFramePrefix(CHANNEL_CONTROL, 1 << 20))],
-    ['a frame on no channel', (raw: RawClient) => raw.hello().bytes(new Uint8Array([0, 0, 0, 1, 9]))],
-    ['a stream frame that is none', (raw: RawClient) => raw.hello().bytes(new Uint8Array([0, 0, 0, 2, 1, 7]))],
+    [
+      'a frame beyond the bound',
+      (raw: RawClient) => raw.hello().bytes(encodeFramePrefix(CHANNEL_CONTROL, 1 << 20)),
+    ],
+    [
+      'a frame on no channel',
+      (raw: RawClient) => raw.hello().bytes(new Uint8Array([0, 0, 0, 1, 9])),
+    ],
+    [
+      'a stream frame that is none',
+      (raw: RawClient) => raw.hello().bytes(new Uint8Array([0, 0, 0, 2, 1, 7])),
+    ],
   ])('closes on %s, and goes on for others', async (_what, act) => {
     const raw = act(new RawClient());
     await raw.closed;
@@ -197,7 +223,9 @@ describe('the control socket', () => {
     expect(daemon.jobs[0]?.parent).toEqual({ job: JOB, depth: 1 });
     expect(await api.call('cancel', { job: nested })).toEqual({ cancelled: true, job: nested });
     for (const foreign of ['cancel', 'job'] as const) {
-      await expect(api.call(foreign, { job: JOB })).rejects.toMatchObject({ code: 'not_permitted' });
+      await expect(api.call(foreign, { job: JOB })).rejects.toMatchObject({
+        code: 'not_permitted',
+      });
     }
     daemon.depth = 3;
     await expect(api.submit(SPEC, io).result).rejects.toMatchObject({ code: 'nested_too_deep' });
@@ -209,9 +237,13 @@ describe('the control socket', () => {
 describe('a submitted job', () => {
   const collect = () => {
     const chunks: Uint8Array[] = [];
-    return { text: () => Buffer.concat(chunks).toString(), on: (bytes: Uint8Array) => void chunks.push(bytes.slice()) };
+    return {
+      text: () => Buffer.concat(chunks).toString(),
+      on: (bytes: Uint8Array) => void chunks.push(bytes.slice()),
+    };
   };
-  const submitted = (count = 1) => vi.waitFor(() => expect(daemon.jobs).toHaveLength(count), { timeout: 60_000 });
+  const submitted = (count = 1) =>
+    vi.waitFor(() => expect(daemon.jobs).toHaveLength(count), { timeout: 60_000 });
 
   test('delivers its bytes, its events, and then its result', async () => {
     const api = await client();
@@ -264,12 +296,18 @@ describe('a submitted job', () => {
     await (await client()).call('status', {});
     expect(daemon.cancelled).toEqual([]);
     api.close();
-    await vi.waitFor(() => expect(daemon.cancelled).toEqual([daemon.jobs[0]?.job]), { timeout: 60_000 });
+    await vi.waitFor(() => expect(daemon.cancelled).toEqual([daemon.jobs[0]?.job]), {
+      timeout: 60_000,
+    });
   });
 
   test('is cancelled once, also where that was asked before it was accepted', async () => {
     const api = await client();
-    const job = api.submit(SPEC, { stdin: null, onStdout: () => undefined, onStderr: () => undefined });
+    const job = api.submit(SPEC, {
+      stdin: null,
+      onStdout: () => undefined,
+      onStderr: () => undefined,
+    });
     job.cancel();
     job.cancel();
     await vi.waitFor(() => expect(daemon.cancelled).toHaveLength(1), { timeout: 60_000 });
@@ -316,10 +354,18 @@ describe('a submitted job', () => {
     const streams = { stdin: null, stdout: 1, stderr: 1 };
     raw.request(1, 'submit', { spec: SPEC, streams, window_bytes: 1000 });
     expect(await raw.answer(1)).toEqual(failed('limit'));
-    raw.request(2, 'submit', { spec: SPEC, streams: { ...streams, stderr: 3 }, window_bytes: 1000 });
+    raw.request(2, 'submit', {
+      spec: SPEC,
+      streams: { ...streams, stderr: 3 },
+      window_bytes: 1000,
+    });
     await submitted();
     daemon.outputs(0);
-    raw.request(3, 'submit', { spec: SPEC, streams: { ...streams, stderr: 5 }, window_bytes: 1000 });
+    raw.request(3, 'submit', {
+      spec: SPEC,
+      streams: { ...streams, stderr: 5 },
+      window_bytes: 1000,
+    });
     expect(await raw.answer(3)).toEqual(failed('limit'));
     expect(daemon.jobs).toHaveLength(1);
   });
@@ -334,7 +380,9 @@ describe('a submitted job', () => {
     await control.close(false);
     await settled;
     await api.whenClosed;
-    await expect(api.submit(SPEC, { ...io, stdin: new PassThrough() }).result).rejects.toMatchObject({ code: 'lost' });
+    await expect(
+      api.submit(SPEC, { ...io, stdin: new PassThrough() }).result,
+    ).rejects.toMatchObject({ code: 'lost' });
     await expect(api.call('status', {})).rejects.toMatchObject({ code: 'lost' });
   });
 });

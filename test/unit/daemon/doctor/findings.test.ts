@@ -24,19 +24,28 @@ const PEER: PeerFindings = {
 
 /** A daemon that only says where a command would run. */
 const daemonWith = (answer: Partial<ExplainReport>): ApiClient =>
-  ({ call: () => Promise.resolve({ candidates: [], rejected: [], ...answer }) }) as unknown as ApiClient;
+  ({
+    call: () => Promise.resolve({ candidates: [], rejected: [], ...answer }),
+  }) as unknown as ApiClient;
 const TAKES = daemonWith({ candidates: [{ id: 'a' } as ExplainReport['candidates'][number]] });
 const refuses = (code: 'not_accepted' | 'draining', text: string): ApiClient =>
   daemonWith({ rejected: [{ id: 'a', name: 'laptop', reasons: [{ code, text }] }] });
 
 async function faultsOf(peer: Partial<PeerFindings>, api = TAKES): Promise<string[]> {
-  const checks = await peerChecks(api, { peers: [{ ...PEER, ...peer }] } as unknown as DoctorReport);
-  return checks.flatMap(({ name, ok, found, remedy }) => (ok ? [] : [`${name}: ${found} → ${remedy}`]));
+  const checks = await peerChecks(api, {
+    peers: [{ ...PEER, ...peer }],
+  } as unknown as DoctorReport);
+  return checks.flatMap(({ name, ok, found, remedy }) =>
+    ok ? [] : [`${name}: ${found} → ${remedy}`],
+  );
 }
 
 test('the report is asked for again while a peer that was just lost is being dialled', async () => {
   const lost = { ...PEER, reachable: false };
-  const refused = { ...lost, dials: [{ address: '10.0.0.2:47470', kind: 'refused', message: 'nobody listens' }] };
+  const refused = {
+    ...lost,
+    dials: [{ address: '10.0.0.2:47470', kind: 'refused', message: 'nobody listens' }],
+  };
   const peers = [{ ...lost, dialling: true }, refused];
   const api = { call: () => Promise.resolve({ peers: [peers.shift()] }) } as unknown as ApiClient;
   expect((await reportAfterDials(api)).peers).toEqual([refused]);
@@ -44,17 +53,41 @@ test('the report is asked for again while a peer that was just lost is being dia
 
 describe('a peer', () => {
   test.each<[string, Partial<PeerFindings>, RegExp]>([
-    ['an older version', { version: '0.0.9' }, /^version: has the older version 0\.0\.9.* → meshwork upgrade laptop$/],
-    ['a newer version', { version: '99.0.0' }, /^version: .*this node the older.* → meshwork restart$/],
-    ['the protocol of the first release', { protocol: 1 }, /commit 7c0b640, protocol 1.*lacks `drain`.*`upgrade`/],
+    [
+      'an older version',
+      { version: '0.0.9' },
+      /^version: has the older version 0\.0\.9.* → meshwork upgrade laptop$/,
+    ],
+    [
+      'a newer version',
+      { version: '99.0.0' },
+      /^version: .*this node the older.* → meshwork restart$/,
+    ],
+    [
+      'the protocol of the first release',
+      { protocol: 1 },
+      /commit 7c0b640, protocol 1.*lacks `drain`.*`upgrade`/,
+    ],
     [
       'that of the third',
       { protocol: 3 },
       /4b0980ad, protocol 3\), and lacks `--lock`.* → on laptop: meshwork restart$/,
     ],
-    ['a prerelease of this version', { version: `${VERSION}-rc.1` }, /^version: has the older version/],
-    ['a clock that is late', { clock_ahead_ms: -90_000 }, /^clock: is 1 min 30 s behind this machine's/],
-    ['no address', { reachable: false, state: null }, /^link: no link, nothing was heard.*no address of it is known/],
+    [
+      'a prerelease of this version',
+      { version: `${VERSION}-rc.1` },
+      /^version: has the older version/,
+    ],
+    [
+      'a clock that is late',
+      { clock_ahead_ms: -90_000 },
+      /^clock: is 1 min 30 s behind this machine's/,
+    ],
+    [
+      'no address',
+      { reachable: false, state: null },
+      /^link: no link, nothing was heard.*no address of it is known/,
+    ],
     [
       'a dial under way',
       { reachable: false, dialling: true },
@@ -94,7 +127,10 @@ describe('a peer', () => {
 test('a single admin is no fault, and advice says what makes another one; without any that is a fault', () => {
   const findingOf = (...admins: string[]) => adminFinding({ name: 'desk', admins, peers: [PEER] });
   expect(findingOf('desk')).toMatchObject({ ok: true, remedy: 'meshwork promote NODE' });
-  expect(findingOf('laptop')).toMatchObject({ ok: true, remedy: 'on laptop: meshwork promote NODE' });
+  expect(findingOf('laptop')).toMatchObject({
+    ok: true,
+    remedy: 'on laptop: meshwork promote NODE',
+  });
   expect(findingOf('desk', 'laptop')).toMatchObject({ ok: true, remedy: null });
   expect(findingOf()).toMatchObject({ ok: false, remedy: 'meshwork leave' });
 });
@@ -115,5 +151,8 @@ test('mDNS that does not work is a fault, and mDNS that is off is none', () => {
   const finding = (state: 'off' | 'failed') =>
     multicastFinding({ mdns: { state, message: 'EADDRINUSE' } } as DoctorReport);
   expect(finding('off').ok).toBe(true);
-  expect(finding('failed')).toMatchObject({ ok: false, found: expect.stringContaining('EADDRINUSE') as string });
+  expect(finding('failed')).toMatchObject({
+    ok: false,
+    found: expect.stringContaining('EADDRINUSE') as string,
+  });
 });

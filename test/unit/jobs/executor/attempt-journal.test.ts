@@ -19,16 +19,32 @@ const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 function started(number: number, command = 'make'): AttemptEntry {
   const grant = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
   const shown = { cwd: '/', command, instance: 'i', startedAtMs: 0 };
-  return startedEntry({ job: jobId(number), attempt: 1, from: ORIGIN, durable: true, nesting: 0, grant, ...shown });
+  return startedEntry({
+    job: jobId(number),
+    attempt: 1,
+    from: ORIGIN,
+    durable: true,
+    nesting: 0,
+    grant,
+    ...shown,
+  });
 }
 const ended = (number: number): AttemptEntry =>
-  endedEntry({ job: jobId(number), attempt: 1 }, emptyResult({ kind: 'unknown', message: 'it is a test' }), 1);
+  endedEntry(
+    { job: jobId(number), attempt: 1 },
+    emptyResult({ kind: 'unknown', message: 'it is a test' }),
+    1,
+  );
 
 describe('the journal of attempts', () => {
   test('tells the next daemon what the last one wrote', async () => {
     const path = join(folder(), 'executor.journal');
     const journal = AttemptJournal.open(path, BOUNDS, silentLogger);
-    expect([started(1), started(2), ended(1)].map((entry) => journal.record(entry))).toEqual([true, true, true]);
+    expect([started(1), started(2), ended(1)].map((entry) => journal.record(entry))).toEqual([
+      true,
+      true,
+      true,
+    ]);
     await journal.close();
     const next = AttemptJournal.open(path, BOUNDS, silentLogger);
     expect(next.notice).toBeNull();

@@ -1,7 +1,14 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { type AttemptKey, base32, type JobId, type LeaseId, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
+import {
+  type AttemptKey,
+  base32,
+  type JobId,
+  type LeaseId,
+  makeJobId,
+  type NodeId,
+} from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { Executor } from '../../../../src/jobs/rules/executor/executor.ts';
 import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
@@ -9,7 +16,12 @@ import type { AttemptTrees } from '../../../../src/sync/executor/tree-sessions.t
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
-import type { KeptAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-client.ts';
+import type {
+  KeptAttempt,
+  ReadRequest,
+  RunHandlers,
+  Runner,
+} from '../../../../src/processes/runner-client.ts';
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
@@ -20,7 +32,8 @@ import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();
-const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
+const nodeId = (number: number): NodeId =>
+  base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
 const [SELF, ORIGIN] = [nodeId(1), nodeId(2)];
 const JOB: JobId = makeJobId(1, new Uint8Array(16));
 const key = { job: JOB, attempt: 1 };
@@ -64,7 +77,9 @@ class StubRunner implements Runner {
   cancel = (): void => void this.calls.push('cancel');
   read: Runner['read'] = (request) => {
     this.reads.push(request);
-    this.calls.push(`read ${request.stream} from ${request.offset}${request.holds ? ', holding' : ''}`);
+    this.calls.push(
+      `read ${request.stream} from ${request.offset}${request.holds ? ', holding' : ''}`,
+    );
   };
   detach = (): void => void this.calls.push('detach');
   park = (): void => void this.calls.push('park');
@@ -72,7 +87,8 @@ class StubRunner implements Runner {
     if (job === JOB) this.calls.push('stdin');
     onOffset(7);
   };
-  resize: Runner['resize'] = (_name, { columns, rows }) => void this.calls.push(`resize ${columns}×${rows}`);
+  resize: Runner['resize'] = (_name, { columns, rows }) =>
+    void this.calls.push(`resize ${columns}×${rows}`);
   acknowledge = (): void => void this.calls.push('acknowledge');
   drop = (): void => void this.calls.push('drop');
 }
@@ -118,7 +134,13 @@ class Rig {
     workspaces: AttemptTrees | null = null,
   ) {
     this.runner = runner;
-    const limits = { ageMsMax: 1e12, bytesMax: 1e12, attemptsMax: 100, logBytesMax: 1e6, ...bounds };
+    const limits = {
+      ageMsMax: 1e12,
+      bytesMax: 1e12,
+      attemptsMax: 100,
+      logBytesMax: 1e6,
+      ...bounds,
+    };
     this.attempts = AttemptJournal.open(join(home, 'executor.journal'), limits, silentLogger);
     const executor = new Executor({
       slots: 1,
@@ -172,11 +194,21 @@ class Rig {
     this.executors.receive(ORIGIN, message);
   }
 
-  async start(spec: { readonly durable?: boolean } = {}, streams: JobMessageOf<'job.start'>['streams'] = null) {
+  async start(
+    spec: { readonly durable?: boolean } = {},
+    streams: JobMessageOf<'job.start'>['streams'] = null,
+  ) {
     this.receive(reserve);
     await new Promise((resolve) => setImmediate(resolve));
     expect(this.told()).toEqual(['reserved']);
-    const way = { env: {}, umask: 18, timeout_ms: null, stdin: streams?.stdin !== null, ...PLAIN_ATTEMPT, ...spec };
+    const way = {
+      env: {},
+      umask: 18,
+      timeout_ms: null,
+      stdin: streams?.stdin !== null,
+      ...PLAIN_ATTEMPT,
+      ...spec,
+    };
     const lease = 'a'.repeat(26) as LeaseId;
     const granted = { lease, cwd: '/work', streams, window_bytes: STREAM_WINDOW_BYTES };
     this.receive({ t: 'job.start', ...key, spec: { command, ...way }, ...granted });
@@ -223,7 +255,9 @@ describe('the executor service', () => {
     expect(rig.runner.calls).toEqual(['run durable unread', 'acknowledge']);
     rig.receive({ t: 'job.ack', ...key });
     expect(rig.attempts.records.get(key)?.end?.acked).toBe(true);
-    expect(rig.executors.records(JOB)).toMatchObject([{ state: 'finished', return_code: 3, reason: 'exited' }]);
+    expect(rig.executors.records(JOB)).toMatchObject([
+      { state: 'finished', return_code: 3, reason: 'exited' },
+    ]);
     expect(rig.audited).toEqual(['start', 'end']);
     await rig.die();
   });
@@ -237,7 +271,11 @@ describe('the executor service', () => {
     expect(rig.executors.isRunning(JOB)).toBe(true);
     rig.runner.calls.length = 0;
     rig.attach({ ...STREAMS, stdin: 5 }, 9);
-    expect(rig.runner.calls).toEqual(['read stdout from 9, holding', 'read stderr from 0, holding', 'stdin']);
+    expect(rig.runner.calls).toEqual([
+      'read stdout from 9, holding',
+      'read stderr from 0, holding',
+      'stdin',
+    ]);
     expect(rig.told()).toEqual(['attached running 7']);
     await rig.die();
   });
@@ -254,10 +292,14 @@ describe('the executor service', () => {
     const received: number[] = [];
     const ignore = { onEnd: () => undefined, onAbort: () => undefined };
     for (const id of [STREAMS.stdout, STREAMS.stderr]) {
-      rig.link?.first.openIncoming(id, STREAM_WINDOW_BYTES, { onData: (bytes) => received.push(...bytes), ...ignore });
+      rig.link?.first.openIncoming(id, STREAM_WINDOW_BYTES, {
+        onData: (bytes) => received.push(...bytes),
+        ...ignore,
+      });
     }
-    const [stdout, stderr] = rig.runner.reads.map(({ stream_id: streamId, window_bytes: windowBytes }) =>
-      rig.runner.wire.second.openOutgoing(streamId, windowBytes, {}),
+    const [stdout, stderr] = rig.runner.reads.map(
+      ({ stream_id: streamId, window_bytes: windowBytes }) =>
+        rig.runner.wire.second.openOutgoing(streamId, windowBytes, {}),
     );
     stdout?.write(numbered(0, 10));
     stderr?.end();
@@ -363,35 +405,39 @@ describe('a daemon that starts again', () => {
     ['runs on', [{ ...key, kind: 'running', durable: true, stdinBytes: 0 } as const]],
     ['ended meanwhile', [{ ...key, kind: 'ended', result: RESULT } as const]],
     ['nobody knows', []],
-  ])('lets go of the workspace of what %s when its end is written down, not before', async (_what, kept) => {
-    const home = folder();
-    const first = new Rig(home, new StubRunner());
-    await first.start({ durable: true });
-    await first.die();
-    const calls: string[] = [];
-    const changes = { ...NO_CHANGE_PACK, changed: 1 };
-    const ended = (): string => (second.attempts.records.get(key)?.end === null ? 'under way' : 'written down');
-    const workspaces: AttemptTrees = {
-      leaseEnded: () => undefined,
-      tryDefer: () => false,
-      begin: () => false,
-      release: () => void calls.push(`release ${ended()}`),
-      placeOf: () => null,
-      isInUse: () => true,
-      changedDependencies: async () => ({}),
-      collect: async () => (calls.push(`collect ${ended()}`), changes),
-      isInTrees: () => true,
-      restore: async () => void calls.push('restore'),
-    };
-    const second: Rig = new Rig(home, new StubRunner(kept), {}, workspaces);
-    await second.restored;
-    second.end();
-    await new Promise((resolve) => setImmediate(resolve));
-    expect(calls).toEqual(['restore', 'collect under way', 'release written down']);
-    second.attach(null);
-    expect(second.sent.at(-1)).toMatchObject({ t: 'job.ended', changes });
-    await second.die();
-  });
+  ])(
+    'lets go of the workspace of what %s when its end is written down, not before',
+    async (_what, kept) => {
+      const home = folder();
+      const first = new Rig(home, new StubRunner());
+      await first.start({ durable: true });
+      await first.die();
+      const calls: string[] = [];
+      const changes = { ...NO_CHANGE_PACK, changed: 1 };
+      const ended = (): string =>
+        second.attempts.records.get(key)?.end === null ? 'under way' : 'written down';
+      const workspaces: AttemptTrees = {
+        leaseEnded: () => undefined,
+        tryDefer: () => false,
+        begin: () => false,
+        release: () => void calls.push(`release ${ended()}`),
+        placeOf: () => null,
+        isInUse: () => true,
+        changedDependencies: async () => ({}),
+        collect: async () => (calls.push(`collect ${ended()}`), changes),
+        isInTrees: () => true,
+        restore: async () => void calls.push('restore'),
+      };
+      const second: Rig = new Rig(home, new StubRunner(kept), {}, workspaces);
+      await second.restored;
+      second.end();
+      await new Promise((resolve) => setImmediate(resolve));
+      expect(calls).toEqual(['restore', 'collect under way', 'release written down']);
+      second.attach(null);
+      expect(second.sent.at(-1)).toMatchObject({ t: 'job.ended', changes });
+      await second.die();
+    },
+  );
 
   test('ends what the runner has and its journal has not', async () => {
     const runner = new StubRunner([{ ...key, kind: 'running', durable: true, stdinBytes: 0 }]);

@@ -4,7 +4,11 @@ import { runAttempt, streamsAreFree } from '../../../../src/jobs/executor/execut
 import { OriginStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunHandlers, RunRequest, Runner } from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
-import { type IncomingStream, type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  type OutgoingStream,
+  STREAM_WINDOW_BYTES,
+} from '../../../../src/protocol/stream-mux.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -70,7 +74,10 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
   const start = () => {
     const streams = origin.open(link.first);
     const told: string[] = [];
-    const run: { handlers: RunHandlers | null; request: RunRequest | null } = { handlers: null, request: null };
+    const run: { handlers: RunHandlers | null; request: RunRequest | null } = {
+      handlers: null,
+      request: null,
+    };
     const runner: Runner = {
       instance: 'i',
       receivedAtMs: 0,
@@ -112,7 +119,9 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
     );
     const { request } = run;
     const output = (id: number): OutgoingStream =>
-      runnerWire.second.openOutgoing(id, STREAM_WINDOW_BYTES, { onAbort: () => told.push('output aborted') });
+      runnerWire.second.openOutgoing(id, STREAM_WINDOW_BYTES, {
+        onAbort: () => told.push('output aborted'),
+      });
     const process = {
       stdout: output(request?.stdout_stream ?? 0),
       stderr: output(request?.stderr_stream ?? 0),
@@ -132,7 +141,16 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
     };
     return { process, begin, end, told };
   };
-  return { control, link, runnerWire, front, origin, start, settle, stdinAborted: () => stdinAborted };
+  return {
+    control,
+    link,
+    runnerWire,
+    front,
+    origin,
+    start,
+    settle,
+    stdinAborted: () => stdinAborted,
+  };
 }
 
 describe("a job's streams from front to process", () => {
@@ -143,7 +161,11 @@ describe("a job's streams from front to process", () => {
     process.stdout.write(numbered(0, 300_000));
     settle();
     const next = new JoinedMuxes();
-    const stdout = next.second.openOutgoing(origin.open(next.first).stdout, STREAM_WINDOW_BYTES, {});
+    const stdout = next.second.openOutgoing(
+      origin.open(next.first).stdout,
+      STREAM_WINDOW_BYTES,
+      {},
+    );
     front.stdout.stream.grant(300_000 - 10);
     settle();
     stdout.write(new Uint8Array(STREAM_WINDOW_BYTES + 1));

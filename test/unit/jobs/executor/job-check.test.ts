@@ -15,7 +15,10 @@ function rig(
   drained = false,
 ) {
   let looks = 0;
-  const member = (node: NodeId, of: Role[]) => [node, { node, spki: '', name: null, roles: of, expiresWallMs: null }];
+  const member = (node: NodeId, of: Role[]) => [
+    node,
+    { node, spki: '', name: null, roles: of, expiresWallMs: null },
+  ];
   const context = {
     ...fakeNode({ self: () => SELF }),
     mesh: () => ({
@@ -63,7 +66,10 @@ test.each<[string, Parameters<typeof rig>]>([
     'asks a node that joined to submit only, whatever it was granted since',
     [{ self: ['submit', 'run'], other: ['submit'] }, 'members', ['*'], true],
   ],
-  ['asks a node that accepts nobody', [{ self: ['run'], other: ['submit', 'run', 'admin'] }, 'none']],
+  [
+    'asks a node that accepts nobody',
+    [{ self: ['run'], other: ['submit', 'run', 'admin'] }, 'none'],
+  ],
 ])('who %s learns that alone, and nothing is looked up for it', async (_, given) => {
   const { check, looks } = rig(...given);
   const verdict = await check(OTHER);
@@ -81,7 +87,10 @@ test('a variable that the submitter names and that is not taken here is refused 
   const { check } = rig({ self: ['run'], other: ['submit', 'run'] }, 'members', ['CI', 'APP_*']);
   expect(await check(OTHER, ['CI', 'APP_MODE'])).toMatchObject({ ok: true });
   const text = 'lets nobody else set FOO, PATH (exec.env_allow)';
-  expect(await check(OTHER, ['FOO', 'CI', 'PATH'])).toEqual({ ok: false, reasons: [{ code: 'not_accepted', text }] });
+  expect(await check(OTHER, ['FOO', 'CI', 'PATH'])).toEqual({
+    ok: false,
+    reasons: [{ code: 'not_accepted', text }],
+  });
   expect(await check(SELF, ['FOO'])).toMatchObject({ ok: true });
 });
 

@@ -6,7 +6,8 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 const runnerOf = (asked: (() => void)[]): Runner => {
-  const resumeStdin: Runner['resumeStdin'] = (_name, _stream, onOffset) => void asked.push(() => onOffset(null));
+  const resumeStdin: Runner['resumeStdin'] = (_name, _stream, onOffset) =>
+    void asked.push(() => onOffset(null));
   return { mux: { nextId: () => 1 }, resumeStdin } as unknown as Runner;
 };
 

@@ -5,7 +5,10 @@ import { MeshError } from '../../../../src/util/errors.ts';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classify.ts';
 import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
-import { type PreparationContext, prepareJob } from '../../../../src/jobs/origin/job-preparation.ts';
+import {
+  type PreparationContext,
+  prepareJob,
+} from '../../../../src/jobs/origin/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';
@@ -38,14 +41,24 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 
 /** What decides where these commands run. Null if they are refused as a group. */
 async function verdictOn(root: string, commands: readonly [...Command[], Command]) {
-  const terms: NonNullable<PreparationContext['projects']>['terms'] = async (_job, _spec, judged, outside) =>
-    judged.class === 'bound' ? null : ({ staysHere: await outside?.([root]) } as never);
+  const terms: NonNullable<PreparationContext['projects']>['terms'] = async (
+    _job,
+    _spec,
+    judged,
+    outside,
+  ) => (judged.class === 'bound' ? null : ({ staysHere: await outside?.([root]) } as never));
   const mayLeave = (_spec: JobSpec, judged: { class: string }): boolean => judged.class !== 'bound';
   const context = {
     lists: defaultClassLists,
     directories: { evidence: async () => ({}) },
     probe: { hasTool: async () => true, toolsOf: async () => new Map(), facts: () => FACTS },
-    projects: { terms, mayLeave, staleNotice: () => null, placeOf: () => null, noteVersions: () => undefined },
+    projects: {
+      terms,
+      mayLeave,
+      staleNotice: () => null,
+      placeOf: () => null,
+      noteVersions: () => undefined,
+    },
   } as unknown as PreparationContext;
   const { spec } = asSubmitted(JOB, {
     ...PLAIN_JOB,
@@ -62,7 +75,11 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
   });
   try {
     const { placement } = await prepareJob(JOB, spec, context, ENVIRONMENT);
-    return { class: placement.jobClass, stays: placement.workspace?.staysHere != null, tools: placement.tools };
+    return {
+      class: placement.jobClass,
+      stays: placement.workspace?.staysHere != null,
+      tools: placement.tools,
+    };
   } catch (error) {
     if (error instanceof MeshError && error.code === 'refused') return null;
     throw error;
@@ -70,12 +87,20 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
 }
 
 /** @returns whether the group was taken */
-async function expectAsAlone(root: string, others: readonly Command[], item: Command): Promise<boolean> {
+async function expectAsAlone(
+  root: string,
+  others: readonly Command[],
+  item: Command,
+): Promise<boolean> {
   const group = await verdictOn(root, [...others, item]);
   if (group === null) return false;
   for (const one of [others[0] ?? item, item]) {
     const alone = await verdictOn(root, [one]);
-    expect({ one, ...group }).toEqual({ one, ...alone, tools: expect.arrayContaining([...(alone?.tools ?? [])]) });
+    expect({ one, ...group }).toEqual({
+      one,
+      ...alone,
+      tools: expect.arrayContaining([...(alone?.tools ?? [])]),
+    });
   }
   return true;
 }

@@ -34,32 +34,47 @@ describe('the history of durations', () => {
 
   it('remembers how much memory a command took, beside a file of the first release', async () => {
     const path = join(folder(), 'history.json');
-    writeFileSync(path, JSON.stringify({ version: 1, ids: [SELF], nodes: [], runs: [['0'.repeat(16), [0, 5]]] }));
+    writeFileSync(
+      path,
+      JSON.stringify({ version: 1, ids: [SELF], nodes: [], runs: [['0'.repeat(16), [0, 5]]] }),
+    );
     const lines: string[] = [];
     const store = new HistoryStore(path, () => SELF, logTo(lines));
     const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
-    const record = { reason: 'exited', return_code: 1, duration_ms: 9, memory_peak_bytes: 6e9 } as JobRecord;
+    const record = {
+      reason: 'exited',
+      return_code: 1,
+      duration_ms: 9,
+      memory_peak_bytes: 6e9,
+    } as JobRecord;
     store.onFinished(record, spec, false);
     await store.close();
     const again = new HistoryStore(path, () => SELF, logTo(lines));
-    expect([again.memoryOf('/p', line('make')), again.memoryOf('/p', line('ls'))]).toEqual([6e9, null]);
+    expect([again.memoryOf('/p', line('make')), again.memoryOf('/p', line('ls'))]).toEqual([
+      6e9,
+      null,
+    ]);
     expect(readFileSync(path, 'utf8')).toContain(`["${'0'.repeat(16)}",[0,5]]`);
     expect(lines).toEqual([]);
   });
 
-  it.each(['', '{', '[]', '{"version":2}', '\0\0\0', '{"version":1,"ids":[],"nodes":[],"runs":[["zz",[0,1]]]}'])(
-    'that reads %j begins anew and says so',
-    async (content) => {
-      const path = join(folder(), 'history.json');
-      writeFileSync(path, content);
-      const lines: string[] = [];
-      const store = new HistoryStore(path, () => SELF, logTo(lines));
-      expect(lines).toEqual([expect.stringContaining('cannot be used and begins anew')]);
-      store.record('/p', line('make'), SELF, 1);
-      await store.close();
-      expect(new HistoryStore(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
-    },
-  );
+  it.each([
+    '',
+    '{',
+    '[]',
+    '{"version":2}',
+    '\0\0\0',
+    '{"version":1,"ids":[],"nodes":[],"runs":[["zz",[0,1]]]}',
+  ])('that reads %j begins anew and says so', async (content) => {
+    const path = join(folder(), 'history.json');
+    writeFileSync(path, content);
+    const lines: string[] = [];
+    const store = new HistoryStore(path, () => SELF, logTo(lines));
+    expect(lines).toEqual([expect.stringContaining('cannot be used and begins anew')]);
+    store.record('/p', line('make'), SELF, 1);
+    await store.close();
+    expect(new HistoryStore(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
+  });
 
   it('that cannot be written is said once, and goes on in memory', async () => {
     const inside = folder();
@@ -88,14 +103,27 @@ describe('the history of durations', () => {
     store.record('/p', line('make new'), OTHER, 40);
     expect(store.estimate('/p', line('make new'))).toBeCloseTo(10, 5);
     expect(store.of(job).durationS).toBeCloseTo(10, 5);
-    expect(await store.estimates('/p', ['make new', 'never'])).toEqual([store.of(job).durationS, null]);
+    expect(await store.estimates('/p', ['make new', 'never'])).toEqual([
+      store.of(job).durationS,
+      null,
+    ]);
   });
 
   it('counts success only', async () => {
     const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
     const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
-    const done = { reason: 'exited', return_code: 0, executed_on_id: SELF, duration_ms: 3000 } as JobRecord;
-    for (const other of [{ return_code: 1 }, { reason: 'timeout' }, { executed_on_id: null }, { duration_ms: 0 }]) {
+    const done = {
+      reason: 'exited',
+      return_code: 0,
+      executed_on_id: SELF,
+      duration_ms: 3000,
+    } as JobRecord;
+    for (const other of [
+      { return_code: 1 },
+      { reason: 'timeout' },
+      { executed_on_id: null },
+      { duration_ms: 0 },
+    ]) {
       store.onFinished({ ...done, ...other } as JobRecord, spec, false);
     }
     const atTerminal = { ...spec, terminal: { columns: 80, rows: 24 } };

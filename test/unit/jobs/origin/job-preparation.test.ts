@@ -62,7 +62,9 @@ describe('a command', () => {
     ['has an option for a program', argv('-c', 'x')],
     ['has an argument that is too long', argv('echo', 'x'.repeat(131_072))],
   ])('that %s is refused before anything runs', (_what, command) => {
-    expect(() => checkCommand(specOf(command))).toThrow(expect.objectContaining({ code: 'bad_command' }));
+    expect(() => checkCommand(specOf(command))).toThrow(
+      expect.objectContaining({ code: 'bad_command' }),
+    );
   });
 
   test.each<[Command]>([
@@ -76,7 +78,9 @@ describe('a command', () => {
   });
 
   test('names the tools that it requires', async () => {
-    expect(requiredTools({ ...requires, capabilities: ['tool:docker', 'gpu', 'tool:a:b'] })).toEqual(['docker', 'a:b']);
+    expect(
+      requiredTools({ ...requires, capabilities: ['tool:docker', 'gpu', 'tool:a:b'] }),
+    ).toEqual(['docker', 'a:b']);
     expect(await toolsHere(probe, ['git', 'cargo', 'git'])).toEqual(['git']);
   });
 });
@@ -96,16 +100,23 @@ test('the class of a package script is that of its words, also where the line ch
     },
   } as unknown as LocalDirectories;
   const classOf = async (text: string): Promise<string> =>
-    (await prepareJob(JOB, specOf(line(text), root), { directories, lists: LISTS, probe, projects: null })).placement
-      .jobClass;
+    (
+      await prepareJob(JOB, specOf(line(text), root), {
+        directories,
+        lists: LISTS,
+        probe,
+        projects: null,
+      })
+    ).placement.jobClass;
   expect(await classOf('npm run check')).toBe('bound');
   expect(await classOf('cd sub && npm run check')).toBe('heavy');
   expect(await classOf(`cd ${join(root, 'sub')} && npm run check`)).toBe('heavy');
   expect(asked).toEqual([{ git: false }, { git: true }, { git: true }]);
   const copy = { ...specOf(line('true'), root), avoid: ['b'.repeat(52) as NodeId] };
-  expect((await prepareJob(JOB, copy, { directories, lists: LISTS, probe, projects: null })).placement.avoid).toEqual(
-    copy.avoid,
-  );
+  expect(
+    (await prepareJob(JOB, copy, { directories, lists: LISTS, probe, projects: null })).placement
+      .avoid,
+  ).toEqual(copy.avoid);
   await expect(
     prepareJob(JOB, specOf(line('-x')), { directories, lists: LISTS, probe, projects: null }),
   ).rejects.toMatchObject({
@@ -124,8 +135,16 @@ test('without a project, only a stated requirement lets a container command run 
   } as unknown as LocalDirectories;
   const withoutTools = { ...probe, hasTool: () => Promise.resolve(false) };
   const isExplicit = async (capabilities: string[]): Promise<boolean> => {
-    const spec = { ...specOf(line('docker compose down -v'), folder()), requires: { ...requires, capabilities } };
-    const job = await prepareJob(JOB, spec, { directories, lists: LISTS, probe: withoutTools, projects: null });
+    const spec = {
+      ...specOf(line('docker compose down -v'), folder()),
+      requires: { ...requires, capabilities },
+    };
+    const job = await prepareJob(JOB, spec, {
+      directories,
+      lists: LISTS,
+      probe: withoutTools,
+      projects: null,
+    });
     return reserveMessage(job, { attempt: 1, dryRun: false, isSelf: false }).explicit;
   };
   expect([await isExplicit([]), await isExplicit(['tool:docker'])]).toEqual([false, true]);
@@ -169,7 +188,11 @@ describe('the executor', () => {
     };
     const verdict = await checkJob(
       {
-        ...fakeNode({ self: () => SELF, mesh: () => ({ trust: { members }, submitOnly: false }), config: { exec } }),
+        ...fakeNode({
+          self: () => SELF,
+          mesh: () => ({ trust: { members }, submitOnly: false }),
+          config: { exec },
+        }),
         daemon: { isGoingDown: false },
         drain: { isDrained: false },
         directories: {
@@ -196,7 +219,11 @@ describe('the executor', () => {
     ['a directory in the root', { cwdRoot: '/srv/project' }, []],
     ['a directory beside the root', { cwdRoot: '/srv/pro' }, ['cwd_not_allowed']],
     ['all reasons at once', { tools: ['cargo'], found: missing }, ['tool_missing', 'cwd_missing']],
-    ['itself, whatever the policy', { from: SELF, accept: 'none', cwdRoot: '/none', tools: ['cargo'] }, []],
+    [
+      'itself, whatever the policy',
+      { from: SELF, accept: 'none', cwdRoot: '/none', tools: ['cargo'] },
+      [],
+    ],
     ['itself, but for a missing directory', { from: SELF, found: missing }, ['cwd_missing']],
   ])('judges %s', async (_what, options, reasons) => {
     expect(await check(options)).toEqual(reasons);

@@ -59,12 +59,23 @@ const rerun = (number: number, over: boolean): OriginEntry => ({
   stdout_before: 7,
   stderr_before: 0,
 });
-const finished = (number: number): OriginEntry => ({ e: 'finished', record: recordFixture(jobId(number)) });
+const finished = (number: number): OriginEntry => ({
+  e: 'finished',
+  record: recordFixture(jobId(number)),
+});
 
 test('what was noted is there after a crash', () => {
   const file = new MemoryJournalFile();
   const store = bookOf(file);
-  for (const entry of [open(1), started(1), open(2), finished(2), open(3), started(3), rerun(3, false)])
+  for (const entry of [
+    open(1),
+    started(1),
+    open(2),
+    finished(2),
+    open(3),
+    started(3),
+    rerun(3, false),
+  ])
     store.note(entry);
   store.note({ e: 'cancel', job: jobId(1) });
   store.note({ e: 'detached', job: jobId(3) });
@@ -72,7 +83,12 @@ test('what was noted is there after a crash', () => {
   file.crash();
   const next = bookOf(file);
   expect(contentOf(next)).toEqual(contentOf(store));
-  expect(next.open.get(jobId(1))).toMatchObject({ place: PLACE, cancel_asked: true, stdin_bytes: 12, queue_ms: 5 });
+  expect(next.open.get(jobId(1))).toMatchObject({
+    place: PLACE,
+    cancel_asked: true,
+    stdin_bytes: 12,
+    queue_ms: 5,
+  });
   expect(next.open.get(jobId(3))).toMatchObject({
     attempt: 2,
     place: null,
@@ -88,7 +104,8 @@ test('what was noted is there after a crash', () => {
 
 test('an attempt that was not started leaves nothing loose; one whose executor told that it is lost neither', () => {
   const state = new JobStoreState();
-  for (const entry of [open(1), started(1), { e: 'requeued', job: jobId(1), attempt: 1 } as const]) state.apply(entry);
+  for (const entry of [open(1), started(1), { e: 'requeued', job: jobId(1), attempt: 1 } as const])
+    state.apply(entry);
   expect(state.open.get(jobId(1))).toMatchObject({ attempt: 2, place: null });
   for (const entry of [open(2), started(2), rerun(2, true)]) state.apply(entry);
   expect(state.unresolved).toEqual([]);
@@ -96,7 +113,8 @@ test('an attempt that was not started leaves nothing loose; one whose executor t
 
 test('entries of jobs that nobody knows are skipped', () => {
   const state = new JobStoreState();
-  for (const entry of [started(1), rerun(1, false), { e: 'cancel', job: jobId(1) } as const]) state.apply(entry);
+  for (const entry of [started(1), rerun(1, false), { e: 'cancel', job: jobId(1) } as const])
+    state.apply(entry);
   state.apply({ e: 'late', record: recordFixture(jobId(1)) });
   expect(state.entries()).toEqual([]);
 });
@@ -153,7 +171,9 @@ test('a compaction writes the journal anew, without what is too old to be kept',
   expect([...store.finished.keys()]).toEqual([599, 600].map(jobId));
   const left = file.open();
   expect(
-    typeof left === 'string' ? [] : left.entries.filter((entry) => JSON.stringify(entry).includes('make')),
+    typeof left === 'string'
+      ? []
+      : left.entries.filter((entry) => JSON.stringify(entry).includes('make')),
   ).toHaveLength(2);
 });
 

@@ -53,7 +53,12 @@ export class Front {
       });
     }
     this.stdin = withStdin ? this.control.first.openOutgoing(1, 0, {}) : null;
-    this.streams = { mux: this.control.second, stdin: withStdin ? 1 : null, ...ids, windowBytes: STREAM_WINDOW_BYTES };
+    this.streams = {
+      mux: this.control.second,
+      stdin: withStdin ? 1 : null,
+      ...ids,
+      windowBytes: STREAM_WINDOW_BYTES,
+    };
   }
 }
 
@@ -84,7 +89,12 @@ export class OriginRig {
     const log = { ...silent, warn: (text: string) => this.warnings.push(text) };
     if (options.linked === false) this.link = null;
     this.#beta = { ...this.#beta, reachable: this.link !== null };
-    this.store = new JobStore(file.open(), file.values, { log, keepMax: 100, keepDays: 7, wallMs: () => Date.now() });
+    this.store = new JobStore(file.open(), file.values, {
+      log,
+      keepMax: 100,
+      keepDays: 7,
+      wallMs: () => Date.now(),
+    });
     this.origin = new Origin({
       nodes: () => [self({ facts: { slots: 0 }, load: { slots_free: 0 } }), this.#beta],
       rules: RULES,
@@ -94,7 +104,15 @@ export class OriginRig {
     const mesh = { id: MESH, links: { probe: () => undefined } };
     const timings = { clientMs: options.clientGraceMs ?? 10_000 };
     this.service = new OriginService({
-      ...fakeNode({ loop, log, self: () => HERE, name: 'here', mesh: () => mesh, factsOf: () => FACTS, timings }),
+      ...fakeNode({
+        loop,
+        log,
+        self: () => HERE,
+        name: 'here',
+        mesh: () => mesh,
+        factsOf: () => FACTS,
+        timings,
+      }),
       origin: this.origin,
       store: this.store,
       jobLinks: {
@@ -123,7 +141,10 @@ export class OriginRig {
   async settle(): Promise<void> {
     for (let quiet = 0; quiet < 3;) {
       await new Promise((resolve) => setImmediate(resolve));
-      const wires = [...(this.link === null ? [] : [this.link]), ...this.fronts.map(({ control }) => control)];
+      const wires = [
+        ...(this.link === null ? [] : [this.link]),
+        ...this.fronts.map(({ control }) => control),
+      ];
       if (wires.every(({ underWay }) => underWay === 0)) quiet += 1;
       else quiet = 0;
       for (const wire of wires) wire.deliverAll();
@@ -136,7 +157,8 @@ export class OriginRig {
 
   last<T extends JobMessage['t']>(t: T): JobMessageOf<T> {
     const found = this.sent.findLast((message): message is JobMessageOf<T> => message.t === t);
-    if (found === undefined) throw new Error(`no ${t} was sent; sent: ${this.sent.map((message) => message.t).join()}`);
+    if (found === undefined)
+      throw new Error(`no ${t} was sent; sent: ${this.sent.map((message) => message.t).join()}`);
     return found;
   }
 
@@ -145,7 +167,9 @@ export class OriginRig {
   }
 
   /** The executor grants a slot and starts what is then sent. @returns its ends of the output streams */
-  async run(job: JobId): Promise<{ readonly stdout: OutgoingStream | null; readonly stderr: OutgoingStream | null }> {
+  async run(
+    job: JobId,
+  ): Promise<{ readonly stdout: OutgoingStream | null; readonly stderr: OutgoingStream | null }> {
     await this.settle();
     const { attempt } = this.last('job.reserve');
     const terms = { instance: 'i', ttl_ms: 10_000, cwd: '/there', load: LOAD };
@@ -160,7 +184,9 @@ export class OriginRig {
   /** The executor's ends of the streams that a start or an attach names. */
   outputs({ streams, window_bytes }: JobMessageOf<'job.start'> | JobMessageOf<'job.attach'>) {
     const open = (id: number | undefined): OutgoingStream | null =>
-      id === undefined || this.link === null ? null : this.link.second.openOutgoing(id, window_bytes, {});
+      id === undefined || this.link === null
+        ? null
+        : this.link.second.openOutgoing(id, window_bytes, {});
     return { stdout: open(streams?.stdout), stderr: open(streams?.stderr) };
   }
 
@@ -178,7 +204,11 @@ export class OriginRig {
     return read;
   }
 
-  end(job: JobId, more: Partial<JobMessageOf<'job.ended'>> = {}, outcome: Outcome = { kind: 'exited', code: 3 }): void {
+  end(
+    job: JobId,
+    more: Partial<JobMessageOf<'job.ended'>> = {},
+    outcome: Outcome = { kind: 'exited', code: 3 },
+  ): void {
     const counts = {
       stdout_bytes: 0,
       stderr_bytes: 0,

@@ -16,7 +16,9 @@ const bytesOf = (numbers: readonly number[]): Uint8Array => Uint8Array.from(numb
 function submitTo(rig: OriginRig, spec = specOf()) {
   const front = rig.front(spec.stdin);
   const events: string[] = [];
-  const { job, result } = rig.service.submit(spec, front.streams, (event) => events.push(event.kind));
+  const { job, result } = rig.service.submit(spec, front.streams, (event) =>
+    events.push(event.kind),
+  );
   return { front, job, result, events };
 }
 
@@ -35,15 +37,28 @@ describe('a foreground job', () => {
     stdout?.write(numbered(0, 1000));
     stdout?.end();
     stderr?.end();
-    expect(rig.service.record(job)).toMatchObject({ state: 'running', executed_on: 'beta', attempt: 1 });
+    expect(rig.service.record(job)).toMatchObject({
+      state: 'running',
+      executed_on: 'beta',
+      attempt: 1,
+    });
     rig.end(job, { stdout_bytes: 1000 });
     await rig.settle();
-    expect(await result).toMatchObject({ state: 'finished', return_code: 3, stdout_bytes: 1000, truncated: false });
+    expect(await result).toMatchObject({
+      state: 'finished',
+      return_code: 3,
+      stdout_bytes: 1000,
+      truncated: false,
+    });
     expect(bytesOf(front.stdout)).toEqual(numbered(0, 1000));
     expect(front.ends).toEqual(['stdout', 'stderr']);
     expect(rig.count('job.ack')).toBe(1);
     expect(rig.finished).toEqual([job]);
-    expect(rig.service.record(job)).toMatchObject({ state: 'finished', return_code: 3, background: false });
+    expect(rig.service.record(job)).toMatchObject({
+      state: 'finished',
+      return_code: 3,
+      background: false,
+    });
     expect(rig.service.cancel(job)).toBe(false);
     // It did not hear that: it is told again.
     rig.end(job, { stdout_bytes: 1000 });
@@ -87,7 +102,12 @@ describe('a foreground job', () => {
     rig.heal();
     await rig.settle();
     const attach = rig.last('job.attach');
-    expect(attach).toMatchObject({ attempt: 1, instance: 'i', stdout_offset: 5000, stderr_offset: 0 });
+    expect(attach).toMatchObject({
+      attempt: 1,
+      instance: 'i',
+      stdout_offset: 5000,
+      stderr_offset: 0,
+    });
     const second = rig.outputs(attach);
     const rest = rig.stdinAt(attach.streams?.stdin);
     // Some of what was sent did not get through.
@@ -100,7 +120,12 @@ describe('a foreground job', () => {
     expect(rest.ended).toBe(true);
     rig.end(job, { stdout_bytes: 10_000 });
     await rig.settle();
-    expect(await result).toMatchObject({ return_code: 3, attempts: 1, truncated: false, notices: [] });
+    expect(await result).toMatchObject({
+      return_code: 3,
+      attempts: 1,
+      truncated: false,
+      notices: [],
+    });
     expect(bytesOf(front.stdout)).toEqual(numbered(0, 10_000));
     expect(rig.faults).toEqual([]);
   });
@@ -140,7 +165,9 @@ describe('a foreground job', () => {
       rig.heal();
       await rig.settle();
       const id = rig.last('job.attach').streams?.stdin ?? 0;
-      rig.link?.second.openIncoming(id, 0, { onData: ignore, onEnd: ignore, onAbort: ignore }).abort();
+      rig.link?.second
+        .openIncoming(id, 0, { onData: ignore, onEnd: ignore, onAbort: ignore })
+        .abort();
       // Which is what an executor says then.
       rig.attached(job, 0);
     }
@@ -169,7 +196,10 @@ describe('a foreground job', () => {
     stderr?.end();
     rig.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
     await rig.settle();
-    expect(await result).toMatchObject({ reason: 'lost', error: { message: expect.stringContaining('stdin') } });
+    expect(await result).toMatchObject({
+      reason: 'lost',
+      error: { message: expect.stringContaining('stdin') },
+    });
   });
 
   test('runs although the journal cannot be written', async () => {
@@ -212,16 +242,28 @@ describe('a durable job', () => {
     expect(file.unsyncedBytes).toBe(0);
     const waiting = rig.service.wait(job, 60_000);
     rig.end(job, { stdout_bytes: 7 });
-    expect(await waiting).toMatchObject({ state: 'finished', stdout_bytes: 7, truncated: false, background: true });
+    expect(await waiting).toMatchObject({
+      state: 'finished',
+      stdout_bytes: 7,
+      truncated: false,
+      background: true,
+    });
     await rig.settle();
     expect(rig.count('job.ack')).toBe(1);
   });
 
   test('that no node can take is refused in the answer', async () => {
     const rig = new OriginRig(new MemoryJournalFile());
-    const { result } = submitTo(rig, specOf({ durable: true, target: { kind: 'node', node: 'nobody' } }));
+    const { result } = submitTo(
+      rig,
+      specOf({ durable: true, target: { kind: 'node', node: 'nobody' } }),
+    );
     await rig.settle();
-    expect(await result).toMatchObject({ state: 'finished', reason: 'refused', error: { code: 'unknown_node' } });
+    expect(await result).toMatchObject({
+      state: 'finished',
+      reason: 'refused',
+      error: { code: 'unknown_node' },
+    });
   });
 
   test('that the node which was asked refuses for good is refused in the answer', async () => {
@@ -241,10 +283,21 @@ describe('a durable job', () => {
     const rig = new OriginRig(new MemoryJournalFile());
     const full = submitTo(rig, specOf({ durable: true }));
     await rig.settle();
-    rig.receive({ t: 'job.refused', job: full.job, attempt: 1, full: true, reasons: [], load: LOAD });
+    rig.receive({
+      t: 'job.refused',
+      job: full.job,
+      attempt: 1,
+      full: true,
+      reasons: [],
+      load: LOAD,
+    });
     expect(await full.result).toMatchObject({ state: 'queued', reason: null, job_id: full.job });
     const silent = submitTo(new OriginRig(new MemoryJournalFile()), specOf({ durable: true }));
-    expect(await silent.result).toMatchObject({ state: 'queued', reason: null, job_id: silent.job });
+    expect(await silent.result).toMatchObject({
+      state: 'queued',
+      reason: null,
+      job_id: silent.job,
+    });
   });
 
   test('is not taken where the disk is full', async () => {
@@ -270,12 +323,32 @@ describe('a durable job', () => {
     const next = successor(file, rig);
     next.service.restore();
     await next.settle();
-    expect(next.service.record(job)).toMatchObject({ state: 'running', executed_on: 'beta', attempt: 1 });
+    expect(next.service.record(job)).toMatchObject({
+      state: 'running',
+      executed_on: 'beta',
+      attempt: 1,
+    });
     next.heal();
     await next.settle();
-    expect(next.last('job.attach')).toMatchObject({ job, attempt: 1, streams: null, instance: 'i' });
-    next.receive({ t: 'job.gone', job, attempt: 1, instance: 'j', kind: 'unknown', message: 'who?' });
-    expect(next.service.record(job)).toMatchObject({ state: 'finished', reason: 'unknown', late: false });
+    expect(next.last('job.attach')).toMatchObject({
+      job,
+      attempt: 1,
+      streams: null,
+      instance: 'i',
+    });
+    next.receive({
+      t: 'job.gone',
+      job,
+      attempt: 1,
+      instance: 'j',
+      kind: 'unknown',
+      message: 'who?',
+    });
+    expect(next.service.record(job)).toMatchObject({
+      state: 'finished',
+      reason: 'unknown',
+      late: false,
+    });
     const third = successor(file, next);
     third.service.restore();
     third.heal();
@@ -283,7 +356,12 @@ describe('a durable job', () => {
     expect(third.last('job.attach')).toMatchObject({ job, attempt: 1, streams: null });
     third.attached(job, 0, false);
     third.end(job, { stdout_bytes: 9 });
-    expect(third.service.record(job)).toMatchObject({ reason: 'exited', return_code: 3, late: true, error: null });
+    expect(third.service.record(job)).toMatchObject({
+      reason: 'exited',
+      return_code: 3,
+      late: true,
+      error: null,
+    });
     await third.settle();
     expect(third.count('job.ack')).toBe(1);
     expect(third.store.unresolved).toEqual([]);
@@ -299,18 +377,39 @@ describe('a durable job', () => {
     await next.settle();
     next.heal();
     await next.settle();
-    next.receive({ t: 'job.gone', job, attempt: 1, instance: 'j', kind: 'unknown', message: 'who?' });
-    expect(await next.service.wait(job, 60_000)).toMatchObject({ state: 'finished', reason: 'unknown' });
+    next.receive({
+      t: 'job.gone',
+      job,
+      attempt: 1,
+      instance: 'j',
+      kind: 'unknown',
+      message: 'who?',
+    });
+    expect(await next.service.wait(job, 60_000)).toMatchObject({
+      state: 'finished',
+      reason: 'unknown',
+    });
     next.cut();
     next.heal();
     next.attached(job);
-    const running = { state: 'running', reason: null, error: null, finished_ms: null, executed_on: 'beta' };
+    const running = {
+      state: 'running',
+      reason: null,
+      error: null,
+      finished_ms: null,
+      executed_on: 'beta',
+    };
     expect(next.service.record(job)).toMatchObject(running);
     expect(next.service.records()).toMatchObject([running]);
     expect(next.service.openJobs).toEqual([job]);
     const [ended, idle] = [next.service.wait(job, 60_000), next.service.whenIdle()];
     next.end(job);
-    expect(await ended).toMatchObject({ state: 'finished', reason: 'exited', return_code: 3, late: true });
+    expect(await ended).toMatchObject({
+      state: 'finished',
+      reason: 'exited',
+      return_code: 3,
+      late: true,
+    });
     await idle;
     expect(next.service.openJobs).toEqual([]);
   });
@@ -324,7 +423,14 @@ describe('a durable job', () => {
     next.service.restore();
     next.heal();
     await next.settle();
-    next.receive({ t: 'job.gone', job, attempt: 1, instance: 'j', kind: 'unknown', message: 'who?' });
+    next.receive({
+      t: 'job.gone',
+      job,
+      attempt: 1,
+      instance: 'j',
+      kind: 'unknown',
+      message: 'who?',
+    });
     expect(next.service.cancel(job)).toBe(false);
     next.cut();
     next.heal();
@@ -337,7 +443,11 @@ describe('a durable job', () => {
     await third.settle();
     expect(third.last('job.cancel')).toMatchObject({ job, attempt: 1 });
     third.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
-    expect(third.service.record(job)).toMatchObject({ state: 'finished', reason: 'cancelled', late: true });
+    expect(third.service.record(job)).toMatchObject({
+      state: 'finished',
+      reason: 'cancelled',
+      late: true,
+    });
   });
 
   test('that waited is placed by the next daemon', async () => {
@@ -356,26 +466,33 @@ describe('a durable job', () => {
 });
 
 describe('a job that is cancelled while its project is looked through', () => {
-  test.each([false, true])('has ended at once, and is not placed afterwards (durable: %s)', async (durable) => {
-    let done = (): void => undefined;
-    const preparing = (): Promise<void> =>
-      new Promise((resolve) => {
-        done = resolve;
+  test.each([false, true])(
+    'has ended at once, and is not placed afterwards (durable: %s)',
+    async (durable) => {
+      let done = (): void => undefined;
+      const preparing = (): Promise<void> =>
+        new Promise((resolve) => {
+          done = resolve;
+        });
+      const rig = new OriginRig(new MemoryJournalFile(), { preparing });
+      const { job, result } = submitTo(rig, specOf({ durable }));
+      await rig.settle();
+      expect(rig.service.record(job)).toMatchObject({ state: 'preparing' });
+      expect(rig.service.cancel(job)).toBe(true);
+      await rig.settle();
+      expect(await peek(result)).toMatchObject({
+        state: 'finished',
+        reason: 'cancelled',
+        attempts: 0,
       });
-    const rig = new OriginRig(new MemoryJournalFile(), { preparing });
-    const { job, result } = submitTo(rig, specOf({ durable }));
-    await rig.settle();
-    expect(rig.service.record(job)).toMatchObject({ state: 'preparing' });
-    expect(rig.service.cancel(job)).toBe(true);
-    await rig.settle();
-    expect(await peek(result)).toMatchObject({ state: 'finished', reason: 'cancelled', attempts: 0 });
-    done();
-    await rig.settle();
-    expect(rig.sent).toEqual([]);
-    expect(rig.finished).toEqual([job]);
-    expect(rig.service.record(job)).toMatchObject({ state: 'finished', reason: 'cancelled' });
-    expect(rig.faults).toEqual([]);
-  });
+      done();
+      await rig.settle();
+      expect(rig.sent).toEqual([]);
+      expect(rig.finished).toEqual([job]);
+      expect(rig.service.record(job)).toMatchObject({ state: 'finished', reason: 'cancelled' });
+      expect(rig.faults).toEqual([]);
+    },
+  );
 });
 
 describe('a job whose project is looked through when its daemon is restarted', () => {
@@ -418,13 +535,19 @@ describe('a client that detaches', () => {
     expect(next.last('job.attach').streams).toBeNull();
     next.attached(job);
     next.end(job, { stdout_bytes: 50 });
-    expect(next.service.record(job)).toMatchObject({ return_code: 3, background: true, notices: [] });
+    expect(next.service.record(job)).toMatchObject({
+      return_code: 3,
+      background: true,
+      notices: [],
+    });
   });
 
   test('of an unknown job is told so', async () => {
-    expect(await new OriginRig(new MemoryJournalFile()).service.detach('01ARZ3NDEKTSV4RRFFQ69G5FAV' as JobId)).toBe(
-      false,
-    );
+    expect(
+      await new OriginRig(new MemoryJournalFile()).service.detach(
+        '01ARZ3NDEKTSV4RRFFQ69G5FAV' as JobId,
+      ),
+    ).toBe(false);
   });
 });
 
@@ -448,7 +571,12 @@ describe('a foreground job of an earlier daemon', () => {
     expect(next.sent).toEqual([]);
     expect(next.service.record(job)).toMatchObject({ state: 'running', executed_on: 'beta' });
     const front = next.front();
-    const { result } = next.service.attach(job, front.streams, { stdout: 60, stderr: 0 }, () => undefined);
+    const { result } = next.service.attach(
+      job,
+      front.streams,
+      { stdout: 60, stderr: 0 },
+      () => undefined,
+    );
     await next.settle();
     const attach = next.last('job.attach');
     expect(attach).toMatchObject({ stdout_offset: 60, stderr_offset: 0 });
@@ -543,7 +671,12 @@ describe('a foreground job of an earlier daemon', () => {
     const next = successor(file, rig);
     next.heal();
     next.service.restore();
-    const { result } = next.service.attach(job, next.front().streams, { stdout: 0, stderr: 0 }, () => undefined);
+    const { result } = next.service.attach(
+      job,
+      next.front().streams,
+      { stdout: 0, stderr: 0 },
+      () => undefined,
+    );
     await next.settle();
     expect(next.count('job.cancel')).toBe(1);
     const { stdout, stderr } = next.outputs(next.last('job.attach'));
@@ -552,24 +685,35 @@ describe('a foreground job of an earlier daemon', () => {
     stderr?.end();
     next.end(job, {}, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
     await next.settle();
-    expect(await result).toMatchObject({ reason: 'lost', error: { message: expect.stringContaining('stdin') } });
+    expect(await result).toMatchObject({
+      reason: 'lost',
+      error: { message: expect.stringContaining('stdin') },
+    });
   });
 
   test('is nothing to a client that never had one, and is told to one that is too late', async () => {
     const { file, rig, job } = await running();
     const other = rig.front();
     const unknown = '01ARZ3NDEKTSV4RRFFQ69G5FAV' as JobId;
-    expect(() => rig.service.attach(unknown, other.streams, { stdout: 0, stderr: 0 }, () => undefined)).toThrow(
-      /no job/,
-    );
+    expect(() =>
+      rig.service.attach(unknown, other.streams, { stdout: 0, stderr: 0 }, () => undefined),
+    ).toThrow(/no job/);
     const next = successor(file, rig, { clientGraceMs: 1 });
     next.heal();
     next.service.restore();
     await expect.poll(() => next.count('job.attach')).toBe(1);
     next.attached(job);
     next.end(job, { stdout_bytes: 100 }, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
-    const late = next.service.attach(job, next.front().streams, { stdout: 60, stderr: 0 }, () => undefined);
-    expect(await late.result).toMatchObject({ reason: 'lost', notices: [expect.stringContaining('40 bytes')] });
+    const late = next.service.attach(
+      job,
+      next.front().streams,
+      { stdout: 60, stderr: 0 },
+      () => undefined,
+    );
+    expect(await late.result).toMatchObject({
+      reason: 'lost',
+      notices: [expect.stringContaining('40 bytes')],
+    });
   });
 });
 
@@ -584,7 +728,12 @@ describe('a job that was submitted from within another one', () => {
   ])('belongs to that one after a restart, too, where it %s', async (_, ends, durable) => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
-    const { job } = rig.service.submit(specOf({ durable }), rig.front().streams, () => undefined, parent);
+    const { job } = rig.service.submit(
+      specOf({ durable }),
+      rig.front().streams,
+      () => undefined,
+      parent,
+    );
     await rig.run(job);
     if (ends) rig.end(job);
     await rig.settle();
@@ -620,7 +769,13 @@ describe("a submitter's environment", () => {
   const submitted = async (durable: boolean) => {
     const file = new MemoryJournalFile();
     const rig = new OriginRig(file);
-    const { job, result } = rig.service.submit(specOf({ durable }), rig.front().streams, () => {}, null, environment);
+    const { job, result } = rig.service.submit(
+      specOf({ durable }),
+      rig.front().streams,
+      () => {},
+      null,
+      environment,
+    );
     result.catch(() => undefined);
     await rig.settle();
     expect(rig.service.environmentOf(job)).toEqual(environment);
@@ -638,7 +793,9 @@ describe("a submitter's environment", () => {
     symlinkSync('real', join(root, 'link'));
     const rig = new OriginRig(new MemoryJournalFile());
     const shownIn = async (shown: string, cwd: string): Promise<string | undefined> => {
-      const { job } = rig.service.submit(specOf({ cwd }), rig.front().streams, () => {}, null, { PWD: shown });
+      const { job } = rig.service.submit(specOf({ cwd }), rig.front().streams, () => {}, null, {
+        PWD: shown,
+      });
       await expect.poll(() => rig.service.record(job)?.state).not.toBe('preparing');
       return rig.service.environmentOf(job)?.['PWD'];
     };
@@ -664,7 +821,9 @@ describe("a submitter's environment", () => {
     next.heal();
     next.service.restore();
     const { streams } = next.front();
-    next.service.attach(job, streams, { stdout: 0, stderr: 0 }, () => {}, environment).result.catch(() => undefined);
+    next.service
+      .attach(job, streams, { stdout: 0, stderr: 0 }, () => {}, environment)
+      .result.catch(() => undefined);
     await next.settle();
     expect(next.service.environmentOf(job)).toEqual(environment);
     expect(isOnDisk()).toBe(false);

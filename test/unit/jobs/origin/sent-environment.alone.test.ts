@@ -31,7 +31,11 @@ it.each([
     secrets: { variablesOf: () => ({}) },
   });
   for (const job of ['first', 'second'] as JobId[]) {
-    const submitted = { job, spec: lineSpec('true'), environment: { SHOP_CONFIG: '/home/somebody/shop.conf' } };
+    const submitted = {
+      job,
+      spec: lineSpec('true'),
+      environment: { SHOP_CONFIG: '/home/somebody/shop.conf' },
+    };
     await filter.to('there' as NodeId, submitted)?.searchProject?.(row.hasFailed);
     world.nowMs += row.pauseMinutes * 60_000;
   }

@@ -43,7 +43,10 @@ it.each<[string, Partial<typeof USUAL>]>([
   ['it has never run', { usualS: null }],
   ['it usually takes a second', { usualS: 1 }],
   ['it has once been long, and this node is overloaded', { longestS: 60, isOverloaded: true }],
-  ['it has run only once or twice, and this node is overloaded', { longestS: null, isOverloaded: true }],
+  [
+    'it has run only once or twice, and this node is overloaded',
+    { longestS: null, isOverloaded: true },
+  ],
   ['it is not heavy, and this node is overloaded', { jobClass: 'other', isOverloaded: true }],
   ['this node has no free slot', { slotsFree: 0 }],
   ['this node lacks its tool', { hasTool: false }],

@@ -16,7 +16,9 @@ test('values come back as they were, readable by their owner alone, until they a
   files.save({ job: JOB, env: { TOKEN: 'before' } });
   await files.saveDurably(VALUES);
   expect(new VariableFiles(folder).load(JOB)).toEqual(VALUES);
-  expect([folder, join(folder, `${JOB}.json`)].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
+  expect([folder, join(folder, `${JOB}.json`)].map((path) => statSync(path).mode & 0o777)).toEqual([
+    0o700, 0o600,
+  ]);
   // As a crash in the middle of `save` leaves it.
   writeFileSync(join(folder, `${JOB}.json.tmp`), 'hush');
   expect(files.jobs()).toContain(JOB);

@@ -9,7 +9,11 @@ import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
 import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
 import type { OriginJobs } from '../../../../src/jobs/origin/origin-service.ts';
 import { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
-import { LocalJobs, type OutputRequest, type LocalOutput } from '../../../../src/jobs/queries/own-jobs.ts';
+import {
+  LocalJobs,
+  type OutputRequest,
+  type LocalOutput,
+} from '../../../../src/jobs/queries/own-jobs.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
 import { queryMessageSchema, type QueryMessage } from '../../../../src/protocol/job-query.ts';
 import type { JobRecord } from '../../../../src/protocol/job-record.ts';
@@ -64,9 +68,21 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
       mesh: () => ({ trust: { members: members() }, nameOf: (id: NodeId) => id.slice(0, 1) }),
       link: (id: NodeId) => net.peer(this.id, id),
     });
-    const jobs = { records: (prefix: string) => this.asExecutor.filter(({ job }) => job.startsWith(prefix)) };
-    const executor: ExecutorJobs = { ...jobs, droppedAt: () => null, cancel: (job) => this.#cancelAttempt(job) };
-    const own = new LocalJobs({ ...node, originJobs: this, executorJobs: executor, output: this, only: () => null });
+    const jobs = {
+      records: (prefix: string) => this.asExecutor.filter(({ job }) => job.startsWith(prefix)),
+    };
+    const executor: ExecutorJobs = {
+      ...jobs,
+      droppedAt: () => null,
+      cancel: (job) => this.#cancelAttempt(job),
+    };
+    const own = new LocalJobs({
+      ...node,
+      originJobs: this,
+      executorJobs: executor,
+      output: this,
+      only: () => null,
+    });
     this.questions = new PeerQuestions(node, RELINK_MS);
     this.answers = new PeerAnswers({
       ...node,
@@ -82,15 +98,22 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
       upgrades: { answer: () => ({ kind: 'upgrade', outcome: 'same', message: '' }) },
     });
     this.directory = new JobDirectory({ ...node, own, questions: this.questions });
-    this.output = new JobOutput({ ...node, own, directory: this.directory, questions: this.questions });
+    this.output = new JobOutput({
+      ...node,
+      own,
+      directory: this.directory,
+      questions: this.questions,
+    });
   }
 
   records = (): readonly JobRecord[] => this.asOrigin;
-  find = (prefix: string): readonly JobRecord[] => this.asOrigin.filter(({ job }) => job.startsWith(prefix));
+  find = (prefix: string): readonly JobRecord[] =>
+    this.asOrigin.filter(({ job }) => job.startsWith(prefix));
   droppedAt = (): number | null => this.dropped;
   wait = (job: JobId, waitMs: number): Promise<JobRecord | null> => {
     const record = this.asOrigin.find((one) => one.job === job) ?? null;
-    if (record === null || record.state === 'finished' || waitMs === 0) return Promise.resolve(record);
+    if (record === null || record.state === 'finished' || waitMs === 0)
+      return Promise.resolve(record);
     return new Promise((resolve) => {
       const timer = setTimeout(() => resolve(this.find(job)[0] ?? null), waitMs);
       this.waiting.push((end) => {
@@ -122,7 +145,8 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
     if (gap !== null && request.offset >= gap.from && request.offset < gap.to) {
       return { ok: true, from: gap.to, next_offset: gap.to, ended: false };
     }
-    const stop = this.pauseAt ?? (gap !== null && request.offset < gap.from ? gap.from : bytes.length);
+    const stop =
+      this.pauseAt ?? (gap !== null && request.offset < gap.from ? gap.from : bytes.length);
     const [ours, theirs] = muxPair();
     const id = ours.nextId();
     const taking = sink.switchTo(theirs, id);
@@ -133,7 +157,12 @@ class FakeNode implements OriginJobs, ExecutorJobs, LocalOutput {
     const how = await taking.done;
     if (how === 'gone') return { ok: false, kind: 'io', end: 0, message: 'its reader is gone' };
     const next = gap !== null && stop === gap.from ? gap.to : stop;
-    return { ok: true, from: request.offset, next_offset: next, ended: next === bytes.length && this.logEnded };
+    return {
+      ok: true,
+      from: request.offset,
+      next_offset: next,
+      ended: next === bytes.length && this.logEnded,
+    };
   }
 }
 
@@ -148,7 +177,8 @@ class Net {
 
   constructor(names: string) {
     for (const name of names) this.nodes.set(idOf(name), new FakeNode(name, this));
-    for (const a of this.nodes.keys()) for (const b of this.nodes.keys()) if (a < b) this.link(a, b);
+    for (const a of this.nodes.keys())
+      for (const b of this.nodes.keys()) if (a < b) this.link(a, b);
   }
 
   node(name: string): FakeNode {
@@ -194,7 +224,9 @@ class Net {
 
   peer(from: NodeId, to: NodeId) {
     const mux = this.#links.get(`${from} ${to}`);
-    return mux === undefined ? null : { mux, send: (message: QueryMessage) => this.send(from, to, message) };
+    return mux === undefined
+      ? null
+      : { mux, send: (message: QueryMessage) => this.send(from, to, message) };
   }
 
   send(from: NodeId, to: NodeId, raw: QueryMessage): boolean {
@@ -250,7 +282,9 @@ describe('jobs of the mesh', () => {
       jobRecord({ job: old, ...ofOrigin('b'), ...runsOn('c') }),
       jobRecord({ job: done, ...ofOrigin('b'), ...ended }),
     ];
-    net.node('c').asExecutor = [jobRecord({ job: old, ...ofOrigin('b'), command: 'as its executor tells' })];
+    net.node('c').asExecutor = [
+      jobRecord({ job: old, ...ofOrigin('b'), command: 'as its executor tells' }),
+    ];
     net.node('a').asOrigin = [jobRecord({ job: newer })];
     const { jobs, notices, more } = await net.node('a').directory.jobs(false, LIVE);
     expect(jobs.map(({ job, command }) => [job, command])).toEqual([
@@ -295,7 +329,9 @@ describe('jobs of the mesh', () => {
     const { jobs, notices } = await net.node('a').directory.jobs(true, LIVE);
     expect(jobs.map(({ job }) => job)).toEqual([J1]);
     expect(notices[0]).toMatch(/^b: only members with the role/);
-    await expect(net.node('a').directory.find(J2, LIVE)).rejects.toMatchObject({ code: 'job_unknown' });
+    await expect(net.node('a').directory.find(J2, LIVE)).rejects.toMatchObject({
+      code: 'job_unknown',
+    });
     const cancel = await net.node('a').questions.ask(idOf('b'), { kind: 'cancel', job: J2 }, 2000);
     expect(cancel).toMatchObject({ kind: 'error', code: 'not_permitted' });
     expect(net.node('b').cancelled).toEqual([]);
@@ -307,7 +343,10 @@ describe('one job', () => {
     const net = new Net('abc');
     net.node('c').asOrigin = [jobRecord({ job: J1, ...ofOrigin('c') })];
     for (const name of 'abc') {
-      expect(await net.node(name).directory.find('01arz3ndeka1', LIVE)).toMatchObject({ job: J1, origin: 'c' });
+      expect(await net.node(name).directory.find('01arz3ndeka1', LIVE)).toMatchObject({
+        job: J1,
+        origin: 'c',
+      });
       expect(await net.node(name).directory.find(J1, LIVE)).toMatchObject({ job: J1 });
     }
   });
@@ -341,7 +380,9 @@ describe('one job', () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
       const net = new Net('abc');
-      const ids = Array.from({ length: 501 }, (_, index) => jobId(`B${String(index).padStart(4, '0')}`));
+      const ids = Array.from({ length: 501 }, (_, index) =>
+        jobId(`B${String(index).padStart(4, '0')}`),
+      );
       net.node('b').asOrigin = ids.map((job) => jobRecord({ job, ...ofOrigin('b') }));
       net.held.set(idOf('c'), []);
       const refusal = expect(net.node('a').directory.find('01ARZ3', LIVE)).rejects.toMatchObject({
@@ -392,7 +433,9 @@ describe('one job', () => {
   test('is told by its executor where its origin is away; who could not be asked is named', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
-    net.node('c').asExecutor = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c'), detail: 'here' })];
+    net.node('c').asExecutor = [
+      jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c'), detail: 'here' }),
+    ];
     net.isolate('b');
     expect(await net.node('a').directory.find(J1, LIVE)).toMatchObject({ detail: 'here' });
     net.isolate('c');
@@ -412,7 +455,10 @@ describe('a member that lies', () => {
     net.node('b').asOrigin = [claim('b')];
     net.node('c').asOrigin = [claim('c', { ...ended })];
     const { directory } = net.node('a');
-    const failure = { code: 'job_ambiguous', message: expect.stringMatching(/b and c each say/) as string };
+    const failure = {
+      code: 'job_ambiguous',
+      message: expect.stringMatching(/b and c each say/) as string,
+    };
     await expect(directory.find(J1, LIVE)).rejects.toMatchObject(failure);
     await expect(directory.cancel(J1, LIVE)).rejects.toMatchObject(failure);
     expect((await directory.jobs(true, LIVE)).notices.join()).toMatch(/b and c each say/);
@@ -427,7 +473,9 @@ describe('a member that lies', () => {
     net.node('c').find = () => lies;
     net.node('c').records = () => lies.slice(0, 1);
     expect(await net.node('a').directory.find(J1, LIVE)).toMatchObject({ job: J1, attempt: 1 });
-    expect((await net.node('a').directory.jobs(true, LIVE)).jobs.map(({ attempt }) => attempt)).toEqual([1]);
+    expect(
+      (await net.node('a').directory.jobs(true, LIVE)).jobs.map(({ attempt }) => attempt),
+    ).toEqual([1]);
   });
 
   test('and answers a wait at once, again and again, is asked again after a while only', async () => {
@@ -466,7 +514,9 @@ describe('a member that floods', () => {
     const [a, b] = [net.node('a'), net.node('b')];
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
     const lists = await Promise.all(
-      Array.from({ length: 100 }, () => a.questions.ask(b.id, { kind: 'find', prefix: '01AR' }, 5000)),
+      Array.from({ length: 100 }, () =>
+        a.questions.ask(b.id, { kind: 'find', prefix: '01AR' }, 5000),
+      ),
     );
     expect(lists.filter(({ kind }) => kind === 'error').length).toBeGreaterThan(30);
     b.log = 'x';
@@ -474,10 +524,21 @@ describe('a member that floods', () => {
     const client = new AbortController();
     setMaxListeners(40, client.signal);
     const mux = net.peer(a.id, b.id)?.mux;
-    const what = { kind: 'read', job: J1, attempt: 1, stream: 'stdout', offset: 0, follow: true } as const;
+    const what = {
+      kind: 'read',
+      job: J1,
+      attempt: 1,
+      stream: 'stdout',
+      offset: 0,
+      follow: true,
+    } as const;
     const reads = Array.from({ length: 40 }, (_, index) => {
       const stream_id = 1001 + 2 * index;
-      mux?.openIncoming(stream_id, 1, { onData: () => undefined, onEnd: () => undefined, onAbort: () => undefined });
+      mux?.openIncoming(stream_id, 1, {
+        onData: () => undefined,
+        onEnd: () => undefined,
+        onAbort: () => undefined,
+      });
       return a.questions.ask(b.id, { ...what, stream_id, window_bytes: 1 }, null, client.signal);
     });
     const refused = await Promise.race(reads);
@@ -490,7 +551,9 @@ describe('a member that floods', () => {
 test('members may be many: no warning of a leak comes of their questions', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   const net = new Net('abcdefghijklmnop');
-  await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({ code: 'job_unknown' });
+  await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({
+    code: 'job_unknown',
+  });
   expect(warned.mock.calls).toEqual([]);
   warned.mockRestore();
 });
@@ -537,7 +600,10 @@ describe('cancel', () => {
   test('goes to the origin', async () => {
     const net = new Net('abc');
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('c') })];
-    expect(await net.node('a').directory.cancel('01ARZ3', LIVE)).toEqual({ cancelled: true, job: J1 });
+    expect(await net.node('a').directory.cancel('01ARZ3', LIVE)).toEqual({
+      cancelled: true,
+      job: J1,
+    });
     expect(net.node('b').cancelled).toEqual([J1]);
   });
 
@@ -558,7 +624,9 @@ describe('cancel', () => {
     ],
   ])('of one that has ended says how: %j', async (end, message) => {
     const net = new Net('ab');
-    net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended, ...end })];
+    net.node('b').asOrigin = [
+      jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended, ...end }),
+    ];
     await expect(net.node('a').directory.cancel(J1, LIVE)).rejects.toMatchObject({
       code: 'job_finished',
       message: `job ${J1} ${message}`,
@@ -574,7 +642,14 @@ describe('output', () => {
     for (const offset of [0, 4, 10]) {
       const { sink, text, isEnded } = reader();
       const read = await net.node(name).output.read({ ...PLAIN, offset }, sink, LIVE);
-      expect(read).toEqual({ from: offset, next_offset: 10, ended: true, job: J1, attempt: 1, run_again: null });
+      expect(read).toEqual({
+        from: offset,
+        next_offset: 10,
+        ended: true,
+        job: J1,
+        attempt: 1,
+        run_again: null,
+      });
       sink.end();
       await vi.waitFor(() => expect(isEnded()).toBe(true), { timeout: 60_000 });
       expect(text()).toBe('0123456789'.slice(offset));
@@ -602,7 +677,8 @@ describe('output', () => {
     net.node('b').asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), ...ended })];
     net.node('b').log = '0123456789';
     net.node('b').gap = { from: 3, to: 7 };
-    const read = (offset: number) => net.node('a').output.read({ ...PLAIN, offset }, reader().sink, LIVE);
+    const read = (offset: number) =>
+      net.node('a').output.read({ ...PLAIN, offset }, reader().sink, LIVE);
     expect(await read(0)).toMatchObject({ from: 0, next_offset: 7, ended: false });
     expect(await read(5)).toMatchObject({ from: 7, next_offset: 7, ended: false });
     expect(await read(7)).toMatchObject({ from: 7, next_offset: 10, ended: true });
@@ -641,7 +717,9 @@ describe('output', () => {
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), attempt: 2 })];
     expect(await read).toMatchObject({ attempt: 1, run_again: 2, ended: false });
     b.log = 'second';
-    const again = await net.node('a').output.read({ ...PLAIN, attempt: 2, follow: true }, reader().sink, LIVE);
+    const again = await net
+      .node('a')
+      .output.read({ ...PLAIN, attempt: 2, follow: true }, reader().sink, LIVE);
     expect(again).toMatchObject({ attempt: 2, next_offset: 6, ended: true });
   });
 
@@ -731,7 +809,9 @@ describe('a link that is replaced by another', () => {
   test('and a link that does not come back ends what was asked over it', async () => {
     const { net, read } = await halfRead();
     await expect(read).rejects.toMatchObject({ code: 'job_unreachable' });
-    await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({ code: 'job_unknown' });
+    await expect(net.node('a').directory.find(J1, LIVE)).rejects.toMatchObject({
+      code: 'job_unknown',
+    });
   });
 });
 
@@ -790,7 +870,9 @@ test('status tells of unknown outcomes for a day, of the newest by its id', () =
     jobRecord({ ...unknown, job: J2, finished_ms: 10 }),
     jobRecord(ended),
   ];
-  expect(unknownEndNotices(records, day)).toEqual([expect.stringContaining(`2 jobs submitted here`)]);
+  expect(unknownEndNotices(records, day)).toEqual([
+    expect.stringContaining(`2 jobs submitted here`),
+  ]);
   expect(unknownEndNotices(records, day)[0]).toContain(J2);
   expect(unknownEndNotices(records, day + 10)).toEqual([]);
   expect(unknownEndNotices([jobRecord(ended)], day)).toEqual([]);

@@ -12,13 +12,21 @@ const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 const SELF = jobRecord().origin_id;
 
 /** Of each mesh one job that was submitted here, and one that ran here for another node. */
-const submitted = [jobRecord({ job: jobId(1), mesh: BEFORE }), jobRecord({ job: jobId(2), mesh: NOW })];
-const ran = [jobRecord({ job: jobId(3), mesh: BEFORE, ...ended }), jobRecord({ job: jobId(4), mesh: NOW, ...ended })];
+const submitted = [
+  jobRecord({ job: jobId(1), mesh: BEFORE }),
+  jobRecord({ job: jobId(2), mesh: NOW }),
+];
+const ran = [
+  jobRecord({ job: jobId(3), mesh: BEFORE, ...ended }),
+  jobRecord({ job: jobId(4), mesh: NOW, ...ended }),
+];
 
 function jobsTold(only: MeshId | null) {
   const cancelled: JobId[] = [];
-  const of = (records: readonly JobRecord[]) => (prefix: string) => records.filter(({ job }) => job.startsWith(prefix));
-  const droppedAt = (_: string, mesh: MeshId | null): number | null => (mesh === null || mesh === BEFORE ? 7 : null);
+  const of = (records: readonly JobRecord[]) => (prefix: string) =>
+    records.filter(({ job }) => job.startsWith(prefix));
+  const droppedAt = (_: string, mesh: MeshId | null): number | null =>
+    mesh === null || mesh === BEFORE ? 7 : null;
   const cancel = (job: JobId): boolean => cancelled.push(job) > 0;
   const jobs = new LocalJobs({
     ...fakeNode({ self: () => SELF, name: 'a' }),
@@ -35,7 +43,10 @@ function jobsTold(only: MeshId | null) {
   });
   const ask = (question: PlainQuestion) => jobs.answer(question, new AbortController().signal);
   const read = (job: JobId) =>
-    jobs.read({ job, attempt: 1, stream: 'stdout', offset: 0, follow: false }, null as unknown as OutputSink);
+    jobs.read(
+      { job, attempt: 1, stream: 'stdout', offset: 0, follow: false },
+      null as unknown as OutputSink,
+    );
   return { ask, read, cancelled };
 }
 
@@ -44,7 +55,10 @@ describe('other members', () => {
 
   it('are told of the jobs of the present mesh', async () => {
     const list = await ask({ kind: 'list', all: true });
-    expect(list.kind === 'records' && list.records.map(({ job }) => job)).toEqual([jobId(2), jobId(4)]);
+    expect(list.kind === 'records' && list.records.map(({ job }) => job)).toEqual([
+      jobId(2),
+      jobId(4),
+    ]);
     expect(await read(jobId(4))).toMatchObject({ kind: 'read' });
     expect(await ask({ kind: 'cancel', job: jobId(2) })).toMatchObject({ kind: 'records' });
     expect(cancelled).toEqual([jobId(2)]);
@@ -53,7 +67,11 @@ describe('other members', () => {
   it.each([1, 3])('and know no job of an earlier one: %i', async (number) => {
     const job = jobId(number);
     const unknown = { kind: 'error', code: 'job_unknown' };
-    expect(await ask({ kind: 'find', prefix: job })).toMatchObject({ kind: 'records', records: [], dropped_ms: null });
+    expect(await ask({ kind: 'find', prefix: job })).toMatchObject({
+      kind: 'records',
+      records: [],
+      dropped_ms: null,
+    });
     expect(await ask({ kind: 'wait', job, wait_ms: 0 })).toMatchObject(unknown);
     expect(await ask({ kind: 'cancel', job })).toMatchObject(unknown);
     expect(await read(job)).toMatchObject(unknown);

@@ -5,7 +5,8 @@ import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 
 const idOf = (name: string): NodeId => name.repeat(52) as NodeId;
 const [A, B, C] = [idOf('a'), idOf('b'), idOf('c')];
-const job = (id: string, facts: Parameters<typeof jobRecord>[0]) => jobRecord({ job: id as JobId, ...facts });
+const job = (id: string, facts: Parameters<typeof jobRecord>[0]) =>
+  jobRecord({ job: id as JobId, ...facts });
 const queued = (id: string, position: number, facts: Parameters<typeof jobRecord>[0] = {}) =>
   job(id, {
     state: 'queued',

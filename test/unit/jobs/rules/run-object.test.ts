@@ -1,6 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import type { JobId, LeaseId, NodeId } from '../../../../src/util/ids.ts';
-import type { AttemptPlace, JobResult, JobView } from '../../../../src/jobs/rules/scheduling/origin-job.ts';
+import type {
+  AttemptPlace,
+  JobResult,
+  JobView,
+} from '../../../../src/jobs/rules/scheduling/origin-job.ts';
 import {
   lateRecordOf,
   liveRecordOf,
@@ -10,7 +14,12 @@ import {
 } from '../../../../src/jobs/origin/job-records.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
-import { attemptResultSchema, emptyResult, type JobEnded, type Outcome } from '../../../../src/protocol/jobs.ts';
+import {
+  attemptResultSchema,
+  emptyResult,
+  type JobEnded,
+  type Outcome,
+} from '../../../../src/protocol/jobs.ts';
 import { MEASURED_FIELDS } from '../../../../src/protocol/result-fields.ts';
 import { boundedRun } from '../../../../src/mcp/run-report.ts';
 import { runSchema } from '../../../../src/mcp/result-schemas.ts';
@@ -78,8 +87,16 @@ const KEYS = (
 ).split(' ');
 
 test.each<[string, JobResult, object]>([
-  ['success', ended({ kind: 'exited', code: 0 }), { return_code: 0, success: true, reason: 'exited', signal: null }],
-  ['failure', ended({ kind: 'exited', code: 3 }), { return_code: 3, success: false, reason: 'exited', signal: null }],
+  [
+    'success',
+    ended({ kind: 'exited', code: 0 }),
+    { return_code: 0, success: true, reason: 'exited', signal: null },
+  ],
+  [
+    'failure',
+    ended({ kind: 'exited', code: 3 }),
+    { return_code: 3, success: false, reason: 'exited', signal: null },
+  ],
   [
     'a signal',
     ended({ kind: 'signaled', signal: 'SIGKILL' }),
@@ -151,19 +168,33 @@ test.each<[string, JobResult, object]>([
   ],
 ])('the run object of %s', (_what, result, expected) => {
   const object = runObjectOf(recordOf(result, CONTEXT));
-  expect(object).toMatchObject({ state: 'finished', job_id: JOB, queue_ms: 1, dispatch_ms: 3, ...expected });
+  expect(object).toMatchObject({
+    state: 'finished',
+    job_id: JOB,
+    queue_ms: 1,
+    dispatch_ms: 3,
+    ...expected,
+  });
   expect(Object.keys(object).filter((key) => key !== 'error')).toEqual(KEYS);
   expect('error' in object).toBe('error' in expected);
 });
 
-test.each(Object.keys(MEASURED_FIELDS))('%s gets from the executor into every view of the result', (name) => {
-  const measured = attemptResultSchema.parse({ ...emptyResult({ kind: 'exited', code: 0 }), changes: null, [name]: 5 });
-  const record = jobRecordSchema.parse(recordOf(ended(measured.outcome, measured), CONTEXT));
-  const run = runObjectOf(record);
-  for (const view of [record, run, boundedRun(run), jobFacts(record)]) expect(view).toHaveProperty(name, 5);
-  expect(Object.keys(run).slice(0, KEYS.length)).toEqual(KEYS);
-  expect(runSchema).toHaveProperty(['properties', name]);
-});
+test.each(Object.keys(MEASURED_FIELDS))(
+  '%s gets from the executor into every view of the result',
+  (name) => {
+    const measured = attemptResultSchema.parse({
+      ...emptyResult({ kind: 'exited', code: 0 }),
+      changes: null,
+      [name]: 5,
+    });
+    const record = jobRecordSchema.parse(recordOf(ended(measured.outcome, measured), CONTEXT));
+    const run = runObjectOf(record);
+    for (const view of [record, run, boundedRun(run), jobFacts(record)])
+      expect(view).toHaveProperty(name, 5);
+    expect(Object.keys(run).slice(0, KEYS.length)).toEqual(KEYS);
+    expect(runSchema).toHaveProperty(['properties', name]);
+  },
+);
 
 test('a node that ended a job unasked is told apart from a cancellation', () => {
   const result = ended({ kind: 'cancelled', code: null, signal: 'SIGTERM' });
@@ -177,10 +208,18 @@ test.each<[string, Partial<JobEnded>, Partial<RecordContext>, readonly RegExp[],
   ['nothing', {}, {}, [], false],
   ['one that was left', { left_running: 1 }, {}, [/^1 process that .* was ended$/], false],
   ['several that were left', { left_running: 2 }, {}, [/^2 processes that .* were ended$/], false],
-  ['cut output', { truncated: true, stdout_bytes: 99 }, {}, [/kept a part of the output only/], true],
+  [
+    'cut output',
+    { truncated: true, stdout_bytes: 99 },
+    {},
+    [/kept a part of the output only/],
+    true,
+  ],
   ['what was said before', {}, { notices: ['before'] }, [/^before$/], false],
 ])('notices tell of %s', (_what, changes, context, notices, truncated) => {
-  const object = runObjectOf(recordOf(ended({ kind: 'exited', code: 0 }, changes), { ...CONTEXT, ...context }));
+  const object = runObjectOf(
+    recordOf(ended({ kind: 'exited', code: 0 }, changes), { ...CONTEXT, ...context }),
+  );
   expect(object.notices).toHaveLength(notices.length);
   notices.forEach((notice, i) => expect(object.notices[i]).toMatch(notice));
   expect(object.truncated).toBe(truncated);
@@ -198,18 +237,35 @@ test('a command whose output was lost in part has no success, whatever its exit 
 
 test('output that its reader did not want is not lost', () => {
   const context = { ...CONTEXT, received: { stdout: 6, stderr: 0 }, unread: ['stdout'] as const };
-  expect(recordOf(ended({ kind: 'exited', code: 0 }), context)).toMatchObject({ error: null, truncated: false });
+  expect(recordOf(ended({ kind: 'exited', code: 0 }), context)).toMatchObject({
+    error: null,
+    truncated: false,
+  });
 });
 
 test('a command line that was an argv is shown as words', () => {
-  const command: RecordContext['spec']['command'] = { kind: 'argv', argv: ['echo', "it's", 'a b', 'c'] };
-  const record = recordOf(ended({ kind: 'exited', code: 0 }), { ...CONTEXT, spec: { command, durable: true } });
-  expect(record).toMatchObject({ command: `echo 'it'\\''s' 'a b' c`, background: true, attempt: 1, state: 'finished' });
+  const command: RecordContext['spec']['command'] = {
+    kind: 'argv',
+    argv: ['echo', "it's", 'a b', 'c'],
+  };
+  const record = recordOf(ended({ kind: 'exited', code: 0 }), {
+    ...CONTEXT,
+    spec: { command, durable: true },
+  });
+  expect(record).toMatchObject({
+    command: `echo 'it'\\''s' 'a b' c`,
+    background: true,
+    attempt: 1,
+    state: 'finished',
+  });
   expect(jobRecordSchema.parse(record)).toEqual(record);
 });
 
 test('attempts that were run again are told in the notices', () => {
-  const result = { ...ended({ kind: 'exited', code: 0 }), reruns: ['attempt 1 on lap: the runner died'] };
+  const result = {
+    ...ended({ kind: 'exited', code: 0 }),
+    reruns: ['attempt 1 on lap: the runner died'],
+  };
   expect(runObjectOf(recordOf(result, CONTEXT)).notices).toEqual([
     'attempt 1 on lap: the runner died; it was run again',
   ]);
@@ -217,9 +273,16 @@ test('attempts that were run again are told in the notices', () => {
 
 test('an unfinished job has no outcome and says what to call', () => {
   const object = runObjectOf(liveRecordOf(null, { ...CONTEXT, received: null }, 0));
-  expect(object).toMatchObject({ state: 'preparing', return_code: null, success: null, reason: null });
+  expect(object).toMatchObject({
+    state: 'preparing',
+    return_code: null,
+    success: null,
+    reason: null,
+  });
   expect(object.next).toContain(`meshwork logs -f ${JOB}`);
-  expect(jobRecordSchema.parse(liveRecordOf(null, { ...CONTEXT, received: null }, 0))).toBeDefined();
+  expect(
+    jobRecordSchema.parse(liveRecordOf(null, { ...CONTEXT, received: null }, 0)),
+  ).toBeDefined();
 });
 
 describe('a job whose files are on their way', () => {
@@ -260,28 +323,50 @@ describe('a job whose files are on their way', () => {
       { ...CONTEXT, received: null },
       20,
     );
-    expect(running).toMatchObject({ state: 'running', cwd: '/w', attempts: 2, sync_ms: 12, duration_ms: 5 });
+    expect(running).toMatchObject({
+      state: 'running',
+      cwd: '/w',
+      attempts: 2,
+      sync_ms: 12,
+      duration_ms: 5,
+    });
   });
 
   test('and is told in the end', () => {
-    expect(runObjectOf(recordOf(ended({ kind: 'exited', code: 0 }), CONTEXT))).toMatchObject({ sync_ms: 3 });
+    expect(runObjectOf(recordOf(ended({ kind: 'exited', code: 0 }), CONTEXT))).toMatchObject({
+      sync_ms: 3,
+    });
   });
 });
 
 test('a late outcome takes the place of the unknown one', () => {
-  const record = recordOf({ ...COMMON, kind: 'unknown', place: PLACE, message: 'the link was lost' }, CONTEXT);
+  const record = recordOf(
+    { ...COMMON, kind: 'unknown', place: PLACE, message: 'the link was lost' },
+    CONTEXT,
+  );
   const result = ended({ kind: 'exited', code: 4 }, { stdout_bytes: 9 });
   if (result.kind !== 'ended') throw new Error('not an end');
-  const told = withNotice(record, `once desk is back, \`meshwork apply ${JOB} --home /h\` applies it`);
+  const told = withNotice(
+    record,
+    `once desk is back, \`meshwork apply ${JOB} --home /h\` applies it`,
+  );
   const late = lateRecordOf(told, PLACE, result.ended, { finishedMs: 9, cancelAsked: false });
   // How its changes come home is told anew.
   expect(late.notices.join()).not.toContain('apply');
-  expect(jobRecordSchema.parse(late)).toMatchObject({ late: true, return_code: 4, error: null, stdout_bytes: 9 });
+  expect(jobRecordSchema.parse(late)).toMatchObject({
+    late: true,
+    return_code: 4,
+    error: null,
+    stdout_bytes: 9,
+  });
   expect(runObjectOf(late)).toMatchObject({ late: true, reason: 'exited' });
 });
 
 test('what of the project kept it here is a notice, where that alone did', () => {
-  const staysHere = { code: 'too_large', text: 'the project has 9 files. Its largest folders: a (8)' } as const;
+  const staysHere = {
+    code: 'too_large',
+    text: 'the project has 9 files. Its largest folders: a (8)',
+  } as const;
   const noticesFor = (route: string): readonly string[] =>
     recordOf({ ...ended({ kind: 'exited', code: 0 }), route }, { ...CONTEXT, staysHere }).notices;
   expect(noticesFor(`here: \`make\` is heavy, but stays here because ${staysHere.text}`)).toEqual([

@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
@@ -14,7 +22,8 @@ const SMALL = { bytesMax: 1000, segmentsMax: 8 };
 function written(lines: number, options = LARGE): string {
   const path = join(folder(), 'audit.log');
   const audit = openAuditLog(path, options, silentLogger);
-  for (let i = 1; i <= lines; i++) audit.append({ event: 'start', job: `job ${i}`, command: 'make é' });
+  for (let i = 1; i <= lines; i++)
+    audit.append({ event: 'start', job: `job ${i}`, command: 'make é' });
   audit.close();
   return path;
 }
@@ -43,7 +52,11 @@ function edit(path: string, change: (lines: string[]) => readonly string[]): voi
 const changed = (line = ''): string => line.replace('job', 'jOb');
 const forged = `{"at":"2026-01-01T00:00:00.000Z","event":"start","job":"forged","prev":"${'1'.repeat(64)}"}\n`;
 
-const TAMPERED: readonly [string, (lines: string[]) => readonly string[], readonly [number, string][]][] = [
+const TAMPERED: readonly [
+  string,
+  (lines: string[]) => readonly string[],
+  readonly [number, string][],
+][] = [
   ['nothing', (lines) => lines, []],
   ['a line changed', (lines) => lines.with(3, changed(lines[3])), [[4, 'changed']]],
   ['the first line changed', (lines) => lines.with(0, changed(lines[0])), [[1, 'changed']]],
@@ -60,8 +73,16 @@ const TAMPERED: readonly [string, (lines: string[]) => readonly string[], readon
   ['a line inserted', (lines) => lines.toSpliced(3, 0, forged), [[4, 'inserted']]],
   ['a line repeated', (lines) => lines.toSpliced(3, 0, lines[2] ?? ''), [[3, 'inserted']]],
   ['a copy elsewhere', (lines) => lines.toSpliced(5, 0, lines[2] ?? ''), [[6, 'moved']]],
-  ['two lines swapped', (lines) => lines.with(3, lines[4] ?? '').with(4, lines[3] ?? ''), [[4, 'moved']]],
-  ['a line moved on', (lines) => lines.toSpliced(6, 0, lines[2] ?? '').toSpliced(2, 1), [[3, 'moved']]],
+  [
+    'two lines swapped',
+    (lines) => lines.with(3, lines[4] ?? '').with(4, lines[3] ?? ''),
+    [[4, 'moved']],
+  ],
+  [
+    'a line moved on',
+    (lines) => lines.toSpliced(6, 0, lines[2] ?? '').toSpliced(2, 1),
+    [[3, 'moved']],
+  ],
   [
     'two faults',
     (lines) => lines.with(1, changed(lines[1])).toSpliced(5, 1),
@@ -107,7 +128,12 @@ describe('checking the audit log', () => {
     const path = written(30, SMALL);
     const names = readdirSync(dirname(path)).sort();
     expect(names.length).toBeGreaterThan(5);
-    expect(checkAudit(path)).toMatchObject({ segments: names.length, lines: 30, faults: [], cut: [] });
+    expect(checkAudit(path)).toMatchObject({
+      segments: names.length,
+      lines: 30,
+      faults: [],
+      cut: [],
+    });
     rmSync(join(dirname(path), names.at(-1) ?? ''));
     expect(faultsOf(path)).toEqual([]);
     edit(`${path}.2`, (lines) => lines.with(1, changed(lines[1])));
@@ -121,7 +147,9 @@ describe('checking the audit log', () => {
     const { last } = checkAudit(path);
     expect(checkAudit(path, { written: last }).faults).toEqual([]);
     edit(path, (lines) => lines.slice(0, -1));
-    expect(checkAudit(path, { written: last }).faults).toMatchObject([{ line: 4, kind: 'missing' }]);
+    expect(checkAudit(path, { written: last }).faults).toMatchObject([
+      { line: 4, kind: 'missing' },
+    ]);
   });
 
   test.each([
@@ -131,12 +159,21 @@ describe('checking the audit log', () => {
   ])('tells %s at the end from a change, also after the next start', (_what, left) => {
     const path = written(5);
     edit(path, (lines) => [...lines.slice(0, 4), left(lines)]);
-    expect(checkAudit(path)).toMatchObject({ faults: [], cut: ['audit.log, line 5'], endsCut: true });
+    expect(checkAudit(path)).toMatchObject({
+      faults: [],
+      cut: ['audit.log, line 5'],
+      endsCut: true,
+    });
     const audit = openAuditLog(path, LARGE, silentLogger);
     audit.append({ event: 'end' });
     audit.close();
     expect(audit.notice).toBeNull();
-    expect(checkAudit(path)).toMatchObject({ lines: 6, faults: [], cut: ['audit.log, line 5'], endsCut: false });
+    expect(checkAudit(path)).toMatchObject({
+      lines: 6,
+      faults: [],
+      cut: ['audit.log, line 5'],
+      endsCut: false,
+    });
   });
 
   test('the start of a daemon finds a fault in the newest segment', () => {
@@ -171,14 +208,19 @@ describe('checking the audit log', () => {
     const path = written(200);
     edit(path, (lines) => lines.map((line) => changed(line)));
     const { faults, more } = checkAudit(path);
-    expect(faults.map(({ line }) => line)).toEqual(Array.from({ length: 20 }, (_, index) => index + 1));
+    expect(faults.map(({ line }) => line)).toEqual(
+      Array.from({ length: 20 }, (_, index) => index + 1),
+    );
     expect(more).toEqual({ faults: 180, cut: 0, gaps: 0 });
   });
 
   test('takes no command for a gap', () => {
     const path = join(folder(), 'audit.log');
     const audit = openAuditLog(path, LARGE, silentLogger);
-    audit.append({ event: 'start', command: '{"at":"now","event":"gap","entries":1,"since":"then"' });
+    audit.append({
+      event: 'start',
+      command: '{"at":"now","event":"gap","entries":1,"since":"then"',
+    });
     audit.close();
     expect(checkAudit(path).gaps).toEqual([]);
   });
@@ -191,7 +233,9 @@ describe('checking the audit log', () => {
     make(path);
     const refusal = expect.objectContaining({
       code: 'io',
-      message: expect.stringContaining(`${path} is ${what}, and the audit log must be a file. Move it away`) as string,
+      message: expect.stringContaining(
+        `${path} is ${what}, and the audit log must be a file. Move it away`,
+      ) as string,
     }) as Error;
     expect(() => checkAudit(path)).toThrow(refusal);
     expect(() => openAuditLog(path, LARGE, silentLogger)).toThrow(refusal);

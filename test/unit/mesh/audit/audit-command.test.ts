@@ -8,7 +8,11 @@ import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
 
 test('a command cut off in the audit log is told from another of the same beginning', () => {
   const folder = mkdtempSync(join(tmpdir(), 'mw-audit-'));
-  const audit = openAuditLog(join(folder, 'audit.log'), { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
+  const audit = openAuditLog(
+    join(folder, 'audit.log'),
+    { bytesMax: 100_000, segmentsMax: 1 },
+    silentLogger,
+  );
   const padded = `true ${'#'.repeat(4000)}\nrm é`;
   audit.append({ event: 'start', command: padded });
   audit.append({ event: 'start', command: 'true' });

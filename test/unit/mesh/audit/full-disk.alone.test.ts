@@ -14,7 +14,8 @@ vi.mock('node:fs', async (importOriginal) => {
   const fs = await importOriginal<typeof fsModule>();
   const writeSync = (fd: number, data: Uint8Array, at = 0): number => {
     if (!disk.full) return fs.writeSync(fd, data, at);
-    if (at > 0) throw Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' });
+    if (at > 0)
+      throw Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' });
     return fs.writeSync(fd, data, 0, 10);
   };
   return { ...fs, writeSync };
@@ -64,5 +65,10 @@ test('the loss is told while the disk is full and after it, and noted in the log
   expect(audit.lossNotice()).toMatch(/lacks 1 entry since .* can be again/);
   expect(audit.lossNotice()).toMatch(/lacks 1 entry since/);
   audit.close();
-  expect(checkAudit(path)).toMatchObject({ lines: 1, faults: [], gaps: [{ entries: 1 }], last: audit.lastHash() });
+  expect(checkAudit(path)).toMatchObject({
+    lines: 1,
+    faults: [],
+    gaps: [{ entries: 1 }],
+    last: audit.lastHash(),
+  });
 });

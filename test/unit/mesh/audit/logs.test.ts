@@ -25,13 +25,16 @@ function errorsOf(): { readonly log: Logger; readonly errors: string[] } {
 }
 
 const write = (audit: AuditLog, count: number, from = 0): void => {
-  for (let i = from; i < from + count; i++) audit.append({ event: 'start', job: `job ${i}`, command: 'make é' });
+  for (let i = from; i < from + count; i++)
+    audit.append({ event: 'start', job: `job ${i}`, command: 'make é' });
 };
 
 /** The lines of all segments, oldest first. */
 function linesOf(path: string, segments = SMALL.segmentsMax): string[] {
   const paths = [...Array.from({ length: segments }, (_, i) => `${path}.${segments - i}`), path];
-  return paths.filter((one) => existsSync(one)).flatMap((one) => readFileSync(one, 'utf8').split('\n').slice(0, -1));
+  return paths
+    .filter((one) => existsSync(one))
+    .flatMap((one) => readFileSync(one, 'utf8').split('\n').slice(0, -1));
 }
 
 /** Index of the first line that does not continue the chain, or -1: what `audit verify` is to say. */
@@ -46,7 +49,11 @@ describe('the audit log', () => {
     const first = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 3 }, silentLogger);
     write(first, 2);
     first.close();
-    expect(JSON.parse(linesOf(path)[0] ?? '')).toMatchObject({ event: 'start', job: 'job 0', prev: '0'.repeat(64) });
+    expect(JSON.parse(linesOf(path)[0] ?? '')).toMatchObject({
+      event: 'start',
+      job: 'job 0',
+      prev: '0'.repeat(64),
+    });
     const second = openAuditLog(path, SMALL, silentLogger);
     write(second, 10, 2);
     second.close();
@@ -64,7 +71,12 @@ describe('the audit log', () => {
     const audit = openAuditLog(path, SMALL, silentLogger);
     write(audit, 100);
     audit.close();
-    expect(readdirSync(dirname(path)).sort()).toEqual(['audit.log', 'audit.log.1', 'audit.log.2', 'audit.log.3']);
+    expect(readdirSync(dirname(path)).sort()).toEqual([
+      'audit.log',
+      'audit.log.1',
+      'audit.log.2',
+      'audit.log.3',
+    ]);
     for (const name of readdirSync(dirname(path)))
       expect(statSync(join(dirname(path), name)).size).toBeLessThanOrEqual(1000);
     expect(brokenAt(linesOf(path))).toBe(-1);
@@ -161,7 +173,10 @@ describe("the daemon's log", () => {
       log.info(message);
       close();
     }
-    expect(readFileSync(path, 'utf8').match(/"msg":"\w+"/g)).toEqual(['"msg":"one"', '"msg":"two"']);
+    expect(readFileSync(path, 'utf8').match(/"msg":"\w+"/g)).toEqual([
+      '"msg":"one"',
+      '"msg":"two"',
+    ]);
   });
 
   test('tells stderr once that it cannot be written, and goes on', () => {

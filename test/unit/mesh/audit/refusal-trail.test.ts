@@ -25,7 +25,11 @@ test('a flood of refused requests washes nothing out of the audit log, and is co
   expect(entries.at(-1)).toEqual({ event: 'refused', command: 'y' });
   clock.nowMs = 1000 / REFUSALS_PER_S;
   trail.append(origin(1), { event: 'refused', command: 'z' });
-  expect(entries.at(-1)).toEqual({ event: 'refused', command: 'z', unsaid: 10_000 - REFUSALS_BURST_MAX });
+  expect(entries.at(-1)).toEqual({
+    event: 'refused',
+    command: 'z',
+    unsaid: 10_000 - REFUSALS_BURST_MAX,
+  });
   trail.append(origin(1), { event: 'refused' });
   expect(entries.length).toBe(REFUSALS_BURST_MAX + 2);
 });

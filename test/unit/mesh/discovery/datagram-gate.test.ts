@@ -14,7 +14,9 @@ function datagram(kind: 'query' | 'response', labels: readonly string[], records
   const header = Buffer.alloc(12);
   header[2] = kind === 'response' ? 0x84 : 0;
   header.writeUInt16BE(records, 6);
-  const name = labels.map((label) => Buffer.concat([Buffer.from([label.length]), Buffer.from(label)]));
+  const name = labels.map((label) =>
+    Buffer.concat([Buffer.from([label.length]), Buffer.from(label)]),
+  );
   return Buffer.concat([header, ...name, Buffer.from([0])]);
 }
 
@@ -23,7 +25,11 @@ describe('DatagramGate', () => {
     ['a query for our type', datagram('query', TYPE), 'query'],
     ['the same in capitals', datagram('query', ['_MeshWork', '_TCP', 'local']), 'query'],
     ['a query for our host', datagram('query', [OWN, 'local']), 'query'],
-    ['a query for the list of types', datagram('query', ['_services', '_dns-sd', '_udp', 'local']), 'query'],
+    [
+      'a query for the list of types',
+      datagram('query', ['_services', '_dns-sd', '_udp', 'local']),
+      'query',
+    ],
     ['an answer of our type', datagram('response', [PEER, ...TYPE]), 'response'],
     ['our own answer', datagram('response', [OWN, ...TYPE]), 'irrelevant'],
     ['a query for a printer', datagram('query', ['_ipp', '_tcp', 'local']), 'irrelevant'],
@@ -32,7 +38,11 @@ describe('DatagramGate', () => {
     ['nothing', Buffer.alloc(0), 'irrelevant'],
     ['half a header', Buffer.alloc(5), 'irrelevant'],
     ['too many records', datagram('response', TYPE, 65), 'excess'],
-    ['too large', Buffer.concat([datagram('response', TYPE), Buffer.alloc(DATAGRAM_BYTES_MAX)]), 'excess'],
+    [
+      'too large',
+      Buffer.concat([datagram('response', TYPE), Buffer.alloc(DATAGRAM_BYTES_MAX)]),
+      'excess',
+    ],
   ])('judges %s', (_what, bytes, verdict) => {
     expect(new DatagramGate(OWN, 0).check(bytes, '10.0.0.2', 0).kind).toBe(verdict);
   });
@@ -49,7 +59,10 @@ describe('DatagramGate', () => {
   it('holds all back when the sources are forged', () => {
     const gate = new DatagramGate(OWN, 0);
     const answer = datagram('response', [PEER, ...TYPE]);
-    const verdicts = Array.from({ length: 10_000 }, (_, n) => gate.check(answer, `10.3.${n >> 8}.${n & 255}`, 0).kind);
+    const verdicts = Array.from(
+      { length: 10_000 },
+      (_, n) => gate.check(answer, `10.3.${n >> 8}.${n & 255}`, 0).kind,
+    );
     expect(verdicts.filter((kind) => kind === 'response')).toHaveLength(ALL_BURST_MAX);
     expect(gate.check(answer, '10.0.0.2', 60_000).kind).toBe('response');
   });

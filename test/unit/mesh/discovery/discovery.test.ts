@@ -2,9 +2,16 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Discovery, RESTARTS_PER_HOUR_MAX, RestartBudget } from '../../../../src/mesh/discovery/discovery.ts';
+import {
+  Discovery,
+  RESTARTS_PER_HOUR_MAX,
+  RestartBudget,
+} from '../../../../src/mesh/discovery/discovery.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import type { DiscoveryState, PeerHint } from '../../../../src/mesh/discovery/discovery-interface.ts';
+import type {
+  DiscoveryState,
+  PeerHint,
+} from '../../../../src/mesh/discovery/discovery-interface.ts';
 
 const PEER = 'p'.repeat(52);
 const OWN = 'o'.repeat(52);
@@ -12,7 +19,8 @@ const PRELUDE = `import { parentPort, workerData } from 'node:worker_threads';
 const say = (m) => parentPort.postMessage(m);
 const answer = () => parentPort.on('message', (m) => { if (m.t === 'ping') say({ t: 'pong' }); if (m.t === 'stop') process.exit(0); });
 `;
-const threadOf = (code: string): URL => new URL(`data:text/javascript,${encodeURIComponent(PRELUDE + code)}`);
+const threadOf = (code: string): URL =>
+  new URL(`data:text/javascript,${encodeURIComponent(PRELUDE + code)}`);
 
 interface Run {
   readonly discovery: Discovery;
@@ -31,19 +39,28 @@ function run(workerUrl: URL, onlyHost: string | null = null, pingMs = PATIENT_MS
   const logged: string[] = [];
   const discovery = new Discovery({
     workerUrl,
-    log: { ...silentLogger, debug: (message, fields) => logged.push(`${message} ${JSON.stringify(fields)}`) },
+    log: {
+      ...silentLogger,
+      debug: (message, fields) => logged.push(`${message} ${JSON.stringify(fields)}`),
+    },
     timing: { pingMs, startMsMax: 60_000, firstRestartMs: 20, stopMsMax: 1000 },
   });
   running.push(discovery);
   discovery.start(
     { nodeId: OWN, name: 'desk', port: 47_470, productVersion: '0.1.0', onlyHost },
-    { onHint: (hint) => hints.push(hint), onGone: () => undefined, onState: (state) => states.push(state) },
+    {
+      onHint: (hint) => hints.push(hint),
+      onGone: () => undefined,
+      onState: (state) => states.push(state),
+    },
   );
   return { discovery, states, hints, logged };
 }
 
-const messageOf = (state: DiscoveryState | undefined): string => (state?.kind === 'failed' ? state.message : '');
-const until = async (check: () => void): Promise<void> => vi.waitFor(check, { timeout: 60_000, interval: 10 });
+const messageOf = (state: DiscoveryState | undefined): string =>
+  state?.kind === 'failed' ? state.message : '';
+const until = async (check: () => void): Promise<void> =>
+  vi.waitFor(check, { timeout: 60_000, interval: 10 });
 
 describe('Discovery', () => {
   afterEach(async () => {
@@ -53,17 +70,27 @@ describe('Discovery', () => {
   it('passes hints and states on, and stops', async () => {
     const hint = { t: 'hint', host: '10.0.0.2', port: 47_470, claimed_id: PEER };
     const { discovery, states, hints } = run(
-      threadOf(`answer(); say({ t: 'running' }); say({ t: 'running' }); say(${JSON.stringify(hint)});`),
+      threadOf(
+        `answer(); say({ t: 'running' }); say({ t: 'running' }); say(${JSON.stringify(hint)});`,
+      ),
     );
     await until(() => expect(hints).toHaveLength(1));
-    expect(hints[0]).toEqual({ host: '10.0.0.2', port: 47_470, claimedId: PEER, claimedName: null });
+    expect(hints[0]).toEqual({
+      host: '10.0.0.2',
+      port: 47_470,
+      claimedId: PEER,
+      claimedName: null,
+    });
     await discovery.stop();
     await discovery.stop();
     expect(states.map((state) => state.kind)).toEqual(['starting', 'running', 'off']);
   });
 
   it('tells the thread what to announce, all addresses for an unspecified host', async () => {
-    const { logged } = run(threadOf(`answer(); console.log(JSON.stringify(workerData));`), '0.0.0.0');
+    const { logged } = run(
+      threadOf(`answer(); console.log(JSON.stringify(workerData));`),
+      '0.0.0.0',
+    );
     await until(() => expect(logged.join('')).toContain('onlyHost'));
     expect(logged.join('').replaceAll('\\', '')).toContain(
       `{"nodeId":"${OWN}","name":"desk","port":47470,"productVersion":"0.1.0","onlyHost":null}`,
@@ -71,8 +98,12 @@ describe('Discovery', () => {
   });
 
   it('logs what the thread prints, and lets none of it out', async () => {
-    const { logged } = run(threadOf(`answer(); console.log('name conflict'); console.error('to stderr');`));
-    await until(() => expect(logged.join(' ')).toMatch(/name conflict.*to stderr|to stderr.*name conflict/s));
+    const { logged } = run(
+      threadOf(`answer(); console.log('name conflict'); console.error('to stderr');`),
+    );
+    await until(() =>
+      expect(logged.join(' ')).toMatch(/name conflict.*to stderr|to stderr.*name conflict/s),
+    );
   });
 
   it.each([
@@ -106,7 +137,9 @@ describe('Discovery', () => {
         if (fs.existsSync(${marker})) say({ t: 'running' });
         else { fs.writeFileSync(${marker}, ''); throw new Error('once'); }`),
     );
-    await until(() => expect(states.map((state) => state.kind)).toEqual(['starting', 'failed', 'running']));
+    await until(() =>
+      expect(states.map((state) => state.kind)).toEqual(['starting', 'failed', 'running']),
+    );
     rmSync(folder, { recursive: true });
   });
 
@@ -116,7 +149,9 @@ describe('Discovery', () => {
   });
 
   it('keeps a failure that the thread reports, without restarting it', async () => {
-    const { states } = run(threadOf(`answer(); say({ t: 'failed', message: 'eth0: port 5353 is held' });`));
+    const { states } = run(
+      threadOf(`answer(); say({ t: 'failed', message: 'eth0: port 5353 is held' });`),
+    );
     await until(() => expect(messageOf(states.at(-1))).toBe('eth0: port 5353 is held'));
     expect(states).toHaveLength(2);
   });

@@ -14,7 +14,8 @@ const OWN = 'o'.repeat(52);
 const PEER = 'p'.repeat(52);
 const LATER_MS = 60_000;
 
-const idOf = (n: number): string => n.toString(2).replaceAll('0', 'a').replaceAll('1', 'b').padStart(52, 'c');
+const idOf = (n: number): string =>
+  n.toString(2).replaceAll('0', 'a').replaceAll('1', 'b').padStart(52, 'c');
 const sighting = (over: Partial<Sighting> = {}): Sighting => ({
   id: PEER,
   port: 47_470,
@@ -25,9 +26,17 @@ const sighting = (over: Partial<Sighting> = {}): Sighting => ({
 
 describe('HintFilter', () => {
   it('passes a new announcement on, its packet source first, with no name', () => {
-    const hints = new HintFilter(OWN, 0).offer(sighting({ addresses: ['192.168.1.2', '10.0.0.2', 'fd00::2'] }), 0);
+    const hints = new HintFilter(OWN, 0).offer(
+      sighting({ addresses: ['192.168.1.2', '10.0.0.2', 'fd00::2'] }),
+      0,
+    );
     expect(hints.map((hint) => hint.host)).toEqual(['10.0.0.2', '192.168.1.2', 'fd00::2']);
-    expect(hints[0]).toEqual({ host: '10.0.0.2', port: 47_470, claimedId: PEER, claimedName: null });
+    expect(hints[0]).toEqual({
+      host: '10.0.0.2',
+      port: 47_470,
+      claimedId: PEER,
+      claimedName: null,
+    });
   });
 
   it.each<[string, Partial<Sighting>]>([
@@ -40,7 +49,10 @@ describe('HintFilter', () => {
     ['port 65536', { port: 65_536 }],
     ['a fraction as port', { port: 1.5 }],
     ['a text as port', { port: '80' }],
-    ['no usable address', { source: '127.0.0.1', addresses: ['0.0.0.0', '224.0.0.1', 'fe80::1', '::1', 'x', ''] }],
+    [
+      'no usable address',
+      { source: '127.0.0.1', addresses: ['0.0.0.0', '224.0.0.1', 'fe80::1', '::1', 'x', ''] },
+    ],
   ])('drops %s', (_what, over) => {
     const filter = new HintFilter(OWN, 0);
     expect(filter.offer(sighting(over), 0)).toEqual([]);
@@ -75,7 +87,10 @@ describe('HintFilter', () => {
     const seconds = 10;
     for (let n = 0; n < 5000; n++) {
       const source = `10.1.${n >> 8}.${n & 255}`;
-      passed += filter.offer(sighting({ id: idOf(n), source, addresses: [] }), (n * seconds) / 5).length;
+      passed += filter.offer(
+        sighting({ id: idOf(n), source, addresses: [] }),
+        (n * seconds) / 5,
+      ).length;
     }
     expect(filter.size).toBeLessThanOrEqual(KNOWN_MAX);
     expect(passed).toBeLessThanOrEqual(FORWARDED_BURST_MAX + FORWARDED_PER_SECOND_MAX * seconds);

@@ -1,8 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { INTERFACES_MAX, isLoopback, listInterfaces } from '../../../../src/mesh/discovery/interfaces.ts';
+import {
+  INTERFACES_MAX,
+  isLoopback,
+  listInterfaces,
+} from '../../../../src/mesh/discovery/interfaces.ts';
 
-const ipv4 = (address: string, over: { mac?: string; internal?: boolean } = {}): NetworkInterfaceInfo => ({
+const ipv4 = (
+  address: string,
+  over: { mac?: string; internal?: boolean } = {},
+): NetworkInterfaceInfo => ({
   family: 'IPv4',
   address,
   netmask: '255.255.255.0',
@@ -20,7 +27,8 @@ const ipv6 = (address: string): NetworkInterfaceInfo => ({
   scopeid: 0,
 });
 
-const keyOf = (info: NetworkInterfaceInfo): string | undefined => listInterfaces({ eth0: [info] })[0]?.key;
+const keyOf = (info: NetworkInterfaceInfo): string | undefined =>
+  listInterfaces({ eth0: [info] })[0]?.key;
 
 describe('listInterfaces', () => {
   it('takes what has an IPv4 address and is not loopback, real ones first', () => {
@@ -37,7 +45,9 @@ describe('listInterfaces', () => {
   });
 
   it('is bounded and keeps the real ones', () => {
-    const bridges = Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`br-${n}`, [ipv4(`172.18.${n}.1`)]]));
+    const bridges = Object.fromEntries(
+      Array.from({ length: 50 }, (_, n) => [`br-${n}`, [ipv4(`172.18.${n}.1`)]]),
+    );
     const links = listInterfaces({ ...bridges, eth0: [ipv4('192.168.1.5')] });
     expect(links).toHaveLength(INTERFACES_MAX);
     expect(links[0]?.name).toBe('eth0');
@@ -45,17 +55,17 @@ describe('listInterfaces', () => {
 
   it('knows its subnets', () => {
     const [link] = listInterfaces({ eth0: [ipv4('192.168.1.5'), ipv4('10.0.0.5')] });
-    expect(['192.168.1.77', '10.0.0.1', '10.0.1.1', '::1', 'x'].map((one) => link?.contains(one))).toEqual([
-      true,
-      true,
-      false,
-      false,
-      false,
-    ]);
+    expect(
+      ['192.168.1.77', '10.0.0.1', '10.0.1.1', '::1', 'x'].map((one) => link?.contains(one)),
+    ).toEqual([true, true, false, false, false]);
   });
 
   it('gives another key to another address and to another device', () => {
-    const keys = [ipv4('10.0.0.1'), ipv4('10.0.0.2'), ipv4('10.0.0.1', { mac: '02:00:00:00:00:02' })].map(keyOf);
+    const keys = [
+      ipv4('10.0.0.1'),
+      ipv4('10.0.0.2'),
+      ipv4('10.0.0.1', { mac: '02:00:00:00:00:02' }),
+    ].map(keyOf);
     expect(new Set(keys).size).toBe(3);
     expect(keyOf(ipv4('10.0.0.1'))).toBe(keys[0]);
   });

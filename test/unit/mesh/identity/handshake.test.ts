@@ -5,8 +5,15 @@ import { join } from 'node:path';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { loadOrCreateIdentity, type LoadedIdentity } from '../../../../src/mesh/identity/identity.ts';
-import { checkPairProof, makeInviteSecret, makePairProof } from '../../../../src/mesh/identity/pair-proof.ts';
+import {
+  loadOrCreateIdentity,
+  type LoadedIdentity,
+} from '../../../../src/mesh/identity/identity.ts';
+import {
+  checkPairProof,
+  makeInviteSecret,
+  makePairProof,
+} from '../../../../src/mesh/identity/pair-proof.ts';
 import { nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
 import { PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../../../src/protocol/hello.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
@@ -48,9 +55,16 @@ async function handshake(): Promise<Handshake> {
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const accepted = once(server, 'secureConnection');
-  const client = connect({ ...tlsOf(joiner), host: '127.0.0.1', port: (server.address() as AddressInfo).port });
+  const client = connect({
+    ...tlsOf(joiner),
+    host: '127.0.0.1',
+    port: (server.address() as AddressInfo).port,
+  });
   try {
-    const [[served]] = (await Promise.all([accepted, once(client, 'secureConnect')])) as [[TLSSocket], unknown];
+    const [[served]] = (await Promise.all([accepted, once(client, 'secureConnect')])) as [
+      [TLSSocket],
+      unknown,
+    ];
     const result = {
       protocol: client.getProtocol(),
       client: { peer: peerOf(client), exporter: exporterOf(client) },

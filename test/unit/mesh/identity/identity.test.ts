@@ -1,5 +1,14 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -22,10 +31,14 @@ beforeEach(() => {
 afterEach(() => rmSync(home, { recursive: true, force: true }));
 
 const snapshot = (): Record<string, string> =>
-  Object.fromEntries(readdirSync(directory).map((name) => [name, readFileSync(join(directory, name), 'utf8')]));
+  Object.fromEntries(
+    readdirSync(directory).map((name) => [name, readFileSync(join(directory, name), 'utf8')]),
+  );
 
 async function refusal(): Promise<MeshError> {
-  const outcome: unknown = await loadOrCreateIdentity(directory, NOW_WALL_MS).catch((error: unknown) => error);
+  const outcome: unknown = await loadOrCreateIdentity(directory, NOW_WALL_MS).catch(
+    (error: unknown) => error,
+  );
   if (!(outcome instanceof MeshError)) throw new Error('expected a MeshError');
   return outcome;
 }
@@ -85,7 +98,10 @@ describe('identity', () => {
     expect(isValidSignature(identity.spki, bytes, signature.subarray(1))).toBe(false);
     expect(isValidSignature(identity.spki.subarray(1), bytes, signature)).toBe(false);
     expect(isValidSignature(new Uint8Array(44), bytes, signature)).toBe(false);
-    const p256 = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'der' });
+    const p256 = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({
+      type: 'spki',
+      format: 'der',
+    });
     expect(isValidSignature(p256, bytes, signature)).toBe(false);
   });
 
@@ -93,7 +109,9 @@ describe('identity', () => {
     const old = await loadOrCreateIdentity(directory, NOW_WALL_MS);
     const renewed = await renewIdentity(directory, NOW_WALL_MS);
     expect(renewed.identity.nodeId).not.toBe(old.identity.nodeId);
-    expect((await loadOrCreateIdentity(directory, NOW_WALL_MS)).identity.nodeId).toBe(renewed.identity.nodeId);
+    expect((await loadOrCreateIdentity(directory, NOW_WALL_MS)).identity.nodeId).toBe(
+      renewed.identity.nodeId,
+    );
     expect(readdirSync(home)).toEqual(['identity']);
   });
 
@@ -104,7 +122,9 @@ describe('identity', () => {
       bundle: true,
       platform: 'node',
       format: 'esm',
-      banner: { js: `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);` },
+      banner: {
+        js: `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);`,
+      },
       outfile: bundle,
       logLevel: 'error',
     });
@@ -113,7 +133,13 @@ describe('identity', () => {
       process.stdout.write(identity.nodeId);`;
     const errors = join(home, 'stderr');
     const shell = `exec "$0" --input-type=module -e "$1" 2>"$2"`;
-    const printed = execFileSync('/bin/sh', ['-c', shell, process.execPath, script, errors]).toString();
+    const printed = execFileSync('/bin/sh', [
+      '-c',
+      shell,
+      process.execPath,
+      script,
+      errors,
+    ]).toString();
     expect(isNodeId(printed)).toBe(true);
     expect(readFileSync(errors, 'utf8')).toBe('');
   });
@@ -121,7 +147,11 @@ describe('identity', () => {
 
 describe('a damaged identity', () => {
   const damages: Record<string, { damage: () => void; names: string; says: RegExp }> = {
-    'missing key': { damage: () => rmSync(join(directory, 'key.pem')), names: 'key.pem', says: /is missing/ },
+    'missing key': {
+      damage: () => rmSync(join(directory, 'key.pem')),
+      names: 'key.pem',
+      says: /is missing/,
+    },
     'missing certificate': {
       damage: () => rmSync(join(directory, 'cert.pem')),
       names: 'cert.pem',
@@ -133,14 +163,18 @@ describe('a damaged identity', () => {
       says: /not a private/,
     },
     'garbled key': {
-      damage: () => writeFileSync(join(directory, 'key.pem'), '-----BEGIN PRIVATE KEY-----\nAAAA\n-----END'),
+      damage: () =>
+        writeFileSync(join(directory, 'key.pem'), '-----BEGIN PRIVATE KEY-----\nAAAA\n-----END'),
       names: 'key.pem',
       says: /not a private key/,
     },
     'key of another kind': {
       damage: () => {
         const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-        writeFileSync(join(directory, 'key.pem'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
+        writeFileSync(
+          join(directory, 'key.pem'),
+          privateKey.export({ type: 'pkcs8', format: 'pem' }),
+        );
       },
       names: 'key.pem',
       says: /not an Ed25519 key/,
@@ -148,7 +182,10 @@ describe('a damaged identity', () => {
     'another key': {
       damage: () => {
         const { privateKey } = generateKeyPairSync('ed25519');
-        writeFileSync(join(directory, 'key.pem'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
+        writeFileSync(
+          join(directory, 'key.pem'),
+          privateKey.export({ type: 'pkcs8', format: 'pem' }),
+        );
       },
       names: 'cert.pem',
       says: /does not belong to the key/,
@@ -183,18 +220,27 @@ describe('a damaged identity', () => {
     },
   };
 
-  it.each(Object.keys(damages))('%s: refused by name with a remedy, nothing changed', async (name) => {
-    await loadOrCreateIdentity(directory, NOW_WALL_MS);
-    const { damage, names, says } = damages[name] ?? { damage: () => undefined, names: '', says: /never/ };
-    damage();
-    const before = name === 'key that is a folder' ? {} : snapshot();
-    const error = await refusal();
-    expect(error.code).toBe('identity_corrupt');
-    expect(error.message).toContain(join(home, 'identity', names === 'identity' ? '' : names).replace(/\/$/, ''));
-    expect(error.message).toMatch(says);
-    expect(error.message).toMatch(/Nothing was changed\. To go on, /);
-    expect(name === 'key that is a folder' ? {} : snapshot()).toEqual(before);
-  });
+  it.each(Object.keys(damages))(
+    '%s: refused by name with a remedy, nothing changed',
+    async (name) => {
+      await loadOrCreateIdentity(directory, NOW_WALL_MS);
+      const { damage, names, says } = damages[name] ?? {
+        damage: () => undefined,
+        names: '',
+        says: /never/,
+      };
+      damage();
+      const before = name === 'key that is a folder' ? {} : snapshot();
+      const error = await refusal();
+      expect(error.code).toBe('identity_corrupt');
+      expect(error.message).toContain(
+        join(home, 'identity', names === 'identity' ? '' : names).replace(/\/$/, ''),
+      );
+      expect(error.message).toMatch(says);
+      expect(error.message).toMatch(/Nothing was changed\. To go on, /);
+      expect(name === 'key that is a folder' ? {} : snapshot()).toEqual(before);
+    },
+  );
 
   it('in the place of a file: refused', async () => {
     writeFileSync(directory, 'not a folder');
@@ -205,7 +251,9 @@ describe('a damaged identity', () => {
   it('a home that cannot be written: home_not_writable, nothing left behind', async () => {
     writeFileSync(join(home, 'file'), '');
     directory = join(home, 'file', 'identity');
-    const outcome: unknown = await loadOrCreateIdentity(directory, NOW_WALL_MS).catch((error: unknown) => error);
+    const outcome: unknown = await loadOrCreateIdentity(directory, NOW_WALL_MS).catch(
+      (error: unknown) => error,
+    );
     expect(outcome).toMatchObject({ name: 'MeshError', code: 'home_not_writable' });
     expect(readdirSync(home)).toEqual(['file']);
   });

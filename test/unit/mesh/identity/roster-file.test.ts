@@ -1,4 +1,12 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -83,7 +91,10 @@ describe('signed statements', () => {
       { ...left.statement, kept: [] },
     ];
     for (const changed of changes) {
-      const items = [founder, guest].map(({ spki }) => ({ statement: changed, signerSpki: base64(spki) }));
+      const items = [founder, guest].map(({ spki }) => ({
+        statement: changed,
+        signerSpki: base64(spki),
+      }));
       expect(verifyItems(items)).toEqual([]);
     }
   });
@@ -102,11 +113,13 @@ describe('the roster file', () => {
 
   it('that cannot be written stays as it was', () => {
     const { meshId, genesis } = pairOfNodes();
-    expect(() => saveRoster(join(home, 'nowhere', 'trust.json'), meshId, [genesis.statement], false)).toThrow(
-      MeshError,
-    );
+    expect(() =>
+      saveRoster(join(home, 'nowhere', 'trust.json'), meshId, [genesis.statement], false),
+    ).toThrow(MeshError);
     mkdirSync(path);
-    expect(() => saveRoster(path, meshId, [genesis.statement], false)).toThrow(/cannot write .*trust\.json.*unchanged/);
+    expect(() => saveRoster(path, meshId, [genesis.statement], false)).toThrow(
+      /cannot write .*trust\.json.*unchanged/,
+    );
     expect(readdirSync(home).toSorted()).toEqual(['a', 'b', 'trust.json']);
   });
 
@@ -114,25 +127,32 @@ describe('the roster file', () => {
     empty: () => '',
     'cut off': (text) => text.slice(0, -20),
     'another shape': () => '[]',
-    'another version': (text) => text.replace('"version":1', '"version":2').replace('"version": 1', '"version": 2'),
-    'another mesh id': (text) => text.replace(/"mesh_id": "[a-z2-7]+"/, `"mesh_id": "${'a'.repeat(52)}"`),
+    'another version': (text) =>
+      text.replace('"version":1', '"version":2').replace('"version": 1', '"version": 2'),
+    'another mesh id': (text) =>
+      text.replace(/"mesh_id": "[a-z2-7]+"/, `"mesh_id": "${'a'.repeat(52)}"`),
     'more roles than were signed': (text) => text.replace(/"run"\s*\]/, '"run", "admin"]'),
     'a missing genesis': (text) => {
       const roster = JSON.parse(text) as { statements: unknown[] };
       return JSON.stringify({ ...roster, statements: roster.statements.slice(1) });
     },
   };
-  it.each(Object.keys(damages))('with %s is refused by name with a remedy and left alone', (name) => {
-    const { meshId, genesis, grant } = pairOfNodes();
-    saveRoster(path, meshId, [genesis.statement, grant.statement], false);
-    const damaged = damages[name]?.(readFileSync(path, 'utf8')) ?? '';
-    writeFileSync(path, damaged);
-    const attempt = (): unknown => loadRoster(path);
-    expect(attempt).toThrow(expect.objectContaining({ name: 'MeshError', code: 'roster_corrupt' }));
-    expect(attempt).toThrow(path);
-    expect(attempt).toThrow(/Nothing was changed\. To go on, /);
-    expect(readFileSync(path, 'utf8')).toBe(damaged);
-  });
+  it.each(Object.keys(damages))(
+    'with %s is refused by name with a remedy and left alone',
+    (name) => {
+      const { meshId, genesis, grant } = pairOfNodes();
+      saveRoster(path, meshId, [genesis.statement, grant.statement], false);
+      const damaged = damages[name]?.(readFileSync(path, 'utf8')) ?? '';
+      writeFileSync(path, damaged);
+      const attempt = (): unknown => loadRoster(path);
+      expect(attempt).toThrow(
+        expect.objectContaining({ name: 'MeshError', code: 'roster_corrupt' }),
+      );
+      expect(attempt).toThrow(path);
+      expect(attempt).toThrow(/Nothing was changed\. To go on, /);
+      expect(readFileSync(path, 'utf8')).toBe(damaged);
+    },
+  );
 
   it('that is a folder is refused', () => {
     mkdirSync(path);

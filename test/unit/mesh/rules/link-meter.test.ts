@@ -12,7 +12,11 @@ function meterWith(rttsMs: readonly number[]): LinkMeter {
 test.each([
   ['none before the third pong', [60, 60], {}],
   ['the shortest', [900, 61, 60, 200], { rttMs: 60 }],
-  ['that of a link which has become slower', [1, ...Array.from({ length: 15 }, () => 60)], { rttMs: 60 }],
+  [
+    'that of a link which has become slower',
+    [1, ...Array.from({ length: 15 }, () => 60)],
+    { rttMs: 60 },
+  ],
 ])('the round trip: %s', (_, rttsMs, speed) => {
   expect(meterWith(rttsMs).speedAt(0)).toEqual(speed);
 });

@@ -21,12 +21,18 @@ describe('lookup by name and id prefix', () => {
     const found = lookupNode(short.name, [short, ...nodes]);
     expect(found.ok ? null : found.error.code).toBe('ambiguous_node');
     const long = { ...candidate('zeta'), name: beta.id };
-    expect(lookupNode(beta.id, [long, ...nodes])).toMatchObject({ ok: true, value: { name: 'beta' } });
+    expect(lookupNode(beta.id, [long, ...nodes])).toMatchObject({
+      ok: true,
+      value: { name: 'beta' },
+    });
   });
 
   test('a name that begins its own id is no second match', () => {
     const named = { ...candidate('zeta'), name: candidate('zeta').id.slice(0, 4) };
-    expect(lookupNode(named.name, [...nodes, named])).toMatchObject({ ok: true, value: { id: named.id } });
+    expect(lookupNode(named.name, [...nodes, named])).toMatchObject({
+      ok: true,
+      value: { id: named.id },
+    });
   });
 
   test('several matches are listed', () => {
@@ -49,23 +55,34 @@ describe('lookup by name and id prefix', () => {
     ['LATPOP', /"LATPOP" \(did you mean laptop\?\)/],
     ['table', /"table"; nodes/],
   ])('%s is no node, and the one that may be meant is named', (typed, message) => {
-    const found = lookupNode(typed, [...nodes, candidate('pc'), candidate('Pc'), candidate('laptop')]);
+    const found = lookupNode(typed, [
+      ...nodes,
+      candidate('pc'),
+      candidate('Pc'),
+      candidate('laptop'),
+    ]);
     expect(found.ok ? null : found.error).toMatchObject({
       code: 'unknown_node',
       message: expect.stringMatching(message),
     });
   });
 
-  test.each(['alp', '', 'nobody', '../etc/passwd', '-oProxyCommand=x', 'b; rm -rf /', '\u001b[31m', 'x'.repeat(5000)])(
-    'unknown %j lists the nodes',
-    (typed) => {
-      const found = lookupNode(typed, nodes);
-      expect(found.ok ? null : found.error.code).toBe('unknown_node');
-      const message = found.ok ? '' : found.error.message;
-      expect(message).toContain('alpha (');
-      expect(message).toContain('bete (');
-      expect(message.length).toBeLessThan(400);
-      expect(message).not.toContain('\u001b');
-    },
-  );
+  test.each([
+    'alp',
+    '',
+    'nobody',
+    '../etc/passwd',
+    '-oProxyCommand=x',
+    'b; rm -rf /',
+    '\u001b[31m',
+    'x'.repeat(5000),
+  ])('unknown %j lists the nodes', (typed) => {
+    const found = lookupNode(typed, nodes);
+    expect(found.ok ? null : found.error.code).toBe('unknown_node');
+    const message = found.ok ? '' : found.error.message;
+    expect(message).toContain('alpha (');
+    expect(message).toContain('bete (');
+    expect(message.length).toBeLessThan(400);
+    expect(message).not.toContain('\u001b');
+  });
 });

@@ -25,7 +25,12 @@ import { type LogFields, silentLogger } from '../../../../src/util/log.ts';
 const never = (): void => expect.unreachable('evicted');
 const ignore = (): void => undefined;
 
-function fill(gate: AdmissionGate, host: string, nowMs: number, evict: () => void = never): Ticket[] {
+function fill(
+  gate: AdmissionGate,
+  host: string,
+  nowMs: number,
+  evict: () => void = never,
+): Ticket[] {
   const tickets: Ticket[] = [];
   for (let i = 0; i < 100; i++) {
     const ticket = gate.admit(host, nowMs, evict);
@@ -46,7 +51,8 @@ describe('the admission gate', () => {
   test('the oldest gives way once it has had its time, and counts as a failure', () => {
     const gate = new AdmissionGate();
     const evicted: number[] = [];
-    for (let i = 0; i < PENDING_PER_ADDRESS_MAX; i++) gate.admit('10.0.0.1', i, () => evicted.push(i));
+    for (let i = 0; i < PENDING_PER_ADDRESS_MAX; i++)
+      gate.admit('10.0.0.1', i, () => evicted.push(i));
     expect(gate.admit('10.0.0.1', PENDING_YIELDS_AFTER_MS + 1, never)).not.toBeNull();
     expect(evicted).toEqual([0]);
     expect(gate.pendingCount).toBe(PENDING_PER_ADDRESS_MAX);
@@ -173,7 +179,10 @@ describe('the bounds of a trusted peer', () => {
 test('refusals are logged once per kind and interval, with how many were not', () => {
   let nowMs = 0;
   const lines: LogFields[] = [];
-  const log = new RefusalLog({ ...silentLogger, warn: (_message, fields) => lines.push(fields ?? {}) }, () => nowMs);
+  const log = new RefusalLog(
+    { ...silentLogger, warn: (_message, fields) => lines.push(fields ?? {}) },
+    () => nowMs,
+  );
   for (let i = 0; i < 500; i++) log.note('untrusted', { address: '10.0.0.1:1' });
   log.note('path', {});
   expect(lines).toEqual([{ kind: 'untrusted', address: '10.0.0.1:1' }, { kind: 'path' }]);

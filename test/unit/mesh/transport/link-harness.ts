@@ -51,7 +51,8 @@ export async function startPeer(
 ): Promise<TestPeer> {
   const trust = new Map<NodeId, Trust>();
   const logged: TestPeer['logged'] = [];
-  const note = (message: string, fields: LogFields = {}): void => void logged.push({ message, fields });
+  const note = (message: string, fields: LogFields = {}): void =>
+    void logged.push({ message, fields });
   const log: Logger = { ...silentLogger, warn: note, error: note };
   const links: PeerLink[] = [];
   const refusals: PeerRefusal[] = [];

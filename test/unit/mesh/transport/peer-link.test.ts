@@ -9,7 +9,14 @@ import { encodeStreamHeader, FRAME_DATA } from '../../../../src/protocol/stream-
 import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/protocol/stream-mux.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
-import { Cleanup, OTHER_MESH, startPeer, type TestPeer, trustEachOther, until } from './link-harness.ts';
+import {
+  Cleanup,
+  OTHER_MESH,
+  startPeer,
+  type TestPeer,
+  trustEachOther,
+  until,
+} from './link-harness.ts';
 
 let ids: readonly [TestIdentity, TestIdentity, TestIdentity];
 const cleanup = new Cleanup();
@@ -36,12 +43,21 @@ function record(link: PeerLink): Recorded {
 }
 
 async function dialOk(from: TestPeer, to: TestPeer, port = to.listening.port): Promise<PeerLink> {
-  const dialled = await from.transport.dial({ host: '127.0.0.1', port, expectedPeer: to.identity.nodeId });
+  const dialled = await from.transport.dial({
+    host: '127.0.0.1',
+    port,
+    expectedPeer: to.identity.nodeId,
+  });
   if (!dialled.ok) throw new Error(dialled.error.message);
   return dialled.value;
 }
 
-async function linkedPair(): Promise<{ a: TestPeer; b: TestPeer; ours: PeerLink; theirs: PeerLink }> {
+async function linkedPair(): Promise<{
+  a: TestPeer;
+  b: TestPeer;
+  ours: PeerLink;
+  theirs: PeerLink;
+}> {
   const a = await startPeer(ids[0], cleanup);
   const b = await startPeer(ids[1], cleanup);
   trustEachOther(a, b);
@@ -62,7 +78,12 @@ describe('a link', () => {
       dialledByUs: true,
       remoteAddress: `127.0.0.1:${b.listening.port}`,
     });
-    expect(theirs).toMatchObject({ peer: a.identity.nodeId, peerIncarnation: 7, peerName: 'anna', dialledByUs: false });
+    expect(theirs).toMatchObject({
+      peer: a.identity.nodeId,
+      peerIncarnation: 7,
+      peerName: 'anna',
+      dialledByUs: false,
+    });
     expect(theirs.remoteAddress).toMatch(/^127\.0\.0\.1:\d+$/);
     expect(Buffer.from(ours.peerSpki)).toEqual(Buffer.from(b.identity.spki));
     expect(Buffer.from(theirs.peerSpki)).toEqual(Buffer.from(a.identity.spki));
@@ -72,14 +93,20 @@ describe('a link', () => {
     const a = await startPeer(ids[0], cleanup, { host: '::1' });
     const b = await startPeer(ids[2], cleanup, { host: '::1' });
     trustEachOther(a, b);
-    const dialled = await a.transport.dial({ host: '::1', port: b.listening.port, expectedPeer: null });
+    const dialled = await a.transport.dial({
+      host: '::1',
+      port: b.listening.port,
+      expectedPeer: null,
+    });
     expect(dialled.ok && dialled.value.peer).toBe(b.identity.nodeId);
     expect(dialled.ok && dialled.value.remoteAddress).toBe(`[::1]:${b.listening.port}`);
   });
 
   test('is made over IPv4 where every interface is listened on, and shows the IPv4 address', async () => {
     const a = await startPeer(ids[0], cleanup);
-    const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
+    const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
+      all?.some(({ family }) => family === 'IPv6'),
+    );
     const b = await startPeer(ids[1], cleanup, { host: hasIpv6 ? '::' : '0.0.0.0' });
     trustEachOther(a, b);
     await dialOk(a, b);
@@ -90,7 +117,12 @@ describe('a link', () => {
   test('outlives the listening it came through; the port is free at once', async () => {
     const { b, ours, theirs } = await linkedPair();
     await b.listening.close();
-    const options = { host: '127.0.0.1', port: b.listening.port, onLink: () => undefined, onPair: async () => null };
+    const options = {
+      host: '127.0.0.1',
+      port: b.listening.port,
+      onLink: () => undefined,
+      onPair: async () => null,
+    };
     await b.transport.listen(options);
     const there = record(theirs);
     ours.sendControl('{"still":"here"}');
@@ -118,31 +150,37 @@ describe('a link', () => {
     expect([...(there.bulk[0] ?? [])]).toEqual([1, 0, 0, 0, 2]);
   });
 
-  test.runIf(thorough)('carries 50 MiB each way under credit-based flow, equal by hash', async () => {
-    const { ours, theirs } = await linkedPair();
-    const [here, there] = [
-      new StreamMux(ours.sendBulk.bind(ours), 'first'),
-      new StreamMux(theirs.sendBulk.bind(theirs), 'second'),
-    ];
-    const faults: string[] = [];
-    for (const [link, mux] of [
-      [ours, here],
-      [theirs, there],
-    ] as const) {
-      link.attach({
-        onControl: () => undefined,
-        onBulk: (frame) => {
-          const fault = mux.receive(frame);
-          if (fault !== null) faults.push(fault);
-        },
-        onClose: () => mux.close(),
-      });
-    }
-    const [up, down] = await Promise.all([transfer(here, there, 1, 50 * MIB), transfer(there, here, 2, 50 * MIB)]);
-    expect(faults).toEqual([]);
-    expect(up.received).toBe(up.sent);
-    expect(down.received).toBe(down.sent);
-  });
+  test.runIf(thorough)(
+    'carries 50 MiB each way under credit-based flow, equal by hash',
+    async () => {
+      const { ours, theirs } = await linkedPair();
+      const [here, there] = [
+        new StreamMux(ours.sendBulk.bind(ours), 'first'),
+        new StreamMux(theirs.sendBulk.bind(theirs), 'second'),
+      ];
+      const faults: string[] = [];
+      for (const [link, mux] of [
+        [ours, here],
+        [theirs, there],
+      ] as const) {
+        link.attach({
+          onControl: () => undefined,
+          onBulk: (frame) => {
+            const fault = mux.receive(frame);
+            if (fault !== null) faults.push(fault);
+          },
+          onClose: () => mux.close(),
+        });
+      }
+      const [up, down] = await Promise.all([
+        transfer(here, there, 1, 50 * MIB),
+        transfer(there, here, 2, 50 * MIB),
+      ]);
+      expect(faults).toEqual([]);
+      expect(up.received).toBe(up.sent);
+      expect(down.received).toBe(down.sent);
+    },
+  );
 
   test('gives the reason of a close to both sides, once, and ends both sockets', async () => {
     const { ours, theirs } = await linkedPair();
@@ -253,7 +291,9 @@ describe('a dial fails with', () => {
     expect(await dialError(a, b)).toMatchObject({ kind: 'untrusted' });
     b.trust.set(a.identity.nodeId, 'revoked');
     expect(await dialError(a, b)).toMatchObject({ kind: 'revoked' });
-    expect(b.logged.map(({ fields }) => fields['kind'])).toEqual(expect.arrayContaining(['untrusted', 'revoked']));
+    expect(b.logged.map(({ fields }) => fields['kind'])).toEqual(
+      expect.arrayContaining(['untrusted', 'revoked']),
+    );
   });
 
   test('untrusted, where it is in another mesh', async () => {
@@ -269,7 +309,11 @@ describe('a dial fails with', () => {
   test('other, where it is this node itself', async () => {
     const { a } = await twoPeers();
     a.trust.set(a.identity.nodeId, 'trusted');
-    const dialled = await a.transport.dial({ host: '127.0.0.1', port: a.listening.port, expectedPeer: null });
+    const dialled = await a.transport.dial({
+      host: '127.0.0.1',
+      port: a.listening.port,
+      expectedPeer: null,
+    });
     expect(!dialled.ok && dialled.error.message).toMatch(/this node itself/);
   });
 
@@ -278,7 +322,12 @@ describe('a dial fails with', () => {
     const silent = createServer(() => undefined).listen(0, '127.0.0.1');
     cleanup.add(() => silent.close());
     const port = await until('a port', () => portOf(silent));
-    const dialled = await a.transport.dial({ host: '127.0.0.1', port, expectedPeer: null, timeoutMs: 300 });
+    const dialled = await a.transport.dial({
+      host: '127.0.0.1',
+      port,
+      expectedPeer: null,
+      timeoutMs: 300,
+    });
     expect(!dialled.ok && dialled.error.kind).toBe('timeout');
   });
 
@@ -288,7 +337,12 @@ describe('a dial fails with', () => {
     cleanup.add(() => silent.close());
     const port = await until('a port', () => portOf(silent));
     const controller = new AbortController();
-    const dialling = a.transport.dial({ host: '127.0.0.1', port, expectedPeer: null, signal: controller.signal });
+    const dialling = a.transport.dial({
+      host: '127.0.0.1',
+      port,
+      expectedPeer: null,
+      signal: controller.signal,
+    });
     controller.abort();
     const dialled = await dialling;
     expect(!dialled.ok && dialled.error.message).toMatch(/called off/);
@@ -296,7 +350,10 @@ describe('a dial fails with', () => {
 
   test('other, where something else answers', async () => {
     const { a } = await twoPeers();
-    const chatty = createServer((socket) => socket.end('SSH-2.0-OpenSSH_9.2\r\n')).listen(0, '127.0.0.1');
+    const chatty = createServer((socket) => socket.end('SSH-2.0-OpenSSH_9.2\r\n')).listen(
+      0,
+      '127.0.0.1',
+    );
     cleanup.add(() => chatty.close());
     const port = await until('a port', () => portOf(chatty));
     const dialled = await a.transport.dial({ host: '127.0.0.1', port, expectedPeer: null });
@@ -305,7 +362,12 @@ describe('a dial fails with', () => {
 
   test('port_in_use is thrown where the port is taken', async () => {
     const { a, b } = await twoPeers();
-    const options = { host: '127.0.0.1', port: b.listening.port, onLink: () => undefined, onPair: async () => null };
+    const options = {
+      host: '127.0.0.1',
+      port: b.listening.port,
+      onLink: () => undefined,
+      onPair: async () => null,
+    };
     await expect(a.transport.listen(options)).rejects.toMatchObject({ code: 'port_in_use' });
   });
 });
@@ -319,7 +381,11 @@ async function twoPeers(): Promise<{ a: TestPeer; b: TestPeer }> {
 
 async function dialError(from: TestPeer, to: TestPeer): Promise<unknown> {
   const expectedPeer: NodeId = to.identity.nodeId;
-  const dialled = await from.transport.dial({ host: '127.0.0.1', port: to.listening.port, expectedPeer });
+  const dialled = await from.transport.dial({
+    host: '127.0.0.1',
+    port: to.listening.port,
+    expectedPeer,
+  });
   if (dialled.ok) throw new Error('the dial succeeded');
   return dialled.error;
 }

@@ -90,7 +90,10 @@ async function openWebSocket(
 }
 
 /** A connection as a node makes it, hello done, but whose bytes the test writes. */
-async function rawLink(peer: TestPeer, isPolite = true): Promise<{ control: TLSSocket; bulk: TLSSocket }> {
+async function rawLink(
+  peer: TestPeer,
+  isPolite = true,
+): Promise<{ control: TLSSocket; bulk: TLSSocket }> {
   const control = await connectTls(peer.listening.port, friend, cleanup);
   control.write(upgradeText('/meshwork', UPGRADE_HEADERS));
   const text = collect(control);
@@ -98,7 +101,11 @@ async function rawLink(peer: TestPeer, isPolite = true): Promise<{ control: TLSS
   control.write(frame(0x81, Buffer.from(hello())));
   await until('the hello', () => text().includes('"link_id"'));
   const bulk = await connectTls(peer.listening.port, friend, cleanup);
-  const headers = { ...UPGRADE_HEADERS, 'Sec-WebSocket-Protocol': 'meshwork.bulk.1', 'X-Meshwork-Link': LINK_ID };
+  const headers = {
+    ...UPGRADE_HEADERS,
+    'Sec-WebSocket-Protocol': 'meshwork.bulk.1',
+    'X-Meshwork-Link': LINK_ID,
+  };
   bulk.write(upgradeText('/meshwork', headers));
   collect(bulk);
   if (isPolite) for (const socket of [control, bulk]) endOnClose(socket);
@@ -135,8 +142,18 @@ function frame(firstByte: number, payload: Buffer, declared = payload.byteLength
 
 describe('an upgrade is refused with a plain HTTP status', () => {
   test.each<[string, number, string, string]>([
-    ['an Origin', 403, 'origin', upgradeText('/meshwork', { ...UPGRADE_HEADERS, Origin: 'https://example.org' })],
-    ['an empty Origin', 403, 'origin', upgradeText('/meshwork', { ...UPGRADE_HEADERS, Origin: '' })],
+    [
+      'an Origin',
+      403,
+      'origin',
+      upgradeText('/meshwork', { ...UPGRADE_HEADERS, Origin: 'https://example.org' }),
+    ],
+    [
+      'an empty Origin',
+      403,
+      'origin',
+      upgradeText('/meshwork', { ...UPGRADE_HEADERS, Origin: '' }),
+    ],
     [
       'an Origin after many headers',
       403,
@@ -150,7 +167,12 @@ describe('an upgrade is refused with a plain HTTP status', () => {
     ['another path', 404, 'path', upgradeText('/', UPGRADE_HEADERS)],
     ['a longer path', 404, 'path', upgradeText('/meshwork/../meshwork', UPGRADE_HEADERS)],
     ['a query', 404, 'path', upgradeText('/meshwork?x', UPGRADE_HEADERS)],
-    ['no subprotocol', 400, 'subprotocol', upgradeText('/meshwork', without('Sec-WebSocket-Protocol'))],
+    [
+      'no subprotocol',
+      400,
+      'subprotocol',
+      upgradeText('/meshwork', without('Sec-WebSocket-Protocol')),
+    ],
     [
       'another subprotocol',
       400,
@@ -172,10 +194,25 @@ describe('an upgrade is refused with a plain HTTP status', () => {
       'not_websocket',
       upgradeText('/meshwork', { ...UPGRADE_HEADERS, 'Sec-WebSocket-Version': '8' }),
     ],
-    ['another upgrade', 426, 'not_websocket', upgradeText('/meshwork', { ...UPGRADE_HEADERS, Upgrade: 'h2c' })],
+    [
+      'another upgrade',
+      426,
+      'not_websocket',
+      upgradeText('/meshwork', { ...UPGRADE_HEADERS, Upgrade: 'h2c' }),
+    ],
     ['a plain request', 426, 'not_websocket', 'GET /meshwork HTTP/1.1\r\nHost: x\r\n\r\n'],
-    ['a plain request elsewhere', 404, 'path', 'POST /rpc HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello'],
-    ['headers over the bound', 400, 'bad_http', upgradeText('/meshwork', { Host: 'x'.repeat(10_000) })],
+    [
+      'a plain request elsewhere',
+      404,
+      'path',
+      'POST /rpc HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello',
+    ],
+    [
+      'headers over the bound',
+      400,
+      'bad_http',
+      upgradeText('/meshwork', { Host: 'x'.repeat(10_000) }),
+    ],
     ['no HTTP at all', 400, 'bad_http', '\u0000\u0001\u0002 garbage\r\n\r\n'],
     [
       'a bulk socket of no link',
@@ -199,7 +236,10 @@ describe('an upgrade is refused with a plain HTTP status', () => {
   test('for a key that is unknown, revoked, our own, or missing', async () => {
     const peer = await target();
     const text = upgradeText('/meshwork', UPGRADE_HEADERS);
-    const pair = upgradeText('/meshwork', { ...UPGRADE_HEADERS, 'Sec-WebSocket-Protocol': 'meshwork.pair.1' });
+    const pair = upgradeText('/meshwork', {
+      ...UPGRADE_HEADERS,
+      'Sec-WebSocket-Protocol': 'meshwork.pair.1',
+    });
     expect(await say(peer, stranger, text)).toMatch(/^HTTP\/1.1 403 /);
     peer.trust.set(stranger.nodeId, 'revoked');
     expect(await say(peer, stranger, pair)).toMatch(/^HTTP\/1.1 403 /);
@@ -214,7 +254,9 @@ describe('an upgrade is refused with a plain HTTP status', () => {
     const { socket, messages } = await openWebSocket(peer, friend, 'meshwork.control.1');
     socket.send(hello());
     await until('the hello', () => messages.length > 0);
-    await expect(openWebSocket(peer, other, 'meshwork.bulk.1', { 'x-meshwork-link': LINK_ID })).rejects.toThrow('409');
+    await expect(
+      openWebSocket(peer, other, 'meshwork.bulk.1', { 'x-meshwork-link': LINK_ID }),
+    ).rejects.toThrow('409');
     await openWebSocket(peer, friend, 'meshwork.bulk.1', { 'x-meshwork-link': LINK_ID });
     await until('the link', () => peer.links[0]?.peer === friend.nodeId);
   });
@@ -231,7 +273,9 @@ describe('TLS is refused', () => {
   test('to a key that is neither Ed25519 nor P-256: it cannot even be shown', async () => {
     const peer = await target();
     peer.trust.set(rsa.nodeId, 'trusted');
-    expect(await say(peer, rsa, upgradeText('/meshwork', UPGRADE_HEADERS))).toMatch(/^HTTP\/1.1 401 /);
+    expect(await say(peer, rsa, upgradeText('/meshwork', UPGRADE_HEADERS))).toMatch(
+      /^HTTP\/1.1 401 /,
+    );
   });
 
   test('to bytes that are no TLS', async () => {
@@ -253,7 +297,12 @@ describe('TLS is refused', () => {
     });
     first.write(upgradeText('/', UPGRADE_HEADERS));
     await readToEnd(first);
-    const again = await connectTls(peer.listening.port, friend, cleanup, session === undefined ? {} : { session });
+    const again = await connectTls(
+      peer.listening.port,
+      friend,
+      cleanup,
+      session === undefined ? {} : { session },
+    );
     expect(again.isSessionReused()).toBe(false);
   });
 });
@@ -269,7 +318,10 @@ describe('a hello is refused', () => {
     ]);
     expect(closed).toEqual([{ code: 4001, reason: 'protocol_mismatch' }]);
     expect(peer.refusals).toMatchObject([
-      { peer: friend.nodeId, fault: { kind: 'protocol_mismatch', theirs: { oldest: 3, newest: 3 } } },
+      {
+        peer: friend.nodeId,
+        fault: { kind: 'protocol_mismatch', theirs: { oldest: 3, newest: 3 } },
+      },
     ]);
   });
 
@@ -286,14 +338,20 @@ describe('a hello is refused', () => {
       server.close();
     });
     sockets.on('connection', (socket) => {
-      socket.on('message', () => socket.send('{"type":"refuse","code":"protocol_mismatch","protocol":3}'));
+      socket.on('message', () =>
+        socket.send('{"type":"refuse","code":"protocol_mismatch","protocol":3}'),
+      );
     });
     dialler.trust.set(other.nodeId, 'trusted');
     const port = await until('a port', () => {
       const address = server.address();
       return typeof address === 'object' && address !== null ? address.port : null;
     });
-    const dialled = await dialler.transport.dial({ host: '127.0.0.1', port, expectedPeer: other.nodeId });
+    const dialled = await dialler.transport.dial({
+      host: '127.0.0.1',
+      port,
+      expectedPeer: other.nodeId,
+    });
     expect(dialled).toMatchObject({
       ok: false,
       error: { kind: 'protocol_mismatch', theirs: { oldest: 3, newest: 3 } },
@@ -309,7 +367,9 @@ describe('a hello is refused', () => {
     const { socket, messages, closed } = await openWebSocket(peer, friend, 'meshwork.control.1');
     socket.send(text);
     await until('the close', () => closed.length > 0);
-    expect(messages.map((message) => JSON.parse(message) as unknown)).toMatchObject([{ code: 'bad_hello' }]);
+    expect(messages.map((message) => JSON.parse(message) as unknown)).toMatchObject([
+      { code: 'bad_hello' },
+    ]);
     expect(kinds(peer)).toEqual(['bad_hello']);
   });
 });
@@ -317,11 +377,31 @@ describe('a hello is refused', () => {
 describe('a link is closed, and memory stays flat, on', () => {
   const zeroes = Buffer.alloc(MIB);
   test.runIf(thorough).each<[string, 'control' | 'bulk', string, () => Buffer[]]>([
-    ['an empty control message', 'control', 'an empty control message', () => [frame(0x81, Buffer.alloc(0))]],
-    ['an empty bulk message', 'bulk', 'an empty bulk message', () => [frame(0x82, Buffer.alloc(0))]],
-    ['binary on control', 'control', 'binary data on the control socket', () => [frame(0x82, Buffer.from('{}'))]],
+    [
+      'an empty control message',
+      'control',
+      'an empty control message',
+      () => [frame(0x81, Buffer.alloc(0))],
+    ],
+    [
+      'an empty bulk message',
+      'bulk',
+      'an empty bulk message',
+      () => [frame(0x82, Buffer.alloc(0))],
+    ],
+    [
+      'binary on control',
+      'control',
+      'binary data on the control socket',
+      () => [frame(0x82, Buffer.from('{}'))],
+    ],
     ['text on bulk', 'bulk', 'text on the bulk socket', () => [frame(0x81, Buffer.from('{}'))]],
-    ['one byte over the limit', 'control', 'Max payload size exceeded', () => [frame(0x81, Buffer.alloc(MIB + 1))]],
+    [
+      'one byte over the limit',
+      'control',
+      'Max payload size exceeded',
+      () => [frame(0x81, Buffer.alloc(MIB + 1))],
+    ],
     [
       'a frame of 2 GiB',
       'bulk',
@@ -338,13 +418,19 @@ describe('a link is closed, and memory stays flat, on', () => {
       'a fragment bomb',
       'control',
       'Too many message fragments',
-      () => [frame(0x01, Buffer.from('a')), ...Array.from({ length: 20_000 }, () => frame(0x00, Buffer.from('a')))],
+      () => [
+        frame(0x01, Buffer.from('a')),
+        ...Array.from({ length: 20_000 }, () => frame(0x00, Buffer.from('a'))),
+      ],
     ],
     [
       'a bomb of empty fragments',
       'bulk',
       'Too many message fragments',
-      () => [frame(0x02, Buffer.alloc(0)), ...Array.from({ length: 20_000 }, () => frame(0x00, Buffer.alloc(0)))],
+      () => [
+        frame(0x02, Buffer.alloc(0)),
+        ...Array.from({ length: 20_000 }, () => frame(0x00, Buffer.alloc(0))),
+      ],
     ],
     [
       'text that is not UTF-8',
@@ -352,7 +438,12 @@ describe('a link is closed, and memory stays flat, on', () => {
       'Invalid WebSocket frame: invalid UTF-8 sequence',
       () => [frame(0x81, Buffer.from([0xff, 0xfe]))],
     ],
-    ['a reserved opcode', 'bulk', 'Invalid WebSocket frame: invalid opcode 3', () => [frame(0x83, Buffer.alloc(0))]],
+    [
+      'a reserved opcode',
+      'bulk',
+      'Invalid WebSocket frame: invalid opcode 3',
+      () => [frame(0x83, Buffer.alloc(0))],
+    ],
   ])('%s', async (_what, which, reason, frames) => {
     const peer = await target();
     const bytes = frames();
@@ -370,7 +461,9 @@ describe('a link is closed, and memory stays flat, on', () => {
       const socket = link[which];
       if (socket.destroyed) break;
       if (!socket.write(part)) {
-        await new Promise<void>((resolve) => socket.once('drain', resolve).once('close', () => resolve()));
+        await new Promise<void>((resolve) =>
+          socket.once('drain', resolve).once('close', () => resolve()),
+        );
       }
     }
     await until('both sockets closed', () => link.control.destroyed && link.bulk.destroyed);
@@ -515,7 +608,10 @@ describe('who never finishes', () => {
     const all: { destroyed: boolean }[] = [...idle, handshaken, halfHead];
     await until(
       'all cut',
-      () => all.every((socket) => socket.destroyed) && noHello.closed.length > 0 && noBulk.closed.length > 0,
+      () =>
+        all.every((socket) => socket.destroyed) &&
+        noHello.closed.length > 0 &&
+        noBulk.closed.length > 0,
     );
     expect(dialled.ok && dialled.value.sendControl('{}')).toBe(true);
     expect(peer.logged.length).toBeLessThan(8);

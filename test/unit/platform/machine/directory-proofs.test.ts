@@ -1,9 +1,20 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, realpathSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { createGitCheckouts, LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import {
+  createGitCheckouts,
+  LocalDirectories,
+} from '../../../../src/platform/machine/directory-proofs.ts';
 import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -15,7 +26,14 @@ const env = { PATH: '/usr/local/bin:/usr/bin:/bin' };
 const timeoutMs = 60_000;
 
 function git(cwd: string, ...args: readonly string[]): string {
-  const identity = ['-c', 'user.name=T', '-c', 'user.email=t@example.com', '-c', 'protocol.file.allow=always'];
+  const identity = [
+    '-c',
+    'user.name=T',
+    '-c',
+    'user.email=t@example.com',
+    '-c',
+    'protocol.file.allow=always',
+  ];
   const quiet = { GIT_CONFIG_GLOBAL: '/dev/null', GIT_CONFIG_SYSTEM: '/dev/null', HOME: cwd };
   return execFileSync('git', [...identity, ...args], {
     cwd,
@@ -34,7 +52,8 @@ function repository(path: string): string {
   return git(path, 'rev-parse', 'HEAD').trim();
 }
 
-const machine = (home: string, bootId: string | null) => new LocalDirectories({ home, env, bootId, timeoutMs });
+const machine = (home: string, bootId: string | null) =>
+  new LocalDirectories({ home, env, bootId, timeoutMs });
 
 describe('evidence', () => {
   it('names the directory as given, its numbers and its place in the home', async () => {
@@ -60,7 +79,9 @@ describe('evidence', () => {
     const root = folder();
     mkdirSync(join(root, 'real/p'), { recursive: true });
     symlinkSync(join(root, 'real'), join(root, 'link'));
-    expect((await machine(join(root, 'link'), null).evidence(join(root, 'real/p'))).home_relative).toBe('p');
+    expect(
+      (await machine(join(root, 'link'), null).evidence(join(root, 'real/p'))).home_relative,
+    ).toBe('p');
   });
 
   it.each([
@@ -84,8 +105,13 @@ describe('evidence', () => {
       clean_commit: commit,
       git_prefix: 'src',
     });
-    expect(await directories.evidence(join(root, 'repo'))).toMatchObject({ clean_commit: commit, git_prefix: '' });
-    expect(await directories.evidence(join(root, 'repo'), { git: false })).toMatchObject({ clean_commit: null });
+    expect(await directories.evidence(join(root, 'repo'))).toMatchObject({
+      clean_commit: commit,
+      git_prefix: '',
+    });
+    expect(await directories.evidence(join(root, 'repo'), { git: false })).toMatchObject({
+      clean_commit: null,
+    });
   });
 });
 
@@ -110,7 +136,11 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       },
       'does not watch',
     ],
-    ['a sparse file', (repo) => git(repo, 'update-index', '--skip-worktree', 'README'), 'does not watch'],
+    [
+      'a sparse file',
+      (repo) => git(repo, 'update-index', '--skip-worktree', 'README'),
+      'does not watch',
+    ],
     [
       'new files that the configuration hides',
       (repo) => {
@@ -127,7 +157,9 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const repo = join(folder(), 'repo');
     repository(repo);
     spoil(repo);
-    const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(repo);
+    const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(
+      repo,
+    );
     expect(checkout).toMatchObject({ commit: null, why: expect.stringContaining(named) });
   });
 
@@ -137,7 +169,10 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     writeTree(repo, { 'build/out.o': 'x' });
     const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
     expect(await checkouts.inspect(repo)).toMatchObject({ commit });
-    expect(await checkouts.inspect(join(repo, 'build'))).toMatchObject({ commit: null, prefix: 'build' });
+    expect(await checkouts.inspect(join(repo, 'build'))).toMatchObject({
+      commit: null,
+      prefix: 'build',
+    });
     expect(await checkouts.inspect(join(repo, '.git'))).toBeNull();
   });
 
@@ -153,7 +188,10 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
     expect(await checkouts.inspect(repo)).toMatchObject({ commit: head });
     git(repo, 'worktree', 'add', '-q', join(root, 'linked'));
-    expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({ commit: head, prefix: 'src' });
+    expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({
+      commit: head,
+      prefix: 'src',
+    });
     writeFileSync(join(repo, 'lib/README'), 'changed');
     expect(await checkouts.inspect(repo)).toMatchObject({ commit: null });
   });
@@ -162,9 +200,13 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const home = join(folder(), 'home');
     repository(home);
     mkdirSync(join(home, 'plain'));
-    expect(await createGitCheckouts({ env, home, timeoutMs }).inspect(join(home, 'src'))).toBeNull();
     expect(
-      await createGitCheckouts({ env, home: join(home, 'src'), timeoutMs }).inspect(join(home, 'plain')),
+      await createGitCheckouts({ env, home, timeoutMs }).inspect(join(home, 'src')),
+    ).toBeNull();
+    expect(
+      await createGitCheckouts({ env, home: join(home, 'src'), timeoutMs }).inspect(
+        join(home, 'plain'),
+      ),
     ).toBeNull();
   });
 
@@ -187,7 +229,11 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const root = folder();
     repository(join(root, 'repo'));
     writeScript(join(root, 'bin/git'), 'sleep 95');
-    const slow = { env: { PATH: `${root}/bin:/usr/bin:/bin` }, home: '/nonexistent', timeoutMs: 200 };
+    const slow = {
+      env: { PATH: `${root}/bin:/usr/bin:/bin` },
+      home: '/nonexistent',
+      timeoutMs: 200,
+    };
     expect(await createGitCheckouts(slow).inspect(join(root, 'repo'))).toMatchObject({
       why: 'git status took too long',
     });
@@ -204,7 +250,10 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const go = join(root, 'go');
     const wait = `until [ -e ${go} ]; do sleep 0.01; done`;
     writeScript(join(root, 'bin/git'), `echo run >> ${root}/count`, wait, 'exec git-real "$@"');
-    symlinkSync(execFileSync('which', ['git'], { encoding: 'utf8' }).trim(), join(root, 'bin/git-real'));
+    symlinkSync(
+      execFileSync('which', ['git'], { encoding: 'utf8' }).trim(),
+      join(root, 'bin/git-real'),
+    );
     const ownEnv = { PATH: `${root}/bin:/usr/bin:/bin` };
     const checkouts = createGitCheckouts({ env: ownEnv, home: '/nonexistent', timeoutMs });
     const first = checkouts.inspect(repo);
@@ -227,7 +276,10 @@ describe('automatic routing', () => {
   it('takes the same inode of the same boot, and nothing less', async () => {
     const root = folder();
     const evidence = await machine('/nonexistent', 'boot').evidence(root);
-    expect(await machine('/other', 'boot').resolve(evidence, false)).toEqual({ ok: true, cwd: root });
+    expect(await machine('/other', 'boot').resolve(evidence, false)).toEqual({
+      ok: true,
+      cwd: root,
+    });
     const refusals = [
       machine('/other', 'another boot').resolve(evidence, false),
       machine('/other', null).resolve({ ...evidence, boot_id: null }, false),
@@ -235,7 +287,11 @@ describe('automatic routing', () => {
       machine('/other', 'boot').resolve({ ...evidence, device: '1' }, false),
     ];
     for (const refusal of await Promise.all(refusals)) {
-      expect(refusal).toMatchObject({ ok: false, code: 'files', message: expect.stringContaining(root) });
+      expect(refusal).toMatchObject({
+        ok: false,
+        code: 'files',
+        message: expect.stringContaining(root),
+      });
     }
   });
 
@@ -250,7 +306,10 @@ describe('automatic routing', () => {
       cwd: `${here}/repo/src`,
     });
     const gone = { ...evidence, path: '/gone/repo/src' };
-    expect(await machine(there, 'boot 2').resolve(gone, false)).toEqual({ ok: true, cwd: `${there}/repo/src` });
+    expect(await machine(there, 'boot 2').resolve(gone, false)).toEqual({
+      ok: true,
+      cwd: `${there}/repo/src`,
+    });
   });
 
   it('says what is different', async () => {
@@ -268,7 +327,9 @@ describe('automatic routing', () => {
     writeFileSync(join(here, 'repo/README'), 'changed');
     expect(await why()).toContain('uncommitted or new files (README)');
     git(join(here, 'repo'), 'commit', '-q', '-a', '-m', 'second');
-    expect(await why()).toMatch(/is at commit [0-9a-f]{12} on that node and at [0-9a-f]{12} at the origin/);
+    expect(await why()).toMatch(
+      /is at commit [0-9a-f]{12} on that node and at [0-9a-f]{12} at the origin/,
+    );
     const dirty = await other.resolve({ ...evidence, clean_commit: null }, false);
     expect(dirty).toMatchObject({ message: expect.stringContaining('no clean git checkout') });
   });
@@ -297,7 +358,11 @@ describe('an explicit target', () => {
       isOtherDirectory: false,
     });
     const home = await machine(here, 'boot').evidence(here);
-    expect(await machine(there, 'other').resolve(home, true)).toEqual({ ok: true, cwd: there, isOtherDirectory: true });
+    expect(await machine(there, 'other').resolve(home, true)).toEqual({
+      ok: true,
+      cwd: there,
+      isOtherDirectory: true,
+    });
   });
 
   it('is refused where the directory is missing, naming both paths, or would leave the home', async () => {
@@ -312,7 +377,10 @@ describe('an explicit target', () => {
       ),
     });
     for (const path of ['../..', '/etc', 'p/../../x']) {
-      const refused = await machine(there, 'boot').resolve({ ...evidence, home_relative: path }, true);
+      const refused = await machine(there, 'boot').resolve(
+        { ...evidence, home_relative: path },
+        true,
+      );
       expect(refused).toMatchObject({ ok: false, code: 'cwd_missing' });
     }
   });

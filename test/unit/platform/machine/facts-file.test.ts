@@ -1,9 +1,16 @@
 import { renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openFactsFile, overrideFacts, overrideLoad } from '../../../../src/platform/machine/facts-file.ts';
+import {
+  openFactsFile,
+  overrideFacts,
+  overrideLoad,
+} from '../../../../src/platform/machine/facts-file.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import type { DetectedFacts, MeasuredLoad } from '../../../../src/platform/machine/machine-interface.ts';
+import type {
+  DetectedFacts,
+  MeasuredLoad,
+} from '../../../../src/platform/machine/machine-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -64,7 +71,10 @@ describe('MESHWORK_FACTS_FILE', () => {
   });
 
   it('is marked even where it changes nothing', () => {
-    expect(overrideFacts(DETECTED, factsFile('{}').open().current())).toEqual({ ...DETECTED, overridden: true });
+    expect(overrideFacts(DETECTED, factsFile('{}').open().current())).toEqual({
+      ...DETECTED,
+      overridden: true,
+    });
   });
 
   it.each([
@@ -77,7 +87,9 @@ describe('MESHWORK_FACTS_FILE', () => {
     ['', 'not JSON'],
   ])('at the start, %s is an error that names it', (content, named) => {
     const { open, path } = factsFile(content);
-    expect(open).toThrow(expect.objectContaining({ code: 'bad_config', message: expect.stringContaining(named) }));
+    expect(open).toThrow(
+      expect.objectContaining({ code: 'bad_config', message: expect.stringContaining(named) }),
+    );
     expect(open).toThrow(path);
   });
 
@@ -112,7 +124,8 @@ describe('MESHWORK_FACTS_FILE', () => {
     const { open, path, warnings, clock } = factsFile('{"cores": 1}');
     const facts = open();
     writeFileSync(path, '{"cor');
-    for (clock.nowMs = 1000; clock.nowMs < 50_000; clock.nowMs += 1000) expect(facts.poll()).toBe(false);
+    for (clock.nowMs = 1000; clock.nowMs < 50_000; clock.nowMs += 1000)
+      expect(facts.poll()).toBe(false);
     expect(warnings).toHaveLength(1);
     rmSync(path);
     clock.nowMs = 70_000;

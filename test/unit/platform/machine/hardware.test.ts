@@ -12,7 +12,9 @@ const env = { PATH: '/usr/bin:/bin' };
 describe('GPUs', () => {
   it('names those of NVIDIA whose device is here', async () => {
     const root = folder();
-    writeTree(root, { 'proc/driver/nvidia/gpus/0000:01:00.0/information': 'Model: \t\t NVIDIA L4\nIRQ: 1\n' });
+    writeTree(root, {
+      'proc/driver/nvidia/gpus/0000:01:00.0/information': 'Model: \t\t NVIDIA L4\nIRQ: 1\n',
+    });
     const look = () => detectGpus({ root, nvidiaSmi: null, env, timeoutMs: 60_000 });
     expect(await look()).toEqual([]);
     writeTree(root, { 'dev/nvidia0': '', 'dev/nvidiactl': '' });
@@ -23,22 +25,34 @@ describe('GPUs', () => {
     const root = folder();
     const good = writeScript(join(root, 'nvidia-smi'), 'echo "NVIDIA A100"; echo "NVIDIA A100"');
     const bad = writeScript(join(root, 'broken'), 'echo "has failed because"; exit 9');
-    expect(await detectGpus({ root, nvidiaSmi: good, env, timeoutMs: 60_000 })).toEqual(['NVIDIA A100', 'NVIDIA A100']);
+    expect(await detectGpus({ root, nvidiaSmi: good, env, timeoutMs: 60_000 })).toEqual([
+      'NVIDIA A100',
+      'NVIDIA A100',
+    ]);
     expect(await detectGpus({ root, nvidiaSmi: bad, env, timeoutMs: 60_000 })).toEqual([]);
   });
 
-  it.runIf(process.platform === 'linux')('names others, and waits for no program in this thread', async () => {
-    const root = folder();
-    writeTree(root, { 'dev/dri/renderD128': '' });
-    const [asked, go] = [join(root, 'asked'), join(root, 'go')];
-    writeScript(join(root, 'dmidecode'), `touch ${asked}; until [ -e ${go} ]; do sleep 0.05; done`);
-    writeScript(join(root, 'lspci'), 'echo "03:00.0 VGA compatible controller: Intel Corporation Arc A770 (rev 08)"');
-    const path = { PATH: `${root}:${env.PATH}` };
-    const looking = detectGpus({ root, nvidiaSmi: null, env: path, timeoutMs: 60_000 });
-    await vi.waitFor(() => expect(existsSync(asked)).toBe(true), { timeout: 60_000 });
-    writeFileSync(go, '');
-    expect(await looking).toEqual(['Arc A770']);
-  });
+  it.runIf(process.platform === 'linux')(
+    'names others, and waits for no program in this thread',
+    async () => {
+      const root = folder();
+      writeTree(root, { 'dev/dri/renderD128': '' });
+      const [asked, go] = [join(root, 'asked'), join(root, 'go')];
+      writeScript(
+        join(root, 'dmidecode'),
+        `touch ${asked}; until [ -e ${go} ]; do sleep 0.05; done`,
+      );
+      writeScript(
+        join(root, 'lspci'),
+        'echo "03:00.0 VGA compatible controller: Intel Corporation Arc A770 (rev 08)"',
+      );
+      const path = { PATH: `${root}:${env.PATH}` };
+      const looking = detectGpus({ root, nvidiaSmi: null, env: path, timeoutMs: 60_000 });
+      await vi.waitFor(() => expect(existsSync(asked)).toBe(true), { timeout: 60_000 });
+      writeFileSync(go, '');
+      expect(await looking).toEqual(['Arc A770']);
+    },
+  );
 });
 
 describe('available memory of macOS', () => {
@@ -61,7 +75,9 @@ describe('battery', () => {
     const root = folder();
     writeTree(
       root,
-      Object.fromEntries(Object.entries(files).map(([name, text]) => [`sys/class/power_supply/${name}`, text])),
+      Object.fromEntries(
+        Object.entries(files).map(([name, text]) => [`sys/class/power_supply/${name}`, text]),
+      ),
     );
     return new Linux().isOnBattery(`${root}/sys/class/power_supply`);
   };
@@ -70,15 +86,29 @@ describe('battery', () => {
     ['no supply at all', {}, false],
     [
       'discharging',
-      { 'BAT0/type': 'Battery\n', 'BAT0/status': 'Discharging\n', 'AC/type': 'Mains\n', 'AC/online': '0\n' },
+      {
+        'BAT0/type': 'Battery\n',
+        'BAT0/status': 'Discharging\n',
+        'AC/type': 'Mains\n',
+        'AC/online': '0\n',
+      },
       true,
     ],
     [
       'plugged in',
-      { 'BAT0/type': 'Battery\n', 'BAT0/status': 'Discharging\n', 'AC/type': 'Mains\n', 'AC/online': '1\n' },
+      {
+        'BAT0/type': 'Battery\n',
+        'BAT0/status': 'Discharging\n',
+        'AC/type': 'Mains\n',
+        'AC/online': '1\n',
+      },
       false,
     ],
-    ["a mouse's battery", { 'hid/type': 'Battery\n', 'hid/scope': 'Device\n', 'hid/status': 'Discharging\n' }, false],
+    [
+      "a mouse's battery",
+      { 'hid/type': 'Battery\n', 'hid/scope': 'Device\n', 'hid/status': 'Discharging\n' },
+      false,
+    ],
     ['charging', { 'BAT0/type': 'Battery\n', 'BAT0/status': 'Charging\n' }, false],
   ])('%s', async (_, files, expected) => {
     expect(await supplies(files)).toBe(expected);

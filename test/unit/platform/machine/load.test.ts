@@ -6,8 +6,13 @@ const folder = temporaryFolders();
 
 const GIB = 1024 ** 3;
 const stat = (cores: readonly (readonly number[])[]): string => {
-  const sum = (cores[0] ?? []).map((_, field) => cores.reduce((total, core) => total + (core[field] ?? 0), 0));
-  const lines = [`cpu  ${sum.join(' ')}`, ...cores.map((core, index) => `cpu${index} ${core.join(' ')}`)];
+  const sum = (cores[0] ?? []).map((_, field) =>
+    cores.reduce((total, core) => total + (core[field] ?? 0), 0),
+  );
+  const lines = [
+    `cpu  ${sum.join(' ')}`,
+    ...cores.map((core, index) => `cpu${index} ${core.join(' ')}`),
+  ];
   return `${lines.join('\n')}\nintr 1 2 3\nctxt 5\n`;
 };
 /** user nice system idle iowait irq softirq steal guest guest_nice */
@@ -15,9 +20,11 @@ const core = (busy: number, idle: number): number[] => [busy, 0, 0, idle, 0, 0, 
 
 const MACHINE = {
   'proc/stat': stat([core(0, 0), core(0, 0), core(0, 0), core(0, 0)]),
-  'proc/meminfo': 'MemTotal:       16777216 kB\nMemFree:         1000 kB\nMemAvailable:    8388608 kB\n',
+  'proc/meminfo':
+    'MemTotal:       16777216 kB\nMemFree:         1000 kB\nMemAvailable:    8388608 kB\n',
   'proc/loadavg': '2.00 1.00 0.50 1/100 4242\n',
-  'proc/pressure/cpu': 'some avg10=12.34 avg60=1.00 avg300=0.00 total=1\nfull avg10=0.00 avg60=0 avg300=0 total=0\n',
+  'proc/pressure/cpu':
+    'some avg10=12.34 avg60=1.00 avg300=0.00 total=1\nfull avg10=0.00 avg60=0 avg300=0 total=0\n',
   'proc/self/status': 'Name:\tnode\nCpus_allowed_list:\t0-3\n',
 };
 
@@ -31,7 +38,11 @@ function machine(files: Readonly<Record<string, string>> = {}) {
     nowMs: () => clock.nowMs,
     memory: () => null,
   });
-  return { sampler, clock, write: (more: Readonly<Record<string, string>>) => writeTree(root, more) };
+  return {
+    sampler,
+    clock,
+    write: (more: Readonly<Record<string, string>>) => writeTree(root, more),
+  };
 }
 
 describe('load on Linux', () => {
@@ -101,7 +112,8 @@ describe('load on Linux', () => {
   });
 });
 
-const MOUNTS_V2 = '30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n';
+const MOUNTS_V2 =
+  '30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n';
 const V2 = {
   'proc/self/mountinfo': MOUNTS_V2,
   'proc/self/cgroup': '0::/user.slice/job.scope\n',
@@ -156,7 +168,10 @@ describe('load in a container', () => {
     });
     expect([sampler.cores(), sampler.memoryBytes()]).toEqual([2, 2 * GIB]);
     clock.nowMs = 1000;
-    write({ 'proc/stat': stat([core(0, 100)]), 'sys/fs/cgroup/cpu,cpuacct/cpuacct.usage': '1000000000\n' });
+    write({
+      'proc/stat': stat([core(0, 100)]),
+      'sys/fs/cgroup/cpu,cpuacct/cpuacct.usage': '1000000000\n',
+    });
     expect(sampler.sample()).toMatchObject({ cpu_percent: 50, memory_percent: 50 });
   });
 

@@ -54,7 +54,11 @@ describe('the login environment', () => {
       'export FROM_CONFIG="a b"',
       'eval "exec /usr/bin/env BASH_FUNC_module%%=function $2"',
     );
-    const login = await captureLoginEnvironment({ user: userWith(home, shell), daemonEnv: {}, timeoutMs: 60_000 });
+    const login = await captureLoginEnvironment({
+      user: userWith(home, shell),
+      daemonEnv: {},
+      timeoutMs: 60_000,
+    });
     expect(login.warning).toBeNull();
     expect(login.env).toMatchObject({ FROM_CONFIG: 'a b', 'BASH_FUNC_module%%': 'function' });
   });
@@ -75,7 +79,11 @@ describe('the login environment', () => {
     if (shell === undefined) return;
     const home = folder();
     writeTree(home, files);
-    const login = await captureLoginEnvironment({ user: userWith(home, shell), daemonEnv: {}, timeoutMs: 60_000 });
+    const login = await captureLoginEnvironment({
+      user: userWith(home, shell),
+      daemonEnv: {},
+      timeoutMs: 60_000,
+    });
     expect(login).toMatchObject({ warning: null, env: { SEEN: 'login', HOME: home } });
   });
 
@@ -121,14 +129,24 @@ describe('the login environment', () => {
 
 describe('exec.user', () => {
   it('reads passwd(5)', () => {
-    const text = '# comment\nroot:x:0:0:root:/root:/bin/bash\nci:x:1001:1002::/srv/ci:\nbad:x:a:b::/:\n';
-    expect(parsePasswd(text, 'ci')).toEqual({ name: 'ci', uid: 1001, gid: 1002, home: '/srv/ci', shell: '/bin/sh' });
+    const text =
+      '# comment\nroot:x:0:0:root:/root:/bin/bash\nci:x:1001:1002::/srv/ci:\nbad:x:a:b::/:\n';
+    expect(parsePasswd(text, 'ci')).toEqual({
+      name: 'ci',
+      uid: 1001,
+      gid: 1002,
+      home: '/srv/ci',
+      shell: '/bin/sh',
+    });
     expect(parsePasswd(text, 'bad')).toBeNull();
     expect(parsePasswd(text, 'nobody')).toBeNull();
   });
 
   it('is the own user by default, whose HOME counts', async () => {
-    expect(await resolveExecUser('', { HOME: '/elsewhere' })).toMatchObject({ own: true, home: '/elsewhere' });
+    expect(await resolveExecUser('', { HOME: '/elsewhere' })).toMatchObject({
+      own: true,
+      home: '/elsewhere',
+    });
   });
 
   it.each(['no-such-account-here', '-G', 'a b', '../x'])('refuses %j, naming it', async (name) => {
@@ -140,15 +158,21 @@ describe('exec.user', () => {
 
   it('looks another account up where it may become it', async () => {
     const asked = resolveExecUser('nobody', {});
-    if (process.getuid?.() === 0) await expect(asked).resolves.toMatchObject({ name: 'nobody', own: false });
+    if (process.getuid?.() === 0)
+      await expect(asked).resolves.toMatchObject({ name: 'nobody', own: false });
     else await expect(asked).rejects.toThrow('needs a daemon that runs as root');
   });
 
-  it.skipIf(lacks('root'))('needs setpriv for the groups of an account, as macOS has none', async () => {
-    const { gid } = await resolveExecUser('nobody', {});
-    const inOneGroup = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid}\n`));
-    await expect(inOneGroup).resolves.toMatchObject({ groups: [gid] });
-    const inTwo = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid} 12345\n`));
-    await expect(inTwo).rejects.toThrow(/^exec.user "nobody" is in several groups.*setpriv.*as that user/);
-  });
+  it.skipIf(lacks('root'))(
+    'needs setpriv for the groups of an account, as macOS has none',
+    async () => {
+      const { gid } = await resolveExecUser('nobody', {});
+      const inOneGroup = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid}\n`));
+      await expect(inOneGroup).resolves.toMatchObject({ groups: [gid] });
+      const inTwo = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid} 12345\n`));
+      await expect(inTwo).rejects.toThrow(
+        /^exec.user "nobody" is in several groups.*setpriv.*as that user/,
+      );
+    },
+  );
 });

@@ -32,16 +32,24 @@ describe('the probe of this machine', () => {
     writeScript(join(bin, 'ninja'), 'echo 1.99.0');
     const probe = probeOf(bin);
     const facts = await probe.start(() => undefined);
-    expect(factsSchema.parse({ ...facts, name: 'here', slots: 1, version: '0.1.0' })).toMatchObject({
-      os: process.platform,
-      arch: process.arch,
-      labels: { room: 'attic' },
-      overridden: false,
-    });
+    expect(factsSchema.parse({ ...facts, name: 'here', slots: 1, version: '0.1.0' })).toMatchObject(
+      {
+        os: process.platform,
+        arch: process.arch,
+        labels: { room: 'attic' },
+        overridden: false,
+      },
+    );
     // A busy machine takes longer to tell all versions than a start waits for, and what took too long is asked again.
     await probe.whenProbed();
     await expect.poll(() => probe.facts().tools['ninja'], { timeout: 80_000 }).toBe('1.99.0');
-    const load = { ...probe.sampleLoad(), jobs_running: 0, jobs_queued: 0, slots_free: 1, overloaded: false };
+    const load = {
+      ...probe.sampleLoad(),
+      jobs_running: 0,
+      jobs_queued: 0,
+      slots_free: 1,
+      overloaded: false,
+    };
     expect(loadSchema.parse(load)).toEqual(load);
   });
 
@@ -66,7 +74,11 @@ describe('the probe of this machine', () => {
     const probe = probeOf(bin, path);
     await probe.start(() => undefined);
     const env = { PATH: `${theirs}:${bin}:/usr/bin:/bin` };
-    const found = await probe.toolsOf(['git', 'make', 'cargo', 'house-tool', 'gone'], { env, cwd: '/', pins: {} });
+    const found = await probe.toolsOf(['git', 'make', 'cargo', 'house-tool', 'gone'], {
+      env,
+      cwd: '/',
+      pins: {},
+    });
     expect(Object.fromEntries([...found].map(([name, { version }]) => [name, version]))).toEqual({
       git: '2.0',
       make: '3.8',
@@ -97,6 +109,8 @@ describe('the probe of this machine', () => {
   it('refuses a bad facts file before anything starts', () => {
     const path = join(folder(), 'facts.json');
     writeFileSync(path, '{"cpu": 1}');
-    expect(() => probeOf('/usr/bin', path)).toThrow(expect.objectContaining({ code: 'bad_config' }));
+    expect(() => probeOf('/usr/bin', path)).toThrow(
+      expect.objectContaining({ code: 'bad_config' }),
+    );
   });
 });

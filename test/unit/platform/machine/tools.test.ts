@@ -1,8 +1,20 @@
-import { chmodSync, mkdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { KNOWN_TOOLS, VERSION_PROBES } from '../../../../src/platform/machine/version-questions.ts';
-import { findExecutable, pathDirectories, pathStamp, scanTools } from '../../../../src/platform/machine/path-scan.ts';
+import {
+  findExecutable,
+  pathDirectories,
+  pathStamp,
+  scanTools,
+} from '../../../../src/platform/machine/path-scan.ts';
 import { ToolVersions, parseVersion } from '../../../../src/platform/machine/tool-versions.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { TOOLS_MAX } from '../../../../src/protocol/facts.ts';
@@ -30,7 +42,9 @@ describe('tools on PATH', () => {
     symlinkSync(join(root, 'nowhere'), join(root, 'a/cmake'));
     symlinkSync(join(root, 'b/git'), join(root, 'b/ninja'));
     symlinkSync(join(root, 'b'), join(root, 'c'));
-    const tools = await scanTools([`${root}/a`, `${root}/missing`, 'relative', `${root}/c`, `${root}/b`].join(':'));
+    const tools = await scanTools(
+      [`${root}/a`, `${root}/missing`, 'relative', `${root}/c`, `${root}/b`].join(':'),
+    );
     expect([...tools].sort()).toEqual([
       ['git', `${root}/a/git`],
       ['ninja', `${root}/c/ninja`],
@@ -48,7 +62,9 @@ describe('tools on PATH', () => {
   });
 
   it('is bounded', () => {
-    expect(pathDirectories(Array.from({ length: 200 }, (_, index) => `/d${index}`).join(':'))).toHaveLength(64);
+    expect(
+      pathDirectories(Array.from({ length: 200 }, (_, index) => `/d${index}`).join(':')),
+    ).toHaveLength(64);
     expect(KNOWN_TOOLS.size).toBeLessThanOrEqual(TOOLS_MAX);
     for (const name of VERSION_PROBES.keys()) expect(KNOWN_TOOLS).toContain(name);
   });
@@ -88,10 +104,17 @@ describe('versions', () => {
   it('asks once per file, in the environment of jobs, and again when the file changed', async () => {
     const root = folder();
     const count = join(root, 'count');
-    const tool = writeScript(join(root, 'git'), `echo run >> ${count}`, 'echo "git version 1.$MINOR.0"');
+    const tool = writeScript(
+      join(root, 'git'),
+      `echo run >> ${count}`,
+      'echo "git version 1.$MINOR.0"',
+    );
     const versions = asking({ MINOR: '7' });
     const seen: string[] = [];
-    const ask = () => versions.detectAll(new Map([['git', tool]]), (name, version) => seen.push(`${name} ${version}`));
+    const ask = () =>
+      versions.detectAll(new Map([['git', tool]]), (name, version) =>
+        seen.push(`${name} ${version}`),
+      );
     expect(await ask()).toBe(true);
     await ask();
     expect(seen).toEqual(['git 1.7.0', 'git 1.7.0']);
@@ -139,14 +162,22 @@ describe('versions', () => {
     ]);
     const seen = new Map<string, string>();
     await asking().detectAll(tools, (name, version) => seen.set(name, version));
-    expect(Object.fromEntries(seen)).toEqual({ npm: '11.1.2', java: '8.0.392', node: process.versions.node });
+    expect(Object.fromEntries(seen)).toEqual({
+      npm: '11.1.2',
+      java: '8.0.392',
+      node: process.versions.node,
+    });
   });
 
   it("are asked for as a caller's shell runs the tool, once, and by shims for each project", async () => {
     const root = folder();
     const log = join(root, 'log');
     const plain = writeScript(join(root, 'node'), `echo plain >> ${log}`, 'echo "v$MAJOR.0.0"');
-    const shim = writeScript(join(root, 'shims/ruby'), `echo "$PWD" >> ${log}`, 'echo "ruby $RBENV_VERSION"');
+    const shim = writeScript(
+      join(root, 'shims/ruby'),
+      `echo "$PWD" >> ${log}`,
+      'echo "ruby $RBENV_VERSION"',
+    );
     mkdirSync(join(root, 'project'));
     const versions = asking({ MAJOR: '7' });
     const caller = {
@@ -158,7 +189,9 @@ describe('versions', () => {
       expect(await versions.versionFor('node', plain, caller)).toBe('7.0.0');
       expect(await versions.versionFor('ruby', shim, caller)).toBe('3.1.2');
     }
-    expect(await versions.versionFor('ruby', shim, { ...caller, pins: { ruby: '3.2' } })).toBe('3.1.2');
+    expect(await versions.versionFor('ruby', shim, { ...caller, pins: { ruby: '3.2' } })).toBe(
+      '3.1.2',
+    );
     expect(readFileSync(log, 'utf8')).toBe(`plain\n${caller.cwd}\n${caller.cwd}\n`);
     expect(await versions.versionFor('gradle', plain, caller)).toBe('');
     expect(await versions.versionFor('node', join(root, 'gone'), caller)).toBe('');
@@ -169,7 +202,8 @@ describe('versions', () => {
     const setting = join(root, 'version');
     const shim = writeScript(join(root, 'shims/ruby'), `echo "ruby $(cat ${setting})"`);
     const versions = asking();
-    const asked = (): Promise<string> => versions.versionFor('ruby', shim, { env: {}, cwd: root, pins: {} });
+    const asked = (): Promise<string> =>
+      versions.versionFor('ruby', shim, { env: {}, cwd: root, pins: {} });
     writeFileSync(setting, '3.1.2');
     expect(await asked()).toBe('3.1.2');
     writeFileSync(setting, '3.3.0');

@@ -18,7 +18,10 @@ function machine(platform: NodeJS.Platform, program: string, ...lines: readonly 
   appendFileSync(started, '');
   writeScript(join(bin, program), `echo "$$ $*" >> '${started}'`, ...lines);
   const warnings: object[] = [];
-  const log = { ...silentLogger, warn: (_message: string, fields?: object) => void warnings.push(fields ?? {}) };
+  const log = {
+    ...silentLogger,
+    warn: (_message: string, fields?: object) => void warnings.push(fields ?? {}),
+  };
   const clock = { nowMs: 0 };
   const words = (platform === 'linux' ? new Linux() : new Macos()).keepsAwake;
   const lock = new WakeLock({ log, words, path: `${bin}:/usr/bin:/bin`, nowMs: () => clock.nowMs });
@@ -26,7 +29,10 @@ function machine(platform: NodeJS.Platform, program: string, ...lines: readonly 
     readFileSync(started, 'utf8')
       .split('\n')
       .filter((line) => line !== '')
-      .map((line) => ({ pid: Number(line.split(' ')[0]), args: line.slice(line.indexOf(' ') + 1) }));
+      .map((line) => ({
+        pid: Number(line.split(' ')[0]),
+        args: line.slice(line.indexOf(' ') + 1),
+      }));
   return { lock, warnings, clock, seen };
 }
 
@@ -34,27 +40,38 @@ describe('a machine', () => {
   it.each([
     ['linux', 'systemd-inhibit', '--what=sleep:idle'],
     ['darwin', 'caffeinate', '-i -s'],
-  ] as const)('on %s is kept awake by one %s, until that is no longer wanted', async (platform, program, words) => {
-    const { lock, warnings, seen } = machine(platform, program, 'exec cat');
-    lock.keepAwake(false);
-    for (let round = 0; round < 3; round++) lock.keepAwake(true);
-    await vi.waitFor(() => expect(seen()).toHaveLength(1), WAIT);
-    const [{ pid, args } = { pid: 0, args: '' }] = seen();
-    expect(args).toContain(words);
-    expect(system.process(pid)).not.toBeNull();
-    lock.keepAwake(false);
-    await vi.waitFor(() => expect(system.process(pid)).toBeNull(), WAIT);
-    expect(seen()).toHaveLength(1);
-    lock.keepAwake(true);
-    await vi.waitFor(() => expect(seen()).toHaveLength(2), WAIT);
-    lock.keepAwake(false);
-    expect(warnings).toEqual([]);
-  });
+  ] as const)(
+    'on %s is kept awake by one %s, until that is no longer wanted',
+    async (platform, program, words) => {
+      const { lock, warnings, seen } = machine(platform, program, 'exec cat');
+      lock.keepAwake(false);
+      for (let round = 0; round < 3; round++) lock.keepAwake(true);
+      await vi.waitFor(() => expect(seen()).toHaveLength(1), WAIT);
+      const [{ pid, args } = { pid: 0, args: '' }] = seen();
+      expect(args).toContain(words);
+      expect(system.process(pid)).not.toBeNull();
+      lock.keepAwake(false);
+      await vi.waitFor(() => expect(system.process(pid)).toBeNull(), WAIT);
+      expect(seen()).toHaveLength(1);
+      lock.keepAwake(true);
+      await vi.waitFor(() => expect(seen()).toHaveLength(2), WAIT);
+      lock.keepAwake(false);
+      expect(warnings).toEqual([]);
+    },
+  );
 
   it('that refuses is asked again later, and the reason is logged once', async () => {
-    const { lock, warnings, clock, seen } = machine('linux', 'systemd-inhibit', 'echo Access denied >&2', 'exit 1');
+    const { lock, warnings, clock, seen } = machine(
+      'linux',
+      'systemd-inhibit',
+      'echo Access denied >&2',
+      'exit 1',
+    );
     lock.keepAwake(true);
-    await vi.waitFor(() => expect(warnings).toEqual([{ program: 'systemd-inhibit', why: 'Access denied' }]), WAIT);
+    await vi.waitFor(
+      () => expect(warnings).toEqual([{ program: 'systemd-inhibit', why: 'Access denied' }]),
+      WAIT,
+    );
     lock.keepAwake(true);
     clock.nowMs += 3_600_000;
     lock.keepAwake(true);

@@ -2,10 +2,25 @@ import { describe, expect, it } from 'vitest';
 import { isVersionedPath, stablePath } from '../../../../src/platform/service/lasting-path.ts';
 
 /** Where package and version managers put Node.js and this program, and the links that they keep. */
-const PLACES: readonly (readonly [who: string, path: string, lasting: string, ofOneVersion: boolean])[] = [
+const PLACES: readonly (readonly [
+  who: string,
+  path: string,
+  lasting: string,
+  ofOneVersion: boolean,
+])[] = [
   ['apt', '/usr/bin/node', '/usr/bin/node', false],
-  ['npm -g', '/usr/lib/node_modules/meshwork/dist/cli.js', '/usr/lib/node_modules/meshwork/dist/cli.js', false],
-  ['Homebrew', '/opt/homebrew/Cellar/node/22.1.0/bin/node', '/opt/homebrew/opt/node/bin/node', false],
+  [
+    'npm -g',
+    '/usr/lib/node_modules/meshwork/dist/cli.js',
+    '/usr/lib/node_modules/meshwork/dist/cli.js',
+    false,
+  ],
+  [
+    'Homebrew',
+    '/opt/homebrew/Cellar/node/22.1.0/bin/node',
+    '/opt/homebrew/opt/node/bin/node',
+    false,
+  ],
   [
     'a version of Homebrew',
     '/opt/homebrew/Cellar/node@20/20.1.0_1/bin/node',

@@ -33,7 +33,14 @@ function macWith(...lines: readonly string[]) {
     writeFileSync(calls, '');
     return made;
   };
-  return { home, service, target, domain: dirname(target), since, end: () => writeFileSync(loaded, '') };
+  return {
+    home,
+    service,
+    target,
+    domain: dirname(target),
+    since,
+    end: () => writeFileSync(loaded, ''),
+  };
 }
 
 it('an agent is loaded into the session of the screen, started again after a restart, and forgotten when it is stopped', async () => {

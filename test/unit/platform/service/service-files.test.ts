@@ -3,7 +3,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { launchdPlist } from '../../../../src/platform/service/launchd.ts';
-import type { ServiceCommand, ServiceScope } from '../../../../src/platform/service/service-host.ts';
+import type {
+  ServiceCommand,
+  ServiceScope,
+} from '../../../../src/platform/service/service-host.ts';
 import { systemdUnit } from '../../../../src/platform/service/systemd.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -13,10 +16,15 @@ const folder = temporaryFolders();
 
 /** Programs and folders as people have them, and names that mean something to a service manager. */
 const SETUPS: readonly (readonly [string, ServiceCommand])[] = [
-  ['plain paths', command('/home/ann/.local/share/meshwork', ['--slots', '4'], { PATH: '/usr/bin:/bin' })],
+  [
+    'plain paths',
+    command('/home/ann/.local/share/meshwork', ['--slots', '4'], { PATH: '/usr/bin:/bin' }),
+  ],
   [
     'spaces, as on macOS',
-    command('/Users/ann/Library/Application Support/meshwork', ['--name', 'desk'], { PATH: '/opt/my tools/bin:/bin' }),
+    command('/Users/ann/Library/Application Support/meshwork', ['--name', 'desk'], {
+      PATH: '/opt/my tools/bin:/bin',
+    }),
   ],
   [
     'signs that systemd, a shell and XML read',
@@ -30,9 +38,17 @@ const SETUPS: readonly (readonly [string, ServiceCommand])[] = [
 const SCOPES: readonly ServiceScope[] = ['user', 'system'];
 const cases = SETUPS.flatMap(([what, of]) => SCOPES.map((scope) => [what, scope, of] as const));
 
-function command(home: string, flags: readonly string[], env: Readonly<Record<string, string>>): ServiceCommand {
+function command(
+  home: string,
+  flags: readonly string[],
+  env: Readonly<Record<string, string>>,
+): ServiceCommand {
   // The first word must exist for `systemd-analyze verify`.
-  return { words: [process.execPath, '/opt/meshwork/cli.js', '--home', home, 'up', ...flags], env, home };
+  return {
+    words: [process.execPath, '/opt/meshwork/cli.js', '--home', home, 'up', ...flags],
+    env,
+    home,
+  };
 }
 
 /** What systemd makes of a line: systemd.syntax(7), "Quoting", and the specifiers and variables of systemd.service(5). */
@@ -44,17 +60,24 @@ function readBySystemd(line: string, hasVariables: boolean): string[] {
 }
 
 describe('a systemd unit', () => {
-  it.each(cases)('with %s, for the %s, starts just this command in just this environment', (_what, scope, of) => {
-    const text = systemdUnit(of, scope, 'meshwork.service');
-    const values = (key: string): string[] =>
-      text.split('\n').flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
-    expect(readBySystemd(values('ExecStart')[0] ?? '', true)).toEqual(of.words);
-    const entries = Object.entries(of.env).map(([key, value]) => `${key}=${value}`);
-    expect(values('Environment').flatMap((line) => readBySystemd(line, false))).toEqual(entries);
-    expect(values('WantedBy')).toEqual([scope === 'user' ? 'default.target' : 'multi-user.target']);
-    expect(values('KillMode')).toEqual(['process']);
-    expect(values('Delegate')).toEqual(['yes']);
-  });
+  it.each(cases)(
+    'with %s, for the %s, starts just this command in just this environment',
+    (_what, scope, of) => {
+      const text = systemdUnit(of, scope, 'meshwork.service');
+      const values = (key: string): string[] =>
+        text
+          .split('\n')
+          .flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
+      expect(readBySystemd(values('ExecStart')[0] ?? '', true)).toEqual(of.words);
+      const entries = Object.entries(of.env).map(([key, value]) => `${key}=${value}`);
+      expect(values('Environment').flatMap((line) => readBySystemd(line, false))).toEqual(entries);
+      expect(values('WantedBy')).toEqual([
+        scope === 'user' ? 'default.target' : 'multi-user.target',
+      ]);
+      expect(values('KillMode')).toEqual(['process']);
+      expect(values('Delegate')).toEqual(['yes']);
+    },
+  );
 
   it.skipIf(!thorough || lacks('systemd-analyze')).each(cases)(
     'with %s, for the %s, is what systemd accepts',
@@ -62,9 +85,14 @@ describe('a systemd unit', () => {
       const file = join(folder(), 'meshwork.service');
       writeFileSync(file, systemdUnit(of, scope, 'meshwork.service'));
       const env = { ...process.env, XDG_RUNTIME_DIR: folder(), LC_ALL: 'C' };
-      const ran = spawnSync('systemd-analyze', [`--${scope}`, '--man=no', 'verify', file], { encoding: 'utf8', env });
+      const ran = spawnSync('systemd-analyze', [`--${scope}`, '--man=no', 'verify', file], {
+        encoding: 'utf8',
+        env,
+      });
       // It also judges other units of the machine.
-      const said = `${ran.stderr}${ran.stdout}`.split('\n').filter((line) => line.includes('meshwork'));
+      const said = `${ran.stderr}${ran.stdout}`
+        .split('\n')
+        .filter((line) => line.includes('meshwork'));
       expect(said).toEqual([]);
     },
   );
@@ -74,7 +102,8 @@ describe('a property list of launchd', () => {
   it.skipIf(lacks('python3')).each(cases)(
     'with %s, for the %s, holds just this command and environment',
     (_what, scope, of) => {
-      const script = 'import json, plistlib, sys; print(json.dumps(plistlib.loads(sys.stdin.buffer.read())))';
+      const script =
+        'import json, plistlib, sys; print(json.dumps(plistlib.loads(sys.stdin.buffer.read())))';
       const ran = spawnSync('python3', ['-c', script], {
         input: launchdPlist(of, scope, 'meshwork'),
         encoding: 'utf8',

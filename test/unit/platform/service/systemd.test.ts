@@ -13,5 +13,7 @@ it('names the user to loginctl, which would otherwise take the owner of the logi
   writeScript(join(bin, 'loginctl'), `echo "$*" >> '${bin}/calls'`, 'echo Linger=no');
   vi.stubEnv('PATH', bin);
   expect(await new Systemd('meshwork', 'user', null).requestStartAtBoot()).toBeNull();
-  expect(readFileSync(join(bin, 'calls'), 'utf8')).toContain(` enable-linger ${userInfo().username}\n`);
+  expect(readFileSync(join(bin, 'calls'), 'utf8')).toContain(
+    ` enable-linger ${userInfo().username}\n`,
+  );
 });

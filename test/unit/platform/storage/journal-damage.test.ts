@@ -2,16 +2,25 @@ import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DAMAGE_LISTED_MAX, decodeJournal, encodeEntry } from '../../../../src/platform/storage/journal-lines.ts';
+import {
+  DAMAGE_LISTED_MAX,
+  decodeJournal,
+  encodeEntry,
+} from '../../../../src/platform/storage/journal-lines.ts';
 import { openJournal } from '../../../../src/platform/storage/journal.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-const entries = Array.from({ length: 120 }, (_, n) => ({ kind: 'started', n, command: `make part-${n * 7919}` }));
+const entries = Array.from({ length: 120 }, (_, n) => ({
+  kind: 'started',
+  n,
+  command: `make part-${n * 7919}`,
+}));
 const lines = entries.map(encodeEntry);
 const texts = entries.map((entry) => JSON.stringify(entry));
-const textsOf = (found: readonly unknown[]): string[] => found.map((entry) => JSON.stringify(entry));
+const textsOf = (found: readonly unknown[]): string[] =>
+  found.map((entry) => JSON.stringify(entry));
 const whole = Buffer.concat(lines);
 let written = 0;
 const ends = lines.map((line) => (written += line.byteLength));
@@ -44,7 +53,9 @@ describe.runIf(thorough)('a journal that was cut', () => {
       const again = openJournal(path);
       await again.journal.close();
       expect(again.damage).toEqual([]);
-      expect(textsOf(again.entries).join()).toBe([...texts.slice(0, keptAt(cut)), `{"after":${cut}}`].join());
+      expect(textsOf(again.entries).join()).toBe(
+        [...texts.slice(0, keptAt(cut)), `{"after":${cut}}`].join(),
+      );
     }
   });
 });
@@ -64,7 +75,9 @@ describe('a journal with flipped bits', () => {
         const { entries: found, damage } = decodeJournal(flip(bits));
         const touched = new Set(bits.map((at) => lineOf(at >> 3)));
         const numbers = textsOf(found).map((text) => texts.indexOf(text));
-        const missed = texts.flatMap((_, index) => (touched.has(index) || numbers.includes(index) ? [] : [index]));
+        const missed = texts.flatMap((_, index) =>
+          touched.has(index) || numbers.includes(index) ? [] : [index],
+        );
         expect(missed).toEqual([]);
         // Nothing is made up, and the order stays.
         expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
@@ -74,9 +87,11 @@ describe('a journal with flipped bits', () => {
         const lost = entries.flatMap((_, index) => (numbers.includes(index) ? [] : [index]));
         for (const index of lost) {
           const end = ends[index] ?? 0;
-          expect(reported.some((one) => one.offset < end && one.end > end - (lines[index]?.byteLength ?? 0))).toBe(
-            true,
-          );
+          expect(
+            reported.some(
+              (one) => one.offset < end && one.end > end - (lines[index]?.byteLength ?? 0),
+            ),
+          ).toBe(true);
         }
       }),
       RUNS,

@@ -9,7 +9,8 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 const disk = vi.hoisted(() => ({ freeBytes: Number.POSITIVE_INFINITY, cuts: true }));
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof Fs>();
-  const noSpace = (): Error => Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
+  const noSpace = (): Error =>
+    Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
   return {
     ...fs,
     writeSync(fd: number, bytes: Uint8Array, at = 0): number {

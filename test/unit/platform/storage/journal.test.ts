@@ -14,7 +14,11 @@ describe('a journal', () => {
   it('gives back what was appended, in order, and is readable by its owner alone', async () => {
     const path = file();
     const { journal, entries, damage } = openJournal(path);
-    expect({ entries, damage, bytes: journal.bytes }).toEqual({ entries: [], damage: [], bytes: 0 });
+    expect({ entries, damage, bytes: journal.bytes }).toEqual({
+      entries: [],
+      damage: [],
+      bytes: 0,
+    });
     journal.append({ n: 1, text: 'a\nb\0 \u2028 ü' });
     journal.append([2]);
     expect(journal.bytes).toBe(statSync(path).size);
@@ -30,7 +34,9 @@ describe('a journal', () => {
     appendFileSync(path, '0badf00d {"n":');
     const reopened = openJournal(path);
     expect(reopened.entries).toEqual([{ n: 1 }]);
-    expect(reopened.damage).toEqual([{ line: 2, offset: 17, bytes: 14, what: 'the last record is not whole' }]);
+    expect(reopened.damage).toEqual([
+      { line: 2, offset: 17, bytes: 14, what: 'the last record is not whole' },
+    ]);
     reopened.journal.append({ n: 2 });
     expect(openJournal(path)).toMatchObject({ entries: [{ n: 1 }, { n: 2 }], damage: [] });
   });
@@ -132,7 +138,10 @@ describe('a rewrite', () => {
     fs.mkdirSync(`${path}.new`);
     writeFileSync(join(`${path}.new`, 'in the way'), '');
     const failure = await journal.rewrite([{ n: 2 }]).catch((error: unknown) => error);
-    expect(failure).toMatchObject({ code: 'io', message: expect.stringContaining('cannot be rewritten') });
+    expect(failure).toMatchObject({
+      code: 'io',
+      message: expect.stringContaining('cannot be rewritten'),
+    });
     journal.append({ n: 3 });
     await journal.close();
     fs.rmSync(`${path}.new`, { recursive: true });

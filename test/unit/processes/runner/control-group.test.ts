@@ -38,7 +38,9 @@ const pidIn = async (file: string): Promise<number> => {
 const groups = (home: string): string[] => {
   const found = groupOf(home);
   if (!('folder' in found)) throw new Error(found.why);
-  return readdirSync(found.folder, { withFileTypes: true }).flatMap((each) => (each.isDirectory() ? [each.name] : []));
+  return readdirSync(found.folder, { withFileTypes: true }).flatMap((each) =>
+    each.isDirectory() ? [each.name] : [],
+  );
 };
 
 describe.skipIf('why' in trial)('what clears its environment and leaves its session', () => {
@@ -66,36 +68,48 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
     const terminal = { columns: 80, rows: 24 };
     await run(rig.runner, one.line, { terminal }).result;
     const nested = `own=$(sed -n 's/^0:://p' /proc/self/cgroup); at=$(find /sys/fs/cgroup -type d -path "*$own" | head -1); mkdir $at/inner && echo $$ > $at/inner/cgroup.procs || exit 9`;
-    expect((await run(rig.runner, `${nested}; ${two.line}`).result).outcome).toEqual({ kind: 'exited', code: 0 });
+    expect((await run(rig.runner, `${nested}; ${two.line}`).result).outcome).toEqual({
+      kind: 'exited',
+      code: 0,
+    });
     expect([await pidIn(one.file), await pidIn(two.file)].filter(isAlive)).toEqual([]);
     await until('its groups are gone', () => groups(rig.home).length === 0);
   });
 
-  it.runIf(thorough)('is killed with KILL where TERM does not end it, however fast it forks', async () => {
-    const { line, file } = escape();
-    const storm = line.replace('exec sleep 98765', `trap "" TERM; while :; do setsid sleep 98765 & sleep 0.02; done`);
-    const job = run(rig.runner, `${storm}; sleep 98765`);
-    const pid = await pidIn(file);
-    job.cancel();
-    expect((await job.result).outcome.kind).toBe('cancelled');
-    expect(isAlive(pid)).toBe(false);
-    await until('its group is gone', () => groups(rig.home).length === 0);
-  });
+  it.runIf(thorough)(
+    'is killed with KILL where TERM does not end it, however fast it forks',
+    async () => {
+      const { line, file } = escape();
+      const storm = line.replace(
+        'exec sleep 98765',
+        `trap "" TERM; while :; do setsid sleep 98765 & sleep 0.02; done`,
+      );
+      const job = run(rig.runner, `${storm}; sleep 98765`);
+      const pid = await pidIn(file);
+      job.cancel();
+      expect((await job.result).outcome.kind).toBe('cancelled');
+      expect(isAlive(pid)).toBe(false);
+      await until('its group is gone', () => groups(rig.home).length === 0);
+    },
+  );
 
-  it.runIf(thorough)('is ended by the next runner where runner and daemon were killed', async () => {
-    const { line, file } = escape();
-    const daemon = await makeDaemon(`${line}; sleep 98765`);
-    const pid = await pidIn(file);
-    process.kill(daemon.runnerPid, 'SIGSTOP');
-    await daemon.kill();
-    process.kill(daemon.runnerPid, 'SIGKILL');
-    await until('the runner is gone', () => !isAlive(daemon.runnerPid));
-    expect(isAlive(pid)).toBe(true);
-    const next = await makeRig(daemon.home);
-    await until('it is gone', () => !isAlive(pid), GONE_MS);
-    await until('its group is gone', () => groups(next.home).length === 0);
-    await next.close();
-  });
+  it.runIf(thorough)(
+    'is ended by the next runner where runner and daemon were killed',
+    async () => {
+      const { line, file } = escape();
+      const daemon = await makeDaemon(`${line}; sleep 98765`);
+      const pid = await pidIn(file);
+      process.kill(daemon.runnerPid, 'SIGSTOP');
+      await daemon.kill();
+      process.kill(daemon.runnerPid, 'SIGKILL');
+      await until('the runner is gone', () => !isAlive(daemon.runnerPid));
+      expect(isAlive(pid)).toBe(true);
+      const next = await makeRig(daemon.home);
+      await until('it is gone', () => !isAlive(pid), GONE_MS);
+      await until('its group is gone', () => groups(next.home).length === 0);
+      await next.close();
+    },
+  );
 
   it('is ended by the daemon where the runner was killed', async () => {
     const other = await makeRig();
@@ -139,10 +153,15 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
   });
 
   it.runIf(thorough)('was born there, many at once, and nothing stays of the groups', async () => {
-    const all = Array.from({ length: 60 }, () => run(rig.runner, 'sed -n s/^0:://p /proc/self/cgroup'));
+    const all = Array.from({ length: 60 }, () =>
+      run(rig.runner, 'sed -n s/^0:://p /proc/self/cgroup'),
+    );
     for (const each of all) {
       const { stdout, outcome, left_running } = await each.result;
-      expect({ outcome, left_running }).toEqual({ outcome: { kind: 'exited', code: 0 }, left_running: 0 });
+      expect({ outcome, left_running }).toEqual({
+        outcome: { kind: 'exited', code: 0 },
+        left_running: 0,
+      });
       expect(stdout).toContain(`/${each.job}.1\n`);
     }
     await until('all groups are gone', () => groups(rig.home).length === 0);
@@ -165,7 +184,8 @@ describe.skipIf('why' in trial)('a command in a control group', () => {
     const at = (which: 'on' | 'off', share: number): number =>
       took[which].toSorted((a, b) => a - b)[Math.floor(took[which].length * share)] ?? 0;
     const said = (['on', 'off'] as const).map(
-      (which) => `${which}: p50 ${at(which, 0.5).toFixed(2)} ms, p95 ${at(which, 0.95).toFixed(2)} ms`,
+      (which) =>
+        `${which}: p50 ${at(which, 0.5).toFixed(2)} ms, p95 ${at(which, 0.95).toFixed(2)} ms`,
     );
     console.log(`true through the runner, control groups ${said.join('; ')}`);
     await off.close();
@@ -205,7 +225,9 @@ describe('where this process’s group is', () => {
     ['24 18 0:22 / /a\\040b rw - cgroup2 cgroup2 rw\n', '0::/x\n', '/a b/x'],
   ])('%s %s', (mountinfo, own, expected) => {
     const found = groupFolder(mountinfo, own);
-    expect(found === null ? null : path.normalize(`${found}/`)).toBe(expected === null ? null : `${expected}/`);
+    expect(found === null ? null : path.normalize(`${found}/`)).toBe(
+      expected === null ? null : `${expected}/`,
+    );
   });
 
   it('a daemon that a job starts leaves all jobs', () => {

@@ -1,5 +1,13 @@
 import { spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -7,7 +15,17 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { takeLock } from '../../../../src/platform/storage/instance-lock.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { alive, isAlive, makeDaemon, makeRig, newJob, type Rig, run, type Run, until } from './rig.ts';
+import {
+  alive,
+  isAlive,
+  makeDaemon,
+  makeRig,
+  newJob,
+  type Rig,
+  run,
+  type Run,
+  until,
+} from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 /** A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and may stand still. */
@@ -31,7 +49,10 @@ const TREES: readonly [string, string][] = [
   ['a child in the background', 'sleep 98765 & echo ready; wait'],
   ['children of children', '(sleep 98765 & bash -c "sleep 98765 & echo ready; wait") & wait'],
   ['a new session', 'setsid sleep 98765 & setsid bash -c "sleep 98765 & echo ready; wait"'],
-  ['a double fork', '(setsid bash -c "(sleep 98765 &) ; echo ready; exec sleep 98765" &) ; sleep 98765'],
+  [
+    'a double fork',
+    '(setsid bash -c "(sleep 98765 &) ; echo ready; exec sleep 98765" &) ; sleep 98765',
+  ],
   ['nohup', 'nohup sleep 98765 >/dev/null 2>&1 & disown; echo ready; sleep 98765'],
   ['a stopped process', 'sleep 98765 & kill -STOP $!; echo ready; wait'],
   ['one without its environment', 'env -i setsid sleep 98765 & echo ready; wait'],
@@ -43,7 +64,10 @@ const STUBBORN: readonly [string, string][] = [
     'TERM ignored in a session of its own',
     `setsid bash -c "trap '' TERM; echo ready; while :; do sleep 9; done" & wait`,
   ],
-  ['one that respawns', `trap '' TERM HUP; f() { while :; do sleep 0.2; done; }; f & f & echo ready; wait; wait; f`],
+  [
+    'one that respawns',
+    `trap '' TERM HUP; f() { while :; do sleep 0.2; done; }; f & f & echo ready; wait; wait; f`,
+  ],
 ];
 
 async function standing(job: Run, output: () => string): Promise<number[]> {
@@ -128,7 +152,10 @@ describe('a time limit', () => {
 
   it('the first cause is the one that counts', async () => {
     const go = path.join(folder, 'go');
-    const { job, output } = start(`trap "echo told" TERM; until [ -e ${go} ]; do sleep 0.05; done`, 1000);
+    const { job, output } = start(
+      `trap "echo told" TERM; until [ -e ${go} ]; do sleep 0.05; done`,
+      1000,
+    );
     let isOver = false;
     void job.ended.then(() => (isOver = true));
     // A shell that takes longer to set its trap is over at once; for the cause that is one.
@@ -159,22 +186,39 @@ describe('what a command leaves running', () => {
 
   it('may finish by itself if it is quick', async () => {
     // It notices when the runner has seen the command's exit, and has little to do from then on.
-    const job = run(rig.runner, '(while kill -0 $$; do :; done 2>/dev/null; echo late) & echo early');
+    const job = run(
+      rig.runner,
+      '(while kill -0 $$; do :; done 2>/dev/null; echo late) & echo early',
+    );
     expect(await job.result).toMatchObject({ stdout: 'early\nlate\n', left_running: 0 });
   });
 
   it.runIf(thorough && process.platform === 'linux')(
     'may finish what it computes from a pipe, however long that takes',
     async () => {
-      const job = run(rig.runner, `echo x > >(perl -e '1 until time > $^T + 1; print "sorted\\n"')`);
-      expect(await job.result).toMatchObject({ stdout: 'sorted\n', left_running: 0, outcome: { code: 0 } });
+      const job = run(
+        rig.runner,
+        `echo x > >(perl -e '1 until time > $^T + 1; print "sorted\\n"')`,
+      );
+      expect(await job.result).toMatchObject({
+        stdout: 'sorted\n',
+        left_running: 0,
+        outcome: { code: 0 },
+      });
     },
   );
 
   it('may finish as long as it writes', async () => {
-    const job = run(rig.runner, 'exec > >(while read line; do sleep .05; echo "$line"; done); seq 1 40');
+    const job = run(
+      rig.runner,
+      'exec > >(while read line; do sleep .05; echo "$line"; done); seq 1 40',
+    );
     const lines = Array.from({ length: 40 }, (_, index) => `${index + 1}\n`);
-    expect(await job.result).toMatchObject({ stdout: lines.join(''), left_running: 0, outcome: { code: 0 } });
+    expect(await job.result).toMatchObject({
+      stdout: lines.join(''),
+      left_running: 0,
+      outcome: { code: 0 },
+    });
   });
 
   it('ends where it would write for ever, by its time limit or a cancellation', async () => {
@@ -222,37 +266,43 @@ describe('the runner', () => {
     },
   );
 
-  it.runIf(thorough)('killed together with its daemon: the next one ends what they left', async () => {
-    const daemon = await makeDaemon('setsid sleep 98765 & echo ready; wait');
-    await until('the tree stands', () => alive(daemon.job).length >= 2);
-    process.kill(daemon.runnerPid, 'SIGSTOP');
-    process.kill(daemon.pid, 'SIGKILL');
-    process.kill(daemon.runnerPid, 'SIGKILL');
-    await until('both are gone', () => !isAlive(daemon.pid) && !isAlive(daemon.runnerPid));
-    const next = await makeRig(daemon.home);
-    await until('the tree is gone', () => alive(daemon.job).length === 0, GONE_MS);
-    await next.close();
-  });
+  it.runIf(thorough)(
+    'killed together with its daemon: the next one ends what they left',
+    async () => {
+      const daemon = await makeDaemon('setsid sleep 98765 & echo ready; wait');
+      await until('the tree stands', () => alive(daemon.job).length >= 2);
+      process.kill(daemon.runnerPid, 'SIGSTOP');
+      process.kill(daemon.pid, 'SIGKILL');
+      process.kill(daemon.runnerPid, 'SIGKILL');
+      await until('both are gone', () => !isAlive(daemon.pid) && !isAlive(daemon.runnerPid));
+      const next = await makeRig(daemon.home);
+      await until('the tree is gone', () => alive(daemon.job).length === 0, GONE_MS);
+      await next.close();
+    },
+  );
 
-  it.runIf(thorough)('killed: outcomes are unknown, trees are gone, another can start', async () => {
-    const other = await makeRig();
-    const job = run(other.runner, 'setsid sleep 98765 & echo ready; sleep 98765');
-    await job.started;
-    await until('the tree stands', () => alive(job.job).length >= 2);
-    const died = new Promise<string>((resolve) => other.runner.onDied(resolve));
-    process.kill(other.runner.pid, 'SIGKILL');
-    const result = await job.result;
-    expect(result.outcome.kind).toBe('unknown');
-    expect(result.streams).toEqual(['aborted', 'aborted']);
-    expect(await died).toContain('SIGKILL');
-    expect(alive(job.job)).toEqual([]);
-    const refused = await run(other.runner, 'echo x').result;
-    expect(refused.outcome).toMatchObject({ kind: 'spawn_failed' });
-    const next = await other.start();
-    expect(next.instance).not.toBe(other.runner.instance);
-    expect(await run(next, 'echo x').result).toMatchObject({ stdout: 'x\n' });
-    await other.close();
-  });
+  it.runIf(thorough)(
+    'killed: outcomes are unknown, trees are gone, another can start',
+    async () => {
+      const other = await makeRig();
+      const job = run(other.runner, 'setsid sleep 98765 & echo ready; sleep 98765');
+      await job.started;
+      await until('the tree stands', () => alive(job.job).length >= 2);
+      const died = new Promise<string>((resolve) => other.runner.onDied(resolve));
+      process.kill(other.runner.pid, 'SIGKILL');
+      const result = await job.result;
+      expect(result.outcome.kind).toBe('unknown');
+      expect(result.streams).toEqual(['aborted', 'aborted']);
+      expect(await died).toContain('SIGKILL');
+      expect(alive(job.job)).toEqual([]);
+      const refused = await run(other.runner, 'echo x').result;
+      expect(refused.outcome).toMatchObject({ kind: 'spawn_failed' });
+      const next = await other.start();
+      expect(next.instance).not.toBe(other.runner.instance);
+      expect(await run(next, 'echo x').result).toMatchObject({ stdout: 'x\n' });
+      await other.close();
+    },
+  );
 
   it('is the only one on its MESHWORK_HOME', async () => {
     const file = path.join(rig.home, 'runner.lock');
@@ -335,10 +385,12 @@ describe('the runner', () => {
       logBytesMax: 1e6,
     };
     const failure = { code: 'daemon_start_failed' };
-    await expect(startRunner({ ...options, socketPath: path.join(folder, 'a.sock') })).rejects.toMatchObject(failure);
-    await expect(startRunner({ ...options, socketPath: `/tmp/${'x'.repeat(120)}/a.sock` })).rejects.toMatchObject(
-      failure,
-    );
+    await expect(
+      startRunner({ ...options, socketPath: path.join(folder, 'a.sock') }),
+    ).rejects.toMatchObject(failure);
+    await expect(
+      startRunner({ ...options, socketPath: `/tmp/${'x'.repeat(120)}/a.sock` }),
+    ).rejects.toMatchObject(failure);
   });
 });
 
@@ -346,10 +398,14 @@ it.runIf(thorough)(
   'of two attempts of one job, the end of one leaves the other alone, and the last takes all that went astray',
   async () => {
     const job = newJob();
-    const first = run(rig.runner, 'while read -t 0.01 line || [ $? -gt 128 ]; do sleep 0.01; done; echo well', {
-      job,
-      stdin: true,
-    });
+    const first = run(
+      rig.runner,
+      'while read -t 0.01 line || [ $? -gt 128 ]; do sleep 0.01; done; echo well',
+      {
+        job,
+        stdin: true,
+      },
+    );
     await first.started;
     for (let attempt = 2; attempt <= 6; attempt++) {
       const line = 'setsid sleep 600 > /dev/null 2>&1 & sleep 0.05';
@@ -357,7 +413,10 @@ it.runIf(thorough)(
       expect(outcome).toEqual({ kind: 'exited', code: 0 });
     }
     first.stdin?.end();
-    expect(await first.result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, stdout: 'well\n' });
+    expect(await first.result).toMatchObject({
+      outcome: { kind: 'exited', code: 0 },
+      stdout: 'well\n',
+    });
     await until('all are gone', () => alive(job).length === 0);
   },
 );

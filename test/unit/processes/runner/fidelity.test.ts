@@ -1,5 +1,13 @@
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync, chmodSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  chmodSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -39,19 +47,73 @@ describe('what a command does is what comes back', () => {
     ['a here-document', 'cat <<E\nx $((1+1))\nE', exited(0), 'x 2\n', ''],
     ['a pipe and its status', 'set -o pipefail; false | cat; echo $?', exited(0), '1\n', ''],
     ['redirection by name', 'echo a > /dev/stderr; echo b > /dev/stdout', exited(0), 'b\n', 'a\n'],
-    ['descriptors by name', 'echo a > /dev/fd/2; echo b | tee /dev/stderr', exited(0), 'b\n', 'a\nb\n'],
-    ['process substitution', 'cat <(echo a) <(echo b); echo c > >(cat)', exited(0), 'a\nb\nc\n', ''],
+    [
+      'descriptors by name',
+      'echo a > /dev/fd/2; echo b | tee /dev/stderr',
+      exited(0),
+      'b\n',
+      'a\nb\n',
+    ],
+    [
+      'process substitution',
+      'cat <(echo a) <(echo b); echo c > >(cat)',
+      exited(0),
+      'a\nb\nc\n',
+      '',
+    ],
     ['empty stdin', 'cat; echo end', exited(0), 'end\n', ''],
     ['the name of the shell', 'echo $0', exited(0), 'bash\n', ''],
     ['a line that looks like an option', '-c', exited(127), '', /-c: command not found/],
-    ['an unknown command', 'no-such-command-x', exited(127), '', /no-such-command-x: command not found/],
-    ['an argv, unparsed', ['printf', '%s|', 'a b', '$HOME', '*', ''], exited(0), 'a b|$HOME|*||', ''],
-    ['an unknown program', ['no-such-x', 'y'], exited(127), '', 'meshwork: no-such-x: command not found\n'],
-    ['a missing path', ['./no-such-x'], exited(127), '', 'meshwork: ./no-such-x: No such file or directory\n'],
+    [
+      'an unknown command',
+      'no-such-command-x',
+      exited(127),
+      '',
+      /no-such-command-x: command not found/,
+    ],
+    [
+      'an argv, unparsed',
+      ['printf', '%s|', 'a b', '$HOME', '*', ''],
+      exited(0),
+      'a b|$HOME|*||',
+      '',
+    ],
+    [
+      'an unknown program',
+      ['no-such-x', 'y'],
+      exited(127),
+      '',
+      'meshwork: no-such-x: command not found\n',
+    ],
+    [
+      'a missing path',
+      ['./no-such-x'],
+      exited(127),
+      '',
+      'meshwork: ./no-such-x: No such file or directory\n',
+    ],
     ['a folder', ['/tmp'], exited(126), '', 'meshwork: /tmp: Is a directory\n'],
-    ['a file that is no program', ['/etc/passwd'], exited(126), '', 'meshwork: /etc/passwd: Permission denied\n'],
-    ['unicode', 'echo "grüße 漢字 😀"', exited(0), Buffer.from('grüße 漢字 😀\n').toString('latin1'), ''],
-    ['bytes that are not UTF-8', String.raw`printf '\xff\x00\xfe\r\n'`, exited(0), '\xff\0\xfe\r\n', ''],
+    [
+      'a file that is no program',
+      ['/etc/passwd'],
+      exited(126),
+      '',
+      'meshwork: /etc/passwd: Permission denied\n',
+    ],
+    [
+      'unicode',
+      'echo "grüße 漢字 😀"',
+      exited(0),
+      Buffer.from('grüße 漢字 😀\n').toString('latin1'),
+      '',
+    ],
+    [
+      'bytes that are not UTF-8',
+      String.raw`printf '\xff\x00\xfe\r\n'`,
+      exited(0),
+      '\xff\0\xfe\r\n',
+      '',
+    ],
   ])('%s', async (_, command, outcome, stdout, stderr) => {
     const result = await run(rig.runner, command).result;
     expect(result.stdout).toBe(stdout);
@@ -60,7 +122,11 @@ describe('what a command does is what comes back', () => {
     expect(result.outcome).toEqual(outcome);
     expect(result.stdout_bytes).toBe(stdout.length);
     expect(result.stderr_bytes).toBe(result.stderr.length);
-    expect(result).toMatchObject({ truncated: false, left_running: 0, streams: ['ended', 'ended'] });
+    expect(result).toMatchObject({
+      truncated: false,
+      left_running: 0,
+      streams: ['ended', 'ended'],
+    });
   });
 
   it('a script whose interpreter is missing is 126, one without a #! line runs in sh', async () => {
@@ -70,7 +136,9 @@ describe('what a command does is what comes back', () => {
     writeFileSync(plain, 'echo plain $1\n');
     chmodSync(bad, 0o755);
     chmodSync(plain, 0o755);
-    expect(await run(rig.runner, [bad]).result).toMatchObject({ outcome: { kind: 'exited', code: 126 } });
+    expect(await run(rig.runner, [bad]).result).toMatchObject({
+      outcome: { kind: 'exited', code: 126 },
+    });
     expect(await run(rig.runner, [plain, 'x']).result).toMatchObject({ stdout: 'plain x\n' });
   });
 
@@ -79,8 +147,12 @@ describe('what a command does is what comes back', () => {
     writeFileSync(tool, '#!/bin/sh\necho "tool $0 $1"\n');
     chmodSync(tool, 0o755);
     const env = { ...BASE_ENV, PATH: `${folder}:/usr/bin:/bin` };
-    expect(await run(rig.runner, ['my-tool', 'x'], { env }).result).toMatchObject({ stdout: `tool ${tool} x\n` });
-    expect(await run(rig.runner, ['my-tool', 'x']).result).toMatchObject({ outcome: { code: 127 } });
+    expect(await run(rig.runner, ['my-tool', 'x'], { env }).result).toMatchObject({
+      stdout: `tool ${tool} x\n`,
+    });
+    expect(await run(rig.runner, ['my-tool', 'x']).result).toMatchObject({
+      outcome: { code: 127 },
+    });
     const relative = await run(rig.runner, ['./my-tool'], { cwd: folder }).result;
     expect(relative.outcome).toEqual({ kind: 'exited', code: 0 });
   });
@@ -116,7 +188,9 @@ describe('what a command does is what comes back', () => {
   });
 
   it('runs in its directory, and says so where there is none', async () => {
-    expect(await run(rig.runner, 'pwd', { cwd: folder }).result).toMatchObject({ stdout: `${folder}\n` });
+    expect(await run(rig.runner, 'pwd', { cwd: folder }).result).toMatchObject({
+      stdout: `${folder}\n`,
+    });
     const gone = await run(rig.runner, 'pwd', { cwd: `${folder}/gone` }).result;
     expect(gone.outcome).toEqual({
       kind: 'spawn_failed',
@@ -131,12 +205,18 @@ describe('what a command does is what comes back', () => {
     const line = `: ${'x'.repeat(119_980)}; echo end`;
     expect(await run(rig.runner, line).result).toMatchObject({ stdout: 'end\n' });
     const long = await run(rig.runner, ['echo', 'x'.repeat(140_000)]).result;
-    expect(long.outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('longer than') });
+    expect(long.outcome).toMatchObject({
+      kind: 'spawn_failed',
+      message: expect.stringContaining('longer than'),
+    });
     const longest = await run(
       rig.runner,
       Array.from({ length: 20 }, () => 'x'.repeat(60_000)),
     ).result;
-    expect(longest.outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('1 MiB') });
+    expect(longest.outcome).toMatchObject({
+      kind: 'spawn_failed',
+      message: expect.stringContaining('1 MiB'),
+    });
     expect(longest.streams).toEqual(['ended', 'ended']);
   });
 });
@@ -159,16 +239,27 @@ describe('output', () => {
   });
 
   it('beyond its bound is counted and dropped', async () => {
-    const result = await run(rig.runner, 'head -c 5000000 /dev/zero; echo end >&2', { output_bytes_max: 1000 }).result;
-    expect(result).toMatchObject({ stdout_bytes: 5_000_000, stderr_bytes: 4, truncated: true, stderr: 'end\n' });
+    const result = await run(rig.runner, 'head -c 5000000 /dev/zero; echo end >&2', {
+      output_bytes_max: 1000,
+    }).result;
+    expect(result).toMatchObject({
+      stdout_bytes: 5_000_000,
+      stderr_bytes: 4,
+      truncated: true,
+      stderr: 'end\n',
+    });
     expect(result.stdout).toHaveLength(1000);
-    const exact = await run(rig.runner, 'head -c 1000 /dev/zero', { output_bytes_max: 1000 }).result;
+    const exact = await run(rig.runner, 'head -c 1000 /dev/zero', { output_bytes_max: 1000 })
+      .result;
     expect(exact).toMatchObject({ stdout_bytes: 1000, truncated: false });
   });
 
   it('a reader that stops reading holds the command back, not the others', async () => {
     let received = 0;
-    const job = run(rig.runner, 'yes', { stalled: true, onStdout: (text) => (received += text.length) });
+    const job = run(rig.runner, 'yes', {
+      stalled: true,
+      onStdout: (text) => (received += text.length),
+    });
     await until('the window is full', () => received === STREAM_WINDOW_BYTES);
     expect(await run(rig.runner, 'echo other').result).toMatchObject({ stdout: 'other\n' });
     job.cancel();
@@ -212,7 +303,11 @@ describe('stdin', () => {
       const job = run(rig.runner, line, { stdin: true });
       job.stdin?.write(Buffer.from('hello\n'));
       job.stdin?.end();
-      expect(await job.result).toMatchObject({ stdout: 'hello\n', stderr: '', outcome: { kind: 'exited', code: 0 } });
+      expect(await job.result).toMatchObject({
+        stdout: 'hello\n',
+        stderr: '',
+        outcome: { kind: 'exited', code: 0 },
+      });
     },
   );
 
@@ -225,7 +320,8 @@ describe('stdin', () => {
   it('an answer can depend on what came before', async () => {
     const job = run(rig.runner, 'while read -r x; do echo "got $x"; done', {
       stdin: true,
-      onStdout: (text) => (text.includes('2') ? job.stdin?.end() : job.stdin?.write(Buffer.from('2\n'))),
+      onStdout: (text) =>
+        text.includes('2') ? job.stdin?.end() : job.stdin?.write(Buffer.from('2\n')),
     });
     job.stdin?.write(Buffer.from('1\n'));
     expect(await job.result).toMatchObject({ stdout: 'got 1\ngot 2\n' });
@@ -233,9 +329,15 @@ describe('stdin', () => {
 
   it('a command that does not read it stops the source', async () => {
     let aborted = 0;
-    const job = run(rig.runner, 'exec 0<&-; sleep 0.1; echo end', { stdin: true, onAbortStdin: () => aborted++ });
+    const job = run(rig.runner, 'exec 0<&-; sleep 0.1; echo end', {
+      stdin: true,
+      onAbortStdin: () => aborted++,
+    });
     job.stdin?.write(Buffer.alloc(200_000));
-    expect(await job.result).toMatchObject({ stdout: 'end\n', outcome: { kind: 'exited', code: 0 } });
+    expect(await job.result).toMatchObject({
+      stdout: 'end\n',
+      outcome: { kind: 'exited', code: 0 },
+    });
     expect(aborted).toBe(1);
   });
 });
@@ -254,8 +356,17 @@ describe("a command does not read bash's start-up files", () => {
     ['a socket, with stderr merged', () => socketRig, { merge: true }, { SHLVL: '0' }],
     ['a pipe, below sshd', () => rig, {}, { SSH_CLIENT: '127.0.0.1 1 22' }],
   ])('where stdin is %s', async (_what, by, options, more) => {
-    for (const command of ['cat', 'bash -c cat', ['bash', '-c', 'cat'], ['sh', '-c', 'bash -c cat; true']]) {
-      const job = run(by().runner, command, { ...options, stdin: true, env: { ...BASE_ENV, HOME: folder, ...more } });
+    for (const command of [
+      'cat',
+      'bash -c cat',
+      ['bash', '-c', 'cat'],
+      ['sh', '-c', 'bash -c cat; true'],
+    ]) {
+      const job = run(by().runner, command, {
+        ...options,
+        stdin: true,
+        env: { ...BASE_ENV, HOME: folder, ...more },
+      });
       job.stdin?.end();
       expect(await job.result).toMatchObject({ stdout: '', outcome: { code: 0 } });
     }
@@ -279,12 +390,20 @@ describe.runIf(thorough)('many commands', () => {
     const results = await Promise.all(jobs);
     for (const [index, { outcome, stdout, stderr }] of results.entries()) {
       const seen = { outcome, tail: stdout.slice(-1 - String(index).length), stderr };
-      expect(seen).toEqual({ outcome: { kind: 'exited', code: 0 }, tail: `${index}\n`, stderr: '' });
+      expect(seen).toEqual({
+        outcome: { kind: 'exited', code: 0 },
+        tail: `${index}\n`,
+        stderr: '',
+      });
     }
     // Pipes at hand, a few descriptors of Node's own, and nothing for the jobs that ended.
     await until('the descriptors of ended commands are closed', () => open() < 160);
-    await Promise.all(Array.from({ length: 60 }, () => run(rig.runner, ['no-such-x'], { cwd: folder }).result));
-    await Promise.all(Array.from({ length: 60 }, () => run(rig.runner, 'x', { cwd: '/no/such' }).result));
+    await Promise.all(
+      Array.from({ length: 60 }, () => run(rig.runner, ['no-such-x'], { cwd: folder }).result),
+    );
+    await Promise.all(
+      Array.from({ length: 60 }, () => run(rig.runner, 'x', { cwd: '/no/such' }).result),
+    );
     await until('the descriptors of failed commands are closed', () => open() < 160);
   });
 });
@@ -292,7 +411,8 @@ describe.runIf(thorough)('many commands', () => {
 describe.skipIf(lacks('root'))('another user', () => {
   it('has its ids, and no group of root', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [65_534] };
-    const { stdout } = await run(rig.runner, 'id -u; id -g; id -G; echo x > /dev/stderr', { user }).result;
+    const { stdout } = await run(rig.runner, 'id -u; id -g; id -G; echo x > /dev/stderr', { user })
+      .result;
     expect(stdout).toBe('65534\n65534\n65534\n');
   });
 
@@ -302,15 +422,24 @@ describe.skipIf(lacks('root'))('another user', () => {
     expect(await job.result).toMatchObject({ stdout: '65534 12345\nbash\n', stderr: 'x\n' });
   });
 
-  it.skipIf(lacks('setpriv'))('gets its loader variables, and nothing that is root still does', async () => {
-    const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
-    const traces = mkdtempSync(path.join(tmpdir(), 'mw-loader-'));
-    chmodSync(traces, 0o777);
-    const env = { ...BASE_ENV, LD_DEBUG: 'libs', LD_DEBUG_OUTPUT: path.join(traces, 'trace'), TZDIR: '/here' };
-    const { stdout } = await run(rig.runner, 'id -u; echo $LD_DEBUG $TZDIR', { user, env }).result;
-    expect(stdout).toBe('65534\nlibs /here\n');
-    const owners = readdirSync(traces).map((name) => statSync(path.join(traces, name)).uid);
-    rmSync(traces, { recursive: true });
-    expect([...new Set(owners)]).toEqual([65_534]);
-  });
+  it.skipIf(lacks('setpriv'))(
+    'gets its loader variables, and nothing that is root still does',
+    async () => {
+      const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
+      const traces = mkdtempSync(path.join(tmpdir(), 'mw-loader-'));
+      chmodSync(traces, 0o777);
+      const env = {
+        ...BASE_ENV,
+        LD_DEBUG: 'libs',
+        LD_DEBUG_OUTPUT: path.join(traces, 'trace'),
+        TZDIR: '/here',
+      };
+      const { stdout } = await run(rig.runner, 'id -u; echo $LD_DEBUG $TZDIR', { user, env })
+        .result;
+      expect(stdout).toBe('65534\nlibs /here\n');
+      const owners = readdirSync(traces).map((name) => statSync(path.join(traces, name)).uid);
+      rmSync(traces, { recursive: true });
+      expect([...new Set(owners)]).toEqual([65_534]);
+    },
+  );
 });

@@ -5,7 +5,17 @@ import { groupIdOf, groupLimits, itemIdOf } from '../../../../src/protocol/group
 import { groupRequest } from '../../../../src/jobs/executor/group-items.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import type { ItemEnd } from '../../../../src/protocol/jobs.ts';
-import { alive, BASE_ENV, makePlainRig, makeRig, newJob, type Rig, run, type RunOptions, until } from './rig.ts';
+import {
+  alive,
+  BASE_ENV,
+  makePlainRig,
+  makeRig,
+  newJob,
+  type Rig,
+  run,
+  type RunOptions,
+  until,
+} from './rig.ts';
 
 type Item = string | readonly string[];
 const commandOf = (item: Item): Command =>
@@ -19,7 +29,10 @@ describe.each([
   beforeAll(async () => void (rig = await make()));
   afterAll(() => rig.close());
 
-  function start(items: readonly Item[], { halts = false, env = {}, ...more }: RunOptions & { halts?: boolean } = {}) {
+  function start(
+    items: readonly Item[],
+    { halts = false, env = {}, ...more }: RunOptions & { halts?: boolean } = {},
+  ) {
     return run(rig.runner, ['false'], {
       job: groupIdOf(newJob()),
       env: { ...BASE_ENV, ...env },
@@ -32,7 +45,11 @@ describe.each([
   async function all(items: readonly Item[], options: Parameters<typeof start>[1] = {}) {
     const ends: { outcome: ItemEnd['outcome']; stdout: string; stderr: string }[] = [];
     while (ends.length < items.length) {
-      let { stdout, stderr, items: begun = [] } = await start(items.slice(ends.length), options).result;
+      let {
+        stdout,
+        stderr,
+        items: begun = [],
+      } = await start(items.slice(ends.length), options).result;
       expect(begun).not.toEqual([]);
       for (const { outcome, stdout_bytes: out, stderr_bytes: err } of begun) {
         ends.push({ outcome, stdout: stdout.slice(0, out), stderr: stderr.slice(0, err) });
@@ -69,7 +86,14 @@ describe.each([
     const env = { LC_ALL: 'xx_YY', 'BASH_FUNC_f%%': '() { :; }' };
     const lookAround =
       'env | sort | grep -v ^MESHWORK_JOB_ID; ls /dev/fd/; trap -p; grep ^Sig[BI] /proc/self/status; exit 0';
-    const words = ['/usr/bin/env', 'LC_ALL=C', 'SHLVL=1', 'bash', '-c', `echo $LANG; ${lookAround}`];
+    const words = [
+      '/usr/bin/env',
+      'LC_ALL=C',
+      'SHLVL=1',
+      'bash',
+      '-c',
+      `echo $LANG; ${lookAround}`,
+    ];
     const alone = await run(rig.runner, words, { env: { ...BASE_ENV, ...env } }).result;
     expect(await all([words, ['printenv', 'LC_ALL']], { env })).toMatchObject([
       { stdout: alone.stdout, stderr: alone.stderr },
@@ -89,7 +113,11 @@ describe.each([
 
   it('gives an item what its leftovers write, ends these, and begins no other', async () => {
     const group = start(['sleep 600 & echo late > >(cat)', 'echo next']);
-    expect(await group.result).toMatchObject({ stdout: 'late\n', left_running: 1, items: [{ stdout_bytes: 5 }] });
+    expect(await group.result).toMatchObject({
+      stdout: 'late\n',
+      left_running: 1,
+      items: [{ stdout_bytes: 5 }],
+    });
     expect(alive(itemIdOf(group.job, 0))).toEqual([]);
   });
 
@@ -114,12 +142,18 @@ describe.each([
 
   it('tells of a directory that an earlier item has removed', async () => {
     const ends = await all(['rmdir "$PWD"', 'true'], { cwd: mkdtempSync(join(rig.home, 'cwd-')) });
-    expect(ends[1]?.outcome).toEqual({ kind: 'spawn_failed', message: expect.stringContaining('does not exist') });
+    expect(ends[1]?.outcome).toEqual({
+      kind: 'spawn_failed',
+      message: expect.stringContaining('does not exist'),
+    });
   });
 
   it('tells of a missing program as it does of one that runs alone', async () => {
     expect(await all([['no-such-program'], 'echo next'])).toMatchObject([
-      { outcome: { kind: 'exited', code: 127 }, stderr: 'meshwork: no-such-program: command not found\n' },
+      {
+        outcome: { kind: 'exited', code: 127 },
+        stderr: 'meshwork: no-such-program: command not found\n',
+      },
       { stdout: 'next\n' },
     ]);
   });

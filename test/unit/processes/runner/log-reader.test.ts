@@ -15,7 +15,10 @@ it('after much output, writes in quick succession are gathered, and one after a 
     rmSync(folder, { recursive: true });
   });
   const frames: string[] = [];
-  const mux = new StreamMux((_, payload) => frames.push(new TextDecoder().decode(payload ?? undefined)), 'first');
+  const mux = new StreamMux(
+    (_, payload) => frames.push(new TextDecoder().decode(payload ?? undefined)),
+    'first',
+  );
   const log = new OutputLog(folder, 64 * MIB, () => false, silentLogger);
   const order = {
     stream: 'stdout',

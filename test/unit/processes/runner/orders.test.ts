@@ -83,7 +83,9 @@ function isTaken(json: string): boolean {
 
 describe('orders are read by hand as the schema says', () => {
   it('takes what the schema takes, unchanged', () => {
-    const text = fc.string({ unit: 'grapheme', minLength: 1, maxLength: 50 }).filter((each) => !each.includes('\0'));
+    const text = fc
+      .string({ unit: 'grapheme', minLength: 1, maxLength: 50 })
+      .filter((each) => !each.includes('\0'));
     const count = fc.integer({ min: 1, max: 0x7fff_ffff });
     const orNull = <T>(values: fc.Arbitrary<T>) => fc.option(values, { nil: null });
     const order = fc.record({
@@ -92,7 +94,10 @@ describe('orders are read by hand as the schema says', () => {
       attempt: fc.integer({ min: 1, max: 16 }),
       command: fc.oneof(
         fc.record({ kind: fc.constant('line'), line: text }),
-        fc.record({ kind: fc.constant('argv'), argv: fc.array(text, { minLength: 1, maxLength: 5 }) }),
+        fc.record({
+          kind: fc.constant('argv'),
+          argv: fc.array(text, { minLength: 1, maxLength: 5 }),
+        }),
       ),
       cwd: text,
       env: fc.dictionary(fc.stringMatching(/^[A-Z][A-Z_]{0,9}$/), text),
@@ -106,9 +111,16 @@ describe('orders are read by hand as the schema says', () => {
       log_bytes_max: count,
       contain: fc.boolean(),
       merge: fc.boolean(),
-      terminal: orNull(fc.record({ columns: fc.integer({ min: 1, max: 99 }), rows: fc.integer({ min: 1, max: 99 }) })),
+      terminal: orNull(
+        fc.record({
+          columns: fc.integer({ min: 1, max: 99 }),
+          rows: fc.integer({ min: 1, max: 99 }),
+        }),
+      ),
       durable: fc.boolean(),
-      user: orNull(fc.record({ uid: fc.nat(), gid: fc.nat(), groups: fc.array(fc.nat(), { maxLength: 4 }) })),
+      user: orNull(
+        fc.record({ uid: fc.nat(), gid: fc.nat(), groups: fc.array(fc.nat(), { maxLength: 4 }) }),
+      ),
     });
     fc.assert(
       fc.property(order, (value) => {
@@ -117,25 +129,41 @@ describe('orders are read by hand as the schema says', () => {
       }),
       { numRuns: 100 },
     );
-    for (const other of others) expect(parseOrder(JSON.stringify(other))).toEqual(toRunnerSchema.parse(other));
+    for (const other of others)
+      expect(parseOrder(JSON.stringify(other))).toEqual(toRunnerSchema.parse(other));
   });
 
   it('refuses what the schema refuses', () => {
     for (const [field, values] of Object.entries({ ...bad, ...more, ...streams })) {
       for (const value of [undefined, ...values]) {
         const order = { ...run, [field]: value };
-        expect(toRunnerSchema.safeParse(order).success, `${field} ${JSON.stringify(value)}`).toBe(false);
+        expect(toRunnerSchema.safeParse(order).success, `${field} ${JSON.stringify(value)}`).toBe(
+          false,
+        );
         expect(isTaken(JSON.stringify(order)), `${field} ${JSON.stringify(value)}`).toBe(false);
       }
     }
     for (const order of others) {
       for (const field of Object.keys(order)) {
         const without = { ...order, [field]: undefined };
-        expect(toRunnerSchema.safeParse(without).success, `${String(order['t'])} without ${field}`).toBe(false);
-        expect(isTaken(JSON.stringify(without)), `${String(order['t'])} without ${field}`).toBe(false);
+        expect(
+          toRunnerSchema.safeParse(without).success,
+          `${String(order['t'])} without ${field}`,
+        ).toBe(false);
+        expect(isTaken(JSON.stringify(without)), `${String(order['t'])} without ${field}`).toBe(
+          false,
+        );
       }
     }
-    for (const json of ['', '{', '[]', 'null', '1', '{"t":"x"}', `{"t":"runner.cancel","job":"${job}"}`]) {
+    for (const json of [
+      '',
+      '{',
+      '[]',
+      'null',
+      '1',
+      '{"t":"x"}',
+      `{"t":"runner.cancel","job":"${job}"}`,
+    ]) {
       expect(isTaken(json)).toBe(false);
     }
   });
@@ -147,7 +175,12 @@ describe('orders are read by hand as the schema says', () => {
     expect(fromRunnerSchema.parse(refusal)).toEqual({ t: 'runner.refused', ...about });
     const bare = parseOrder(JSON.stringify({ t: 'x'.repeat(1000), job: '../x', stream_id: -1 }));
     const none = { job: null, attempt: null, stream_id: null };
-    expect(fromRunnerSchema.parse(bare)).toEqual({ t: 'runner.refused', order: 'x'.repeat(40), ...none });
-    for (const json of ['', '{', '[]', 'null', '1', '{"t":1}']) expect(typeof parseOrder(json)).toBe('string');
+    expect(fromRunnerSchema.parse(bare)).toEqual({
+      t: 'runner.refused',
+      order: 'x'.repeat(40),
+      ...none,
+    });
+    for (const json of ['', '{', '[]', 'null', '1', '{"t":1}'])
+      expect(typeof parseOrder(json)).toBe('string');
   });
 });

@@ -18,7 +18,8 @@ const adopted = (runner: RunnerClient, name: KeptAttempt): Promise<RunResult> =>
   });
 const kept = (runner: RunnerClient): KeptAttempt => {
   const [one, ...more] = runner.kept;
-  if (one === undefined || more.length > 0) throw new Error(`${runner.kept.length} attempts were kept`);
+  if (one === undefined || more.length > 0)
+    throw new Error(`${runner.kept.length} attempts were kept`);
   return one;
 };
 
@@ -26,7 +27,8 @@ const kept = (runner: RunnerClient): KeptAttempt => {
 function isLogged(home: string, job: string): boolean {
   const folder = path.join(home, 'jobs', `${job}.1`);
   return (
-    existsSync(folder) && readdirSync(folder).some((name) => readFileSync(path.join(folder, name)).includes('out\n'))
+    existsSync(folder) &&
+    readdirSync(folder).some((name) => readFileSync(path.join(folder, name)).includes('out\n'))
   );
 }
 
@@ -35,10 +37,15 @@ describe('a runner that outlives its daemon', () => {
     const rig = await makeRig();
     const { runner } = rig;
     const gate = path.join(rig.home, 'go');
-    const job = run(runner, `echo out; until [ -e ${gate} ]; do sleep 0.02; done; exit 5`, { stdin: true });
+    const job = run(runner, `echo out; until [ -e ${gate} ]; do sleep 0.02; done; exit 5`, {
+      stdin: true,
+    });
     await job.started;
     runner.resize(first(job.job), { columns: 0, rows: 0 });
-    expect(await read(runner, job.job, { offset: -1 }).end).toMatchObject({ ok: false, kind: 'io' });
+    expect(await read(runner, job.job, { offset: -1 }).end).toMatchObject({
+      ok: false,
+      kind: 'io',
+    });
     const stdinAt = new Promise((resolve) =>
       runner.resumeStdin({ job: job.job, attempt: -1 }, runner.mux.nextId(), resolve),
     );
@@ -49,7 +56,10 @@ describe('a runner that outlives its daemon', () => {
       streams: ['ended', 'ended'],
     });
     writeFileSync(gate, '');
-    expect(await job.result).toMatchObject({ outcome: { kind: 'exited', code: 5 }, stdout: 'out\n' });
+    expect(await job.result).toMatchObject({
+      outcome: { kind: 'exited', code: 5 },
+      stdout: 'out\n',
+    });
     await rig.close();
   });
 
@@ -59,7 +69,12 @@ describe('a runner that outlives its daemon', () => {
     await daemon.kill();
     const rig = await makeRig(daemon.home);
     expect(rig.runner.pid).toBe(daemon.runnerPid);
-    expect(kept(rig.runner)).toEqual({ ...first(daemon.job), kind: 'running', durable: false, stdinBytes: 0 });
+    expect(kept(rig.runner)).toEqual({
+      ...first(daemon.job),
+      kind: 'running',
+      durable: false,
+      stdinBytes: 0,
+    });
     expect(alive(daemon.job).length).toBeGreaterThan(0);
     const ended = adopted(rig.runner, kept(rig.runner));
     rig.runner.cancel(daemon.job, 1);
@@ -68,68 +83,84 @@ describe('a runner that outlives its daemon', () => {
     expect(isAlive(daemon.runnerPid)).toBe(false);
   });
 
-  it.runIf(thorough)('tells a result until it is acknowledged, also after it has ended itself', async () => {
-    const folder = mkdtempSync(path.join(tmpdir(), 'mw-outliving-'));
-    const go = path.join(folder, 'go');
-    const line = `echo before; until [ -e ${go} ]; do sleep 0.05; done; echo after; exit 7`;
-    const daemon = await makeDaemon(line, { graceMs: 500, durable: true });
-    await daemon.kill();
-    const one = await makeRig(daemon.home, { patience: { ...DEFAULT_TIMEOUTS, reconnectMs: 500 } });
-    expect(one.runner.pid).toBe(daemon.runnerPid);
-    expect(kept(one.runner)).toMatchObject({ kind: 'running', durable: true });
-    one.runner.release();
-    writeFileSync(go, '');
-    await until('the command has ended', () => alive(daemon.job).length === 0);
-    // On a slow machine this is another already, which has the result from the first one's journal.
-    const second = await one.start();
-    expect((await adopted(second, kept(second))).outcome).toEqual({ kind: 'exited', code: 7 });
-    second.release();
-    await until('the runner has ended', () => !isAlive(second.pid));
-    const rig = await makeRig(daemon.home);
-    const next = rig.runner;
-    expect(next.pid).not.toBe(second.pid);
-    expect(kept(next)).toMatchObject({
-      kind: 'ended',
-      result: { outcome: { kind: 'exited', code: 7 }, stdout_bytes: 13 },
-    });
-    const output = read(next, daemon.job);
-    expect(await output.end).toMatchObject({ ok: true, from: 0, next_offset: 13, ended: true });
-    expect(output.bytes().toString()).toBe('before\nafter\n');
-    next.acknowledge(first(daemon.job));
-    next.release();
-    const last = await rig.start();
-    expect(last.pid).toBe(next.pid);
-    expect(last.kept).toEqual([]);
-    expect(await read(last, daemon.job).end).toMatchObject({ ok: true, next_offset: 13 });
-    await rig.close();
-    rmSync(folder, { recursive: true, force: true });
-  });
+  it.runIf(thorough)(
+    'tells a result until it is acknowledged, also after it has ended itself',
+    async () => {
+      const folder = mkdtempSync(path.join(tmpdir(), 'mw-outliving-'));
+      const go = path.join(folder, 'go');
+      const line = `echo before; until [ -e ${go} ]; do sleep 0.05; done; echo after; exit 7`;
+      const daemon = await makeDaemon(line, { graceMs: 500, durable: true });
+      await daemon.kill();
+      const one = await makeRig(daemon.home, {
+        patience: { ...DEFAULT_TIMEOUTS, reconnectMs: 500 },
+      });
+      expect(one.runner.pid).toBe(daemon.runnerPid);
+      expect(kept(one.runner)).toMatchObject({ kind: 'running', durable: true });
+      one.runner.release();
+      writeFileSync(go, '');
+      await until('the command has ended', () => alive(daemon.job).length === 0);
+      // On a slow machine this is another already, which has the result from the first one's journal.
+      const second = await one.start();
+      expect((await adopted(second, kept(second))).outcome).toEqual({ kind: 'exited', code: 7 });
+      second.release();
+      await until('the runner has ended', () => !isAlive(second.pid));
+      const rig = await makeRig(daemon.home);
+      const next = rig.runner;
+      expect(next.pid).not.toBe(second.pid);
+      expect(kept(next)).toMatchObject({
+        kind: 'ended',
+        result: { outcome: { kind: 'exited', code: 7 }, stdout_bytes: 13 },
+      });
+      const output = read(next, daemon.job);
+      expect(await output.end).toMatchObject({ ok: true, from: 0, next_offset: 13, ended: true });
+      expect(output.bytes().toString()).toBe('before\nafter\n');
+      next.acknowledge(first(daemon.job));
+      next.release();
+      const last = await rig.start();
+      expect(last.pid).toBe(next.pid);
+      expect(last.kept).toEqual([]);
+      expect(await read(last, daemon.job).end).toMatchObject({ ok: true, next_offset: 13 });
+      await rig.close();
+      rmSync(folder, { recursive: true, force: true });
+    },
+  );
 
-  it.runIf(thorough)('goes on byte-exactly for a reader that comes back over another connection', async () => {
-    const rig = await makeRig();
-    const job = newJob();
-    run(rig.runner, 'seq 1 2000000; echo e >&2; exit 3', { job, stdout_stream: null, stderr_stream: null });
-    let { runner } = rig;
-    let all = Buffer.alloc(0);
-    let ended: Promise<RunResult> | null = null;
-    for (let round = 1; ; round++) {
-      const stopAfter = round <= 5 ? 1_500_000 : Number.POSITIVE_INFINITY;
-      const reading = read(runner, job, { holds: true, offset: all.byteLength, stopAfter });
-      if (round > 5) await reading.end;
-      else await until('enough came', () => reading.bytes().byteLength >= 1_500_000);
-      all = Buffer.concat([all, reading.bytes()]);
-      if (round > 5) break;
-      runner.release();
-      runner = await rig.start();
-      expect(runner.pid).toBe(rig.runner.pid);
-      ended = adopted(runner, kept(runner));
-    }
-    let text = '';
-    for (let line = 1; line <= 2_000_000; line++) text += `${line}\n`;
-    expect(all.equals(Buffer.from(text))).toBe(true);
-    expect(await ended).toMatchObject({ outcome: { kind: 'exited', code: 3 }, truncated: false, stderr_bytes: 2 });
-    await rig.close();
-  });
+  it.runIf(thorough)(
+    'goes on byte-exactly for a reader that comes back over another connection',
+    async () => {
+      const rig = await makeRig();
+      const job = newJob();
+      run(rig.runner, 'seq 1 2000000; echo e >&2; exit 3', {
+        job,
+        stdout_stream: null,
+        stderr_stream: null,
+      });
+      let { runner } = rig;
+      let all = Buffer.alloc(0);
+      let ended: Promise<RunResult> | null = null;
+      for (let round = 1; ; round++) {
+        const stopAfter = round <= 5 ? 1_500_000 : Number.POSITIVE_INFINITY;
+        const reading = read(runner, job, { holds: true, offset: all.byteLength, stopAfter });
+        if (round > 5) await reading.end;
+        else await until('enough came', () => reading.bytes().byteLength >= 1_500_000);
+        all = Buffer.concat([all, reading.bytes()]);
+        if (round > 5) break;
+        runner.release();
+        runner = await rig.start();
+        expect(runner.pid).toBe(rig.runner.pid);
+        ended = adopted(runner, kept(runner));
+      }
+      let text = '';
+      for (let line = 1; line <= 2_000_000; line++) text += `${line}\n`;
+      expect(all.equals(Buffer.from(text))).toBe(true);
+      expect(await ended).toMatchObject({
+        outcome: { kind: 'exited', code: 3 },
+        truncated: false,
+        stderr_bytes: 2,
+      });
+      await rig.close();
+    },
+  );
 
   it.runIf(thorough)(
     'killed together with its daemon: the next one ends what they left and says that the outcome is unknown',
@@ -172,7 +203,9 @@ describe('a runner that outlives its daemon', () => {
     await until('it listens again', () => existsSync(socket));
     rmSync(socket);
     // Told to go on, it stops again before anybody asks it to end.
-    const stopping = spawn('sh', ['-c', `while kill -STOP ${daemon.runnerPid}; do :; done`], { stdio: 'ignore' });
+    const stopping = spawn('sh', ['-c', `while kill -STOP ${daemon.runnerPid}; do :; done`], {
+      stdio: 'ignore',
+    });
     const rig = await makeRig(daemon.home);
     expect(rig.runner.pid).not.toBe(daemon.runnerPid);
     await until('nothing is left to stop', () => stopping.exitCode !== null);
@@ -180,7 +213,9 @@ describe('a runner that outlives its daemon', () => {
     const result = attempt.kind === 'ended' ? attempt.result : await adopted(rig.runner, attempt);
     expect(result.outcome.kind).toBe('unknown');
     await until('the tree is gone', () => alive(daemon.job).length === 0);
-    expect(readFileSync(path.join(daemon.home, 'runner.lock'), 'utf8')).toMatch(new RegExp(`^${rig.runner.pid} `));
+    expect(readFileSync(path.join(daemon.home, 'runner.lock'), 'utf8')).toMatch(
+      new RegExp(`^${rig.runner.pid} `),
+    );
     await rig.close();
   });
 
@@ -190,9 +225,14 @@ describe('a runner that outlives its daemon', () => {
     const go = path.join(rig.home, 'go');
     const one = run(rig.runner, `echo once; until [ -e ${go} ]; do sleep 0.02; done`, { job });
     await one.started;
-    expect((await run(rig.runner, 'echo twice', { job }).result).outcome).toMatchObject({ kind: 'spawn_failed' });
+    expect((await run(rig.runner, 'echo twice', { job }).result).outcome).toMatchObject({
+      kind: 'spawn_failed',
+    });
     writeFileSync(go, '');
-    expect(await one.result).toMatchObject({ stdout: 'once\n', outcome: { kind: 'exited', code: 0 } });
+    expect(await one.result).toMatchObject({
+      stdout: 'once\n',
+      outcome: { kind: 'exited', code: 0 },
+    });
     await rig.close();
   });
 });

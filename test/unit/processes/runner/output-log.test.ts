@@ -43,7 +43,8 @@ class Model {
 
   chunk(size: number): Buffer {
     const chunk = Buffer.alloc(size);
-    for (let at = 0; at < size; at++) chunk[at] = this.#next = (this.#next * 5 + 3 + (at % 7)) % 251;
+    for (let at = 0; at < size; at++)
+      chunk[at] = this.#next = (this.#next * 5 + 3 + (at % 7)) % 251;
     return chunk;
   }
 
@@ -82,17 +83,26 @@ function readAll(log: OutputLog, stream: LogStream, offset: number, blockMax = 7
 }
 
 /** Every piece is what was written at its place, and the last one reaches the end. */
-function expectTrue(log: OutputLog, model: Model, stream: LogStream, offset: number): readonly Piece[] {
+function expectTrue(
+  log: OutputLog,
+  model: Model,
+  stream: LogStream,
+  offset: number,
+): readonly Piece[] {
   const all = model.all(stream);
   const pieces = readAll(log, stream, offset);
-  for (const { at, bytes } of pieces) expect(bytes.equals(all.subarray(at, at + bytes.byteLength))).toBe(true);
+  for (const { at, bytes } of pieces)
+    expect(bytes.equals(all.subarray(at, at + bytes.byteLength))).toBe(true);
   const last = pieces.at(-1);
   expect((last?.at ?? 0) + (last?.bytes.byteLength ?? 0)).toBe(all.byteLength);
   return pieces;
 }
 
 const diskBytes = (log: OutputLog): number =>
-  readdirSync(log.folder).reduce((sum, name) => sum + statSync(path.join(log.folder, name)).size, 0);
+  readdirSync(log.folder).reduce(
+    (sum, name) => sum + statSync(path.join(log.folder, name)).size,
+    0,
+  );
 
 describe('an output log', () => {
   it('costs nothing before the first byte, and one file for a result alone', () => {
@@ -147,7 +157,8 @@ describe('an output log', () => {
   it('keeps its head and its tail within its bound, and says where the gap is', () => {
     const log = newLog(MIB);
     const model = new Model();
-    for (let round = 0; round < 600; round++) model.write(log, round % 3 === 0 ? 'stderr' : 'stdout', 10_000);
+    for (let round = 0; round < 600; round++)
+      model.write(log, round % 3 === 0 ? 'stderr' : 'stdout', 10_000);
     log.end('{}');
     expect(diskBytes(log)).toBeLessThan(1.15 * MIB);
     const loaded = OutputLog.load(log.folder, MIB, silentLogger)?.output;
@@ -193,7 +204,8 @@ describe('an output log', () => {
   it('is read back from a tail torn at any byte, and goes on with the right offsets', () => {
     const log = newLog(MIB);
     const model = new Model();
-    for (let round = 0; round < 12; round++) model.write(log, round % 2 === 0 ? 'stdout' : 'stderr', 37);
+    for (let round = 0; round < 12; round++)
+      model.write(log, round % 2 === 0 ? 'stdout' : 'stderr', 37);
     log.end('{"x":true}');
     const file = path.join(log.folder, '000000.log');
     const size = statSync(file).size;
@@ -206,14 +218,18 @@ describe('an output log', () => {
       expect(loaded.result).toBeNull();
       const { output } = loaded;
       const there = { ...output.ends };
-      expect(there.stdout + there.stderr).toBeGreaterThanOrEqual(Math.max(0, cut - 32 - 18 - 13 * 5));
+      expect(there.stdout + there.stderr).toBeGreaterThanOrEqual(
+        Math.max(0, cut - 32 - 18 - 13 * 5),
+      );
       output.end('{"y":1}');
       const again = OutputLog.load(torn, MIB, silentLogger);
       expect(again?.result).toBe('{"y":1}');
       for (const stream of STREAMS) {
         const bytes = again === null ? [] : readAll(again.output, stream, 0);
         expect(bytes).toHaveLength(1);
-        expect(bytes[0]?.bytes.equals(model.all(stream).subarray(0, offsetIn(there, stream)))).toBe(true);
+        expect(bytes[0]?.bytes.equals(model.all(stream).subarray(0, offsetIn(there, stream)))).toBe(
+          true,
+        );
       }
       rmSync(torn, { recursive: true });
     }

@@ -1,6 +1,14 @@
 import { createHash } from 'node:crypto';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -35,10 +43,18 @@ describe('reads of an output log', () => {
   it('at any offset, during and after the run, by several at once', async () => {
     const go = path.join(folder, 'go');
     const text = lines(1, 20_000);
-    const job = run(rig.runner, `seq 1 10000; while ! [ -e ${go} ]; do sleep 0.02; done; seq 10001 20000; echo e >&2`);
+    const job = run(
+      rig.runner,
+      `seq 1 10000; while ! [ -e ${go} ]; do sleep 0.02; done; seq 10001 20000; echo e >&2`,
+    );
     await until('half is there', () => job.output() >= lines(1, 10_000).length);
     const now = await read(rig.runner, job.job, { offset: 100, follow: false }).end;
-    expect(now).toMatchObject({ ok: true, from: 100, next_offset: lines(1, 10_000).length, ended: false });
+    expect(now).toMatchObject({
+      ok: true,
+      from: 100,
+      next_offset: lines(1, 10_000).length,
+      ended: false,
+    });
     const following = [0, 5, 30_000, 48_894].map((offset) => ({
       offset,
       reading: read(rig.runner, job.job, { offset }),
@@ -48,7 +64,12 @@ describe('reads of an output log', () => {
     writeFileSync(go, '');
     expect((await job.result).outcome).toEqual({ kind: 'exited', code: 0 });
     for (const { offset, reading } of following) {
-      expect(await reading.end).toEqual({ ok: true, from: offset, next_offset: text.length, ended: true });
+      expect(await reading.end).toEqual({
+        ok: true,
+        from: offset,
+        next_offset: text.length,
+        ended: true,
+      });
       expect(reading.bytes().toString()).toBe(text.slice(offset));
     }
     expect(await merged.end).toMatchObject({ ok: true, next_offset: text.length + 2, ended: true });
@@ -57,14 +78,23 @@ describe('reads of an output log', () => {
     expect(stderr.bytes().toString()).toBe('e\n');
     rig.runner.acknowledge({ job: job.job, attempt: 1 });
     const after = read(rig.runner, job.job, { offset: text.length - 6, follow: false });
-    expect(await after.end).toEqual({ ok: true, from: text.length - 6, next_offset: text.length, ended: true });
+    expect(await after.end).toEqual({
+      ok: true,
+      from: text.length - 6,
+      next_offset: text.length,
+      ended: true,
+    });
     expect(after.bytes().toString()).toBe('20000\n');
   });
 
   it('are refused past the end, and where there is no log', async () => {
     const job = run(rig.runner, 'echo hello');
     await job.result;
-    expect(await read(rig.runner, job.job, { offset: 7 }).end).toMatchObject({ ok: false, kind: 'past_end', end: 6 });
+    expect(await read(rig.runner, job.job, { offset: 7 }).end).toMatchObject({
+      ok: false,
+      kind: 'past_end',
+      end: 6,
+    });
     expect(await read(rig.runner, job.job, { offset: 6 }).end).toEqual({
       ok: true,
       from: 6,
@@ -82,7 +112,11 @@ describe('reads of an output log', () => {
     const job = run(rig.runner, 'seq 1 1000000', { durable: true, ...streams });
     const result = await job.ended;
     const text = lines(1, 1_000_000);
-    expect(result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, stdout_bytes: text.length, truncated: true });
+    expect(result).toMatchObject({
+      outcome: { kind: 'exited', code: 0 },
+      stdout_bytes: text.length,
+      truncated: true,
+    });
     const head = read(rig.runner, job.job);
     const end = await head.end;
     if (!end.ok) throw new Error(end.message);
@@ -90,7 +124,12 @@ describe('reads of an output log', () => {
     expect(text.startsWith(head.bytes().toString())).toBe(true);
     expect(end.next_offset).toBeGreaterThan(head.bytes().byteLength);
     const tail = read(rig.runner, job.job, { offset: end.next_offset });
-    expect(await tail.end).toEqual({ ok: true, from: end.next_offset, next_offset: text.length, ended: true });
+    expect(await tail.end).toEqual({
+      ok: true,
+      from: end.next_offset,
+      next_offset: text.length,
+      ended: true,
+    });
     expect(tail.bytes().toString()).toBe(text.slice(end.next_offset));
     const inGap = read(rig.runner, job.job, { offset: end.next_offset - 5 });
     const behind = { from: end.next_offset, next_offset: end.next_offset };
@@ -111,15 +150,18 @@ describe('reads of an output log', () => {
     await until('the rest is dropped', () => size() <= MIB + 128 * 1024);
   });
 
-  it.runIf(thorough)('of a foreground attempt lose nothing, however small the log and slow the reader', async () => {
-    const job = run(rig.runner, 'seq 1 2000000; seq 1 9 >&2');
-    const result = await job.result;
-    expect(result).toMatchObject({ stdout_bytes: lines(1, 2_000_000).length, truncated: false });
-    expect(result.stderr).toBe(lines(1, 9));
-    expect(result.stdoutSha256).toBe(
-      execFileSync('sh', ['-c', 'seq 1 2000000 | sha256sum'], { encoding: 'utf8' }).slice(0, 64),
-    );
-  });
+  it.runIf(thorough)(
+    'of a foreground attempt lose nothing, however small the log and slow the reader',
+    async () => {
+      const job = run(rig.runner, 'seq 1 2000000; seq 1 9 >&2');
+      const result = await job.result;
+      expect(result).toMatchObject({ stdout_bytes: lines(1, 2_000_000).length, truncated: false });
+      expect(result.stderr).toBe(lines(1, 9));
+      expect(result.stdoutSha256).toBe(
+        execFileSync('sh', ['-c', 'seq 1 2000000 | sha256sum'], { encoding: 'utf8' }).slice(0, 64),
+      );
+    },
+  );
 });
 
 describe('a reader that loses its link', () => {
@@ -186,7 +228,8 @@ describe('a reader that loses its link', () => {
   });
 
   it('is not told as gone; one that closes is, by SIGPIPE; and after detach neither', async () => {
-    const start = (): ReturnType<typeof run> => run(rig.runner, 'while :; do echo x || exit 9; sleep 0.01; done');
+    const start = (): ReturnType<typeof run> =>
+      run(rig.runner, 'while :; do echo x || exit 9; sleep 0.01; done');
     const [parked, closed, detached] = [start(), start(), start()];
     await Promise.all([parked.started, closed.started, detached.started]);
     rig.runner.park({ job: parked.job, attempt: 1 });
@@ -219,7 +262,9 @@ describe('a reader that loses its link', () => {
       stdin?.abort();
       const id = rig.runner.mux.nextId();
       stdin = rig.runner.mux.openOutgoing(id, 0, { onSent });
-      at = await new Promise<number>((resolve) => rig.runner.resumeStdin(name, id, (bytes) => resolve(bytes ?? -1)));
+      at = await new Promise<number>((resolve) =>
+        rig.runner.resumeStdin(name, id, (bytes) => resolve(bytes ?? -1)),
+      );
       expect(at).toBeGreaterThanOrEqual(0);
     }
     stdin?.end();
@@ -237,7 +282,9 @@ describe('a reader that loses its link', () => {
 describe('merged output', () => {
   it('is one pipe, in the order of the writes', async () => {
     const line = 'for i in $(seq 1 300); do echo o$i; echo e$i >&2; done; echo x > /dev/stderr';
-    const { stdout, stderr, stdout_bytes, stderr_bytes } = await run(rig.runner, line, { merge: true }).result;
+    const { stdout, stderr, stdout_bytes, stderr_bytes } = await run(rig.runner, line, {
+      merge: true,
+    }).result;
     let expected = '';
     for (let i = 1; i <= 300; i++) expected += `o${i}\ne${i}\n`;
     expect(stdout).toBe(`${expected}x\n`);
@@ -258,9 +305,14 @@ describe('the attempt mark', () => {
     const print = async (attempt: number) =>
       (await run(other.runner, 'env | grep -E "^(MESHWORK|MW)_"', { job, attempt }).result).stdout;
     expect(await print(1)).toBe(`MESHWORK_JOB_ID=${job}\n`);
-    expect((await print(2)).split('\n').sort()).toEqual(['', `MESHWORK_JOB_ID=${job}`, `MW_ATTEMPT=${job}.2`].sort());
+    expect((await print(2)).split('\n').sort()).toEqual(
+      ['', `MESHWORK_JOB_ID=${job}`, `MW_ATTEMPT=${job}.2`].sort(),
+    );
     const sleep = 'setsid sleep 98765 & sleep 98765';
-    const [first, third] = [run(rig.runner, sleep, { job, attempt: 3 }), run(other.runner, sleep, { job, attempt: 4 })];
+    const [first, third] = [
+      run(rig.runner, sleep, { job, attempt: 3 }),
+      run(other.runner, sleep, { job, attempt: 4 }),
+    ];
     await Promise.all([first.started, third.started]);
     await until('both trees stand', () => alive(job).length >= 4);
     rig.runner.cancel(job, 3);
@@ -274,46 +326,63 @@ describe('the attempt mark', () => {
 });
 
 describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
-  it.runIf(thorough)('cuts the output of a command in the background, which is marked, and nothing else', async () => {
-    const home = mkdtempSync(path.join(folder, 'home-'));
-    const jobs = path.join(home, 'jobs');
-    mkdirSync(jobs);
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=3m', 'none', jobs]);
-    const small = await makeRig(home, { logBytesMax: 64 * MIB });
-    try {
-      const job = run(small.runner, 'seq 1 2000000; exit 5', {
-        stdout_stream: null,
-        stderr_stream: null,
-        durable: true,
-      });
-      expect(await job.ended).toMatchObject({ outcome: { kind: 'exited', code: 5 }, truncated: true, lost: true });
-      const reading = read(small.runner, job.job);
-      expect(await reading.end).toMatchObject({ ok: true, from: 0, ended: false });
-      expect(reading.bytes().byteLength).toBeGreaterThan(2 * MIB);
-      expect(lines(1, 2_000_000).startsWith(reading.bytes().toString())).toBe(true);
-      // Who reads along misses nothing.
-      const hash = createHash('sha256').update(lines(1, 2_000_000)).digest('hex');
-      const whole = await run(small.runner, 'seq 1 2000000').result;
-      expect(whole).toMatchObject({ outcome: { kind: 'exited', code: 0 }, truncated: false, stdoutSha256: hash });
-      // What the node itself has to write, and what a quick command says, still finds room. Of the reserve of 192 KiB
-      // the first command may have taken 96, before the next look at the disk, and the second one 64.
-      writeFileSync(path.join(jobs, 'journal'), Buffer.alloc(16 * 1024));
-      expect(await run(small.runner, 'echo all right').result).toMatchObject({
-        stdout: 'all right\n',
-        truncated: false,
-      });
-      small.runner.acknowledge({ job: job.job, attempt: 1 });
-      const later = read(small.runner, job.job);
-      expect(await later.end).toMatchObject({ next_offset: lines(1, 2_000_000).length, ended: true });
-      expect(later.bytes().byteLength).toBeLessThan(3 * MIB);
-      small.runner.drop({ job: job.job, attempt: 1 });
-      expect(await run(small.runner, 'echo well').result).toMatchObject({ stdout: 'well\n', truncated: false });
-    } finally {
-      await small.close().catch(() => undefined);
-      execFileSync('umount', ['-l', jobs]);
-      rmSync(home, { recursive: true, force: true });
-    }
-  });
+  it.runIf(thorough)(
+    'cuts the output of a command in the background, which is marked, and nothing else',
+    async () => {
+      const home = mkdtempSync(path.join(folder, 'home-'));
+      const jobs = path.join(home, 'jobs');
+      mkdirSync(jobs);
+      execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=3m', 'none', jobs]);
+      const small = await makeRig(home, { logBytesMax: 64 * MIB });
+      try {
+        const job = run(small.runner, 'seq 1 2000000; exit 5', {
+          stdout_stream: null,
+          stderr_stream: null,
+          durable: true,
+        });
+        expect(await job.ended).toMatchObject({
+          outcome: { kind: 'exited', code: 5 },
+          truncated: true,
+          lost: true,
+        });
+        const reading = read(small.runner, job.job);
+        expect(await reading.end).toMatchObject({ ok: true, from: 0, ended: false });
+        expect(reading.bytes().byteLength).toBeGreaterThan(2 * MIB);
+        expect(lines(1, 2_000_000).startsWith(reading.bytes().toString())).toBe(true);
+        // Who reads along misses nothing.
+        const hash = createHash('sha256').update(lines(1, 2_000_000)).digest('hex');
+        const whole = await run(small.runner, 'seq 1 2000000').result;
+        expect(whole).toMatchObject({
+          outcome: { kind: 'exited', code: 0 },
+          truncated: false,
+          stdoutSha256: hash,
+        });
+        // What the node itself has to write, and what a quick command says, still finds room. Of the reserve of 192 KiB
+        // the first command may have taken 96, before the next look at the disk, and the second one 64.
+        writeFileSync(path.join(jobs, 'journal'), Buffer.alloc(16 * 1024));
+        expect(await run(small.runner, 'echo all right').result).toMatchObject({
+          stdout: 'all right\n',
+          truncated: false,
+        });
+        small.runner.acknowledge({ job: job.job, attempt: 1 });
+        const later = read(small.runner, job.job);
+        expect(await later.end).toMatchObject({
+          next_offset: lines(1, 2_000_000).length,
+          ended: true,
+        });
+        expect(later.bytes().byteLength).toBeLessThan(3 * MIB);
+        small.runner.drop({ job: job.job, attempt: 1 });
+        expect(await run(small.runner, 'echo well').result).toMatchObject({
+          stdout: 'well\n',
+          truncated: false,
+        });
+      } finally {
+        await small.close().catch(() => undefined);
+        execFileSync('umount', ['-l', jobs]);
+        rmSync(home, { recursive: true, force: true });
+      }
+    },
+  );
 
   it.each([4000, 33_000, 65_536])(
     'keeps half of its reserve at the least, also where %i bytes come at a time',
@@ -327,7 +396,9 @@ describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
           log.append('stdout', Buffer.alloc(first));
           while (!log.isInMemory) log.append('stdout', chunk);
           const { bavail, bsize, blocks } = statfsSync(small);
-          expect(bavail * bsize, `after ${first} bytes`).toBeGreaterThanOrEqual((blocks * bsize) / 16 / 2);
+          expect(bavail * bsize, `after ${first} bytes`).toBeGreaterThanOrEqual(
+            (blocks * bsize) / 16 / 2,
+          );
           log.end('{}');
           removeOutputLog(log.folder, silentLogger);
         }

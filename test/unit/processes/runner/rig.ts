@@ -10,7 +10,11 @@ import { silentLogger } from '../../../../src/util/log.ts';
 import { enterGroup, baseGroupName, ownGroup } from '../../../../src/processes/control-groups.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
-import type { ReadRequest, RunHandlers, RunRequest } from '../../../../src/processes/runner-client.ts';
+import type {
+  ReadRequest,
+  RunHandlers,
+  RunRequest,
+} from '../../../../src/processes/runner-client.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
@@ -89,7 +93,13 @@ export async function makeDaemon(
 ) {
   const home = mkdtempSync(path.join(tmpdir(), 'mw-home-'));
   const job = newJob();
-  const args = [bundle(fileURLToPath(new URL('./tiny-daemon.ts', import.meta.url))), bundle(RUNNER), home, job, line];
+  const args = [
+    bundle(fileURLToPath(new URL('./tiny-daemon.ts', import.meta.url))),
+    bundle(RUNNER),
+    home,
+    job,
+    line,
+  ];
   args.push(String(options.graceMs ?? 60_000), options.durable === true ? 'durable' : 'foreground');
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const runnerPid = await new Promise<number>((resolve, reject) => {
@@ -117,8 +127,17 @@ export async function makeRig(
   const runnerPath = bundle(RUNNER);
   const runners: RunnerClient[] = [];
   const start = async (): Promise<RunnerClient> => {
-    const options = { runnerPath, socketPath: path.join(home, 'runner.sock'), logPath: path.join(home, 'runner.log') };
-    const runner = await startRunner({ ...options, log: silentLogger, logBytesMax: 16 * 1024 * 1024, ...more });
+    const options = {
+      runnerPath,
+      socketPath: path.join(home, 'runner.sock'),
+      logPath: path.join(home, 'runner.log'),
+    };
+    const runner = await startRunner({
+      ...options,
+      log: silentLogger,
+      logBytesMax: 16 * 1024 * 1024,
+      ...more,
+    });
     runners.push(runner);
     return runner;
   };
@@ -139,7 +158,10 @@ export async function makeRig(
 export async function makePlainRig(programs: readonly string[] = []): Promise<Rig> {
   const folder = mkdtempSync(path.join(tmpdir(), 'mw-path-'));
   for (const name of programs.filter(has)) {
-    symlinkSync(execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(), path.join(folder, name));
+    symlinkSync(
+      execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(),
+      path.join(folder, name),
+    );
   }
   const usual = process.env['PATH'];
   process.env['PATH'] = folder;
@@ -153,7 +175,11 @@ export async function makePlainRig(programs: readonly string[] = []): Promise<Ri
 
 export const newJob = (): JobId => makeJobId(Date.now(), randomBytes(16));
 
-export function run(runner: RunnerClient, command: string | readonly string[], options: RunOptions = {}): Run {
+export function run(
+  runner: RunnerClient,
+  command: string | readonly string[],
+  options: RunOptions = {},
+): Run {
   const { mux } = runner;
   const job = options.job ?? newJob();
   const {
@@ -177,7 +203,10 @@ export function run(runner: RunnerClient, command: string | readonly string[], o
   const request: RunRequest = {
     job,
     attempt: 1,
-    command: typeof command === 'string' ? { kind: 'line', line: command } : { kind: 'argv', argv: [...command] },
+    command:
+      typeof command === 'string'
+        ? { kind: 'line', line: command }
+        : { kind: 'argv', argv: [...command] },
     cwd: '/tmp',
     env: BASE_ENV,
     umask: 0o022,
@@ -192,10 +221,13 @@ export function run(runner: RunnerClient, command: string | readonly string[], o
     ...rest,
   };
   let onStarted: (pid: number | null) => void = () => undefined;
-  const started = new Promise<number>((resolve) => (onStarted = (pid) => pid !== null && resolve(pid)));
+  const started = new Promise<number>(
+    (resolve) => (onStarted = (pid) => pid !== null && resolve(pid)),
+  );
   const ended = new Promise<RunResult>((resolve, reject) => {
     let count = 0;
-    const onEnded = (result: RunResult): void => (++count === 1 ? resolve(result) : reject(new Error('ended twice')));
+    const onEnded = (result: RunResult): void =>
+      ++count === 1 ? resolve(result) : reject(new Error('ended twice'));
     runner.run(request, { onStarted, onEnded, onLastItemRuns });
   });
   const result = (async (): Promise<Ran> => {
@@ -250,16 +282,31 @@ export function read(
       onEnd: closed,
       onAbort: closed,
     });
-    const whole = { job, attempt: 1, stream: 'stdout', offset: 0, follow: true, holds: false } as const;
-    runner.read({ ...whole, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES, ...request }, (how) => {
-      told = how;
-      settle();
-    });
+    const whole = {
+      job,
+      attempt: 1,
+      stream: 'stdout',
+      offset: 0,
+      follow: true,
+      holds: false,
+    } as const;
+    runner.read(
+      { ...whole, stream_id: streamId, window_bytes: STREAM_WINDOW_BYTES, ...request },
+      (how) => {
+        told = how;
+        settle();
+      },
+    );
   });
   return { end, bytes: () => Buffer.concat(chunks) };
 }
 
-function collect(runner: RunnerClient, hash: Hash, stalled: boolean, onText?: (text: string) => void) {
+function collect(
+  runner: RunnerClient,
+  hash: Hash,
+  stalled: boolean,
+  onText?: (text: string) => void,
+) {
   const id = runner.mux.nextId();
   const chunks: Buffer[] = [];
   let kept = 0;
@@ -276,7 +323,13 @@ function collect(runner: RunnerClient, hash: Hash, stalled: boolean, onText?: (t
     onEnd: () => settle('ended'),
     onAbort: () => settle('aborted'),
   });
-  return { id, end, count: () => kept, text: () => Buffer.concat(chunks).toString('latin1'), stream };
+  return {
+    id,
+    end,
+    count: () => kept,
+    text: () => Buffer.concat(chunks).toString('latin1'),
+    stream,
+  };
 }
 
 /** Pids of living processes that carry the job's cookie. Linux only. */
@@ -311,7 +364,11 @@ export function groupOf(home: string): { readonly folder: string } | { readonly 
 }
 
 /** Waits for a condition; never a fixed time. */
-export async function until(what: string, condition: () => boolean, withinMs = 30_000): Promise<void> {
+export async function until(
+  what: string,
+  condition: () => boolean,
+  withinMs = 30_000,
+): Promise<void> {
   const deadline = performance.now() + withinMs;
   while (!condition()) {
     if (performance.now() > deadline) throw new Error(`not within ${withinMs} ms: ${what}`);

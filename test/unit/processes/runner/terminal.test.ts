@@ -20,7 +20,8 @@ const env = { ...BASE_ENV, TERM: 'vt100' };
 
 describe('a command on a pseudo-terminal', () => {
   it('has one, of that size and kind, and its output is stdout', async () => {
-    const line = 'test -t 0 && test -t 1 && test -t 2 && stty size && echo $TERM && echo e >&2 && exit 3';
+    const line =
+      'test -t 0 && test -t 1 && test -t 2 && stty size && echo $TERM && echo e >&2 && exit 3';
     const result = await run(rig.runner, line, { terminal, env }).result;
     expect(result).toMatchObject({
       stdout: '33 77\r\nvt100\r\ne\r\n',
@@ -64,12 +65,18 @@ describe('a command on a pseudo-terminal', () => {
     const result = await run(rig.runner, 'stty -opost; seq 1 300000', { terminal, env }).result;
     let text = '';
     for (let line = 1; line <= 300_000; line++) text += `${line}\n`;
-    expect(result).toMatchObject({ outcome: { kind: 'exited', code: 0 }, stdout_bytes: text.length });
+    expect(result).toMatchObject({
+      outcome: { kind: 'exited', code: 0 },
+      stdout_bytes: text.length,
+    });
     expect(result.stdout).toBe(text.slice(0, result.stdout.length));
   });
 
   it('is ended with its whole tree', async () => {
-    const job = run(rig.runner, 'setsid sleep 98765 & sleep 98765 & echo ready; wait', { terminal, env });
+    const job = run(rig.runner, 'setsid sleep 98765 & sleep 98765 & echo ready; wait', {
+      terminal,
+      env,
+    });
     await until('the tree stands', () => job.output() > 0 && alive(job.job).length >= 3);
     job.cancel();
     expect((await job.result).outcome.kind).toBe('cancelled');
@@ -94,7 +101,11 @@ describe('a command on a pseudo-terminal', () => {
           .flatMap((fd) => ifThere(() => readlinkSync(`${descriptors}/${fd}`)) ?? [])
           .filter((target) => !target.startsWith('pipe:'));
       const endInEveryWay = async (): Promise<void> => {
-        const unread = run(rig.runner, 'stty raw -echo; echo ready; exec sleep 98765', { terminal, env, stdin: true });
+        const unread = run(rig.runner, 'stty raw -echo; echo ready; exec sleep 98765', {
+          terminal,
+          env,
+          stdin: true,
+        });
         const others = ['true', 'kill -9 $$', 'sleep 98765 &', ['no-such-program']].map(
           (command) => run(rig.runner, command, { terminal, env, stdin: true }).result,
         );
@@ -106,26 +117,39 @@ describe('a command on a pseudo-terminal', () => {
       await endInEveryWay();
       const before = open().length;
       for (let round = 0; round < 12; round++) await endInEveryWay();
-      await until('all is closed', () => open().length <= before && !open().some((to) => to.startsWith('/dev/pt')));
+      await until(
+        'all is closed',
+        () => open().length <= before && !open().some((to) => to.startsWith('/dev/pt')),
+      );
     },
   );
 
-  it.skipIf(lacks('root'))('of another user has none of root’s groups, and may open it by its name', async () => {
-    const user = { uid: 65_534, gid: 65_534, groups: [] };
-    // It is given to the user in the moment after the start.
-    const line = 'id -u; id -G; until [ -w "$(tty)" ]; do sleep 0.01; done; echo x > "$(tty)"';
-    const { stdout } = await run(rig.runner, line, { terminal, env, user, cwd: '/' }).result;
-    expect(stdout).toBe('65534\r\n65534\r\nx\r\n');
-  });
+  it.skipIf(lacks('root'))(
+    'of another user has none of root’s groups, and may open it by its name',
+    async () => {
+      const user = { uid: 65_534, gid: 65_534, groups: [] };
+      // It is given to the user in the moment after the start.
+      const line = 'id -u; id -G; until [ -w "$(tty)" ]; do sleep 0.01; done; echo x > "$(tty)"';
+      const { stdout } = await run(rig.runner, line, { terminal, env, user, cwd: '/' }).result;
+      expect(stdout).toBe('65534\r\n65534\r\nx\r\n');
+    },
+  );
 
   it('is refused where the library is missing', async () => {
     const home = mkdtempSync(path.join(tmpdir(), 'mw-bare-'));
     const runnerPath = path.join(home, 'runner.mjs');
     copyFileSync(rig.runnerPath, runnerPath);
-    const options = { runnerPath, socketPath: path.join(home, 'runner.sock'), logPath: path.join(home, 'runner.log') };
+    const options = {
+      runnerPath,
+      socketPath: path.join(home, 'runner.sock'),
+      logPath: path.join(home, 'runner.log'),
+    };
     const bare = await startRunner({ ...options, log: silentLogger, logBytesMax: 1024 * 1024 });
     const { outcome } = await run(bare, 'true', { terminal }).result;
-    expect(outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('node-pty') });
+    expect(outcome).toMatchObject({
+      kind: 'spawn_failed',
+      message: expect.stringContaining('node-pty'),
+    });
     await bare.close();
     rmSync(home, { recursive: true, force: true });
   });

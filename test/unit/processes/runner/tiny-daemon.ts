@@ -6,7 +6,8 @@ import { DEFAULT_TIMEOUTS } from '../../../../src/protocol/timings.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 
-const [runnerPath = '', home = '', job = '', line = '', graceMs = '', durable = ''] = process.argv.slice(2);
+const [runnerPath = '', home = '', job = '', line = '', graceMs = '', durable = ''] =
+  process.argv.slice(2);
 if (!isJobId(job)) throw new Error(`"${job}" is no job id`);
 const at = (name: string): string => path.join(home, name);
 const runner = await startRunner({
@@ -19,7 +20,11 @@ const runner = await startRunner({
 });
 const open = (): number => {
   const id = runner.mux.nextId();
-  runner.mux.openIncoming(id, 65_536, { onData: () => undefined, onEnd: () => undefined, onAbort: () => undefined });
+  runner.mux.openIncoming(id, 65_536, {
+    onData: () => undefined,
+    onEnd: () => undefined,
+    onAbort: () => undefined,
+  });
   return id;
 };
 runner.run(

@@ -8,7 +8,13 @@ import { membersOf, ProcessTree } from '../../../../src/processes/process-tree.t
 import { startFailure } from '../../../../src/processes/spawn.ts';
 import { newJob } from './rig.ts';
 
-const row = (pid: number, ppid: number, pgid = pid, sid = pgid, startTag = `t${pid}`): ProcessRow => ({
+const row = (
+  pid: number,
+  ppid: number,
+  pgid = pid,
+  sid = pgid,
+  startTag = `t${pid}`,
+): ProcessRow => ({
   pid,
   ppid,
   pgid,
@@ -30,11 +36,14 @@ const TABLE = [
   row(106, 1, 106, 106), // left everything
 ];
 const none = new Map<number, string>();
-const pids = (rows: readonly ProcessRow[]): number[] => rows.map((each) => each.pid).sort((a, b) => a - b);
+const pids = (rows: readonly ProcessRow[]): number[] =>
+  rows.map((each) => each.pid).sort((a, b) => a - b);
 
 describe('who belongs to a tree', () => {
   it('group, session, cookie and descendants', () => {
-    expect(pids(membersOf(TABLE, 100, none, (each) => each.pid === 104))).toEqual([100, 101, 102, 103, 104, 105]);
+    expect(pids(membersOf(TABLE, 100, none, (each) => each.pid === 104))).toEqual([
+      100, 101, 102, 103, 104, 105,
+    ]);
   });
 
   it('the cookie alone, where the leader is not known', () => {
@@ -82,7 +91,9 @@ describe('the table', () => {
 
 describe('what the system says when it starts no process', () => {
   const failure = (code: string) =>
-    startFailure(Object.assign(new Error('x'), { code }), { command: { kind: 'argv', argv: ['tool'] } });
+    startFailure(Object.assign(new Error('x'), { code }), {
+      command: { kind: 'argv', argv: ['tool'] },
+    });
   it.each([
     ['E2BIG', 'longer than this system takes'],
     ['EAGAIN', 'no more processes'],

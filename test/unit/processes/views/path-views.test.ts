@@ -1,10 +1,22 @@
 import { spawnSync } from 'node:child_process';
-import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type PathView, PathViews } from '../../../../src/processes/views/path-views.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { serverFolderOf, VIEW_VARIABLE } from '../../../../src/commands/rules/environment/server-tools.ts';
+import {
+  serverFolderOf,
+  VIEW_VARIABLE,
+} from '../../../../src/commands/rules/environment/server-tools.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { lacks, lacksViews } from '../../../fixtures/needs.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -28,7 +40,13 @@ async function madeFor(user: typeof NOBODY | null): Promise<PathViews> {
 const line = (text: string): Command => ({ kind: 'line', line: text });
 
 /** What a command in the view says, as the runner starts it: by a name that is looked up in the command's own PATH. */
-function saidIn(view: PathView | null, command: Command, cwd: string, path = process.env['PATH'], user = {}): string {
+function saidIn(
+  view: PathView | null,
+  command: Command,
+  cwd: string,
+  path = process.env['PATH'],
+  user = {},
+): string {
   const entered = view?.enter(command, cwd);
   const [program = '', ...args] = entered?.kind === 'argv' ? entered.argv : [];
   const { error, stdout, stderr } = spawnSync(program, args, {
@@ -70,7 +88,12 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     'shows an ordinary user the tree in the home, too, unless no folder can be there',
     async () => {
       const views = await madeFor(NOBODY);
-      const [tree, own, home, closed] = [temporaryTree(), temporaryTree(), temporaryTree(), temporaryTree()];
+      const [tree, own, home, closed] = [
+        temporaryTree(),
+        temporaryTree(),
+        temporaryTree(),
+        temporaryTree(),
+      ];
       for (const folder of [tree, own, home, closed]) chmodSync(folder, 0o755);
       chownSync(home, NOBODY.uid, NOBODY.gid);
       mkdirSync(join(tree, 'src'));
@@ -80,8 +103,18 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
         isInHome: true as const,
       }));
       const view = await views.open(tree, [{ folder: '', path: own }, ...inHomes]);
-      const said = saidIn(view, line(`ls ${home}/code/app; ls ${closed}; touch ${home}/new`), own, undefined, NOBODY);
-      expect([said, readdirSync(home), readdirSync(`${home}/code/app`)]).toEqual(['src\n', ['code', 'new'], []]);
+      const said = saidIn(
+        view,
+        line(`ls ${home}/code/app; ls ${closed}; touch ${home}/new`),
+        own,
+        undefined,
+        NOBODY,
+      );
+      expect([said, readdirSync(home), readdirSync(`${home}/code/app`)]).toEqual([
+        'src\n',
+        ['code', 'new'],
+        [],
+      ]);
       views.close();
     },
   );
@@ -89,7 +122,9 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
   it('is one for commands that begin in a tree at once', async () => {
     const views = await madeFor(null);
     const [tree, path] = [temporaryTree(), temporaryFolder()];
-    const [one, other] = await Promise.all([1, 2].map(() => views.open(tree, [{ folder: '', path }])));
+    const [one, other] = await Promise.all(
+      [1, 2].map(() => views.open(tree, [{ folder: '', path }])),
+    );
     expect(one).not.toBeNull();
     expect(other).toBe(one);
     views.close();
@@ -113,7 +148,8 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     const views = await madeFor(null);
     const path = temporaryFolder();
     const view = await views.open(temporaryTree(), [{ folder: '', path }]);
-    const inCommands = (text: string): string => saidIn(view, line(`cd "$${VIEW_VARIABLE}/commands"; ${text}`), path);
+    const inCommands = (text: string): string =>
+      saidIn(view, line(`cd "$${VIEW_VARIABLE}/commands"; ${text}`), path);
     inCommands(`touch ${process.pid} $(seq 5000000 5000100)`);
     expect(inCommands('rm $$; ls')).toBe(`${process.pid}\n`);
     views.close();
@@ -131,80 +167,101 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
 });
 
 const isSkipped = lacks('root') || lacksViews((await madeFor(NOBODY)).problem);
-describe.skipIf(isSkipped)('a view for an account that may not make the path of the project', () => {
-  const isLeft = (name: string): boolean =>
-    name.startsWith('tmp.') && lstatSync(`/tmp/${name}`, { throwIfNoEntry: false })?.uid === NOBODY.uid;
+describe.skipIf(isSkipped)(
+  'a view for an account that may not make the path of the project',
+  () => {
+    const isLeft = (name: string): boolean =>
+      name.startsWith('tmp.') &&
+      lstatSync(`/tmp/${name}`, { throwIfNoEntry: false })?.uid === NOBODY.uid;
 
-  async function opened(path: string): Promise<string | null> {
-    const before = readdirSync('/tmp').filter(isLeft);
-    const views = await madeFor(NOBODY);
-    const tree = temporaryTree();
-    chmodSync(tree, 0o755);
-    const view = await views.open(tree, [{ folder: '', path }]);
-    const listed = view === null ? null : saidIn(view, line('ls -dA /* /.* /etc/* /etc/.*'), path, undefined, NOBODY);
-    views.close();
-    // Another run of these tests may have one for a moment.
-    const left = (): string[] => readdirSync('/tmp').filter((name) => isLeft(name) && !before.includes(name));
-    await expect.poll(left).toEqual([]);
-    return listed;
-  }
+    async function opened(path: string): Promise<string | null> {
+      const before = readdirSync('/tmp').filter(isLeft);
+      const views = await madeFor(NOBODY);
+      const tree = temporaryTree();
+      chmodSync(tree, 0o755);
+      const view = await views.open(tree, [{ folder: '', path }]);
+      const listed =
+        view === null
+          ? null
+          : saidIn(view, line('ls -dA /* /.* /etc/* /etc/.*'), path, undefined, NOBODY);
+      views.close();
+      // Another run of these tests may have one for a moment.
+      const left = (): string[] =>
+        readdirSync('/tmp').filter((name) => isLeft(name) && !before.includes(name));
+      await expect.poll(left).toEqual([]);
+      return listed;
+    }
 
-  it('can be made by the command itself, as on a cluster, which then has no more rights than before', async () => {
-    const elsewhere = { whyNoViews: () => null, onViews: () => undefined };
-    const views = new PathViews({ user: NOBODY, madeList: '/dev/null', elsewhere, log: silentLogger });
-    await views.probe();
-    const [tree, path] = [temporaryTree(), "/Users/it's me/app"];
-    chmodSync(tree, 0o755);
-    mkdirSync(join(tree, 'src'));
-    const view = await views.open(tree, [{ folder: '', path }]);
-    const asked = line(
-      'pwd -P; ls; echo "${SBT_GLOBAL_SERVER_DIR#"$MW_VIEW"}"; ls "$MW_VIEW" | head -1; grep CapEff /proc/$$/status; wait; echo $PATH',
-    );
-    const said = saidIn(view, asked, path, '/bin:/x', NOBODY).split('\n');
-    expect(said).toEqual([
-      path,
-      'src',
-      '/sbt',
-      'commands',
-      'CapEff:\t0000000000000000',
-      expect.stringMatching(/\/bin:\/x$/),
-      '',
-    ]);
-  });
+    it('can be made by the command itself, as on a cluster, which then has no more rights than before', async () => {
+      const elsewhere = { whyNoViews: () => null, onViews: () => undefined };
+      const views = new PathViews({
+        user: NOBODY,
+        madeList: '/dev/null',
+        elsewhere,
+        log: silentLogger,
+      });
+      await views.probe();
+      const [tree, path] = [temporaryTree(), "/Users/it's me/app"];
+      chmodSync(tree, 0o755);
+      mkdirSync(join(tree, 'src'));
+      const view = await views.open(tree, [{ folder: '', path }]);
+      const asked = line(
+        'pwd -P; ls; echo "${SBT_GLOBAL_SERVER_DIR#"$MW_VIEW"}"; ls "$MW_VIEW" | head -1; grep CapEff /proc/$$/status; wait; echo $PATH',
+      );
+      const said = saidIn(view, asked, path, '/bin:/x', NOBODY).split('\n');
+      expect(said).toEqual([
+        path,
+        'src',
+        '/sbt',
+        'commands',
+        'CapEff:\t0000000000000000',
+        expect.stringMatching(/\/bin:\/x$/),
+        '',
+      ]);
+    });
 
-  it.runIf(thorough)('has all else that lies beside it', async () => {
-    const beside = ['/', '/etc/'].flatMap((folder) => readdirSync(folder).map((name) => `${folder}${name}`));
-    const listed = (await opened('/etc/not-here/project'))?.split('\n');
-    expect(listed).toContain('/etc/not-here');
-    expect(listed).toEqual(expect.arrayContaining(beside.filter((path) => lstatSync(path, { throwIfNoEntry: false }))));
-  });
+    it.runIf(thorough)('has all else that lies beside it', async () => {
+      const beside = ['/', '/etc/'].flatMap((folder) =>
+        readdirSync(folder).map((name) => `${folder}${name}`),
+      );
+      const listed = (await opened('/etc/not-here/project'))?.split('\n');
+      expect(listed).toContain('/etc/not-here');
+      expect(listed).toEqual(
+        expect.arrayContaining(beside.filter((path) => lstatSync(path, { throwIfNoEntry: false }))),
+      );
+    });
 
-  it('shows a tree that lies on a file system of its own', async () => {
-    const tree = mkdtempSync('/dev/shm/mw-tree-');
-    onTestFinished(() => [tree, serverFolderOf(tree)].forEach((folder) => rmSync(folder, { recursive: true })));
-    mkdirSync(join(tree, 'src'));
-    chmodSync(tree, 0o755);
-    const views = await madeFor(NOBODY);
-    const path = '/Users-of-a-test/ada/app';
-    const view = await views.open(tree, [{ folder: '', path }]);
-    expect(view && saidIn(view, line('pwd -P; ls'), path, undefined, NOBODY)).toBe(`${path}\nsrc\n`);
-    views.close();
-  });
+    it('shows a tree that lies on a file system of its own', async () => {
+      const tree = mkdtempSync('/dev/shm/mw-tree-');
+      onTestFinished(() =>
+        [tree, serverFolderOf(tree)].forEach((folder) => rmSync(folder, { recursive: true })),
+      );
+      mkdirSync(join(tree, 'src'));
+      chmodSync(tree, 0o755);
+      const views = await madeFor(NOBODY);
+      const path = '/Users-of-a-test/ada/app';
+      const view = await views.open(tree, [{ folder: '', path }]);
+      expect(view && saidIn(view, line('pwd -P; ls'), path, undefined, NOBODY)).toBe(
+        `${path}\nsrc\n`,
+      );
+      views.close();
+    });
 
-  it.each([
-    ['that it may list', 0o755, 'beside\nnew\n'],
-    ['that is closed to it', 0o700, 'new\n'],
-    ['that it may enter but not list, and so could not show whole', 0o711, null],
-  ])('is tried below a folder of another account %s', async (_, mode, listed) => {
-    const [folder, tree] = [temporaryFolder(), temporaryTree()];
-    mkdirSync(join(folder, 'beside'));
-    chmodSync(folder, mode);
-    chmodSync(tree, 0o755);
-    const views = await madeFor(NOBODY);
-    const path = join(folder, 'new/project');
-    const view = await views.open(tree, [{ folder: '', path }]);
-    expect(view && saidIn(view, line(`ls ${folder}`), path, undefined, NOBODY)).toBe(listed);
-    expect(readdirSync(folder)).toEqual(['beside']);
-    views.close();
-  });
-});
+    it.each([
+      ['that it may list', 0o755, 'beside\nnew\n'],
+      ['that is closed to it', 0o700, 'new\n'],
+      ['that it may enter but not list, and so could not show whole', 0o711, null],
+    ])('is tried below a folder of another account %s', async (_, mode, listed) => {
+      const [folder, tree] = [temporaryFolder(), temporaryTree()];
+      mkdirSync(join(folder, 'beside'));
+      chmodSync(folder, mode);
+      chmodSync(tree, 0o755);
+      const views = await madeFor(NOBODY);
+      const path = join(folder, 'new/project');
+      const view = await views.open(tree, [{ folder: '', path }]);
+      expect(view && saidIn(view, line(`ls ${folder}`), path, undefined, NOBODY)).toBe(listed);
+      expect(readdirSync(folder)).toEqual(['beside']);
+      views.close();
+    });
+  },
+);

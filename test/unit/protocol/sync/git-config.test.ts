@@ -147,21 +147,31 @@ test.each([
   ['[user]\nname = ann\nname = bob', { 'user.name': ['bob'] }, []],
   ['[remote "o"]\nfetch = a\nfetch = b', { 'remote.o.fetch': ['a', 'b'] }, []],
   ['[remote "o"]\nurl = https://me:secret@host/a', { 'remote.o.url': ['https://host/a'] }, []],
-  ['[remote "o"]\nurl = "ext::sh -c x"\nuploadpack = x', {}, ['remote.o.url', 'remote.o.uploadpack']],
+  [
+    '[remote "o"]\nurl = "ext::sh -c x"\nuploadpack = x',
+    {},
+    ['remote.o.url', 'remote.o.uploadpack'],
+  ],
   ['[core]\nhooksPath = x\n[include]\npath = x', {}, ['core.hookspath', 'include.path']],
   ['[alias]\nx = "!x"\n[submodule "s"]\nupdate = !x', {}, ['alias.x', 'submodule.s.update']],
   ['[constructor "a"]\nb = c', {}, ['constructor.a.b']],
 ])('of %j only what is allowed travels', (text, allowed, refused) => {
   const settings = parseGitConfig(text);
-  expect([Object.fromEntries(allowedValues(settings)), refusedKeys(settings)]).toEqual([allowed, refused]);
+  expect([Object.fromEntries(allowedValues(settings)), refusedKeys(settings)]).toEqual([
+    allowed,
+    refused,
+  ]);
 });
 
-test.each(['[user', '[user]\nname = "b\n', '[user]\nname = \\', '= x', '[core]\nx = \\y\n[user]\nname = b'])(
-  'nothing is taken from where git would refuse a file: %j',
-  (more) => {
-    expect(parseGitConfig(MINIMAL + more)).toEqual(parseGitConfig(MINIMAL));
-  },
-);
+test.each([
+  '[user',
+  '[user]\nname = "b\n',
+  '[user]\nname = \\',
+  '= x',
+  '[core]\nx = \\y\n[user]\nname = b',
+])('nothing is taken from where git would refuse a file: %j', (more) => {
+  expect(parseGitConfig(MINIMAL + more)).toEqual(parseGitConfig(MINIMAL));
+});
 
 test.each([
   ['\xef\xbb\xbf[user]\r\nname = a\r\n', 'a'],

@@ -84,7 +84,10 @@ describe('paths of a tree', () => {
   });
 
   it('refuses with the name and the reason, without control characters', () => {
-    expect(parseTreePath('a/../b\x1b')).toEqual({ ok: false, error: String.raw`a/../b\u001b has '..' as a part` });
+    expect(parseTreePath('a/../b\x1b')).toEqual({
+      ok: false,
+      error: String.raw`a/../b\u001b has '..' as a part`,
+    });
     expect(parseTreePath('x'.repeat(5000))).toMatchObject({ ok: false });
     expect(parseTreePath('\u0100').ok).toBe(false);
   });
@@ -99,7 +102,8 @@ describe('paths of a tree', () => {
     expect(kindProblem('.git/HEAD', 'link')).not.toBeNull();
     expect(kindProblem('.git/refs', 'file')).not.toBeNull();
     expect(allowed('.git/hooks')).toBe(true);
-    for (const kind of ['file', 'link'] as const) expect(kindProblem('.git/hooks', kind)).not.toBeNull();
+    for (const kind of ['file', 'link'] as const)
+      expect(kindProblem('.git/hooks', kind)).not.toBeNull();
     expect(kindProblem('.git/refs', 'folder')).toBeNull();
     expect(kindProblem('a/b', 'link')).toBeNull();
   });
@@ -128,9 +132,12 @@ describe('paths of a tree', () => {
     expect(isProtected(path(text))).toBe(true);
   });
 
-  it.each(['.env', 'mcp.json', 'src/claude/x', '.gitignore', 'envrc'])('does not protect %j', (text) => {
-    expect(isProtected(path(text))).toBe(false);
-  });
+  it.each(['.env', 'mcp.json', 'src/claude/x', '.gitignore', 'envrc'])(
+    'does not protect %j',
+    (text) => {
+      expect(isProtected(path(text))).toBe(false);
+    },
+  );
 
   it('folds case and normalisation, and leaves what is not UTF-8 alone', () => {
     expect(foldedPath(bytesOfText('Straße'))).toBe(foldedPath(bytesOfText('STRASSE')));

@@ -8,7 +8,10 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const temporaryFolder = temporaryFolders();
 
-async function walked(root: string, next: (found: Found) => NextStep = () => 'go on'): Promise<string[]> {
+async function walked(
+  root: string,
+  next: (found: Found) => NextStep = () => 'go on',
+): Promise<string[]> {
   const seen: string[] = [];
   await walkAfresh(root, 'tree', (found) => {
     seen.push(`${found.kind} ${found.path}`);

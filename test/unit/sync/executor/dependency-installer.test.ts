@@ -1,12 +1,24 @@
 import { createHash } from 'node:crypto';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { readInstall } from '../../../../src/sync/packages/read-install.ts';
 import { isJobId, type JobId, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
-import { type PrepareRequest, DependencyInstaller } from '../../../../src/sync/executor/dependency-installer.ts';
+import {
+  type PrepareRequest,
+  DependencyInstaller,
+} from '../../../../src/sync/executor/dependency-installer.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
 import type { SiblingTree } from '../../../../src/sync/thread/executor-interface.ts';
 import type { PrepareStep } from '../../../../src/protocol/sync/tree-session.ts';
@@ -89,12 +101,24 @@ function put(path: string, text: string): void {
 
 const runs = (): string[] => (existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : []);
 
-type Asked = Partial<Pick<PrepareRequest, 'signal' | 'onProgress'> & Pick<PrepareRequest['wish'], 'env' | 'builds'>>;
+type Asked = Partial<
+  Pick<PrepareRequest, 'signal' | 'onProgress'> & Pick<PrepareRequest['wish'], 'env' | 'builds'>
+>;
 
 /** Each call has a preparer of its own, as after a restart of the daemon. */
 function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: string[] = []) {
-  const { env = {}, builds, signal = new AbortController().signal, onProgress = () => undefined } = asked;
-  const loginEnv = { ...BASE_ENV, PATH: `${bin}:${BASE_ENV['PATH']}`, LOG: log, NODE_ENV: 'production' };
+  const {
+    env = {},
+    builds,
+    signal = new AbortController().signal,
+    onProgress = () => undefined,
+  } = asked;
+  const loginEnv = {
+    ...BASE_ENV,
+    PATH: `${bin}:${BASE_ENV['PATH']}`,
+    LOG: log,
+    NODE_ENV: 'production',
+  };
   const preparer = new DependencyInstaller({
     runner: () => rig.runner,
     files: {
@@ -116,7 +140,11 @@ function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: st
       },
       siblings: () => Promise.resolve(siblings),
     },
-    probe: { facts: () => facts, whenProbed: () => whenProbed(), hasTool: () => Promise.resolve(hasTool) },
+    probe: {
+      facts: () => facts,
+      whenProbed: () => whenProbed(),
+      hasTool: () => Promise.resolve(hasTool),
+    },
     exec: { mode: 'shell', allow: [], deny, env_allow: ['*'], timeout_max_s: 0 },
     login: { env: loginEnv, home: tree, user: 'me', warning: null },
     user: null,
@@ -144,7 +172,9 @@ describe('a step', () => {
   it('is run once, and not again while nothing changed', async () => {
     const first = await run();
     expect(first).toMatchObject({ ok: true });
-    expect(first.ok && first.value.notices).toEqual([expect.stringMatching(/^prepared there: `npm ci` \(\d/)]);
+    expect(first.ok && first.value.notices).toEqual([
+      expect.stringMatching(/^prepared there: `npm ci` \(\d/),
+    ]);
     expect(runs()).toEqual([`${tree} ci`]);
     const second = await run();
     expect(second).toMatchObject({ ok: true, value: { notices: [] } });
@@ -159,7 +189,15 @@ describe('a step', () => {
     const cookie = env.find((line) => line.startsWith('MESHWORK_JOB_ID='))?.split('=')[1] ?? '';
     expect(isJobId(cookie)).toBe(true);
     expect(audited).toEqual([
-      { event: 'start', job: cookie, attempt: 1, by: 'origin', command: 'npm ci', cwd: tree, user: 'me' },
+      {
+        event: 'start',
+        job: cookie,
+        attempt: 1,
+        by: 'origin',
+        command: 'npm ci',
+        cwd: tree,
+        user: 'me',
+      },
       expect.objectContaining({ event: 'end', job: cookie, outcome: '{"kind":"exited","code":0}' }),
     ]);
   });
@@ -171,7 +209,10 @@ describe('a step', () => {
     ['what it makes is gone', () => rmSync(join(tree, 'node_modules'), { recursive: true })],
     ['the platform is another', () => (facts = { ...facts, arch: 'arm64' })],
     ['the tool is another', () => (facts = { ...facts, tools: { ...facts.tools, npm: '11.0.0' } })],
-    ['what the tool runs on is another', () => (facts = { ...facts, tools: { ...facts.tools, node: '22.0.0' } })],
+    [
+      'what the tool runs on is another',
+      () => (facts = { ...facts, tools: { ...facts.tools, node: '22.0.0' } }),
+    ],
     ['the note is damaged', () => (note = '{"v":1,"entries":[{}]}')],
     ['the note is of another form', () => (note = '{"v":2}')],
     ['the note is torn', () => (note = '{"v":1,"ent')],
@@ -220,12 +261,19 @@ describe('a step', () => {
   it('of several lines or a long one is reported in short', async () => {
     const lines = ['echo one', `echo ${'x'.repeat(200)}`];
     const first = await run([{ ...STEP, run: ['set -e', ...lines].join('\n'), makes: [] }]);
-    expect(first.ok && first.value.notices[0]).toMatch(/^prepared there: `echo one; echo x{80,90}…` \(/);
+    expect(first.ok && first.value.notices[0]).toMatch(
+      /^prepared there: `echo one; echo x{80,90}…` \(/,
+    );
   });
 
   it('runs below its folder, after those before it', async () => {
     put('a b/package-lock.json', 'x');
-    const below = { ...STEP, folder: 'a b', inputs: ['a b/package-lock.json'], makes: ['a b/node_modules'] };
+    const below = {
+      ...STEP,
+      folder: 'a b',
+      inputs: ['a b/package-lock.json'],
+      makes: ['a b/node_modules'],
+    };
     expect(await run([STEP, below])).toMatchObject({ ok: true });
     expect(runs()).toEqual([`${tree} ci`, `${tree}/a b ci`]);
     put('a b/package-lock.json', 'y');
@@ -238,7 +286,9 @@ describe('a step', () => {
     const lines: string[] = [];
     mkdirSync(join(tree, 'b\u001b'));
     const onProgress = (line: string) => lines.push(line);
-    expect(await run([quiet, { ...quiet, folder: 'b\u001b' }], { onProgress })).toMatchObject({ ok: true });
+    expect(await run([quiet, { ...quiet, folder: 'b\u001b' }], { onProgress })).toMatchObject({
+      ok: true,
+    });
     expect(lines).toEqual(['running `sleep 0`', 'running `sleep 0` in b\\u001b']);
   });
 });
@@ -272,9 +322,15 @@ describe('another work tree of the repository', () => {
 
   it.each<[string, (sibling: string) => void]>([
     ['has another lockfile', () => put('package-lock.json', 'second')],
-    ['has installed something else since', (sibling) => writeFileSync(join(sibling, 'package-lock.json'), 'x')],
+    [
+      'has installed something else since',
+      (sibling) => writeFileSync(join(sibling, 'package-lock.json'), 'x'),
+    ],
     ['is gone', (sibling) => rmSync(sibling, { recursive: true })],
-    ['is in use, maybe by an installation', () => (siblings = siblings.map((one) => ({ ...one, isInUse: true })))],
+    [
+      'is in use, maybe by an installation',
+      () => (siblings = siblings.map((one) => ({ ...one, isInUse: true }))),
+    ],
     ['has no note', () => (siblings = siblings.map((one) => ({ ...one, note: null })))],
     ['has a damaged note', () => (siblings = siblings.map((one) => ({ ...one, note: '{"v":1' })))],
   ])('gives nothing where it %s: the step runs', async (_, change) => {
@@ -287,7 +343,8 @@ describe('another work tree of the repository', () => {
 
   it('gives nothing if a command begins there meanwhile', async () => {
     await prepareSibling();
-    const onProgress = (): unknown => (siblings = siblings.map((one) => ({ ...one, isInUse: true })));
+    const onProgress = (): unknown =>
+      (siblings = siblings.map((one) => ({ ...one, isInUse: true })));
     expect(await run([STEP], { onProgress })).toMatchObject({ ok: true });
     expect(runs()).toHaveLength(2);
     expect(existsSync(join(tree, 'node_modules/bin/tool'))).toBe(false);
@@ -296,7 +353,10 @@ describe('another work tree of the repository', () => {
   it('leaves no half copy to the next one if it is cancelled', async () => {
     await prepareSibling();
     const half = join(tree, 'node_modules/half');
-    writeFileSync(join(bin, 'cp'), `#!/bin/sh\nmkdir ${tree}/node_modules && echo x > ${half}\nsleep 98765\n`);
+    writeFileSync(
+      join(bin, 'cp'),
+      `#!/bin/sh\nmkdir ${tree}/node_modules && echo x > ${half}\nsleep 98765\n`,
+    );
     chmodSync(join(bin, 'cp'), 0o755);
     const cancelling = new AbortController();
     const preparing = run([STEP], { signal: cancelling.signal });
@@ -318,9 +378,14 @@ describe('another work tree of the repository', () => {
     tree = folder();
     const build = (): ReturnType<typeof run> => run([], { builds: ['target'] });
     expect(await build()).toMatchObject({ ok: true, value: { notices: [] } });
-    siblings = [{ tree: folder(), note: null, isInUse: false }, ...siblings.map((one) => ({ ...one, isInUse: false }))];
+    siblings = [
+      { tree: folder(), note: null, isInUse: false },
+      ...siblings.map((one) => ({ ...one, isInUse: false })),
+    ];
     const copied = await build();
-    expect(copied.ok && copied.value.notices).toEqual([expect.stringMatching(/another work tree: target \(/)]);
+    expect(copied.ok && copied.value.notices).toEqual([
+      expect.stringMatching(/another work tree: target \(/),
+    ]);
     expect(readFileSync(join(tree, 'target/debug/lib'), 'utf8')).toBe('built');
     expect(statSync(join(tree, 'target/debug/lib')).mtimeMs).toBeLessThan(3 * 86_400_000);
     expect(await build()).toMatchObject({ ok: true, value: { notices: [] } });
@@ -335,7 +400,13 @@ describe('another work tree of the repository', () => {
 });
 
 describe('an environment of Python', () => {
-  const VENV = { ...STEP, run: 'mkdir -p .venv && echo x >> .venv/log', tool: 'uv', inputs: [], makes: ['.venv'] };
+  const VENV = {
+    ...STEP,
+    run: 'mkdir -p .venv && echo x >> .venv/log',
+    tool: 'uv',
+    inputs: [],
+    makes: ['.venv'],
+  };
   const lines = (): string => readFileSync(join(tree, '.venv/log'), 'utf8');
 
   it('is made anew where it was made in another folder, and else brought up to date', async () => {
@@ -379,19 +450,27 @@ describe('a failure', () => {
 
   it('leaves warnings out, unless there is nothing else', async () => {
     tool('npm', '#!/bin/sh\necho "npm warn old"; [ "$MORE" ] && echo "npm error E"; exit 1\n');
-    expect((await failure([STEP], { env: { MORE: '1' } })).message).toMatch(/ after [^\n]*\nnpm error E$/);
+    expect((await failure([STEP], { env: { MORE: '1' } })).message).toMatch(
+      / after [^\n]*\nnpm error E$/,
+    );
     expect((await failure()).message).toMatch(/\nnpm warn old$/);
   });
 
   it('where the folder is not there', async () => {
     const error = await failure([{ ...STEP, folder: 'gone' }]);
-    expect(error).toMatchObject({ code: 'prepare_failed', message: expect.stringContaining('could not be started') });
+    expect(error).toMatchObject({
+      code: 'prepare_failed',
+      message: expect.stringContaining('could not be started'),
+    });
   });
 
   it('of this node, where the tool is missing: another may do better', async () => {
     hasTool = false;
     const error = await failure();
-    expect(error).toEqual({ code: 'needs_prepare', message: '`npm ci` needs npm, which this node has not' });
+    expect(error).toEqual({
+      code: 'needs_prepare',
+      message: '`npm ci` needs npm, which this node has not',
+    });
     expect(runs()).toEqual([]);
   });
 
@@ -416,11 +495,15 @@ describe('a running preparation', () => {
     });
     await until('it tells something', () => lines.length > 1);
     await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
-    const cookie = /^MESHWORK_JOB_ID=(\w{26})$/m.exec(readFileSync(`${log}.env`, 'utf8'))?.[1] ?? '';
+    const cookie =
+      /^MESHWORK_JOB_ID=(\w{26})$/m.exec(readFileSync(`${log}.env`, 'utf8'))?.[1] ?? '';
     if (!isJobId(cookie)) throw new Error('no cookie');
     expect([...running]).toEqual([cookie]);
     cancel.abort();
-    expect(await result).toMatchObject({ code: 'prepare_failed', message: expect.stringContaining('was cancelled') });
+    expect(await result).toMatchObject({
+      code: 'prepare_failed',
+      message: expect.stringContaining('was cancelled'),
+    });
     expect(alive(cookie)).toEqual([]);
     expect(running.size).toBe(0);
     expect(lines[0]).toBe('running `npm ci`');
@@ -450,7 +533,9 @@ describe('a running preparation', () => {
   });
 
   it('does not begin where it is cancelled already', async () => {
-    expect(await failure([STEP], { signal: AbortSignal.abort() })).toMatchObject({ code: 'prepare_failed' });
+    expect(await failure([STEP], { signal: AbortSignal.abort() })).toMatchObject({
+      code: 'prepare_failed',
+    });
     expect(runs()).toEqual([]);
   });
 });

@@ -44,17 +44,32 @@ it('translates the words that lead through the home to the project, where no vie
   const root = join(home, 'app');
   mkdirSync(root);
   const views = new PathViews({ user: null, madeList: '/dev/null', log: silentLogger });
-  const place = await placeOf({ root, folder: '', home }, tree, { views, visible: [], accountHome });
-  const entered = place.enter({ kind: 'line', line: 'cd ~/app && cat "$HOME"/app/x ~/other' }, place.cwd);
+  const place = await placeOf({ root, folder: '', home }, tree, {
+    views,
+    visible: [],
+    accountHome,
+  });
+  const entered = place.enter(
+    { kind: 'line', line: 'cd ~/app && cat "$HOME"/app/x ~/other' },
+    place.cwd,
+  );
   expect(entered).toEqual({ kind: 'line', line: `cd ${tree} && cat ${tree}/x ~/other` });
   expect(readdirSync(accountHome)).toEqual([]);
 });
 
 it('finds what a preparation must not name', () => {
-  const step = { folder: '', run: 'true', tool: '', inputs: ['package.json', 'a/b'], makes: ['node_modules/', './x'] };
+  const step = {
+    folder: '',
+    run: 'true',
+    tool: '',
+    inputs: ['package.json', 'a/b'],
+    makes: ['node_modules/', './x'],
+  };
   expect(stepPathProblem({ prepare: [step], builds: ['a/target'] })).toBeNull();
   expect(stepPathProblem({ prepare: [{ ...step, folder: '../x' }] })).toContain('../x');
-  expect(stepPathProblem({ prepare: [{ ...step, inputs: ['/etc/shadow'] }] })).toContain('/etc/shadow');
+  expect(stepPathProblem({ prepare: [{ ...step, inputs: ['/etc/shadow'] }] })).toContain(
+    '/etc/shadow',
+  );
   expect(stepPathProblem({ prepare: [{ ...step, makes: ['a/../../.venv'] }] })).toContain('.venv');
   expect(stepPathProblem({ prepare: [], builds: ['../target'] })).toContain('../target');
 });

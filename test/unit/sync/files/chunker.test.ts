@@ -1,6 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CHUNK_BYTES_AVERAGE, CHUNK_BYTES_MIN, chunkEnd, Chunker } from '../../../../src/sync/files/chunker.ts';
+import {
+  CHUNK_BYTES_AVERAGE,
+  CHUNK_BYTES_MIN,
+  chunkEnd,
+  Chunker,
+} from '../../../../src/sync/files/chunker.ts';
 import { CHUNK_BYTES_MAX } from '../../../../src/protocol/sync/manifest.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
@@ -62,7 +67,11 @@ describe('chunkEnd', () => {
   it.runIf(thorough)('finds the same chunks again around an edit: less than 4 MiB is new', () => {
     const base = noise(24 * MIB, 3);
     const known = new Set(chunksOf(base));
-    const edit = fc.record({ at: fc.nat(base.length), bytes: fc.uint8Array({ maxLength: 40 }), cut: fc.nat(40) });
+    const edit = fc.record({
+      at: fc.nat(base.length),
+      bytes: fc.uint8Array({ maxLength: 40 }),
+      cut: fc.nat(40),
+    });
     fc.assert(
       fc.property(edit, ({ at, bytes, cut }) => {
         const edited = Buffer.concat([base.subarray(0, at), bytes, base.subarray(at + cut)]);

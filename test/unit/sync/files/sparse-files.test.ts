@@ -15,21 +15,27 @@ it.each([
   ['zeros alone', [ZEROS]],
   ['data between zeros', [ZEROS, randomBytes(5000), ZEROS, Buffer.from([0, 1, 0]), ZEROS]],
   ['data at both ends', [Buffer.from('a'), ZEROS, Buffer.from('z')]],
-])('a file of %s keeps its content and takes no room for zeros, however it is cut and copied', (_, parts) => {
-  const content = Buffer.concat(parts);
-  for (const step of [content.length, 70_001]) {
-    const [file, copy] = [join(temporary(), 'file'), join(temporary(), 'copy')];
-    const fd = openSync(file, 'w');
-    const starts = Array.from({ length: Math.ceil(content.length / step) }, (__, at) => at * step);
-    for (const at of starts.toReversed()) writeWithHoles(fd, content.subarray(at, at + step), at);
-    closeSync(fd);
-    copyWithHoles(file, copy);
-    for (const path of [file, copy]) {
-      expect(readFileSync(path).equals(content)).toBe(true);
-      expect(statSync(path).blocks * 512).toBeLessThan(ROOM_BYTES_MAX);
+])(
+  'a file of %s keeps its content and takes no room for zeros, however it is cut and copied',
+  (_, parts) => {
+    const content = Buffer.concat(parts);
+    for (const step of [content.length, 70_001]) {
+      const [file, copy] = [join(temporary(), 'file'), join(temporary(), 'copy')];
+      const fd = openSync(file, 'w');
+      const starts = Array.from(
+        { length: Math.ceil(content.length / step) },
+        (__, at) => at * step,
+      );
+      for (const at of starts.toReversed()) writeWithHoles(fd, content.subarray(at, at + step), at);
+      closeSync(fd);
+      copyWithHoles(file, copy);
+      for (const path of [file, copy]) {
+        expect(readFileSync(path).equals(content)).toBe(true);
+        expect(statSync(path).blocks * 512).toBeLessThan(ROOM_BYTES_MAX);
+      }
     }
-  }
-});
+  },
+);
 
 it('zeros are compressed for the link, also around data that does not shrink', () => {
   const body = Buffer.concat([ZEROS, randomBytes(50_000), ZEROS]);

@@ -9,13 +9,22 @@ import { FRAME_BYTES_MAX } from '../../../../src/protocol/framing.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
-const file = (text: string | Buffer, mode = 0o644): Version => ({ kind: 'file', mode, content: Buffer.from(text) });
+const file = (text: string | Buffer, mode = 0o644): Version => ({
+  kind: 'file',
+  mode,
+  content: Buffer.from(text),
+});
 const link = (target: string): Version => ({ kind: 'link', target });
 const lines = (count: number, word: string): string =>
   Array.from({ length: count }, (_, i) => `${word} ${i}\n`).join('');
 
 /** Puts `before` into a new folder, has the tool apply the patch, and reads what is there then. */
-function patched(tool: readonly string[], name: string, before: Version | null, after: Version | null): Version | null {
+function patched(
+  tool: readonly string[],
+  name: string,
+  before: Version | null,
+  after: Version | null,
+): Version | null {
   const folder = newFolder();
   const path = join(folder, name);
   if (before?.kind === 'link') fs.symlinkSync(before.target, path);
@@ -57,18 +66,28 @@ describe('unifiedDiff', () => {
     ['git', 'apply'],
     ['patch', '-p1'],
   ])('is taken by %s %s', (...tool) => {
-    it.each(CHANGES)('%j', (name, before, after) => expect(patched(tool, name, before, after)).toEqual(after));
+    it.each(CHANGES)('%j', (name, before, after) =>
+      expect(patched(tool, name, before, after)).toEqual(after),
+    );
   });
 
   it('keeps carriage returns', () => {
-    expect(patched(['git', 'apply'], 'dos', file('a\r\nb\r\n'), file('a\r\nc\r\n'))).toEqual(file('a\r\nc\r\n'));
+    expect(patched(['git', 'apply'], 'dos', file('a\r\nb\r\n'), file('a\r\nc\r\n'))).toEqual(
+      file('a\r\nc\r\n'),
+    );
   });
 
-  it('is empty for equal versions', () => expect(unifiedDiff('a', file('x'), file('x', 0o600))).toBe(''));
+  it('is empty for equal versions', () =>
+    expect(unifiedDiff('a', file('x'), file('x', 0o600))).toBe(''));
 
-  it.each([file('a\0'), file(Buffer.from([0xe4, 10])), { kind: 'file', mode: 0o644, content: null } as const])(
-    'says only that binary files differ',
-    (after) => expect(unifiedDiff('a', file('x'), after)).toBe('diff --git a/a b/a\nBinary files a/a and b/a differ\n'),
+  it.each([
+    file('a\0'),
+    file(Buffer.from([0xe4, 10])),
+    { kind: 'file', mode: 0o644, content: null } as const,
+  ])('says only that binary files differ', (after) =>
+    expect(unifiedDiff('a', file('x'), after)).toBe(
+      'diff --git a/a b/a\nBinary files a/a and b/a differ\n',
+    ),
   );
 
   it('fits into a frame, however large the texts are as JSON', () => {

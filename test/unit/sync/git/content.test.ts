@@ -21,32 +21,37 @@ function repository(format: 'sha1' | 'sha256' = 'sha1') {
   return { root, git, index };
 }
 
-test.each(['sha1', 'sha256'] as const)('an index of %s repositories says the same without stat data', (format) => {
-  const { root, git, index } = repository(format);
-  const listed = git(root, 'ls-files', '-s');
-  const normalised = normalisedIndex(index());
-  if (normalised === null) throw new Error('not understood');
-  expect(normalisedIndex(normalised)).toEqual(normalised);
-  writeFileSync(join(root, '.git/index'), normalised);
-  expect(git(root, 'ls-files', '-s')).toBe(listed);
-  expect(git(root, 'ls-files', '--debug')).toContain('mtime: 0:0');
-  expect(
-    git(root, 'status', '--porcelain')
-      .split('\n')
-      .filter((line) => !line.startsWith('A  ')),
-  ).toEqual(['']);
-  // Git wrote what it learnt; what is staged is the same.
-  git(root, 'update-index', '-q', '--refresh');
-  expect(index().equals(normalised)).toBe(false);
-  expect(normalisedIndex(index())).toEqual(normalised);
-  git(root, 'add', '--chmod=+x', 'd0/x');
-  expect(normalisedIndex(index())).not.toEqual(normalised);
-});
+test.each(['sha1', 'sha256'] as const)(
+  'an index of %s repositories says the same without stat data',
+  (format) => {
+    const { root, git, index } = repository(format);
+    const listed = git(root, 'ls-files', '-s');
+    const normalised = normalisedIndex(index());
+    if (normalised === null) throw new Error('not understood');
+    expect(normalisedIndex(normalised)).toEqual(normalised);
+    writeFileSync(join(root, '.git/index'), normalised);
+    expect(git(root, 'ls-files', '-s')).toBe(listed);
+    expect(git(root, 'ls-files', '--debug')).toContain('mtime: 0:0');
+    expect(
+      git(root, 'status', '--porcelain')
+        .split('\n')
+        .filter((line) => !line.startsWith('A  ')),
+    ).toEqual(['']);
+    // Git wrote what it learnt; what is staged is the same.
+    git(root, 'update-index', '-q', '--refresh');
+    expect(index().equals(normalised)).toBe(false);
+    expect(normalisedIndex(index())).toEqual(normalised);
+    git(root, 'add', '--chmod=+x', 'd0/x');
+    expect(normalisedIndex(index())).not.toEqual(normalised);
+  },
+);
 
 test('foreign bytes are no index, and nothing throws over cut or damaged ones', () => {
   const whole = repository().index();
   expect(parseGitIndex(Buffer.alloc(0), 'sha1').ok).toBe(false);
-  expect(parseGitIndex(Buffer.from('no index at all, but long enough to be one'), 'sha1').ok).toBe(false);
+  expect(parseGitIndex(Buffer.from('no index at all, but long enough to be one'), 'sha1').ok).toBe(
+    false,
+  );
   for (let cut = 0; cut < whole.length; cut += 7) parseGitIndex(whole.subarray(0, cut), 'sha1');
   for (let at = 0; at < whole.length - 20; at += 5) {
     const damaged = Buffer.from(whole);

@@ -28,10 +28,13 @@ it.each([
 });
 
 it('are relative to the command, and to the root of its project', () => {
-  expect(consented('touch CLAUDE.md ../AGENTS.md', 'a/b').named).toEqual(['a/b/CLAUDE.md', 'a/AGENTS.md']);
-  expect(consentedPaths(typed({ kind: 'argv', argv: ['touch', '/p/CLAUDE.md'] }), '/p', 'a').named).toEqual([
-    'CLAUDE.md',
+  expect(consented('touch CLAUDE.md ../AGENTS.md', 'a/b').named).toEqual([
+    'a/b/CLAUDE.md',
+    'a/AGENTS.md',
   ]);
+  expect(
+    consentedPaths(typed({ kind: 'argv', argv: ['touch', '/p/CLAUDE.md'] }), '/p', 'a').named,
+  ).toEqual(['CLAUDE.md']);
 });
 
 it.each([
@@ -39,10 +42,13 @@ it.each([
   ['cd build && cat .env', '', ['build/.env', '.env']],
   ['docker run --env-file=./.env x', 'build', ['build/.env', '.env']],
   ['make', '', ['.env']],
-])('a secret in an ignored folder is reported to a command that names it: %s', (line, folder, told) => {
-  const scan = { undecided: ['.env'], withheldInside: ['build/.env', 'build/other.key'] };
-  expect(withheldFrom(scan, typed(line), '/p', folder)).toEqual(told);
-});
+])(
+  'a secret in an ignored folder is reported to a command that names it: %s',
+  (line, folder, told) => {
+    const scan = { undecided: ['.env'], withheldInside: ['build/.env', 'build/other.key'] };
+    expect(withheldFrom(scan, typed(line), '/p', folder)).toEqual(told);
+  },
+);
 
 it('count for each item of a group as they would alone', () => {
   const line = Array.from({ length: 128 }, (_, at) => `(rm ${at}.a ${at}.b)`).join('; ');

@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest';
 import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
-import { type EarlyScanOptions, requestEarlyScans } from '../../../../src/sync/origin/early-scans.ts';
+import {
+  type EarlyScanOptions,
+  requestEarlyScans,
+} from '../../../../src/sync/origin/early-scans.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
 const idOf = (name: string): string => name.padEnd(52, 'a');
@@ -24,7 +27,10 @@ function toldFor(spec: Partial<JobSpec>): string[] {
       return name === undefined ? null : { protocol: PROTOCOLS[name], send };
     },
   };
-  requestEarlyScans(lineSpec('make', { cwd: '/src/shop/lib', ...spec }), options as unknown as EarlyScanOptions);
+  requestEarlyScans(
+    lineSpec('make', { cwd: '/src/shop/lib', ...spec }),
+    options as unknown as EarlyScanOptions,
+  );
   return told;
 }
 

@@ -4,9 +4,15 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
-async function hint(output: string, own: Readonly<Record<string, string>>, withheld: string[] = []): Promise<string> {
+async function hint(
+  output: string,
+  own: Readonly<Record<string, string>>,
+  withheld: string[] = [],
+): Promise<string> {
   const root = folder();
-  writeTree(root, { 'requirements.txt': '--index-url https://me:${FEED_PASSWORD}@example.org/${SENT_TOKEN}' });
+  writeTree(root, {
+    'requirements.txt': '--index-url https://me:${FEED_PASSWORD}@example.org/${SENT_TOKEN}',
+  });
   const steps = [{ folder: '', run: 'install', tool: '', inputs: ['requirements.txt'], makes: [] }];
   const job = { project: { root, key: '', kind: 'plain' }, survey: { withheld } } as const;
   const sent = { SENT_TOKEN: 'abc' };
@@ -18,19 +24,29 @@ it.each([
   ['UV_INDEX_PRIVATE_PASSWORD', 'no such package'],
   ['npm_config_registry', 'no such package'],
 ])('names %s after a failed install, and no other secret', async (name, output) => {
-  expect(await hint(output, { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(`failed; ${name} was not sent: `);
+  expect(await hint(output, { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(
+    `failed; ${name} was not sent: `,
+  );
 });
 
 it('names the home folder only if a registry has refused, and other secrets only if the output does', async () => {
   expect(await hint('disk full', { AWS_SECRET: 'abc' })).toBe('failed\ndisk full');
-  expect(await hint('403', { AWS_SECRET: 'abc' })).toMatch(/^failed; settings .*~\/\.npmrc.*\n403$/);
-  expect(await hint('no AWS_SECRET', { AWS_SECRET: 'abc' })).toMatch(/^failed; AWS_SECRET was not sent: /);
+  expect(await hint('403', { AWS_SECRET: 'abc' })).toMatch(
+    /^failed; settings .*~\/\.npmrc.*\n403$/,
+  );
+  expect(await hint('no AWS_SECRET', { AWS_SECRET: 'abc' })).toMatch(
+    /^failed; AWS_SECRET was not sent: /,
+  );
 });
 
 it("never names an agent's key", async () => {
-  expect(await hint('no OPENAI_API_KEY', { OPENAI_API_KEY: 'abc' })).toBe('failed\nno OPENAI_API_KEY');
+  expect(await hint('no OPENAI_API_KEY', { OPENAI_API_KEY: 'abc' })).toBe(
+    'failed\nno OPENAI_API_KEY',
+  );
 });
 
 it('names a file with passwords that stayed here', async () => {
-  expect(await hint('404', {}, ['.env', 'web/.npmrc'])).toMatch(/^failed; web\/\.npmrc was not sent: .* project\n404$/);
+  expect(await hint('404', {}, ['.env', 'web/.npmrc'])).toMatch(
+    /^failed; web\/\.npmrc was not sent: .* project\n404$/,
+  );
 });

@@ -8,26 +8,34 @@ const JOB = jobId(1);
 
 test.each([
   { outcome: EXITED, job: { stage: 'done', whyCut: null } },
-  { outcome: { kind: 'timeout', code: null, signal: null } as const, job: { stage: 'cut', whyCut: 'it timed out' } },
-])('a thorough round follows the end of a job, and knows how it ended: $outcome.kind', async ({ outcome, job }) => {
-  const rig = newRig();
-  await rig.start(1);
-  rig.tell = () => bringing('a');
-  expect(await awaited(rig.end(1, outcome))).toMatchObject({
-    changes: { returned: ['a'] },
-    notices: [],
-    missing: null,
-  });
-  expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true, jobs: [job] });
-  expect(newRig(rig).jobs.all).toEqual([]);
-});
+  {
+    outcome: { kind: 'timeout', code: null, signal: null } as const,
+    job: { stage: 'cut', whyCut: 'it timed out' },
+  },
+])(
+  'a thorough round follows the end of a job, and knows how it ended: $outcome.kind',
+  async ({ outcome, job }) => {
+    const rig = newRig();
+    await rig.start(1);
+    rig.tell = () => bringing('a');
+    expect(await awaited(rig.end(1, outcome))).toMatchObject({
+      changes: { returned: ['a'] },
+      notices: [],
+      missing: null,
+    });
+    expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true, jobs: [job] });
+    expect(newRig(rig).jobs.all).toEqual([]);
+  },
+);
 
 test('a job that `down` has ended is not said to be cancelled', async () => {
   const rig = newRig();
   await rig.start(1);
   const outcome = { kind: 'cancelled', code: null, signal: null } as const;
   await awaited(rig.ends.bringBack({ job: JOB, attempt: 1, outcome, isNodeDown: true }));
-  expect(rig.requests.at(-1)).toMatchObject({ jobs: [{ whyCut: 'a node went down before it was done' }] });
+  expect(rig.requests.at(-1)).toMatchObject({
+    jobs: [{ whyCut: 'a node went down before it was done' }],
+  });
 });
 
 test('the end of a job waits for a node that is away for a while', async () => {
@@ -45,7 +53,9 @@ test('changes on a node that stays away are named, and apply brings them later, 
   const rig = newRig();
   await rig.start(1);
   rig.away.add('beta');
-  expect((await awaited(rig.end(1))).missing).toMatch(/still on beta, .*once beta is back, `meshwork apply \w+`/);
+  expect((await awaited(rig.end(1))).missing).toMatch(
+    /still on beta, .*once beta is back, `meshwork apply \w+`/,
+  );
   await expect(awaited(rig.ends.catchUp(JOB))).rejects.toMatchObject({ code: 'job_unreachable' });
   const next = newRig(rig);
   next.tell = () => bringing('a');
@@ -61,7 +71,9 @@ test('the next round of a tree knows of a job that was lost with its node', asyn
   rig.finish(1);
   await vi.advanceTimersByTimeAsync(5000);
   await rig.start(2);
-  expect(rig.requests.slice(1)).toMatchObject([{ starting: [jobId(2)], jobs: [{ job: JOB, stage: 'lost' }] }]);
+  expect(rig.requests.slice(1)).toMatchObject([
+    { starting: [jobId(2)], jobs: [{ job: JOB, stage: 'lost' }] },
+  ]);
   expect(await rig.ends.catchUp(JOB)).toBeNull();
 });
 
@@ -91,14 +103,17 @@ test('changes in a tree that is gone are said to be lost, and are not asked for 
   const rig = newRig();
   await rig.start(1);
   rig.tell = () => ({ fault: { code: 'gone', message: 'its tree was removed' } });
-  expect((await awaited(rig.end(1))).missing).toBe('what it changed on beta is lost: its tree was removed');
+  expect((await awaited(rig.end(1))).missing).toBe(
+    'what it changed on beta is lost: its tree was removed',
+  );
   expect(rig.jobs.all).toEqual([]);
 });
 
 test('frees the tree of a second copy that lost at a later sweep, if its node was away when it ended', async () => {
   const rig = newRig();
   await rig.start(1, 'beta', { clean: true });
-  for (const job of rig.jobs.all) rig.jobs.update(job, { terms: { ...job.terms, isSecondCopy: true } });
+  for (const job of rig.jobs.all)
+    rig.jobs.update(job, { terms: { ...job.terms, isSecondCopy: true } });
   rig.away.add('beta');
   await awaited(rig.end(1, { kind: 'cancelled', code: null, signal: null }));
   rig.away.clear();
@@ -115,7 +130,8 @@ test('the round for an end that came late is run again if the link breaks in it'
   await rig.start(1);
   rig.finish(1);
   const before = rig.requests.length;
-  rig.tell = () => (rig.requests.length === before + 1 ? { fault: { code: 'away', message: 'link down' } } : {});
+  rig.tell = () =>
+    rig.requests.length === before + 1 ? { fault: { code: 'away', message: 'link down' } } : {};
   expect(rig.ends.hold({ job: jobId(1), attempt: 1 })).toContain('its end came late');
   await vi.advanceTimersByTimeAsync(10_000);
   expect(rig.requests).toHaveLength(before + 2);
@@ -126,7 +142,9 @@ test('the late end of a live job does not pass for one whose changes are here', 
   await rig.start(1, 'beta', { live: true });
   rig.finish(1);
   rig.away.add('beta');
-  expect(rig.ends.hold({ job: JOB, attempt: 1 })).toMatch(/on beta may not be here yet.*`meshwork apply \w+`/);
+  expect(rig.ends.hold({ job: JOB, attempt: 1 })).toMatch(
+    /on beta may not be here yet.*`meshwork apply \w+`/,
+  );
   await vi.advanceTimersByTimeAsync(10_000);
   rig.away.clear();
   rig.tell = () => bringing('a');

@@ -42,12 +42,19 @@ test('a job that starts without its round is told that its files are old', async
 test.each([
   { code: 'away', final: false },
   { code: 'too_large', final: true },
-] as const)('a round that ends with $code frees the tree, and the job is not kept', async ({ code, final }) => {
-  const rig = newRig();
-  rig.tell = () => ({ fault: { code, message: 'why' } });
-  expect(await rig.start(1)).toMatchObject({ kind: 'sync_failed', final, reason: { text: 'why' } });
-  expect([rig.sent.at(-1)?.t, rig.jobs.all]).toEqual(['ws.close', []]);
-});
+] as const)(
+  'a round that ends with $code frees the tree, and the job is not kept',
+  async ({ code, final }) => {
+    const rig = newRig();
+    rig.tell = () => ({ fault: { code, message: 'why' } });
+    expect(await rig.start(1)).toMatchObject({
+      kind: 'sync_failed',
+      final,
+      reason: { text: 'why' },
+    });
+    expect([rig.sent.at(-1)?.t, rig.jobs.all]).toEqual(['ws.close', []]);
+  },
+);
 
 test('a start that is given up during its round leaves nothing', async () => {
   const rig = newRig();
@@ -55,7 +62,12 @@ test('a start that is given up during its round leaves nothing', async () => {
   await vi.advanceTimersByTimeAsync(rig.roundMs / 2);
   rig.starts.abort({ job: jobId(1), attempt: 1, lease: LEASE });
   await vi.advanceTimersByTimeAsync(5000);
-  expect([rig.requests.length, rig.sent.at(-1)?.t, rig.jobs.all, rig.posted]).toEqual([1, 'ws.close', [], []]);
+  expect([rig.requests.length, rig.sent.at(-1)?.t, rig.jobs.all, rig.posted]).toEqual([
+    1,
+    'ws.close',
+    [],
+    [],
+  ]);
 });
 
 test('a clean job gets a private tree without ignored files', async () => {

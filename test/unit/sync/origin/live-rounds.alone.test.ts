@@ -15,13 +15,16 @@ test.each([
   { sync: {}, kinds: Array<string>(10).fill('outward') },
   { sync: { live: true }, kinds: Array<string>(10).fill('full') },
   { sync: { returns: false }, kinds: [] },
-])('the round of every second goes outward, and both ways for a live job: $sync', async ({ sync, kinds }) => {
-  const rig = newRig();
-  await rig.start(1, 'beta', sync);
-  expect(await roundsWithin(rig, 10_500)).toEqual(kinds);
-  await awaited(rig.end(1));
-  expect([await roundsWithin(rig, 10_000), vi.getTimerCount()]).toEqual([[], 0]);
-});
+])(
+  'the round of every second goes outward, and both ways for a live job: $sync',
+  async ({ sync, kinds }) => {
+    const rig = newRig();
+    await rig.start(1, 'beta', sync);
+    expect(await roundsWithin(rig, 10_500)).toEqual(kinds);
+    await awaited(rig.end(1));
+    expect([await roundsWithin(rig, 10_000), vi.getTimerCount()]).toEqual([[], 0]);
+  },
+);
 
 test('rounds without changes come less often while they are slow, but at least twice a minute', async () => {
   const rig = newRig();

@@ -3,7 +3,10 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { needsDependencyInstall, planDependencyInstall } from '../../../../src/sync/origin/installs.ts';
+import {
+  needsDependencyInstall,
+  planDependencyInstall,
+} from '../../../../src/sync/origin/installs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
@@ -29,12 +32,15 @@ it('tells the versions of yarn apart by the header of the lockfile', async () =>
   expect(await planned({ 'yarn.lock': '# yarn lockfile v1\n' }, ['yarn.lock'])).toEqual([
     'yarn install --frozen-lockfile',
   ]);
-  expect(await planned({ 'yarn.lock': '# …\n\n__metadata:\n' }, ['yarn.lock'])).toEqual(['yarn install --immutable']);
+  expect(await planned({ 'yarn.lock': '# …\n\n__metadata:\n' }, ['yarn.lock'])).toEqual([
+    'yarn install --immutable',
+  ]);
 });
 
 it('checks what filled node_modules where there are several lockfiles', async () => {
   const locks = { 'yarn.lock': '# yarn lockfile v1\n', 'package-lock.json': '{}' };
-  const by = (mark: string) => planned({ ...locks, [`node_modules/${mark}`]: '' }, Object.keys(locks));
+  const by = (mark: string) =>
+    planned({ ...locks, [`node_modules/${mark}`]: '' }, Object.keys(locks));
   expect(await by('.package-lock.json')).toEqual(['npm ci']);
   expect(await by('.yarn-integrity')).toEqual(['yarn install --frozen-lockfile']);
   expect(await by('.yarn-state.yml')).toEqual(['yarn install --immutable']);
@@ -51,7 +57,10 @@ it('makes a vendor folder of Go again when another list of packages lies in the 
   };
   writeTree(root, { 'svc/go.mod': '', 'svc/vendor/modules.txt': '# a v1\na\n' });
   const first = await inputs();
-  expect(first).toEqual(['svc/go.mod', expect.stringMatching(/^svc\/vendor\/modules\.txt#[0-9a-f]{16}$/)]);
+  expect(first).toEqual([
+    'svc/go.mod',
+    expect.stringMatching(/^svc\/vendor\/modules\.txt#[0-9a-f]{16}$/),
+  ]);
   expect(await inputs()).toEqual(first);
   writeTree(root, { 'svc/vendor/modules.txt': '# a v1\na\na/b\n' });
   expect(await inputs()).not.toEqual(first);
@@ -65,7 +74,9 @@ it('does without a lockfile that is gone since', async () => {
 
 it('takes paths as text, and looks for their bytes', async () => {
   const locks = { 'ä/yarn.lock': '__metadata:\n' };
-  expect(await planned(locks, Object.keys(locks), 'ä/node_modules')).toEqual(['yarn install --immutable']);
+  expect(await planned(locks, Object.keys(locks), 'ä/node_modules')).toEqual([
+    'yarn install --immutable',
+  ]);
 });
 
 it('is not held up by a FIFO in the place of a lockfile', async () => {
@@ -88,5 +99,8 @@ it.each([
   const command = { kind: 'line', line } as const;
   const classified = classify(command, { lists: defaultClassLists, scripts: () => null });
   const step = { folder: '', run: 'install', tool: 'install', inputs: [], makes: [made] };
-  expect([classified.class, needsDependencyInstall(command, classified, [step])]).toEqual(['light', waits]);
+  expect([classified.class, needsDependencyInstall(command, classified, [step])]).toEqual([
+    'light',
+    waits,
+  ]);
 });

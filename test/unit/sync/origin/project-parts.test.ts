@@ -49,7 +49,9 @@ test.each([
   ['/x', ['my app/x'], ['my app/a/x', 'dep/x']],
   ['a/*.c', ['my app/a/x.c'], ['my app/b/a/x.c', 'dep/a/x.c']],
 ])('the pattern %s names what it names from its own folder on', (pattern, named, others) => {
-  const matcher = new IgnoreMatcher(false, [{ folder: '', text: patternOf(joined(), pattern), source: 'project' }]);
+  const matcher = new IgnoreMatcher(false, [
+    { folder: '', text: patternOf(joined(), pattern), source: 'project' },
+  ]);
   for (const path of named) expect([path, matcher.isIgnored(path, false)]).toEqual([path, true]);
   for (const path of others) expect([path, matcher.isIgnored(path, false)]).toEqual([path, false]);
 });
@@ -60,5 +62,8 @@ test('what was decided about secrets of each folder holds', () => {
   secrets.decide(join(project.root, 'my app'), ['.env'], 'send');
   secrets.decide(join(project.root, 'dep'), ['keys/'], 'skip');
   expect(decisionsOf(project, secrets)).toEqual({ 'my app/.env': 'send', 'dep/keys/': 'skip' });
-  expect(['my app/.env', 'dep/.env'].map((path) => fromOwnFolder(project, path))).toEqual(['.env', '../dep/.env']);
+  expect(['my app/.env', 'dep/.env'].map((path) => fromOwnFolder(project, path))).toEqual([
+    '.env',
+    '../dep/.env',
+  ]);
 });

@@ -9,7 +9,11 @@ import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts
 import { namedPaths, ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
-import type { Project, ScanRefusal, ScanRequest } from '../../../../src/sync/thread/executor-interface.ts';
+import type {
+  Project,
+  ScanRefusal,
+  ScanRequest,
+} from '../../../../src/sync/thread/executor-interface.ts';
 import type { JobSpec, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -19,7 +23,8 @@ import { typed } from '../../../fixtures/typed.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();
-const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
+const nodeId = (number: number): NodeId =>
+  base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
 const [SELF, WARM, COLD] = [nodeId(1), nodeId(2), nodeId(3)];
 const JOB = makeJobId(1, new Uint8Array(16));
 
@@ -55,7 +60,13 @@ class Rig {
       ...fakeNode({
         config: {
           sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
-          workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, shelf_bytes_max: 1, keep_days: 1 },
+          workspaces: {
+            files_max: 100,
+            project_bytes_max: 1000,
+            quota_bytes: 1,
+            shelf_bytes_max: 1,
+            keep_days: 1,
+          },
         },
         self: () => SELF,
         name: 'here',
@@ -67,17 +78,25 @@ class Rig {
     });
   }
 
-  terms(more: Partial<JobSpec> = {}, jobClass: 'bound' | 'heavy' | 'light' = 'heavy', sync: Partial<SyncSpec> = {}) {
+  terms(
+    more: Partial<JobSpec> = {},
+    jobClass: 'bound' | 'heavy' | 'light' = 'heavy',
+    sync: Partial<SyncSpec> = {},
+  ) {
     const target = { kind: 'any' } as const;
-    return this.service.terms(JOB, specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }), {
-      class: jobClass,
-      typed: typed(more.command ?? 'make'),
-      purpose: 'other',
-      containers: null,
-      invocations: [],
-      files: [],
-      servesOrWatches: false,
-    });
+    return this.service.terms(
+      JOB,
+      specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }),
+      {
+        class: jobClass,
+        typed: typed(more.command ?? 'make'),
+        purpose: 'other',
+        containers: null,
+        invocations: [],
+        files: [],
+        servesOrWatches: false,
+      },
+    );
   }
 }
 
@@ -95,9 +114,18 @@ test('a project is scanned only where its files may be sent', async () => {
   expect(await rig.terms()).toBeNull();
   expect(rig.scans).toEqual([]);
   rig.found = ok(rig.project);
-  const requires = { os: 'linux', arch: null, capabilities: [], cpus: null, memory_bytes: null } as const;
+  const requires = {
+    os: 'linux',
+    arch: null,
+    capabilities: [],
+    cpus: null,
+    memory_bytes: null,
+  } as const;
   expect(
-    await rig.terms({ target: { kind: 'bash' }, requires: { ...requires, capabilities: [] } }, 'light'),
+    await rig.terms(
+      { target: { kind: 'bash' }, requires: { ...requires, capabilities: [] } },
+      'light',
+    ),
   ).not.toBeNull();
   expect(await rig.terms({ target: { kind: 'node', node: 'there' } }, 'bound')).not.toBeNull();
   // The name of another node may be how this one's id begins; from four characters on that means this one.
@@ -105,28 +133,40 @@ test('a project is scanned only where its files may be sent', async () => {
   expect(await rig.terms({ target: { kind: 'node', node: SELF.slice(0, 4) } })).toBeNull();
 });
 
-test.each(['make -C $ROOT', 'make > $ROOT/log', 'OUT=$ROOT/out make', 'for f in $ROOT/*.c; do cc $f; done'])(
-  'a command needs the project at its own path if it names that anywhere: %s',
+test.each([
+  'make -C $ROOT',
+  'make > $ROOT/log',
+  'OUT=$ROOT/out make',
+  'for f in $ROOT/*.c; do cc $f; done',
+])('a command needs the project at its own path if it names that anywhere: %s', async (line) => {
+  const rig = new Rig();
+  const named = await rig.terms({
+    command: { kind: 'line', line: line.replace('$ROOT', rig.root) },
+  });
+  expect(named?.needsOwnPath).toBe(`the command names ${rig.root}`);
+});
+
+test.each(['cd ~/NAME && make', 'cc "$HOME/NAME/a.c"'])(
+  'so does one that names it by the home: %s',
   async (line) => {
     const rig = new Rig();
-    const named = await rig.terms({ command: { kind: 'line', line: line.replace('$ROOT', rig.root) } });
+    rig.scan = ok({ ...SURVEY, home: dirname(rig.root) });
+    const named = await rig.terms({
+      command: { kind: 'line', line: line.replace('NAME', basename(rig.root)) },
+    });
     expect(named?.needsOwnPath).toBe(`the command names ${rig.root}`);
   },
 );
-
-test.each(['cd ~/NAME && make', 'cc "$HOME/NAME/a.c"'])('so does one that names it by the home: %s', async (line) => {
-  const rig = new Rig();
-  rig.scan = ok({ ...SURVEY, home: dirname(rig.root) });
-  const named = await rig.terms({ command: { kind: 'line', line: line.replace('NAME', basename(rig.root)) } });
-  expect(named?.needsOwnPath).toBe(`the command names ${rig.root}`);
-});
 
 test('automatic routing stays with ignored files that are too large to be sent unasked', async () => {
   const rig = new Rig();
   const data = { path: 'data', files: 2, bytes: 3 * 2 ** 30 };
   rig.scan = ok({ ...SURVEY, cold: lacking(3000, [data]) });
   const terms = await rig.terms();
-  expect(terms?.staysHere).toMatchObject({ code: 'products', text: expect.stringMatching(/^data \(3\.0 GiB\) is /) });
+  expect(terms?.staysHere).toMatchObject({
+    code: 'products',
+    text: expect.stringMatching(/^data \(3\.0 GiB\) is /),
+  });
   expect(terms?.whyAvoided(COLD)).toBe(terms?.staysHere?.text);
   // Newer ones are elsewhere, so these keep nothing here.
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
@@ -145,7 +185,10 @@ test('a large build folder counts only for nodes to which it passes, and a resti
   const terms = await rig.terms();
   expect(terms?.staysHere).toBeNull();
   expect(terms?.whyAvoided(WARM)).toBe('a rebase is under way');
-  expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([5000, expect.stringMatching(/^target /)]);
+  expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([
+    5000,
+    expect.stringMatching(/^target /),
+  ]);
   rig.isAlike = false;
   expect([terms?.bytesTo(COLD), terms?.whyAvoided(COLD)]).toEqual([3000, null]);
 });
@@ -177,15 +220,20 @@ test('a command that stays here is told that what it names was made elsewhere', 
     jobClass: 'bound' | 'light' | 'other' = 'other',
     tools = ['x'],
   ) =>
-    rig.service.staleNotice(specOf({ cwd: rig.root, command: { kind: 'line', line }, target, sync: SHIPPED }), {
-      class: jobClass,
-      typed: typed(line),
-      tools,
-    });
+    rig.service.staleNotice(
+      specOf({ cwd: rig.root, command: { kind: 'line', line }, target, sync: SHIPPED }),
+      {
+        class: jobClass,
+        typed: typed(line),
+        tools,
+      },
+    );
   const [local, bash] = [{ kind: 'local' }, { kind: 'bash' }] as const;
   expect(told('cat dist/x', local)).toBeNull();
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist on b', paths: ['dist'] });
-  expect(told('cd . && ./dist/x', local)).toMatch(/^stays here.*newest products \(dist on b\) are not/);
+  expect(told('cd . && ./dist/x', local)).toMatch(
+    /^stays here.*newest products \(dist on b\) are not/,
+  );
   expect(told('ls dist', bash, 'light')).toContain('dist on b');
   expect(told('npm publish', bash, 'bound', ['npm'])).toContain('dist on b');
   expect(told('git push', bash, 'bound', ['git'])).toBeNull();
@@ -217,7 +265,10 @@ test('what a job needs outside of its project keeps it here before any file is s
   };
   expect(await termsFor({ kind: 'any' })).toMatchObject({ staysHere: outside, refused: null });
   expect(rig.scans).toEqual([]);
-  expect(await termsFor({ kind: 'node', node: 'there' })).toMatchObject({ staysHere: outside, refused: null });
+  expect(await termsFor({ kind: 'node', node: 'there' })).toMatchObject({
+    staysHere: outside,
+    refused: null,
+  });
   expect(rig.scans).toHaveLength(1);
 });
 
@@ -271,7 +322,11 @@ test('undecided secrets keep it here and say how to decide; what cannot be sent 
 
 test('globs that lead out of the root are refused: what somebody meant from a folder on would be sent', async () => {
   const rig = new Rig();
-  for (const options of [{ exclude: ['a', '../docs'] }, { include: ['x/../../y'] }, { exclude: ['!..'] }]) {
+  for (const options of [
+    { exclude: ['a', '../docs'] },
+    { include: ['x/../../y'] },
+    { exclude: ['!..'] },
+  ]) {
     await expect(rig.terms({}, 'heavy', options)).rejects.toMatchObject({ code: 'bad_argument' });
   }
   expect(rig.scans).toEqual([]);
@@ -283,7 +338,10 @@ test('settings, options and decisions reach the scan; outputs are relative to th
   const rig = new Rig();
   mkdirSync(join(rig.root, 'sub/ü'), { recursive: true });
   symlinkSync(join(rig.root, 'sub/ü'), join(rig.root, 'link'));
-  writeFileSync(join(rig.root, '.meshwork.toml'), 'outputs = ["dist/**"]\n[ship]\nexclude = ["big"]\n');
+  writeFileSync(
+    join(rig.root, '.meshwork.toml'),
+    'outputs = ["dist/**"]\n[ship]\nexclude = ["big"]\n',
+  );
   rig.secrets.decide(rig.root, ['.env', 'x.pem'], 'send');
   rig.secrets.decide(rig.root, ['x.pem'], null);
   const options = { exclude: ['more'], outputs: ['out/*', '!out/y'] };
@@ -307,7 +365,15 @@ test('a glob of outputs means the directory that it is given in by its very name
   const rig = new Rig();
   const cwd = join(rig.root, '!app/[slug]{a,b}*');
   mkdirSync(cwd, { recursive: true });
-  const outputs = ['dist/**', '!dist/x', '../../o', '../..', `${rig.root}/abs/*.o`, rig.root, `${cwd}/*.o`];
+  const outputs = [
+    'dist/**',
+    '!dist/x',
+    '../../o',
+    '../..',
+    `${rig.root}/abs/*.o`,
+    rig.root,
+    `${cwd}/*.o`,
+  ];
   await rig.terms({ cwd }, 'heavy', { outputs });
   const fresh = await rig.service.fresh(JOB, specOf());
   if (fresh?.ok !== true) throw new Error('it is not known');
@@ -349,7 +415,11 @@ test('a glob of outputs that is too long below the directory is refused: no node
 test('names of products that are too long to be kept cost nothing else that is known', () => {
   const rig = new Rig();
   rig.registry.noteSent(rig.project, WARM);
-  rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['x'.repeat(8000), 'dist'] });
+  rig.registry.setProductsAt(rig.project, {
+    node: WARM,
+    what: 'dist',
+    paths: ['x'.repeat(8000), 'dist'],
+  });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warmNodes(rig.project)).toHaveLength(1);
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);
@@ -358,8 +428,12 @@ test('names of products that are too long to be kept cost nothing else that is k
 test('a directory outside of the named project, and settings that are not understood, are refused', async () => {
   const rig = new Rig();
   await expect(rig.terms({ cwd: folder() })).rejects.toMatchObject({ code: 'no_project' });
-  await expect(rig.terms({ cwd: join(rig.root, 'gone') })).rejects.toMatchObject({ code: 'cwd_missing' });
-  await expect(rig.terms({ cwd: join(rig.root, 'caf\uFFFD') })).rejects.toThrow('its name is not UTF-8');
+  await expect(rig.terms({ cwd: join(rig.root, 'gone') })).rejects.toMatchObject({
+    code: 'cwd_missing',
+  });
+  await expect(rig.terms({ cwd: join(rig.root, 'caf\uFFFD') })).rejects.toThrow(
+    'its name is not UTF-8',
+  );
   rig.found = err({ code: 'no_project', message: 'it is a home' });
   await expect(rig.terms()).rejects.toMatchObject({ code: 'no_project', message: 'it is a home' });
   writeFileSync(join(rig.home, 'secrets.json'), '{"x": 1}');
@@ -375,5 +449,7 @@ test.each([
   ['../../q', 'src', '/q'],
   ['-v', 'build', '/p/build'],
 ])('%s in /p/%s may name %s', (word, below, path) => {
-  expect(namedPaths(typed({ kind: 'argv', argv: ['cat', word] }), '/', `/p/${below}`)).toContain(path.slice(1));
+  expect(namedPaths(typed({ kind: 'argv', argv: ['cat', word] }), '/', `/p/${below}`)).toContain(
+    path.slice(1),
+  );
 });

@@ -3,7 +3,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
-import { PROJECT_SETTING_NAMES, readProjectSettings } from '../../../../src/sync/origin/project-settings.ts';
+import {
+  PROJECT_SETTING_NAMES,
+  readProjectSettings,
+} from '../../../../src/sync/origin/project-settings.ts';
 import { SAVED_FORMS, UNCLEAR_FORMS } from '../../../fixtures/saved-texts.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
@@ -35,13 +38,18 @@ async function failure(toml: string | Buffer): Promise<string> {
 }
 
 describe('config/meshwork-project.example.toml', () => {
-  const text = readFileSync(new URL('../../../../config/meshwork-project.example.toml', import.meta.url), 'utf8');
+  const text = readFileSync(
+    new URL('../../../../config/meshwork-project.example.toml', import.meta.url),
+    'utf8',
+  );
 
   it('has the defaults for values, and names every setting', async () => {
     expect(await read(text)).toEqual(DEFAULTS);
     const whole = parse(text.replace(/^# (?=\w+ = )/gm, ''));
     const named = Object.entries(whole).flatMap(([key, value]) =>
-      Array.isArray(value) || key === 'locks' ? [key] : Object.keys(Object(value)).map((inner) => `${key}.${inner}`),
+      Array.isArray(value) || key === 'locks'
+        ? [key]
+        : Object.keys(Object(value)).map((inner) => `${key}.${inner}`),
     );
     expect(named.sort()).toEqual([...PROJECT_SETTING_NAMES].sort());
   });
@@ -56,7 +64,9 @@ describe('.meshwork.toml', () => {
   it.each(['outputs = ["../x"]', '[ship]\nignored = ["a/../../b"]', '[ship]\nexclude = ["!../c"]'])(
     'refuses a glob that leads out of the project: %s',
     async (toml) => {
-      expect(await failure(toml)).toMatch(/(outputs|ship\.\w+) = \[.*\]: must be a list of .*globs.*without "\.\."/);
+      expect(await failure(toml)).toMatch(
+        /(outputs|ship\.\w+) = \[.*\]: must be a list of .*globs.*without "\.\."/,
+      );
     },
   );
 
@@ -72,12 +82,18 @@ describe('.meshwork.toml', () => {
   });
 
   it.each([
-    ['[prepare]\nrnu = "x"', /prepare\.rnu is not a setting of a project; did you mean prepare\.run\?/],
+    [
+      '[prepare]\nrnu = "x"',
+      /prepare\.rnu is not a setting of a project; did you mean prepare\.run\?/,
+    ],
     ['ignored = ["x"]', /ignored is not a setting of a project; did you mean ship\.ignored\?/],
     ['[shipp]\ngit = true', /shipp is not a setting of a project; did you mean ship\?/],
     ['ship = 1', /ship = 1: must be a table, written as \[ship\]/],
     ['[ship]\ngit = "no"', /ship\.git = "no": must be true or false/],
-    ['[ship]\nignored = "node_modules"', /ship\.ignored = "node_modules": must be a list of at most 64 globs/],
+    [
+      '[ship]\nignored = "node_modules"',
+      /ship\.ignored = "node_modules": must be a list of at most 64 globs/,
+    ],
     ['[prepare]\nrun = true', /prepare\.run = true: must be false, a shell line/],
     ['[prepare]\nrun = "  "', /prepare\.run = " {2}": must be/],
     ['[prepare]\nrun = []', /prepare\.run = \[\]: must be/],
@@ -93,7 +109,10 @@ describe('.meshwork.toml', () => {
 
   it.each(SAVED_FORMS)('is read where it was saved as %s', async (_, saved) => {
     const toml = '# für Entwürfe\noutputs = ["Entwürfe/**"]\n[ship]\ngit = false\n';
-    expect(await read(saved(toml))).toMatchObject({ outputs: ['Entwürfe/**'], ship: { git: false } });
+    expect(await read(saved(toml))).toMatchObject({
+      outputs: ['Entwürfe/**'],
+      ship: { git: false },
+    });
   });
 
   it.each(UNCLEAR_FORMS)('is refused in %s', async (_, saved) => {

@@ -23,19 +23,29 @@ it.each<[string, boolean, Case]>([
   ['git has removed, and whose folder above is deleted', true, { gone: ['disk', RECORD] }],
   ['is missing with its folder above, and that git still lists', false, { gone: ['disk'] }],
   ['lies on a bind mount that is not mounted', false, { gone: [], isCovered: true }],
-  ['git pruned while its disk was not mounted', false, { gone: ['disk/work', RECORD], wasElsewhere: true }],
+  [
+    'git pruned while its disk was not mounted',
+    false,
+    { gone: ['disk/work', RECORD], wasElsewhere: true },
+  ],
   ['is missing with its repository', false, { gone: ['disk/work', 'app'] }],
-])('a work tree that %s counts as removed: %s', async (_, expected, { gone, isCovered, wasElsewhere }) => {
-  const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
-  onTestFinished(() => rmSync(top, { recursive: true }));
-  const tree = { root: join(top, 'disk/work'), repository: join(top, 'app/.git') };
-  writeTree(top, { 'disk/work/.git': '', [`${RECORD}/gitdir`]: `${tree.root}/.git\n` });
-  let place: WorkTree['place'];
-  await wasRemoved(tree, (seen) => (place = { ...seen, device: seen.device + (wasElsewhere ? 1 : 0) }));
-  for (const path of gone) rmSync(join(top, path), { recursive: true });
-  if (isCovered) {
-    renameSync(join(top, 'disk'), join(top, 'away'));
-    mkdirSync(join(top, 'disk'));
-  }
-  expect(await wasRemoved({ ...tree, place }, () => undefined)).toBe(expected);
-});
+])(
+  'a work tree that %s counts as removed: %s',
+  async (_, expected, { gone, isCovered, wasElsewhere }) => {
+    const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
+    onTestFinished(() => rmSync(top, { recursive: true }));
+    const tree = { root: join(top, 'disk/work'), repository: join(top, 'app/.git') };
+    writeTree(top, { 'disk/work/.git': '', [`${RECORD}/gitdir`]: `${tree.root}/.git\n` });
+    let place: WorkTree['place'];
+    await wasRemoved(
+      tree,
+      (seen) => (place = { ...seen, device: seen.device + (wasElsewhere ? 1 : 0) }),
+    );
+    for (const path of gone) rmSync(join(top, path), { recursive: true });
+    if (isCovered) {
+      renameSync(join(top, 'disk'), join(top, 'away'));
+      mkdirSync(join(top, 'disk'));
+    }
+    expect(await wasRemoved({ ...tree, place }, () => undefined)).toBe(expected);
+  },
+);

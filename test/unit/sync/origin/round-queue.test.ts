@@ -7,11 +7,14 @@ import { awaited, bringing, roundsRigs } from './rounds-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 const newRig = roundsRigs();
-const numbersTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1);
+const numbersTo = (count: number): number[] =>
+  Array.from({ length: count }, (_, index) => index + 1);
 
 test('jobs that wait for the same tree share one round, and a project has one round at a time', async () => {
   const rig = newRig();
-  const grants = await Promise.all(numbersTo(6).map((number) => rig.submit(number, number === 3 ? 'gamma' : 'beta')));
+  const grants = await Promise.all(
+    numbersTo(6).map((number) => rig.submit(number, number === 3 ? 'gamma' : 'beta')),
+  );
   await awaited(Promise.all(grants.map((grant) => grant())));
   expect(rig.requests.map(({ nodeName, starting }) => [nodeName, starting])).toEqual([
     ['beta', [jobId(1)]],
@@ -54,7 +57,9 @@ test.runIf(thorough)(
         expect(rig.requests.slice(before).some(({ isPeriodic }) => !isPeriodic)).toBe(true);
         const ended = rig.requests.length;
         await rig.end(number);
-        expect(rig.requests[ended]?.jobs.find(({ job }) => job === jobId(number))?.stage).toBe('done');
+        expect(rig.requests[ended]?.jobs.find(({ job }) => job === jobId(number))?.stage).toBe(
+          'done',
+        );
       }
     };
     await awaited(Promise.all(numbersTo(64).map(line)));
@@ -68,7 +73,13 @@ test.each([
   { what: 'an item of a batch', isItem: true, waitsMs: 0, outcome: null, starts: 1 },
   { what: 'a single command', isItem: false, waitsMs: 0, outcome: null, starts: 2 },
   { what: 'an item that has waited long', isItem: true, waitsMs: 1500, outcome: null, starts: 2 },
-  { what: 'an item after one that timed out', isItem: true, waitsMs: 0, outcome: { kind: 'timeout' }, starts: 2 },
+  {
+    what: 'an item after one that timed out',
+    isItem: true,
+    waitsMs: 0,
+    outcome: { kind: 'timeout' },
+    starts: 2,
+  },
 ] as const)(
   'with $what as the second, two jobs start after $starts rounds',
   async ({ isItem, waitsMs, outcome, starts }) => {
@@ -113,7 +124,10 @@ test('what the closing round finds is reported to the next job in that tree', as
   rig.tell = () => ({});
   await rig.start(3);
   await rig.start(4);
-  expect([rig.notices.get(jobId(3)), rig.notices.get(jobId(4))]).toEqual([['the tree was changed'], []]);
+  expect([rig.notices.get(jobId(3)), rig.notices.get(jobId(4))]).toEqual([
+    ['the tree was changed'],
+    [],
+  ]);
 });
 
 test('a job that ends during a round gets a later one, and hears of all that came while it ran', async () => {
@@ -122,7 +136,10 @@ test('a job that ends during a round gets a later one, and hears of all that cam
   await rig.start(2);
   rig.tell = () => bringing(`file-${rig.requests.length}`);
   const [first, second] = await awaited(Promise.all([rig.end(1), rig.end(2)]));
-  expect([first.changes.returned, second.changes.returned]).toEqual([['file-3'], ['file-3', 'file-4']]);
+  expect([first.changes.returned, second.changes.returned]).toEqual([
+    ['file-3'],
+    ['file-3', 'file-4'],
+  ]);
 });
 
 test('jobs that share a tree get what any of them includes, and lack only what all of them exclude', async () => {

@@ -18,7 +18,11 @@ import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
 import type { TreeLink } from '../../../../src/sync/thread/tree-channel.ts';
 import { userFiles } from '../../../../src/platform/user-files.ts';
 import { pause } from '../../../../src/platform/pause.ts';
-import type { CallTree, RoundOutcome, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import type {
+  CallTree,
+  RoundOutcome,
+  RoundRequest,
+} from '../../../../src/sync/thread/origin-interface.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
@@ -36,11 +40,19 @@ export const LEASE = 'a'.repeat(26) as LeaseId;
 export const EXITED: Outcome = { kind: 'exited', code: 0 };
 const CONFIG = {
   sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
-  workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, shelf_bytes_max: 1, keep_days: 1 },
+  workspaces: {
+    files_max: 100,
+    project_bytes_max: 1000,
+    quota_bytes: 1,
+    shelf_bytes_max: 1,
+    keep_days: 1,
+  },
 };
 
 /** What a round tells that has brought these files. */
-export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({ changes: { ...NO_CHANGES, returned } });
+export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({
+  changes: { ...NO_CHANGES, returned },
+});
 
 /** Puts the file's tests on a virtual clock. @returns what makes a rig; with an earlier one, its daemon after a restart */
 export function roundsRigs(): (earlier?: RoundsRig) => RoundsRig {
@@ -48,8 +60,12 @@ export function roundsRigs(): (earlier?: RoundsRig) => RoundsRig {
   beforeEach(() => {
     // The clock here is virtual, and would race ahead of calls on other threads. The rig's projects are empty anyway.
     vi.spyOn(userFiles, 'realpath').mockImplementation(async (path) => realpathSync(path) as never);
-    vi.spyOn(userFiles, 'readStart').mockRejectedValue(Object.assign(new Error('no such file'), { code: 'ENOENT' }));
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'] });
+    vi.spyOn(userFiles, 'readStart').mockRejectedValue(
+      Object.assign(new Error('no such file'), { code: 'ENOENT' }),
+    );
+    vi.useFakeTimers({
+      toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'],
+    });
   });
   afterEach(() => void vi.useRealTimers().restoreAllMocks());
   return (earlier) => {
@@ -97,7 +113,8 @@ export class RoundsRig {
 
   constructor(home: string) {
     this.home = home;
-    for (const name of ['beta', 'gamma']) this.#links.set(idOf(name), { name, link: this.#linkTo(idOf(name)) });
+    for (const name of ['beta', 'gamma'])
+      this.#links.set(idOf(name), { name, link: this.#linkTo(idOf(name)) });
     const link = (node: NodeId): TreeLink | null => {
       const known = this.#links.get(node);
       return known === undefined || this.away.has(known.name) ? null : known.link;
@@ -157,7 +174,11 @@ export class RoundsRig {
   }
 
   /** Submits a job. @returns what grants it a slot, and resolves with what the scheduler hears of its files */
-  async submit(number: number, name = 'beta', sync: Partial<SyncSpec> = {}): Promise<() => Promise<SyncInput>> {
+  async submit(
+    number: number,
+    name = 'beta',
+    sync: Partial<SyncSpec> = {},
+  ): Promise<() => Promise<SyncInput>> {
     const job = jobId(number);
     const spec = lineSpec('make', {
       cwd: this.home,
@@ -218,7 +239,13 @@ export class RoundsRig {
       this.starts.receive(
         node,
         message.t === 'ws.tree'
-          ? { t: 'ws.taken', job, attempt, tree: message.is_private ? '2' : SHARED_TREE, is_own_path: true }
+          ? {
+              t: 'ws.taken',
+              job,
+              attempt,
+              tree: message.is_private ? '2' : SHARED_TREE,
+              is_own_path: true,
+            }
           : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 },
       );
     };
@@ -233,7 +260,9 @@ export class RoundsRig {
     const atMs = Date.now();
     this.requests.push(request);
     this.mostAtOnce = Math.max(this.mostAtOnce, ++this.#running);
-    const why = this.silent.has(request.nodeName) ? await ask(new Uint8Array(1), null).catch(messageOf) : null;
+    const why = this.silent.has(request.nodeName)
+      ? await ask(new Uint8Array(1), null).catch(messageOf)
+      : null;
     await pause(this.roundMs);
     this.#running -= 1;
     return {

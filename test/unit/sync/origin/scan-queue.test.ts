@@ -23,7 +23,9 @@ test('who asks while a scan is under way shares the next one; other projects do 
   const begun: { readonly root: string; readonly finish: () => void }[] = [];
   const queue = new ScanQueue({
     survey: ({ scan: { project } }) =>
-      new Promise((resolve) => begun.push({ root: project.root, finish: () => resolve(ok(SURVEY)) })),
+      new Promise((resolve) =>
+        begun.push({ root: project.root, finish: () => resolve(ok(SURVEY)) }),
+      ),
   });
   const first = queue.scan(request('/p'), nowMs());
   await nextTurn();

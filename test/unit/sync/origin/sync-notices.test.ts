@@ -33,21 +33,24 @@ const NONE_SENT = { files: 0, bytes: 0 };
 test.each([
   { isShipped: true, told: ['the link x is not sent'] },
   { isShipped: false, told: [] },
-])('notices of a sync are of the attempt that ran with its files: $isShipped', async ({ isShipped, told }) => {
-  const rig = new OriginRig(new MemoryJournalFile(), { projects: carrier(isShipped) });
-  const front = rig.front();
-  const { job, result } = rig.service.submit(specOf(), front.streams, () => undefined);
-  await rig.settle();
-  rig.service.noteSync(job, ['an earlier sync'], NONE_SENT);
-  rig.service.noteSync(job, ['the link x is not sent'], NONE_SENT);
-  const { stdout, stderr } = await rig.run(job);
-  expect(rig.service.record(job)?.notices).toEqual(told);
-  stdout?.end();
-  stderr?.end();
-  rig.end(job);
-  await rig.settle();
-  expect((await result).notices).toEqual(told);
-});
+])(
+  'notices of a sync are of the attempt that ran with its files: $isShipped',
+  async ({ isShipped, told }) => {
+    const rig = new OriginRig(new MemoryJournalFile(), { projects: carrier(isShipped) });
+    const front = rig.front();
+    const { job, result } = rig.service.submit(specOf(), front.streams, () => undefined);
+    await rig.settle();
+    rig.service.noteSync(job, ['an earlier sync'], NONE_SENT);
+    rig.service.noteSync(job, ['the link x is not sent'], NONE_SENT);
+    const { stdout, stderr } = await rig.run(job);
+    expect(rig.service.record(job)?.notices).toEqual(told);
+    stdout?.end();
+    stderr?.end();
+    rig.end(job);
+    await rig.settle();
+    expect((await result).notices).toEqual(told);
+  },
+);
 
 test('an attempt that was not started leaves nothing to bring back', async () => {
   const notStarted: string[] = [];
@@ -55,12 +58,28 @@ test('an attempt that was not started leaves nothing to bring back', async () =>
   const { job } = rig.service.submit(specOf(), rig.front().streams, () => undefined);
   await rig.settle();
   const lease = 'a'.repeat(26) as LeaseId;
-  rig.receive({ t: 'job.reserved', job, attempt: 1, lease, instance: 'i', ttl_ms: 10_000, cwd: '/there', load: LOAD });
+  rig.receive({
+    t: 'job.reserved',
+    job,
+    attempt: 1,
+    lease,
+    instance: 'i',
+    ttl_ms: 10_000,
+    cwd: '/there',
+    load: LOAD,
+  });
   await rig.settle();
   rig.cut();
   rig.heal();
   await rig.settle();
-  rig.receive({ t: 'job.gone', job, attempt: 1, instance: 'i', kind: 'not_started', message: 'the lease is over' });
+  rig.receive({
+    t: 'job.gone',
+    job,
+    attempt: 1,
+    instance: 'i',
+    kind: 'not_started',
+    message: 'the lease is over',
+  });
   await rig.settle();
   expect(notStarted).toEqual([`${job}/1`]);
 });
@@ -94,7 +113,8 @@ test('a standing notice of a project is shown with its first job, to whoever ask
 
 test('remembers a bounded number', () => {
   const recurring = new RepeatedNotices();
-  for (let project = 0; project < 300; project++) recurring.dueFor(jobId(1), make, `${project}`, ['x'], 0);
+  for (let project = 0; project < 300; project++)
+    recurring.dueFor(jobId(1), make, `${project}`, ['x'], 0);
   expect(recurring.dueFor(jobId(2), make, '299', ['x'], 1)).toEqual([]);
   expect(recurring.dueFor(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);
 });

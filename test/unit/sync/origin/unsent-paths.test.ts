@@ -3,7 +3,10 @@ import { classify, defaultClassLists } from '../../../../src/commands/rules/clas
 import { whyUnsynced } from '../../../../src/sync/origin/named-paths.ts';
 
 function whyHere(line: string, folder = ''): string | undefined {
-  const { files } = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
+  const { files } = classify(
+    { kind: 'line', line },
+    { lists: defaultClassLists, scripts: () => null },
+  );
   const project = { root: '/home/ann/app', key: '1'.repeat(32), kind: 'git' } as const;
   const survey = { home: '/home/ann', workTrees: ['fix-1', '.claude/worktrees'] };
   return whyUnsynced({ project, survey, folder, files })?.text;
@@ -23,7 +26,9 @@ test.each([
   'cd src && chmod 700 ..',
   'chmod 700 ~/app/',
   'chmod +x .git/hooks/pre-commit',
-])('`%s` changes a mode that does not travel', (line) => expect(whyHere(line)).toContain('do not travel'));
+])('`%s` changes a mode that does not travel', (line) =>
+  expect(whyHere(line)).toContain('do not travel'),
+);
 
 test.each([
   ['make', ''],
@@ -31,4 +36,6 @@ test.each([
   ['cat .claude/notes', ''],
   ['chmod -R 700 src .github', ''],
   ['chmod 700 . *', 'src'],
-])('rounds carry all that `%s` names', (line, folder) => expect(whyHere(line, folder)).toBeUndefined());
+])('rounds carry all that `%s` names', (line, folder) =>
+  expect(whyHere(line, folder)).toBeUndefined(),
+);

@@ -31,7 +31,15 @@ const name = fc.constantFrom(...NAMES);
 const path = fc.array(name, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/'));
 const literals = ['a', 'b', '.log', 'build', 'c d', 'ä', '.', ']', '-', '^'];
 const wildcards = ['*', '**', '***', '?'];
-const escapes = [String.raw`\!`, String.raw`\#`, String.raw`\*`, String.raw`\a`, String.raw`\\`, '\\', 'z\\[1\\]'];
+const escapes = [
+  String.raw`\!`,
+  String.raw`\#`,
+  String.raw`\*`,
+  String.raw`\a`,
+  String.raw`\\`,
+  '\\',
+  'z\\[1\\]',
+];
 const classes = [
   '[ab]',
   '[!a]',
@@ -62,7 +70,9 @@ const pattern = fc
   .map(([negative, start, parts, end]) => `${negative}${start}${parts.join('/')}${end}`)
   // Of `**\/` git takes the slash for a character like others. Nobody writes that.
   .filter((text) => !text.includes(String.raw`*\/`));
-const patterns = fc.array(pattern, { minLength: 1, maxLength: 5 }).map((lines) => `${lines.join('\n')}\n`);
+const patterns = fc
+  .array(pattern, { minLength: 1, maxLength: 5 })
+  .map((lines) => `${lines.join('\n')}\n`);
 
 interface Tree {
   readonly files: readonly string[];
@@ -160,7 +170,12 @@ test('matches as git does, in trees with ignore files at any depth', () => {
 test('patterns that a plain search would try for years are matched', () => {
   const long = 'a'.repeat(255);
   const deep = Array.from({ length: 2000 }, () => 'a').join('/');
-  const texts = ['*a*a*a*a*a*a*a*a*b', `${'**/a/'.repeat(100)}b`, `/${'*a'.repeat(120)}b`, `a${'*'.repeat(5000)}b`];
+  const texts = [
+    '*a*a*a*a*a*a*a*a*b',
+    `${'**/a/'.repeat(100)}b`,
+    `/${'*a'.repeat(120)}b`,
+    `a${'*'.repeat(5000)}b`,
+  ];
   for (const text of texts) {
     for (const source of ['exclude', 'project'] as const) {
       const rules = [{ folder: '', text, source }];
@@ -197,8 +212,12 @@ test.runIf(thorough)(
 
 test('very many rules in many folders are not written down for each of them', () => {
   const text = Array.from({ length: 20_000 }, (_, index) => `?${index}`).join('\n');
-  const folders = Array.from({ length: 200 }, (_, depth) => Array.from({ length: depth }, () => 'f').join('/'));
-  const matcher = matcherOf(folders.map((folder, depth) => [folder, depth === 0 ? text : `?x${depth}`]));
+  const folders = Array.from({ length: 200 }, (_, depth) =>
+    Array.from({ length: depth }, () => 'f').join('/'),
+  );
+  const matcher = matcherOf(
+    folders.map((folder, depth) => [folder, depth === 0 ? text : `?x${depth}`]),
+  );
   const deepest = folders.at(-1) ?? '';
   expect(matcher.isIgnored(`${deepest}/ax199`, false)).toBe(true);
   expect(matcher.isIgnored(`${deepest}/ax200`, false)).toBe(false);
@@ -214,7 +233,16 @@ test('globs of outputs', () => {
     '!dist/no*',
     String.raw`\*b`,
   ]);
-  const yes = ['dist/a', 'dist/a/b', 'x.tgz', 'build/x/y', 'deep/a.o', 'p/q/deep/a.o', 'a1x.txt', '*b'];
+  const yes = [
+    'dist/a',
+    'dist/a/b',
+    'x.tgz',
+    'build/x/y',
+    'deep/a.o',
+    'p/q/deep/a.o',
+    'a1x.txt',
+    '*b',
+  ];
   const no = ['dist', 'x/x.tgz', 'abuild', 'deep/a.c', 'a1.txt', 'dist/no', 'dist/none', 'xb'];
   expect([...yes, ...no].filter((each) => globs.matches(each))).toEqual(yes);
 });

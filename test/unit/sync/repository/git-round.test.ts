@@ -30,11 +30,17 @@ describe('a repository that goes there', () => {
     ['SHA-256', START.replace('init', 'init --object-format=sha256')],
     ['an index of version 4', `${START}; git update-index --index-version 4`],
     ['a split index', `${START}; git config core.splitIndex true; git update-index --split-index`],
-    ['odd names', `${START}; echo 1 > "$(printf 'x\\377 \\n,y')"; git add .; git checkout -qb grün-à`],
+    [
+      'odd names',
+      `${START}; echo 1 > "$(printf 'x\\377 \\n,y')"; git add .; git checkout -qb grün-à`,
+    ],
     ['a clone', `${UPSTREAM}; git clone -q ../up .`],
     ['borrowed objects', `${UPSTREAM}; git -C ../up repack -q; git clone -q --shared ../up .`],
     ['a shallow clone', `${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`],
-    ['a sparse index', `${UPSTREAM}; git clone -q ../up .; git sparse-checkout set --sparse-index none`],
+    [
+      'a sparse index',
+      `${UPSTREAM}; git clone -q ../up .; git sparse-checkout set --sparse-index none`,
+    ],
     ['a linked work tree', `${UPSTREAM}; git -C ../up worktree add -q -b side ../here`],
   ])('is the same there, and takes commits from both sides: %s', async (_, line) => {
     const two = await TwoFolders.after(line);
@@ -58,18 +64,24 @@ describe('a repository that goes there', () => {
     await two.expectAlike();
   });
 
-  it.each(['here', 'there'] as const)('follows a shallow history that is deepened %s', async (side) => {
-    const two = await TwoFolders.after(`${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`);
-    for (const [how, commits] of [
-      ['--deepen 1', '2\n'],
-      ['--unshallow', '3\n'],
-    ]) {
-      two[side](`git fetch -q ${how}`);
-      await two.round();
-      expect([two.here, two.there].map((sh) => sh('git rev-list --count HEAD'))).toEqual([commits, commits]);
-    }
-    await two.expectAlike();
-  });
+  it.each(['here', 'there'] as const)(
+    'follows a shallow history that is deepened %s',
+    async (side) => {
+      const two = await TwoFolders.after(`${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`);
+      for (const [how, commits] of [
+        ['--deepen 1', '2\n'],
+        ['--unshallow', '3\n'],
+      ]) {
+        two[side](`git fetch -q ${how}`);
+        await two.round();
+        expect([two.here, two.there].map((sh) => sh('git rev-list --count HEAD'))).toEqual([
+          commits,
+          commits,
+        ]);
+      }
+      await two.expectAlike();
+    },
+  );
 
   it.runIf(thorough)('sends large packs in pieces, both ways', async () => {
     const two = await TwoFolders.after(
@@ -108,17 +120,23 @@ describe('a repository that goes there', () => {
   ])('names a hook that a job installs, and leaves it there: %s', async (line, name) => {
     const two = await TwoFolders.after();
     await two.job(line);
-    expect([two.here('ls .git/hooks | grep -v sample || true'), two.told]).toEqual(['', [expect.stringMatching(name)]]);
+    expect([two.here('ls .git/hooks | grep -v sample || true'), two.told]).toEqual([
+      '',
+      [expect.stringMatching(name)],
+    ]);
     two.here('git commit -q --allow-empty -m two');
     await two.round();
     await two.expectAlike([/^hooks of git never come back/]);
   });
 
-  it.runIf(thorough).each(['true', 'git gc -q'])('gets objects again that it has lost, after `%s`', async (line) => {
-    const two = await TwoFolders.after(`${START}; ${line}`);
-    await two.job('rm -rf .git/objects/??/ .git/objects/pack/*.pack');
-    await two.expectAlike([/had lost objects/]);
-  });
+  it.runIf(thorough).each(['true', 'git gc -q'])(
+    'gets objects again that it has lost, after `%s`',
+    async (line) => {
+      const two = await TwoFolders.after(`${START}; ${line}`);
+      await two.job('rm -rf .git/objects/??/ .git/objects/pack/*.pack');
+      await two.expectAlike([/had lost objects/]);
+    },
+  );
 
   it('needs no call after `git status`, and sees a branch that is written by hand at once', async () => {
     const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
@@ -151,7 +169,9 @@ describe('a repository that goes there', () => {
   });
 
   it('overwrites a tree that has a commit of its own without sending the history again', async () => {
-    const two = await TwoFolders.after(`${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`);
+    const two = await TwoFolders.after(
+      `${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`,
+    );
     two.there('git commit -q --allow-empty -m there');
     two.here('git commit -q --allow-empty -m here');
     await two.round({ mode: 'overwrite' });
@@ -170,20 +190,32 @@ describe('a repository that goes there', () => {
       isSettled: true,
       hasMovedHere: true,
     });
-    expect(two.shelf.flatMap(({ change }) => namesOfGitChange(change))).toEqual(['.git (branch main)', '.git (index)']);
+    expect(two.shelf.flatMap(({ change }) => namesOfGitChange(change))).toEqual([
+      '.git (branch main)',
+      '.git (index)',
+    ]);
     await two.expectAlike();
   });
 });
 
 describe('work on both sides', () => {
-  it.runIf(thorough)('puts the second of two commits on top, and merges a file that both changed', async () => {
-    const two = await TwoFolders.after();
-    two.here('sed -i s/1/one/ a; git commit -qam here');
-    two.there('sed -i s/9/nine/ a; git commit -qam there; git mv b c; git commit -qm moved');
-    await two.round({ files: 'there', between: () => [two.here, two.there].map((sh) => sh('sed -i s/1/one/ a')) });
-    expect([two.log(), two.here('git status -s')]).toEqual([['moved', 'there', 'here', 'start'], '']);
-    await two.expectAlike([/^commit \w{7} is now \w{7}$/, /is now/]);
-  });
+  it.runIf(thorough)(
+    'puts the second of two commits on top, and merges a file that both changed',
+    async () => {
+      const two = await TwoFolders.after();
+      two.here('sed -i s/1/one/ a; git commit -qam here');
+      two.there('sed -i s/9/nine/ a; git commit -qam there; git mv b c; git commit -qm moved');
+      await two.round({
+        files: 'there',
+        between: () => [two.here, two.there].map((sh) => sh('sed -i s/1/one/ a')),
+      });
+      expect([two.log(), two.here('git status -s')]).toEqual([
+        ['moved', 'there', 'here', 'start'],
+        '',
+      ]);
+      await two.expectAlike([/^commit \w{7} is now \w{7}$/, /is now/]);
+    },
+  );
 
   it('moves a tag made there along with its commit, and names a signed one that stays', async () => {
     const two = await TwoFolders.after();
@@ -209,7 +241,10 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after(`${START}; echo 2 > b; git commit -qam two`);
     two.here(line);
     two.there('echo 1 > t; git add t; git commit -qm there');
-    await two.round({ files: 'here', between: () => [two.here, two.there].map((sh) => sh('echo 1 > t')) });
+    await two.round({
+      files: 'here',
+      between: () => [two.here, two.there].map((sh) => sh('echo 1 > t')),
+    });
     expect([two.log(), two.here('git status -s')]).toEqual([log, '']);
     await two.expectAlike([/is now/]);
   });
@@ -220,7 +255,10 @@ describe('work on both sides', () => {
       'are signed',
       `git commit -q --allow-empty -m there; git update-ref HEAD $(git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin)`,
     ],
-    ['put a folder in the place of a file', 'echo 1 > t; mkdir new; echo 1 > new/x; git add .; git commit -qm there'],
+    [
+      'put a folder in the place of a file',
+      'echo 1 > t; mkdir new; echo 1 > new/x; git add .; git commit -qm there',
+    ],
   ])('keeps commits that %s in a branch with the name of the node', async (_, line) => {
     const two = await TwoFolders.after(`${START}; git branch main.n1`);
     two.here('echo y > b; echo 1 > new; git add .; git commit -qm here');
@@ -230,14 +268,19 @@ describe('work on both sides', () => {
     expect(two.told).toEqual([expect.stringContaining('main.n1.2')]);
   });
 
-  it.runIf(thorough)('keeps both of two branches of which one would be the folder of the other', async () => {
-    const two = await TwoFolders.after();
-    two.here('git branch x');
-    await two.job('git branch x/y');
-    await two.expectAlike([/in x-y\.n1/]);
-    await two.job('git branch -d x; git checkout -qb x/z');
-    expect(two.here('git branch --show-current; git checkout -q -; git branch --show-current')).toBe('x/z\nmain\n');
-  });
+  it.runIf(thorough)(
+    'keeps both of two branches of which one would be the folder of the other',
+    async () => {
+      const two = await TwoFolders.after();
+      two.here('git branch x');
+      await two.job('git branch x/y');
+      await two.expectAlike([/in x-y\.n1/]);
+      await two.job('git branch -d x; git checkout -qb x/z');
+      expect(
+        two.here('git branch --show-current; git checkout -q -; git branch --show-current'),
+      ).toBe('x/z\nmain\n');
+    },
+  );
 
   it('keeps the stashes of both, brings new ones before the files, and drops what one side dropped', async () => {
     const two = await TwoFolders.after(`${START}; echo 0 >> a; git stash push -qm old`);
@@ -271,7 +314,9 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after();
     two.there('git tag v1');
     expect((await two.round({ mode: 'outward' })).isSettled).toBe(false);
-    expect((await two.round({ between: () => two.here('touch .git/index.lock') })).isSettled).toBe(false);
+    expect((await two.round({ between: () => two.here('touch .git/index.lock') })).isSettled).toBe(
+      false,
+    );
     expect((await two.round()).isSettled).toBe(false);
     expect(two.here('git tag; rm .git/index.lock')).toBe('');
     expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: true });
@@ -292,10 +337,9 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after(`${START}; ${CLASH}`);
     two.here('git rebase side || true');
     two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
-    expect([two.sides.here, two.sides.there].map((side) => side.fingerprints([''])['']?.busy)).toEqual([
-      'rebase',
-      'locked',
-    ]);
+    expect(
+      [two.sides.here, two.sides.there].map((side) => side.fingerprints([''])['']?.busy),
+    ).toEqual(['rebase', 'locked']);
     two.sides.there.removeDeadLocks(['']);
     await two.round({ files: 'here' });
     expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
@@ -305,7 +349,9 @@ describe('work on both sides', () => {
     'takes commits to their branch if the user went to another one, and shelves what was staged',
     async () => {
       const two = await TwoFolders.after(`${START}; git branch other`);
-      two.there('echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x');
+      two.there(
+        'echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x',
+      );
       two.here('git checkout -q other');
       const deciding = async (round: GitRound): Promise<void> => {
         expect(round.isOnOtherBranch(true)).toBe(true);
@@ -323,21 +369,29 @@ describe('work on both sides', () => {
     },
   );
 
-  it.runIf(thorough).each([1, 2, 3, 4, 5])('loses nothing if the answer to call %i is lost', async (lost) => {
-    const two = await TwoFolders.after();
-    two.here('git commit -q --allow-empty -m here');
-    two.there('echo 2 > b; git commit -qam there; echo 3 > b; git stash -q');
-    two.wrap = (call) => async (args, body) => {
-      const answer = await call(args, body);
-      if (two.calls.length === lost) throw new Error('cut');
-      return answer;
-    };
-    await two.round({ files: 'there' }).catch((error: Error) => expect(error.message).toBe('cut'));
-    two.wrap = (call) => call;
-    await two.round({ files: 'there' });
-    expect([two.log(), two.here('git stash list | wc -l').trim()]).toEqual([['there', 'here', 'start'], '1']);
-    await two.expectAlike([/is now/]);
-  });
+  it.runIf(thorough).each([1, 2, 3, 4, 5])(
+    'loses nothing if the answer to call %i is lost',
+    async (lost) => {
+      const two = await TwoFolders.after();
+      two.here('git commit -q --allow-empty -m here');
+      two.there('echo 2 > b; git commit -qam there; echo 3 > b; git stash -q');
+      two.wrap = (call) => async (args, body) => {
+        const answer = await call(args, body);
+        if (two.calls.length === lost) throw new Error('cut');
+        return answer;
+      };
+      await two
+        .round({ files: 'there' })
+        .catch((error: Error) => expect(error.message).toBe('cut'));
+      two.wrap = (call) => call;
+      await two.round({ files: 'there' });
+      expect([two.log(), two.here('git stash list | wc -l').trim()]).toEqual([
+        ['there', 'here', 'start'],
+        '1',
+      ]);
+      await two.expectAlike([/is now/]);
+    },
+  );
 
   it('takes the newer commits without an agreed state', async () => {
     const two = await TwoFolders.after();
@@ -373,7 +427,9 @@ describe('repositories that come and go', () => {
     two.there('rm -rf sub; mkdir sub; git config --remove-section submodule.sub');
     await two.round({ files: 'there', between: () => two.here('rmdir sub/d') });
     expect(two.told).toEqual([expect.stringContaining('submodule sub was removed')]);
-    expect(two.here('git status -s; git submodule -q update --init; git -C sub log -1 --format=%s')).toBe('four\n');
+    expect(
+      two.here('git status -s; git submodule -q update --init; git -C sub log -1 --format=%s'),
+    ).toBe('four\n');
   });
 
   it('says once that a work tree made there is none here, and brings its branch', async () => {
@@ -381,12 +437,19 @@ describe('repositories that come and go', () => {
     two.repositories = ['', 'wt'];
     await two.job('git worktree add -q wt; git -C wt commit -q --allow-empty -m there');
     expect((await two.round()).isSettled).toBe(true);
-    expect([two.log('wt')[0], two.told]).toEqual(['there', [expect.stringContaining('git worktree add')]]);
+    expect([two.log('wt')[0], two.told]).toEqual([
+      'there',
+      [expect.stringContaining('git worktree add')],
+    ]);
   });
 
   it.each([
     ['deleted', 'rm -rf .git', [/was deleted on n1/]],
-    ['replaced', 'rm -rf .git; git init -q -b main; git add .; git commit -qm anew; git tag new', [/took the place/]],
+    [
+      'replaced',
+      'rm -rf .git; git init -q -b main; git add .; git commit -qm anew; git tag new',
+      [/took the place/],
+    ],
   ])('keeps the commits of one that was %s there', async (_, line, notices) => {
     const two = await TwoFolders.after(`${START}; git branch side`);
     await two.job(line);
@@ -403,13 +466,17 @@ describe('repositories that come and go', () => {
     expect(two.there('ls -A')).toBe('a\nb\n');
   });
 
-  it.each(['here', 'there'] as const)('rests with one notice if git is missing %s', async (side) => {
-    const two = new TwoFolders();
-    two.here(START);
-    two.sides[side] = two.side(side, { ...two.env, PATH: two.env.HOME });
-    for (let round = 0; round < 3; round++) expect((await two.round({ files: 'here' })).isSettled).toBe(true);
-    expect([two.told, two.calls]).toEqual([[expect.stringContaining('git is not on PATH')], []]);
-  });
+  it.each(['here', 'there'] as const)(
+    'rests with one notice if git is missing %s',
+    async (side) => {
+      const two = new TwoFolders();
+      two.here(START);
+      two.sides[side] = two.side(side, { ...two.env, PATH: two.env.HOME });
+      for (let round = 0; round < 3; round++)
+        expect((await two.round({ files: 'here' })).isSettled).toBe(true);
+      expect([two.told, two.calls]).toEqual([[expect.stringContaining('git is not on PATH')], []]);
+    },
+  );
 });
 
 describe('the shelf', () => {
@@ -418,7 +485,10 @@ describe('the shelf', () => {
     two.there(
       'echo 2 > b; git commit -qam planted; git tag -a -m t v1; echo 3 > b; git stash push -qm kept; echo x > x; git add x',
     );
-    expect(await two.round({ isHeld: true, files: 'here' })).toEqual({ isSettled: true, hasMovedHere: false });
+    expect(await two.round({ isHeld: true, files: 'here' })).toEqual({
+      isSettled: true,
+      hasMovedHere: false,
+    });
     await two.expectAlike();
     expect(two.here('git gc -q --prune=now; git log --all --format=%s')).toBe('start\n');
     const [{ change, waits } = { change: undefined, waits: null }] = two.shelf;
@@ -434,7 +504,9 @@ describe('the shelf', () => {
     expect(await two.take(change, 'apply')).toMatch(/made on main/);
     two.here('git checkout -q main');
     await two.take(change, 'apply');
-    expect(two.here('git fsck --no-dangling; git describe; git show :x stash:b')).toBe('v1\nx\n3\n');
+    expect(two.here('git fsck --no-dangling; git describe; git show :x stash:b')).toBe(
+      'v1\nx\n3\n',
+    );
   });
 
   it.runIf(thorough)('undoes what came home, and applies it again', async () => {

@@ -53,29 +53,44 @@ describe('what a node answers', () => {
       ['excludes', '*'],
     ]);
     expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: false });
-    expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('must not take')]]);
+    expect([two.here(STATE), two.told]).toEqual([
+      before,
+      [expect.stringContaining('must not take')],
+    ]);
   });
 
   it.runIf(thorough).each([
     ['refs/heads/x', (): string => 'a'.repeat(40)],
     ['refs/heads/x', (blob: string): string => blob],
     ['index:x', (_: string, commit: string): string => `100644 ${commit} 0 `],
-  ])('moves nothing if %s names an object that is missing or of another type', async (key, valueOf) => {
-    const two = await TwoFolders.after();
-    const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
-    const before = two.here(STATE);
-    claim(two, [[key, valueOf(blob, commit)]]);
-    expect((await two.round()).isSettled).toBe(false);
-    expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('missing or of another type')]]);
-  });
+  ])(
+    'moves nothing if %s names an object that is missing or of another type',
+    async (key, valueOf) => {
+      const two = await TwoFolders.after();
+      const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
+      const before = two.here(STATE);
+      claim(two, [[key, valueOf(blob, commit)]]);
+      expect((await two.round()).isSettled).toBe(false);
+      expect([two.here(STATE), two.told]).toEqual([
+        before,
+        [expect.stringContaining('missing or of another type')],
+      ]);
+    },
+  );
 
-  it.runIf(thorough).each([1, 150])('is refused if a commit with %i files holds a .git folder', async (files) => {
-    const two = await TwoFolders.after();
-    two.there(`for i in $(seq ${files}); do echo x$i > f$i; done; git add .; tree=$(printf '40000 tree %s\\t.git\\n' $(git write-tree) | git mktree)
+  it.runIf(thorough).each([1, 150])(
+    'is refused if a commit with %i files holds a .git folder',
+    async (files) => {
+      const two = await TwoFolders.after();
+      two.there(`for i in $(seq ${files}); do echo x$i > f$i; done; git add .; tree=$(printf '40000 tree %s\\t.git\\n' $(git write-tree) | git mktree)
       git branch x $(git commit-tree -m x $tree)`);
-    expect((await two.round()).isSettled).toBe(false);
-    expect([two.here('git branch'), two.told]).toEqual(['* main\n', [expect.stringContaining('hasDotgit')]]);
-  });
+      expect((await two.round()).isSettled).toBe(false);
+      expect([two.here('git branch'), two.told]).toEqual([
+        '* main\n',
+        [expect.stringContaining('hasDotgit')],
+      ]);
+    },
+  );
 
   it.runIf(thorough)("can't cut off a history that is whole here", async () => {
     const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
@@ -108,7 +123,9 @@ describe('what a node answers', () => {
     await two.round();
     expect(two.sh('outside', 'ls -A')).toBe('');
     for (const folder of ['..', '/x', 'a/.git/b'])
-      expect(gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(false);
+      expect(gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(
+        false,
+      );
   });
 });
 
@@ -129,19 +146,22 @@ describe('programs', () => {
   });
 
   const recentGit = toolFolder('git-254');
-  it.skipIf(recentGit === null)('are not run on either side if the settings define them as hooks', async () => {
-    const two = await TwoFolders.after();
-    const env = { ...two.env, PATH: `${recentGit}:${two.env.PATH}` };
-    two.here('git branch made-here');
-    two.there('perl -pi -e s/9/nine/ a; git commit -qam there');
-    two.here(`git config --global hook.mine.command 'touch ${two.top}/ran; :'
+  it.skipIf(recentGit === null)(
+    'are not run on either side if the settings define them as hooks',
+    async () => {
+      const two = await TwoFolders.after();
+      const env = { ...two.env, PATH: `${recentGit}:${two.env.PATH}` };
+      two.here('git branch made-here');
+      two.there('perl -pi -e s/9/nine/ a; git commit -qam there');
+      two.here(`git config --global hook.mine.command 'touch ${two.top}/ran; :'
       for event in reference-transaction post-index-change; do git config --global --add hook.mine.event $event; done`);
-    two.sides.here = two.side('here', env);
-    two.sides.there = two.side('there', env);
-    expect((await two.round({ files: 'there' })).hasMovedHere).toBe(true);
-    expect(two.there('git branch')).toContain('made-here');
-    expect(two.sh('.', 'ls')).not.toContain('ran');
-  });
+      two.sides.here = two.side('here', env);
+      two.sides.there = two.side('there', env);
+      expect((await two.round({ files: 'there' })).hasMovedHere).toBe(true);
+      expect(two.there('git branch')).toContain('made-here');
+      expect(two.sh('.', 'ls')).not.toContain('ran');
+    },
+  );
 
   it('are named if they lie in the project, also if they are missing yet', async () => {
     const two =
@@ -161,19 +181,29 @@ describe('programs', () => {
 
 describe("a job's tree", () => {
   it('is neither read nor written through links in .git', async () => {
-    const two = await TwoFolders.after(`${START}; mkdir ../outside; echo private > ../outside/file`);
+    const two = await TwoFolders.after(
+      `${START}; mkdir ../outside; echo private > ../outside/file`,
+    );
     await two.job('ln -s ../../outside/file .git/MERGE_MSG; git tag v1');
     two.there('rm -r .git/info; ln -s ../../outside .git/info');
     two.here("test ! -e .git/MERGE_MSG; echo '* text' > .git/info/attributes");
     await two.round();
-    expect([two.sh('outside', 'ls'), two.told]).toEqual(['file\n', [expect.stringContaining('through a link')]]);
+    expect([two.sh('outside', 'ls'), two.told]).toEqual([
+      'file\n',
+      [expect.stringContaining('through a link')],
+    ]);
   });
 
   it.skipIf(!thorough || lacks('root'))('keeps its owner', async () => {
     const two = new TwoFolders();
-    two.here(`${START}; git gc -q; echo 2 > b; git stash -q; chmod 755 ..; chown ${NOBODY}:${NOBODY} ../there`);
+    two.here(
+      `${START}; git gc -q; echo 2 > b; git stash -q; chmod 755 ..; chown ${NOBODY}:${NOBODY} ../there`,
+    );
     const handOver = (): string => two.there(`chown ${NOBODY} a b`);
-    await two.round({ files: 'here', between: () => two.there(`chown ${NOBODY}:${NOBODY} .`) + handOver() });
+    await two.round({
+      files: 'here',
+      between: () => two.there(`chown ${NOBODY}:${NOBODY} .`) + handOver(),
+    });
     two.here('git commit -q --allow-empty -m two; git tag v1');
     await two.round();
     two.there('touch a');

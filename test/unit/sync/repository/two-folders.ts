@@ -54,16 +54,31 @@ export class TwoFolders {
   }
 
   side(side: 'here' | 'there', env: Record<string, string> = this.env): GitEndpoint {
-    return new GitEndpoint({ root: join(this.top, side), scratch: join(this.top, `scratch-${side}`), env, side });
+    return new GitEndpoint({
+      root: join(this.top, side),
+      scratch: join(this.top, `scratch-${side}`),
+      env,
+      side,
+    });
   }
 
   readonly here = (line: string): string => this.sh('here', line);
   readonly there = (line: string): string => this.sh('there', line);
 
   sh(folder: string, line: string): string {
-    const who = { GIT_AUTHOR_NAME: 'A', GIT_AUTHOR_EMAIL: 'a@b', GIT_COMMITTER_NAME: 'A', GIT_COMMITTER_EMAIL: 'a@b' };
+    const who = {
+      GIT_AUTHOR_NAME: 'A',
+      GIT_AUTHOR_EMAIL: 'a@b',
+      GIT_COMMITTER_NAME: 'A',
+      GIT_COMMITTER_EMAIL: 'a@b',
+    };
     const env = { ...this.env, ...who, GIT_EDITOR: 'true' };
-    return execFileSync('sh', ['-ec', line], { cwd: join(this.top, folder), env, encoding: 'utf8', stdio: 'pipe' });
+    return execFileSync('sh', ['-ec', line], {
+      cwd: join(this.top, folder),
+      env,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    });
   }
 
   copy(from: 'here' | 'there'): void {
@@ -118,9 +133,14 @@ export class TwoFolders {
     return this.round({ files: 'there' });
   }
 
-  async take(change: GitChange | undefined, direction: 'apply' | 'undo'): Promise<GitChange | string | null> {
+  async take(
+    change: GitChange | undefined,
+    direction: 'apply' | 'undo',
+  ): Promise<GitChange | string | null> {
     if (change === undefined) throw new Error('the shelf has no such change');
-    const prepared = await prepareGitChange(this.sides.here, change, direction, (notice) => this.told.push(notice));
+    const prepared = await prepareGitChange(this.sides.here, change, direction, (notice) =>
+      this.told.push(notice),
+    );
     return prepared.ok ? prepared.value.carryOut() : prepared.error;
   }
 

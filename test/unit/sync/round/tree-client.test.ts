@@ -34,9 +34,15 @@ const ask: CallTree = async (frame) => {
 };
 
 it('checks an end that was read from the node against the file there, not the one that came with the scan', async () => {
-  const request = { scan: { project: { key: 'key' } }, tree: '1', nodeName: 'b', isFar: false } as RoundRequest;
+  const request = {
+    scan: { project: { key: 'key' } },
+    tree: '1',
+    nodeName: 'b',
+    isFar: false,
+  } as RoundRequest;
   const tree = new TreeClient(ask, request, { list: null });
-  const hashOfLog = async () => (await tree.hash([{ path: 'a.log', size: 4, timeUs: 0, prefixBytes: 0 }]))[0]?.hash;
+  const hashOfLog = async () =>
+    (await tree.hash([{ path: 'a.log', size: 4, timeUs: 0, prefixBytes: 0 }]))[0]?.hash;
   await tree.scan({} as ScanCall);
   expect(await hashOfLog()).toBe(hashOf(Buffer.from('AAAA')));
   await tree.read([

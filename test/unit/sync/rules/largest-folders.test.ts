@@ -23,14 +23,22 @@ test('none within another, the largest first, at most ten', () => {
 
 test('the message names the limit and the largest folders', () => {
   const files = ['a', 'b/c', 'b/d'].map((path) => ({ path, weight: 1 }));
-  expect(whyTooLarge(files, 'files_max', 2)).toContain('3 files, more than the 2 of workspaces.files_max');
+  expect(whyTooLarge(files, 'files_max', 2)).toContain(
+    '3 files, more than the 2 of workspaces.files_max',
+  );
   expect(whyTooLarge(files, 'files_max', 2)).toContain('b (2), the root itself (1)');
-  const said = whyTooLarge([{ path: 'x/a\u001b', weight: 3 * 1024 * 1024 }], 'project_bytes_max', 1024 * 1024);
+  const said = whyTooLarge(
+    [{ path: 'x/a\u001b', weight: 3 * 1024 * 1024 }],
+    'project_bytes_max',
+    1024 * 1024,
+  );
   expect(said).toContain('3 MiB, more than the 1 MiB of workspaces.project_bytes_max');
   expect(said).toContain('x (3.0 MiB)');
   const small = [
     { path: 'big/a', weight: 2_000_000 },
     { path: 'small/b', weight: 300 },
   ];
-  expect(whyTooLarge(small, 'project_bytes_max', 1_000_000)).toContain('big (1.9 MiB), small (300 B)');
+  expect(whyTooLarge(small, 'project_bytes_max', 1_000_000)).toContain(
+    'big (1.9 MiB), small (300 B)',
+  );
 });

@@ -44,7 +44,10 @@ describe('a project is shown at its own path', () => {
   it('also where a symbolic link leads to it', () => {
     const own = { folder: '', path: '/data/app' };
     expect(shownFolders('/data/app', 'src', '/data/app/src')).toEqual([own]);
-    expect(shownFolders('/data/app', 'src', '/home/ann/app/src')).toEqual([own, { folder: '', path: '/home/ann/app' }]);
+    expect(shownFolders('/data/app', 'src', '/home/ann/app/src')).toEqual([
+      own,
+      { folder: '', path: '/home/ann/app' },
+    ]);
     expect(shownFolders('/data/app', 'src', '/home/ann/sources')).toEqual([
       own,
       { folder: 'src', path: '/home/ann/sources' },
@@ -55,8 +58,14 @@ describe('a project is shown at its own path', () => {
 it.each([
   ['cd /home/ann/app && make', 'cd /t && make'],
   ['cat "/home/ann/app/in.txt" --x=/home/ann/app', 'cat "/t/in.txt" --x=/t'],
-  ['gcc -I/home/ann/app/include -L/home/ann/app x-I/home/ann/app', 'gcc -I/t/include -L/t x-I/home/ann/app'],
-  ['ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old', 'ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old'],
+  [
+    'gcc -I/home/ann/app/include -L/home/ann/app x-I/home/ann/app',
+    'gcc -I/t/include -L/t x-I/home/ann/app',
+  ],
+  [
+    'ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old',
+    'ls /home/ann/app2 /mnt/home/ann/app /home/ann/app.old',
+  ],
 ])('without views the words of a command are translated: %s', (line, there) => {
   expect(replaceRoot(line, '/home/ann/app', '/t')).toBe(there);
 });

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { differencesOf, differencesText } from '../../../../src/sync/rules/package-differences.ts';
 
-const ms = (...versions: string[]) => versions.map((version) => ({ name: 'ms', version, hash: '' }));
+const ms = (...versions: string[]) =>
+  versions.map((version) => ({ name: 'ms', version, hash: '' }));
 
 it.each([
   [ms('2.0.0'), ms('2.1.3'), 'ms is 2.0.0 here and 2.1.3 there'],

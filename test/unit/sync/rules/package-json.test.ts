@@ -2,7 +2,9 @@ import { expect, it } from 'vitest';
 import { installPartOf } from '../../../../src/sync/rules/package-json.ts';
 
 const part = (scripts: Readonly<Record<string, string>>, more = {}): string =>
-  installPartOf(JSON.stringify({ name: 'app', scripts, dependencies: { a: '1' }, ...more }, null, 2));
+  installPartOf(
+    JSON.stringify({ name: 'app', scripts, dependencies: { a: '1' }, ...more }, null, 2),
+  );
 
 it('leaves out only scripts that an install does not run', () => {
   const plain = part({ test: 'vitest', prepare: 'husky' });

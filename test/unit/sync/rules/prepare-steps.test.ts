@@ -10,8 +10,15 @@ import {
   recipeOf,
   identifyingLockfiles,
 } from '../../../../src/sync/rules/dependency-recipes.ts';
-import { prepareSteps, type PrepareSettings, withoutTypedInstall } from '../../../../src/sync/rules/prepare-steps.ts';
-import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/protocol/sync/tree-session.ts';
+import {
+  prepareSteps,
+  type PrepareSettings,
+  withoutTypedInstall,
+} from '../../../../src/sync/rules/prepare-steps.ts';
+import {
+  PREPARE_STEPS_MAX,
+  prepareStepSchema,
+} from '../../../../src/protocol/sync/tree-session.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
 const NO_SETTINGS: PrepareSettings = { run: null, inputs: [], makes: [] };
@@ -23,9 +30,11 @@ function plan(
   used: Readonly<Record<string, DependencyRecipe>> = {},
 ) {
   // What the scan tells is what these rules ask for.
-  expect(folders.filter((folder) => !isDependencyFolder(folder) && identifyingLockfiles(folder).length === 0)).toEqual(
-    [],
-  );
+  expect(
+    folders.filter(
+      (folder) => !isDependencyFolder(folder) && identifyingLockfiles(folder).length === 0,
+    ),
+  ).toEqual([]);
   expect(files.filter((file) => !isDependencyFile(file))).toEqual([]);
   const facts = { folders, files, used: new Map(Object.entries(used)), lists: new Map() };
   return prepareSteps(facts, { ...NO_SETTINGS, ...settings });
@@ -49,15 +58,45 @@ describe('recipes', () => {
   it.each<[string, string, readonly string[], string, string]>([
     ['npm', 'node_modules', ['package.json', 'package-lock.json'], 'npm', 'npm ci'],
     ['npm with a shrinkwrap', 'node_modules', ['npm-shrinkwrap.json'], 'npm', 'npm ci'],
-    ['pnpm', 'node_modules', ['pnpm-lock.yaml', 'pnpm-workspace.yaml'], 'pnpm', 'pnpm install --frozen-lockfile'],
+    [
+      'pnpm',
+      'node_modules',
+      ['pnpm-lock.yaml', 'pnpm-workspace.yaml'],
+      'pnpm',
+      'pnpm install --frozen-lockfile',
+    ],
     ['yarn 1', 'node_modules', ['yarn.lock'], 'yarn', 'yarn install --frozen-lockfile'],
-    ['yarn berry', 'node_modules', ['yarn.lock', '.yarnrc.yml'], 'yarn', 'yarn install --immutable'],
-    ['yarn berry, its cache', '.yarn/cache', ['yarn.lock', '.yarnrc.yml'], 'yarn', 'yarn install --immutable'],
-    ["yarn berry's Plug'n'Play", '.pnp.cjs', ['yarn.lock', '.yarnrc.yml'], 'yarn', 'yarn install --immutable'],
+    [
+      'yarn berry',
+      'node_modules',
+      ['yarn.lock', '.yarnrc.yml'],
+      'yarn',
+      'yarn install --immutable',
+    ],
+    [
+      'yarn berry, its cache',
+      '.yarn/cache',
+      ['yarn.lock', '.yarnrc.yml'],
+      'yarn',
+      'yarn install --immutable',
+    ],
+    [
+      "yarn berry's Plug'n'Play",
+      '.pnp.cjs',
+      ['yarn.lock', '.yarnrc.yml'],
+      'yarn',
+      'yarn install --immutable',
+    ],
     ['bun', 'node_modules', ['bun.lock'], 'bun', 'bun install --frozen-lockfile'],
     ['bun before 1.2', 'node_modules', ['bun.lockb'], 'bun', 'bun install --frozen-lockfile'],
     ['uv', '.venv', ['uv.lock', 'pyproject.toml'], 'uv', 'uv sync --frozen'],
-    ['uv, another folder', 'venv', ['uv.lock'], 'uv', 'UV_PROJECT_ENVIRONMENT=venv uv sync --frozen'],
+    [
+      'uv, another folder',
+      'venv',
+      ['uv.lock'],
+      'uv',
+      'UV_PROJECT_ENVIRONMENT=venv uv sync --frozen',
+    ],
     [
       'poetry',
       '.venv',
@@ -73,7 +112,13 @@ describe('recipes', () => {
       'python3',
       'python3 -m venv --clear venv && venv/bin/python -m pip install --disable-pip-version-check -r requirements-dev.txt -r requirements.txt',
     ],
-    ['Composer', 'vendor', ['composer.lock', 'composer.json'], 'composer', 'composer install --no-interaction'],
+    [
+      'Composer',
+      'vendor',
+      ['composer.lock', 'composer.json'],
+      'composer',
+      'composer install --no-interaction',
+    ],
     ['Go', 'vendor', ['go.mod', 'go.sum'], 'go', 'GOWORK=off go mod vendor'],
     ['a workspace of Go', 'vendor', ['go.work', 'go.mod'], 'go', 'go work vendor'],
     ['Mix', 'deps', ['mix.exs', 'mix.lock'], 'mix', 'mix deps.get'],
@@ -86,7 +131,9 @@ describe('recipes', () => {
       'bundle config set --local path vendor/bundle && BUNDLE_FROZEN=true bundle install',
     ],
   ])('%s', (_, folder, files, tool, run) => {
-    expect(steps([folder], files)).toEqual([{ folder: '', run, tool, inputs: expect.any(Array), makes: [folder] }]);
+    expect(steps([folder], files)).toEqual([
+      { folder: '', run, tool, inputs: expect.any(Array), makes: [folder] },
+    ]);
     const below = steps(
       [`a/b/${folder}`],
       files.map((file) => `a/b/${file}`),
@@ -96,16 +143,20 @@ describe('recipes', () => {
 
   it('takes as inputs what decides, as far as it is sent', () => {
     const files = ['package.json', 'package-lock.json', '.npmrc', 'sub/package.json', 'uv.lock'];
-    expect(steps(['node_modules'], files)[0]?.inputs).toEqual(['package.json', 'package-lock.json', '.npmrc']);
-    expect(steps(['venv'], ['requirements.txt', 'constraints.txt', 'pyproject.toml'])[0]?.inputs).toEqual([
-      'constraints.txt',
-      'requirements.txt',
-      'pyproject.toml',
+    expect(steps(['node_modules'], files)[0]?.inputs).toEqual([
+      'package.json',
+      'package-lock.json',
+      '.npmrc',
     ]);
+    expect(
+      steps(['venv'], ['requirements.txt', 'constraints.txt', 'pyproject.toml'])[0]?.inputs,
+    ).toEqual(['constraints.txt', 'requirements.txt', 'pyproject.toml']);
   });
 
   it('prepares nothing where this side has nothing', () => {
-    expect(steps([], ['package.json', 'package-lock.json', 'uv.lock', 'requirements.txt'])).toEqual([]);
+    expect(steps([], ['package.json', 'package-lock.json', 'uv.lock', 'requirements.txt'])).toEqual(
+      [],
+    );
   });
 
   it('leaves products to the build', () => {
@@ -119,12 +170,18 @@ describe('the table', () => {
     for (const { tool, locks, inputs, makes, onlyBesideLock } of RECIPES) {
       const isInput = (lock: string): boolean =>
         inputs.some((input) => (typeof input === 'string' ? input === lock : input.test(lock)));
-      expect([tool, locks.filter((lock) => !isInput(lock) || !isDependencyFile(`a/${lock}`))]).toEqual([tool, []]);
-      expect([tool, makes.filter((folder) => isDependencyFolder(`a/${folder}`) === (onlyBesideLock ?? false))]).toEqual(
-        [tool, []],
-      );
+      expect([
+        tool,
+        locks.filter((lock) => !isInput(lock) || !isDependencyFile(`a/${lock}`)),
+      ]).toEqual([tool, []]);
+      expect([
+        tool,
+        makes.filter((folder) => isDependencyFolder(`a/${folder}`) === (onlyBesideLock ?? false)),
+      ]).toEqual([tool, []]);
     }
-    expect(['src', 'bundle', '.yarn', 'a/cache', 'xnode_modules'].filter(isDependencyFolder)).toEqual([]);
+    expect(
+      ['src', 'bundle', '.yarn', 'a/cache', 'xnode_modules'].filter(isDependencyFolder),
+    ).toEqual([]);
   });
 
   it.each<[string, string, string | null | undefined, string | undefined]>([
@@ -145,8 +202,14 @@ describe('the table', () => {
 
   it('says what a project without git leaves out', () => {
     const excludes = (PLAIN_IGNORED + PLAIN_EXCLUDES).split('\n');
-    expect(excludes).toEqual(expect.arrayContaining(['node_modules/', '.venv/', '__pycache__', '.terraform/']));
-    expect(['Cargo.toml', 'yarn.lock', 'go.mod'].map(excludesBeside)).toEqual(['/target/\n', '/.pnp.*\n', undefined]);
+    expect(excludes).toEqual(
+      expect.arrayContaining(['node_modules/', '.venv/', '__pycache__', '.terraform/']),
+    );
+    expect(['Cargo.toml', 'yarn.lock', 'go.mod'].map(excludesBeside)).toEqual([
+      '/target/\n',
+      '/.pnp.*\n',
+      undefined,
+    ]);
   });
 });
 
@@ -166,7 +229,10 @@ describe('a monorepo', () => {
 
   it('has a step for each lockfile, outer folders first', () => {
     const files = ['z/yarn.lock', 'package-lock.json', 'a/b/package-lock.json', 'py/uv.lock'];
-    const planned = steps(['a/b/node_modules', 'z/node_modules', 'node_modules', 'py/.venv'], files);
+    const planned = steps(
+      ['a/b/node_modules', 'z/node_modules', 'node_modules', 'py/.venv'],
+      files,
+    );
     expect(planned.map(({ folder, tool }) => [folder, tool])).toEqual([
       ['', 'npm'],
       ['py', 'uv'],
@@ -188,7 +254,8 @@ describe('a monorepo', () => {
 describe('which package manager', () => {
   const both = ['package-lock.json', 'yarn.lock'];
   const rivals = RECIPES.filter(
-    ({ locks, makes }) => makes.includes('node_modules') && both.some((lock) => locks.includes(lock)),
+    ({ locks, makes }) =>
+      makes.includes('node_modules') && both.some((lock) => locks.includes(lock)),
   );
 
   it.each(rivals)('is recognised by its marks where there are several lockfiles: $run', (used) => {
@@ -206,8 +273,13 @@ describe('which package manager', () => {
 
 describe('a refusal', () => {
   it('names the folder and how to say it', () => {
-    const message = refusal(['examples/x/node_modules', 'node_modules'], ['examples/package-lock.json']);
-    expect(message).toMatch(/^node_modules is ignored, so not sent.*\.meshwork\.toml: \[prepare\] run = /);
+    const message = refusal(
+      ['examples/x/node_modules', 'node_modules'],
+      ['examples/package-lock.json'],
+    );
+    expect(message).toMatch(
+      /^node_modules is ignored, so not sent.*\.meshwork\.toml: \[prepare\] run = /,
+    );
     expect(message).toContain('[ship] ignored = ["node_modules"]');
   });
 
@@ -217,9 +289,12 @@ describe('a refusal', () => {
     expect(refusal(['\u00c3\u00a4/venv'], [])).toMatch(/^ä\/venv is/);
   });
 
-  it.each([['bower_components'], ['vendor'], ['vendor/bundle'], ['.venv']])('is given for %s alone', (folder) => {
-    expect(refusal([folder], ['package-lock.json'])).toContain(folder);
-  });
+  it.each([['bower_components'], ['vendor'], ['vendor/bundle'], ['.venv']])(
+    'is given for %s alone',
+    (folder) => {
+      expect(refusal([folder], ['package-lock.json'])).toContain(folder);
+    },
+  );
 });
 
 describe('[prepare]', () => {
@@ -231,9 +306,17 @@ describe('[prepare]', () => {
 
   it('run is what is run instead, with the first tool of its words', () => {
     expect(steps(['node_modules', 'target'], files, { run: ['CI=1 pnpm i && make gen'] })).toEqual([
-      { folder: '', run: 'CI=1 pnpm i && make gen', tool: 'pnpm', inputs: [...files].sort(), makes: ['node_modules'] },
+      {
+        folder: '',
+        run: 'CI=1 pnpm i && make gen',
+        tool: 'pnpm',
+        inputs: [...files].sort(),
+        makes: ['node_modules'],
+      },
     ]);
-    expect(steps([], files, { run: ['./prepare.sh'], makes: ['gen'] })).toMatchObject([{ tool: '', makes: ['gen'] }]);
+    expect(steps([], files, { run: ['./prepare.sh'], makes: ['gen'] })).toMatchObject([
+      { tool: '', makes: ['gen'] },
+    ]);
   });
 
   it('several lines are one step, up to the first that fails', () => {
@@ -250,7 +333,10 @@ describe('[prepare]', () => {
 });
 
 describe('a command that installs', () => {
-  const planned = steps(['node_modules', 'a/node_modules'], ['package-lock.json', 'a/package-lock.json']);
+  const planned = steps(
+    ['node_modules', 'a/node_modules'],
+    ['package-lock.json', 'a/package-lock.json'],
+  );
   const line = (text: string, folder = '') =>
     withoutTypedInstall(planned, typed(text), folder).map((step) => step.folder);
 
@@ -259,10 +345,15 @@ describe('a command that installs', () => {
     expect(line('NODE_ENV=x npm install --no-audit && npm test')).toEqual(['a']);
     expect(line('npm install-clean')).toEqual(['a']);
     expect(line('npm ci', 'a')).toEqual(['']);
-    expect(withoutTypedInstall(planned, typed({ kind: 'argv', argv: ['npm', 'i'] }), '')).toHaveLength(1);
+    expect(
+      withoutTypedInstall(planned, typed({ kind: 'argv', argv: ['npm', 'i'] }), ''),
+    ).toHaveLength(1);
   });
 
-  it.each(['npm test', 'npm run install', 'echo npm ci', 'yarn', 'cd a && npm ci'])('%s needs it', (text) => {
-    expect(line(text)).toEqual(['', 'a']);
-  });
+  it.each(['npm test', 'npm run install', 'echo npm ci', 'yarn', 'cd a && npm ci'])(
+    '%s needs it',
+    (text) => {
+      expect(line(text)).toEqual(['', 'a']);
+    },
+  );
 });

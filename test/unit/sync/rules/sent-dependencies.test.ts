@@ -24,7 +24,9 @@ const LOCKS = ['pnpm-lock.yaml', 'site/package-lock.json'];
 const WORKSPACE = ['node_modules', 'packages/a/node_modules'];
 const TOOLS = { node: '22.1.0', ldd: '2.36' };
 const ALIKE: Receiver = { ...BEST_RECEIVER, toolsHere: TOOLS, toolsThere: TOOLS };
-const withTools = (tools: Record<string, string>): Partial<Receiver> => ({ toolsThere: { ...TOOLS, ...tools } });
+const withTools = (tools: Record<string, string>): Partial<Receiver> => ({
+  toolsThere: { ...TOOLS, ...tools },
+});
 
 test.each<[string, Partial<Receiver>, readonly string[]]>([
   ['is alike', { programs: { [PYTHON.path]: PYTHON.name } }, []],
@@ -47,7 +49,8 @@ test('a folder that is not listed takes its workspace with it', () => {
 });
 
 test('what a command installs there comes home only if it is sure to work here', () => {
-  const namesFrom = (receiver: Receiver | null): readonly string[] => sendingPlanOf([], [], [], receiver).names;
+  const namesFrom = (receiver: Receiver | null): readonly string[] =>
+    sendingPlanOf([], [], [], receiver).names;
   expect(namesFrom(ALIKE)).toEqual(expect.arrayContaining(['node_modules', 'vendor']));
   expect(namesFrom(ALIKE).filter((name) => /venv|target/.test(name))).toEqual([]);
   expect(namesFrom({ ...ALIKE, ...withTools({ node: '20.1.0' }) })).not.toContain('node_modules');

@@ -1,7 +1,11 @@
 import { expect, it } from 'vitest';
-import { classifyToolConfig, readsLikeSettings } from '../../../../src/sync/rules/tool-config-files.ts';
+import {
+  classifyToolConfig,
+  readsLikeSettings,
+} from '../../../../src/sync/rules/tool-config-files.ts';
 
-const each = (verdict: string, paths: string) => paths.split(/\s+/).map((path) => [path, verdict] as const);
+const each = (verdict: string, paths: string) =>
+  paths.split(/\s+/).map((path) => [path, verdict] as const);
 
 it.each([
   ...each(

@@ -2,10 +2,19 @@ import { mkdirSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { RECIPES } from '../../../../src/sync/rules/dependency-recipes.ts';
 import type { Scan, ScanDepth, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
-import { type Scanner, scannerHere, scannerThere, type RulesThere } from '../../../../src/sync/scan/scanners.ts';
+import {
+  type Scanner,
+  scannerHere,
+  scannerThere,
+  type RulesThere,
+} from '../../../../src/sync/scan/scanners.ts';
 import { findProject } from '../../../../src/sync/scan/project-root.ts';
 import type { Result } from '../../../../src/util/result.ts';
-import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../src/sync/thread/executor-interface.ts';
+import type {
+  ScanRefusal,
+  ScanRequest,
+  ShipSettings,
+} from '../../../../src/sync/thread/executor-interface.ts';
 import { treeRulesSchema } from '../../../../src/protocol/sync/tree-rules.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -27,7 +36,11 @@ export class Bench {
   readonly scanner: Scanner<ScanRequest, ScanHere>;
 
   /** @param tracked null for a project without git */
-  constructor(base: string, files: Readonly<Record<string, string>>, tracked: readonly string[] | null = null) {
+  constructor(
+    base: string,
+    files: Readonly<Record<string, string>>,
+    tracked: readonly string[] | null = null,
+  ) {
     this.home = join(base, 'home');
     this.root = join(this.home, 'project');
     this.env = gitEnvironment(this.home);
@@ -80,11 +93,14 @@ export class Bench {
       filesMax: 10_000,
       ...more,
     };
-    return valueOf(await scannerThere({ root, memory: join(this.home, 'there') }).scan(rules, 'thorough'));
+    return valueOf(
+      await scannerThere({ root, memory: join(this.home, 'there') }).scan(rules, 'thorough'),
+    );
   }
 }
 
-const notFolders = ({ entries }: Scan) => [...entries].filter(([, entry]) => entry.kind !== 'folder');
+const notFolders = ({ entries }: Scan) =>
+  [...entries].filter(([, entry]) => entry.kind !== 'folder');
 
 export const sourcesOf = (scan: Scan): string[] =>
   notFolders(scan)
@@ -93,13 +109,17 @@ export const sourcesOf = (scan: Scan): string[] =>
 
 /** The ignored files and links with their tops. */
 export const topsOf = (scan: Scan): Record<string, string> =>
-  Object.fromEntries(notFolders(scan).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
+  Object.fromEntries(
+    notFolders(scan).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])),
+  );
 
 export const outOf = ({ excluded }: Scan): Record<string, string> => Object.fromEntries(excluded);
 
 /** All paths below the root, except `.git`. */
 export function namesBelow(root: string, folder = ''): string[] {
-  const found = readdirSync(join(root, folder), { withFileTypes: true }).filter(({ name }) => name !== '.git');
+  const found = readdirSync(join(root, folder), { withFileTypes: true }).filter(
+    ({ name }) => name !== '.git',
+  );
   return found.flatMap((entry) => {
     const path = join(folder, entry.name);
     return entry.isDirectory() ? [path, ...namesBelow(root, path)] : [path];

@@ -38,13 +38,18 @@ test.each([
   for (const path of ['a', 'b']) note(path);
   crash(file);
   note('c');
-  expect(['a', 'b', 'c'].map((path) => new HashCache(file).get(path)?.hash ?? null)).toEqual([HASH, kept, HASH]);
+  expect(['a', 'b', 'c'].map((path) => new HashCache(file).get(path)?.hash ?? null)).toEqual([
+    HASH,
+    kept,
+    HASH,
+  ]);
 });
 
 test('outdated rows and files that are gone do not fill the file', () => {
   const file = join(temporary(), 'memory');
   const memory = new HashCache(file);
-  for (let count = 0; count < 6000; count++) memory.set(count % 2 === 0 ? 'a' : `${count}`, STAMP, count, HASH, null);
+  for (let count = 0; count < 6000; count++)
+    memory.set(count % 2 === 0 ? 'a' : `${count}`, STAMP, count, HASH, null);
   memory.forgetOthers(new Map([['a', true]]));
   memory.flush();
   expect([statSync(file).size < 200, new HashCache(file).get('a')?.timeUs]).toEqual([true, 5998]);

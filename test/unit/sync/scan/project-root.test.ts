@@ -18,7 +18,9 @@ function world(files: Readonly<Record<string, string>>) {
     rootOf(folder: string): string | null {
       const found = findProject(join(home, folder), null, homes);
       if (!found.ok) throw new Error(found.error.message);
-      return found.value === null ? null : `${found.value.kind} ${found.value.root.slice(home.length + 1)}`;
+      return found.value === null
+        ? null
+        : `${found.value.kind} ${found.value.root.slice(home.length + 1)}`;
     },
     named: (folder: string) => findProject(home, folder, homes),
   };
@@ -54,20 +56,34 @@ test('.meshworkignore marks a root outside of work trees only', () => {
 });
 
 test('a folder that is named beside the project is added to it, and one around the directory takes its place', () => {
-  const made = world({ 'code/app/src/x': '', 'code/app/docs/x': '', 'code/dep/x': '', 'lib/x': '' });
+  const made = world({
+    'code/app/src/x': '',
+    'code/app/docs/x': '',
+    'code/dep/x': '',
+    'lib/x': '',
+  });
   made.git(made.home, 'init', '-q', 'code/app');
   const homes = homeFolders([made.home]);
-  const from = (folder: string, named: string) => findProject(join(made.home, folder), join(made.home, named), homes);
+  const from = (folder: string, named: string) =>
+    findProject(join(made.home, folder), join(made.home, named), homes);
   const git = { folder: 'app', kind: 'git' };
   expect(from('code/app/src', 'code/dep')).toMatchObject({
     ok: true,
-    value: { root: join(made.home, 'code'), kind: 'plain', parts: [git, { folder: 'dep', kind: 'plain' }] },
+    value: {
+      root: join(made.home, 'code'),
+      kind: 'plain',
+      parts: [git, { folder: 'dep', kind: 'plain' }],
+    },
   });
   expect(from('code/app/src', 'lib')).toMatchObject({
     value: { root: made.home, parts: [{ folder: 'code/app' }, { folder: 'lib' }] },
   });
-  expect(from('code/app/src', 'code/app/docs')).toMatchObject({ value: { root: join(made.home, 'code/app') } });
-  expect(from('code/app/src', 'code')).toMatchObject({ value: { root: join(made.home, 'code'), kind: 'plain' } });
+  expect(from('code/app/src', 'code/app/docs')).toMatchObject({
+    value: { root: join(made.home, 'code/app') },
+  });
+  expect(from('code/app/src', 'code')).toMatchObject({
+    value: { root: join(made.home, 'code'), kind: 'plain' },
+  });
   expect(from('code/app', '../..').ok).toBe(false);
 });
 
@@ -99,7 +115,10 @@ test('--sync names any folder but /, homes, what is above them, and parts of .gi
   mkdirSync(join(made.home, 'real'));
   symlinkSync('real', join(made.home, 'link'));
   const named = made.named(join(made.home, 'link'));
-  expect(named).toMatchObject({ ok: true, value: { root: join(made.home, 'real'), kind: 'plain' } });
+  expect(named).toMatchObject({
+    ok: true,
+    value: { root: join(made.home, 'real'), kind: 'plain' },
+  });
   expect(named.ok && named.value?.key).toMatch(/^[0-9a-f]{32}$/);
   for (const [folder, why] of [
     ['/', 'the root of the file system'],

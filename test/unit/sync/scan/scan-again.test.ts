@@ -26,14 +26,35 @@ import { type Asked, Bench, namesBelow, sourcesOf, valueOf } from './bench.ts';
 const temporary = temporaryFolders();
 afterEach(() => void vi.useRealTimers());
 
-const folder = fc.array(fc.constantFrom('a', 'a', 'b', 'out', 'node_modules', 'deps', '.cache'), { maxLength: 2 });
-const leaf = fc.constantFrom('a', 'x.c', 'y.o', '.env', '.npmrc', 'mix.lock', 'pyvenv.cfg', 'CMakeCache.txt');
+const folder = fc.array(fc.constantFrom('a', 'a', 'b', 'out', 'node_modules', 'deps', '.cache'), {
+  maxLength: 2,
+});
+const leaf = fc.constantFrom(
+  'a',
+  'x.c',
+  'y.o',
+  '.env',
+  '.npmrc',
+  'mix.lock',
+  'pyvenv.cfg',
+  'CMakeCache.txt',
+);
 const path = fc.tuple(folder, leaf).map(([names, name]) => join(...names, name));
 const any = fc.oneof(
   path,
   folder.map((names) => join(...names)).filter((one) => one !== '.'),
 );
-const rule = fc.constantFrom('*.o', 'out/', '/a', 'b/', '*', '!x.c', 'node_modules', 'deps', '.cache');
+const rule = fc.constantFrom(
+  '*.o',
+  'out/',
+  '/a',
+  'b/',
+  '*',
+  '!x.c',
+  'node_modules',
+  'deps',
+  '.cache',
+);
 const ruleFile = fc
   .tuple(folder, fc.constantFrom('.gitignore', '.gitignore', '.meshworkignore'))
   .map(([names, name]) => join(...names, name));
@@ -51,7 +72,11 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.tuple(fc.constantFrom('move', 'link', 'symlink'), any, any) },
   {
     weight: 4,
-    arbitrary: fc.tuple(fc.constantFrom('remove', 'renew', 'chmod', 'age', 'track', 'init', 'uninit'), any, text),
+    arbitrary: fc.tuple(
+      fc.constantFrom('remove', 'renew', 'chmod', 'age', 'track', 'init', 'uninit'),
+      any,
+      text,
+    ),
   },
   { weight: 1, arbitrary: fc.tuple(fc.constantFrom('include', 'exclude', 'send'), any, text) },
 );
@@ -72,9 +97,17 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
     renew: () => [rmSync(at, { recursive: true, force: true }), mkdirSync(at, { recursive: true })],
     chmod: () => chmodSync(at, 0o750),
     age: () => utimesSync(at, 1e9, 1e9),
-    track: () => made.git('update-index', '--add', '--replace', '--cacheinfo', `100644,${'1'.repeat(40)},${one}`),
+    track: () =>
+      made.git(
+        'update-index',
+        '--add',
+        '--replace',
+        '--cacheinfo',
+        `100644,${'1'.repeat(40)},${one}`,
+      ),
     init: () => lstatSync(dirname(at)).isDirectory() && made.git('init', '-q', dirname(at)),
-    uninit: () => dirname(at) !== made.root && rmSync(join(dirname(at), '.git'), { recursive: true }),
+    uninit: () =>
+      dirname(at) !== made.root && rmSync(join(dirname(at), '.git'), { recursive: true }),
   };
   const isPossible = kind !== 'track' || ifThere(() => lstatSync(made.at('.git'))) !== null;
   if (isPossible) ifThere(acts[kind], [...NO_ACCESS, 'EEXIST', 'ENOTEMPTY', 'EINVAL']);
@@ -82,17 +115,38 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
 }
 
 /** Which file of a top is marked as built may differ, and a first look can't know how a file was last written. */
-function comparable({ entries, excluded, repositories, facts, treeRules, secrets }: Scan & Partial<ScanHere>): object {
-  const built = new Set([...entries.values()].flatMap((entry) => ('isBuilt' in entry ? [entry.top] : [])));
-  const plain = Object.fromEntries(
-    [...entries].map(([at, entry]) => [at, { ...entry, isBuilt: undefined, isRewritten: undefined }]),
+function comparable({
+  entries,
+  excluded,
+  repositories,
+  facts,
+  treeRules,
+  secrets,
+}: Scan & Partial<ScanHere>): object {
+  const built = new Set(
+    [...entries.values()].flatMap((entry) => ('isBuilt' in entry ? [entry.top] : [])),
   );
-  return { entries: plain, built, excluded: Object.fromEntries(excluded), repositories, facts, treeRules, secrets };
+  const plain = Object.fromEntries(
+    [...entries].map(([at, entry]) => [
+      at,
+      { ...entry, isBuilt: undefined, isRewritten: undefined },
+    ]),
+  );
+  return {
+    entries: plain,
+    built,
+    excluded: Object.fromEntries(excluded),
+    repositories,
+    facts,
+    treeRules,
+    secrets,
+  };
 }
 
 function expectComplete(root: string, { entries, excluded }: Scan): void {
   const tops = new Set(excluded.keys());
-  for (const at of namesBelow(root)) expect([at, entries.has(at)]).toEqual([at, !isWithin(at, tops)]);
+  for (const at of namesBelow(root))
+    expect([at, entries.has(at)]).toEqual([at, !isWithin(at, tops)]);
   for (const at of [...entries.keys(), ...tops])
     if (at.includes('/')) expect(entries.get(folderOf(at))?.kind).toBe('folder');
 }
@@ -104,40 +158,56 @@ async function tick(): Promise<void> {
 }
 
 test.runIf(thorough)('watched and remembering looks find what a first look finds', async () => {
-  const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), { minLength: 8, maxLength: 20 });
-  const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { minLength: 6, maxLength: 12 });
-  const property = fc.asyncProperty(fc.boolean(), fc.boolean(), files, rounds, async (isGit, isCalm, first, later) => {
-    const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
-    const remembering = made.newScanner();
-    const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
-    vi.useRealTimers();
-    if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
-    let asked: Asked = {};
-    try {
-      for (const steps of [first, ...later]) {
-        for (const one of steps) asked = take(made, one, asked);
-        if (isCalm) await tick();
-        const fresh = await made.fresh(asked);
-        expectComplete(made.root, fresh);
-        expect(comparable(await made.scan(asked, 'watched'))).toEqual(comparable(fresh));
-        expect(comparable(valueOf(await remembering.scan(made.request(asked), 'thorough')))).toEqual(comparable(fresh));
-        const rules = {
-          rules: fresh.treeRules,
-          outputs: ['**/x.c'],
-          prepared: ['b/b'],
-          installed: ['node_modules', 'deps'],
-          filesMax: 1000,
-        };
-        const freshThere = await made.asThere(fresh, rules);
-        expectComplete(made.root, freshThere);
-        expect(comparable(valueOf(await there.scan(rules, 'watched')))).toEqual(comparable(freshThere));
-        const sources = sourcesOf(fresh).filter((at) => !isWithin(at, new Set(rules.prepared)));
-        expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
-      }
-    } finally {
-      for (const scanner of [made.scanner, there]) scanner.stopWatching();
-    }
+  const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), {
+    minLength: 8,
+    maxLength: 20,
   });
+  const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), {
+    minLength: 6,
+    maxLength: 12,
+  });
+  const property = fc.asyncProperty(
+    fc.boolean(),
+    fc.boolean(),
+    files,
+    rounds,
+    async (isGit, isCalm, first, later) => {
+      const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
+      const remembering = made.newScanner();
+      const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
+      vi.useRealTimers();
+      if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+      let asked: Asked = {};
+      try {
+        for (const steps of [first, ...later]) {
+          for (const one of steps) asked = take(made, one, asked);
+          if (isCalm) await tick();
+          const fresh = await made.fresh(asked);
+          expectComplete(made.root, fresh);
+          expect(comparable(await made.scan(asked, 'watched'))).toEqual(comparable(fresh));
+          expect(
+            comparable(valueOf(await remembering.scan(made.request(asked), 'thorough'))),
+          ).toEqual(comparable(fresh));
+          const rules = {
+            rules: fresh.treeRules,
+            outputs: ['**/x.c'],
+            prepared: ['b/b'],
+            installed: ['node_modules', 'deps'],
+            filesMax: 1000,
+          };
+          const freshThere = await made.asThere(fresh, rules);
+          expectComplete(made.root, freshThere);
+          expect(comparable(valueOf(await there.scan(rules, 'watched')))).toEqual(
+            comparable(freshThere),
+          );
+          const sources = sourcesOf(fresh).filter((at) => !isWithin(at, new Set(rules.prepared)));
+          expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
+        }
+      } finally {
+        for (const scanner of [made.scanner, there]) scanner.stopWatching();
+      }
+    },
+  );
   await fc.assert(property, { numRuns: sized(100, 10) });
 });
 
@@ -157,13 +227,19 @@ test('a watched look misses nothing after more changes than the system can repor
 test.runIf(!system.watchesRecursively)(
   'dependencies are asked about where the system reports a change, and all now and then',
   async () => {
-    const made = new Bench(temporary(), { 'node_modules/a/b/linked.js': '', 'node_modules/a/b/patched.js': '' });
+    const made = new Bench(temporary(), {
+      'node_modules/a/b/linked.js': '',
+      'node_modules/a/b/patched.js': '',
+    });
     linkSync(made.at('node_modules/a/b/linked.js'), join(made.home, 'store'));
     vi.useFakeTimers({ toFake: ['Date', 'performance'], now: Date.now() + 3_600_000 });
     await made.scan({}, 'watched');
-    for (const file of [join(made.home, 'store'), made.at('node_modules/a/b/patched.js')]) appendFileSync(file, 'x');
+    for (const file of [join(made.home, 'store'), made.at('node_modules/a/b/patched.js')])
+      appendFileSync(file, 'x');
     const sizes = async (): Promise<number[]> =>
-      [...(await made.scan()).entries.values()].flatMap((entry) => (entry.kind === 'file' ? entry.size : []));
+      [...(await made.scan()).entries.values()].flatMap((entry) =>
+        entry.kind === 'file' ? entry.size : [],
+      );
     expect(await sizes()).toEqual([0, 1]);
     vi.advanceTimersByTime(11 * 60_000);
     expect(await sizes()).toEqual([1, 1]);

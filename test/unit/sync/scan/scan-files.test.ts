@@ -39,7 +39,8 @@ test('what is unchanged stays the same object, and earlier scans stay as they we
   const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
   const first = await made.scan();
   const second = await made.scan();
-  for (const field of ['entries', 'excluded', 'treeRules'] as const) expect(second[field]).toBe(first[field]);
+  for (const field of ['entries', 'excluded', 'treeRules'] as const)
+    expect(second[field]).toBe(first[field]);
   made.write({ a: '22' });
   chmodSync(made.at('a'), 0o4750);
   const third = await made.scan();
@@ -99,9 +100,18 @@ test.each(['thorough', 'watched'] as const)(
 test('times are exact microseconds, rounded down', () => {
   const file = join(temporary(), 'a');
   writeFileSync(file, '');
-  for (const nanos of ['123456999', '123457000', '123457001', '999998990', '000001000', '500000000']) {
+  for (const nanos of [
+    '123456999',
+    '123457000',
+    '123457001',
+    '999998990',
+    '000001000',
+    '500000000',
+  ]) {
     execFileSync('touch', ['-d', `2026-03-04T05:06:07.${nanos}Z`, file]);
-    expect(timeUsOf(file, lstatSync(file))).toBe(Number(lstatSync(file, { bigint: true }).mtimeNs / 1000n));
+    expect(timeUsOf(file, lstatSync(file))).toBe(
+      Number(lstatSync(file, { bigint: true }).mtimeNs / 1000n),
+    );
   }
   expect(timeUsOf(file, { mtimeMs: -5.5 })).toBe(0);
 });
@@ -115,22 +125,44 @@ test('hard links name the first path as their twin, also in a watched scan', asy
   linkSync(made.at('other'), join(made.home, 'outside'));
   made.write({ a: '22' });
   const scan = await made.scan({}, 'watched');
-  expect([pathsWith(scan, 'twin'), scan.entries.get('in/b')]).toMatchObject([['c', 'in/b'], { twin: 'a', size: 2 }]);
+  expect([pathsWith(scan, 'twin'), scan.entries.get('in/b')]).toMatchObject([
+    ['c', 'in/b'],
+    { twin: 'a', size: 2 },
+  ]);
   rmSync(made.at('a'));
   const later = await made.scan({}, 'watched');
-  expect([pathsWith(later, 'twin'), later.entries.get('in/b')]).toMatchObject([['in/b'], { twin: 'c' }]);
+  expect([pathsWith(later, 'twin'), later.entries.get('in/b')]).toMatchObject([
+    ['in/b'],
+    { twin: 'c' },
+  ]);
   made.scanner.stopWatching();
 });
 
 test('one file of each top shows that it is built, and another one when that goes', async () => {
-  const made = new Bench(temporary(), { '.gitignore': '/[a-c]/\n*.o\n', source: ELF, 'x.o': ELF, 'y.o': 'text' }, []);
-  made.write({ 'a/1': ELF, 'a/2.txt': ELF, 'b/in/CMakeCache.txt': '', 'c/x.wasm': '\0asm', 'c/x.tsbuildinfo': '{}' });
+  const made = new Bench(
+    temporary(),
+    { '.gitignore': '/[a-c]/\n*.o\n', source: ELF, 'x.o': ELF, 'y.o': 'text' },
+    [],
+  );
+  made.write({
+    'a/1': ELF,
+    'a/2.txt': ELF,
+    'b/in/CMakeCache.txt': '',
+    'c/x.wasm': '\0asm',
+    'c/x.tsbuildinfo': '{}',
+  });
   const scan = await made.scan();
   const [one = '', ...others] = pathsWith(scan, 'isBuilt');
-  expect([others, scan.facts.buildTree]).toEqual([['b/in/CMakeCache.txt', 'x.o'], 'b/in/CMakeCache.txt']);
+  expect([others, scan.facts.buildTree]).toEqual([
+    ['b/in/CMakeCache.txt', 'x.o'],
+    'b/in/CMakeCache.txt',
+  ]);
   rmSync(made.at(one));
   made.write({ 'x.o': 'no code any more' });
-  expect(pathsWith(await made.scan(), 'isBuilt')).toEqual([one === 'a/1' ? 'a/2.txt' : 'a/1', 'b/in/CMakeCache.txt']);
+  expect(pathsWith(await made.scan(), 'isBuilt')).toEqual([
+    one === 'a/1' ? 'a/2.txt' : 'a/1',
+    'b/in/CMakeCache.txt',
+  ]);
 });
 
 test('machine code is known by its first bytes', () => {
@@ -145,9 +177,20 @@ test('machine code is known by its first bytes', () => {
     'gpch+014',
     'CPCH\x01',
   ];
-  const others = ['', '\xca\xfe\xba\xbe\0\0\0\x41', '\0asm\x01', `MZ${' text'.repeat(30)}`, 'CPCH notes', '#!/bin/sh'];
+  const others = [
+    '',
+    '\xca\xfe\xba\xbe\0\0\0\x41',
+    '\0asm\x01',
+    `MZ${' text'.repeat(30)}`,
+    'CPCH notes',
+    '#!/bin/sh',
+  ];
   expect([...code, ...others].filter(isMachineCode)).toEqual(code);
-  expect(['a/.ninja_log', 'a/my.ninja_log', 'coredata.dat'].map(isBuildState)).toEqual([true, false, false]);
+  expect(['a/.ninja_log', 'a/my.ninja_log', 'coredata.dat'].map(isBuildState)).toEqual([
+    true,
+    false,
+    false,
+  ]);
 });
 
 test('a root that is missing is refused, and another one has another identity', async () => {
@@ -163,14 +206,20 @@ test('a root that is missing is refused, and another one has another identity', 
   made.write({ d: '' });
   expect(sourcesOf(await made.scan({}, 'watched'))).toEqual(['c', 'd']);
   rmSync(made.root, { recursive: true });
-  expect(await made.scanner.scan(request, 'watched')).toMatchObject({ error: { code: 'no_project' } });
+  expect(await made.scanner.scan(request, 'watched')).toMatchObject({
+    error: { code: 'no_project' },
+  });
 });
 
 test('whether a disk folds names is found in an empty folder too, and nothing is left there', () => {
   const [empty, filled] = [temporary(), temporary()];
   for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
   const folds = readdirSync(filled).length === 1;
-  expect([ignoresCaseIn(empty), ignoresCaseIn(filled), readdirSync(empty)]).toEqual([folds, folds, []]);
+  expect([ignoresCaseIn(empty), ignoresCaseIn(filled), readdirSync(empty)]).toEqual([
+    folds,
+    folds,
+    [],
+  ]);
 });
 
 /** Root may read everything, so it acts as another account meanwhile. */
@@ -188,7 +237,9 @@ async function withoutPrivileges(made: Bench, act: () => Promise<void>): Promise
 }
 
 test('what cannot be read is out or refused here, and read all the same there', async () => {
-  const made = new Bench(temporary(), { '.gitignore': 'out/\n', 'src/a': '', 'out/kept': '' }, ['.']);
+  const made = new Bench(temporary(), { '.gitignore': 'out/\n', 'src/a': '', 'out/kept': '' }, [
+    '.',
+  ]);
   made.write({ 'out/x': '', 'out/in/y': '', 'data/z': '' });
   mkdirSync(made.at('out/empty'));
   await withoutPrivileges(made, async () => {
@@ -218,13 +269,17 @@ test('what cannot be read is out or refused here, and read all the same there', 
       [0o600, 'src/a'],
     ] as const) {
       chmodSync(made.at('src'), mode);
-      const message = expect.stringContaining(`${path} cannot be read here (EACCES); nothing was sent.`);
+      const message = expect.stringContaining(
+        `${path} cannot be read here (EACCES); nothing was sent.`,
+      );
       expect(await made.scanner.scan(made.request(), 'watched')).toMatchObject({
         error: { code: 'unreadable_file', message },
       });
     }
     chmodSync(made.at('src'), usual);
-    expect(valueOf(await made.scanner.scan(made.request(), 'watched')).entries).toEqual(whole.entries);
+    expect(valueOf(await made.scanner.scan(made.request(), 'watched')).entries).toEqual(
+      whole.entries,
+    );
     made.scanner.stopWatching();
   });
 });

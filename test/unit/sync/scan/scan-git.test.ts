@@ -21,7 +21,13 @@ function committed(more: Readonly<Record<string, string>> = {}): Bench {
 
 test('sources, ignored files with their tops, and what is out', async () => {
   const made = committed();
-  made.write({ 'new/c.c': '', 'src/b.o': '', 'out/deep/x': '', 'out/.turbo/y': '', 'out/node_modules/z': '' });
+  made.write({
+    'new/c.c': '',
+    'src/b.o': '',
+    'out/deep/x': '',
+    'out/.turbo/y': '',
+    'out/node_modules/z': '',
+  });
   made.write({
     'node_modules/x/i.js': '',
     '.DS_Store': '',
@@ -47,7 +53,11 @@ test('sources, ignored files with their tops, and what is out', async () => {
     pipe: 'special',
   });
   expect(scan.entries.get('empty')).toEqual({ kind: 'folder', mode: expect.any(Number) });
-  expect(scan.entries.get('out/deep')).toEqual({ kind: 'folder', mode: expect.any(Number), top: 'out' });
+  expect(scan.entries.get('out/deep')).toEqual({
+    kind: 'folder',
+    mode: expect.any(Number),
+    top: 'out',
+  });
   expect(scan).toMatchObject({
     repositories: [''],
     facts: { notices: [], dependencies: [{ folder: 'node_modules' }] },
@@ -57,14 +67,17 @@ test('sources, ignored files with their tops, and what is out', async () => {
     scan.ignoredRootOf('gone/x.o', false),
     scan.ignoredRootOf('gone/x.c', false),
   ]).toEqual(['out', 'gone/x.o', null]);
-  expect(['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => scan.leavesOut(path, false))).toEqual([
-    true,
-    true,
-    false,
-    false,
-  ]);
+  expect(
+    ['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) =>
+      scan.leavesOut(path, false),
+    ),
+  ).toEqual([true, true, false, false]);
   const there = await made.asThere(scan);
-  expect([there.entries, there.excluded, there.repositories]).toEqual([scan.entries, scan.excluded, ['']]);
+  expect([there.entries, there.excluded, there.repositories]).toEqual([
+    scan.entries,
+    scan.excluded,
+    [''],
+  ]);
   expect((await made.scan({ ship: { git: false } })).repositories).toEqual([]);
   expect((await made.scan({ ship: { exclude: ['.git'] } })).repositories).toEqual([]);
 });
@@ -98,8 +111,16 @@ test('tracked files are sources on both sides whatever ignores them, also those 
 test('packages keep their keys, unless the user skips them, and a login in one stays here', async () => {
   const made = committed();
   const [login, plain] = ['//example.test/:_authToken=abc', 'fund=false'];
-  made.write({ 'node_modules/x/.npmrc': login, 'node_modules/x/.netrc': '', 'node_modules/x/a.key': '' });
-  made.write({ 'node_modules/y/.npmrc': plain, 'node_modules/y/a.key': '', 'node_modules/y/i.js': '' });
+  made.write({
+    'node_modules/x/.npmrc': login,
+    'node_modules/x/.netrc': '',
+    'node_modules/x/a.key': '',
+  });
+  made.write({
+    'node_modules/y/.npmrc': plain,
+    'node_modules/y/a.key': '',
+    'node_modules/y/i.js': '',
+  });
   expect(outOf(await made.scan({ secrets: { 'node_modules/y/': 'skip' } }))).toEqual({
     'node_modules/x/.npmrc': 'secret',
     'node_modules/x/.netrc': 'secret',
@@ -120,7 +141,10 @@ test('a folder that ignores itself is a top, or dependencies, or a cache', async
     'build/in/x': 'build',
   });
   expect(outOf(scan)).toEqual({ '.ruff_cache': 'cache' });
-  expect(scan.facts).toMatchObject({ undecided: [], dependencies: [{ folder: '.venv' }, { folder: 'vendor' }] });
+  expect(scan.facts).toMatchObject({
+    undecided: [],
+    dependencies: [{ folder: '.venv' }, { folder: 'vendor' }],
+  });
   expect(scan.ignoredRootOf('build/new', false)).toBe('build');
 });
 
@@ -142,17 +166,21 @@ test('submodules and other repositories within have their own rules, also in a t
     ['commit', '-qm', 'lib'],
   ])
     made.git('-C', '../lib', ...args);
-  for (const path of ['out/lib', 'absent']) made.git('submodule', 'add', '-q', '-f', join(made.home, 'lib'), path);
+  for (const path of ['out/lib', 'absent'])
+    made.git('submodule', 'add', '-q', '-f', join(made.home, 'lib'), path);
   made.git('submodule', 'deinit', '-q', '-f', 'absent');
   made.write({ 'own/x.o': '', 'own/y.tmp': '', 'out/lib/new.o': '', 'out/clone/z': '' });
   for (const path of ['own', 'out/clone']) made.git('init', '-q', path);
   made.write({ 'own/.git/info/exclude': '*.tmp\n' });
   const scan = await made.scan();
   expect(scan.repositories).toEqual(['', 'out/lib', 'own']);
-  expect(sourcesOf(scan)).toEqual([...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted());
+  expect(sourcesOf(scan)).toEqual(
+    [...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted(),
+  );
   expect(topsOf(scan)).toEqual({ 'own/y.tmp': 'own/y.tmp', 'out/clone/z': 'out' });
   expect(scan.entries.get('absent')).toEqual({ kind: 'folder', mode: expect.any(Number) });
-  for (const path of ['.git', 'own/.git', 'out/lib/.git']) rmSync(made.at(path), { recursive: true });
+  for (const path of ['.git', 'own/.git', 'out/lib/.git'])
+    rmSync(made.at(path), { recursive: true });
   const there = await made.asThere(scan);
   expect([there.entries, there.repositories]).toEqual([scan.entries, []]);
 });
@@ -196,7 +224,9 @@ test("the user's own excludes and core.ignoreCase hold on both sides, and their 
 test('git is not started again while its settings stay the same', async () => {
   const made = committed();
   const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
-  writeTree(made.home, { 'bin/git': `#!/bin/sh\necho >> ${made.home}/starts\nexec ${real} "$@"\n` });
+  writeTree(made.home, {
+    'bin/git': `#!/bin/sh\necho >> ${made.home}/starts\nexec ${real} "$@"\n`,
+  });
   chmodSync(join(made.home, 'bin/git'), 0o755);
   const scanner = made.newScanner(made.root, { ...made.env, PATH: join(made.home, 'bin') });
   await diskClockMovedOn(made.home);
@@ -212,37 +242,56 @@ test('without git the files are the same, with a notice', async () => {
   made.write({ 'a.o': '', 'node_modules/x': '' });
   const without = await made.fresh({}, made.root, { PATH: '/nonexistent', HOME: made.home });
   expect(without.entries).toEqual((await made.scan()).entries);
-  expect(without.facts.notices).toEqual(['the repository: git is not on PATH; its files were listed without git']);
-});
-
-test.each(['.gitignore', 'src/.gitignore'])('a FIFO as %s is named, and not waited for', async (name) => {
-  const made = committed();
-  rmSync(made.at(name), { force: true });
-  execFileSync('mkfifo', [made.at(name)]);
-  expect((await made.scan()).facts.notices).toEqual([
-    expect.stringContaining(`the repository: ${name} is no regular file`),
+  expect(without.facts.notices).toEqual([
+    'the repository: git is not on PATH; its files were listed without git',
   ]);
 });
+
+test.each(['.gitignore', 'src/.gitignore'])(
+  'a FIFO as %s is named, and not waited for',
+  async (name) => {
+    const made = committed();
+    rmSync(made.at(name), { force: true });
+    execFileSync('mkfifo', [made.at(name)]);
+    expect((await made.scan()).facts.notices).toEqual([
+      expect.stringContaining(`the repository: ${name} is no regular file`),
+    ]);
+  },
+);
 
 test('filters and tracked files that are left out give standing notices', async () => {
   const made = committed({ 'docs/.gitattributes': '*.bin filter=swap\n' });
   made.git('config', 'filter.swap.clean', 'tr a b');
-  expect((await made.scan()).facts.recurring).toEqual([expect.stringContaining('by a filter (swap)')]);
+  expect((await made.scan()).facts.recurring).toEqual([
+    expect.stringContaining('by a filter (swap)'),
+  ]);
   const { facts } = await made.scan({ ship: { git: false, exclude: ['src', 'a.c'] } });
-  expect(facts.recurring).toEqual(['git there misses 2 tracked files that .meshworkignore or --exclude leaves out']);
+  expect(facts.recurring).toEqual([
+    'git there misses 2 tracked files that .meshworkignore or --exclude leaves out',
+  ]);
 });
 
 test('a folder of a work tree follows the rules from above', async () => {
   const made = committed({ 'apps/web/kept.o': '', 'apps/.gitignore': '/*/cache\n' });
-  made.write({ '.git/info/exclude': '/apps/*/mine\n', 'out/a.o': '', 'out/.gitignore': '*.tmp\n', 'out/x.tmp': '' });
-  for (const path of ['a.o', 'cache/x', 'in/cache', 'mine']) made.write({ [`apps/web/${path}`]: '' });
+  made.write({
+    '.git/info/exclude': '/apps/*/mine\n',
+    'out/a.o': '',
+    'out/.gitignore': '*.tmp\n',
+    'out/x.tmp': '',
+  });
+  for (const path of ['a.o', 'cache/x', 'in/cache', 'mine'])
+    made.write({ [`apps/web/${path}`]: '' });
   const scan = await made.fresh({}, made.at('apps/web'));
   expect([sourcesOf(scan), scan.repositories]).toEqual([['in/cache', 'kept.o'], []]);
-  expect(scan.facts.recurring).toEqual([expect.stringContaining(`is a folder of the repository ${made.root}, so`)]);
+  expect(scan.facts.recurring).toEqual([
+    expect.stringContaining(`is a folder of the repository ${made.root}, so`),
+  ]);
   expect((await made.asThere(scan, {}, made.at('apps/web'))).entries).toEqual(scan.entries);
   const ignored = await made.fresh({}, made.at('out'));
   expect(sourcesOf(ignored)).toEqual(['.gitignore', 'a.o']);
-  expect(ignored.facts.notices).toEqual([expect.stringContaining('ignored by the repository around it')]);
+  expect(ignored.facts.notices).toEqual([
+    expect.stringContaining('ignored by the repository around it'),
+  ]);
 });
 
 test('a folder whose repository is about another one goes without .git', async () => {
@@ -254,7 +303,12 @@ test('a folder whose repository is about another one goes without .git', async (
 });
 
 test('of joined folders only the parts are scanned, and a missing part is no deletion', async () => {
-  const made = new Bench(temporary(), { 'a/app/.gitignore': '*.o\n', 'a/app/x.o': '', 'a/other': '', 'dep/y.o': '' });
+  const made = new Bench(temporary(), {
+    'a/app/.gitignore': '*.o\n',
+    'a/app/x.o': '',
+    'a/other': '',
+    'dep/y.o': '',
+  });
   made.write({ 'dep/node_modules/z': '', 'third/z': '', '.meshworkignore': 'y.o\n' });
   made.git('init', '-q', 'a/app');
   const project = valueOf(findProject(made.at('a/app'), made.at('dep'), new Set(['/', made.home])));
@@ -279,38 +333,57 @@ test('of joined folders only the parts are scanned, and a missing part is no del
   });
 });
 
-test.runIf(thorough)('random work trees: the sources are exactly what git lists, on both sides', async () => {
-  const name = fc.constantFrom('a', 'b', 'c.o', 'd.log', 'out', 'x y');
-  const path = fc.array(name, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/'));
-  const rule = fc.constantFrom(
-    '*.o',
-    'out/',
-    '!c.o',
-    '/a',
-    'b/',
-    'a/b',
-    '*.log',
-    'x y',
-    '!d.log',
-    '**/b/*',
-    '*',
-    '!*/',
-  );
-  const files = fc.uniqueArray(fc.tuple(path, fc.boolean()), { minLength: 1, maxLength: 15, selector: ([at]) => at });
-  const rules = fc.array(
-    fc.tuple(fc.constantFrom('', 'a', 'out', 'a/b'), fc.array(rule, { minLength: 1, maxLength: 3 })),
-    { maxLength: 3 },
-  );
-  const property = fc.asyncProperty(files, rules, async (wanted, ignores) => {
-    const texts = Object.fromEntries(ignores.map(([folder, lines]) => [join(folder, '.gitignore'), lines.join('\n')]));
-    const all = [...wanted.map(([at]) => at), ...Object.keys(texts)];
-    const kept = wanted.filter(([at]) => !all.some((other) => other.startsWith(`${at}/`)));
-    const tracked = kept.filter(([, isTracked]) => isTracked).map(([at]) => at);
-    const made = new Bench(temporary(), { ...Object.fromEntries(kept.map(([at]) => [at, ''])), ...texts }, tracked);
-    const listed = made.git('ls-files', '-co', '--exclude-standard', '-z').split('\0').filter(Boolean);
-    const scan = await made.scan();
-    expect(sourcesOf(scan)).toEqual(listed.toSorted());
-    expect((await made.asThere(scan)).entries).toEqual(scan.entries);
-  });
-  await fc.assert(property, { numRuns: sized(300, 15) });
-});
+test.runIf(thorough)(
+  'random work trees: the sources are exactly what git lists, on both sides',
+  async () => {
+    const name = fc.constantFrom('a', 'b', 'c.o', 'd.log', 'out', 'x y');
+    const path = fc.array(name, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/'));
+    const rule = fc.constantFrom(
+      '*.o',
+      'out/',
+      '!c.o',
+      '/a',
+      'b/',
+      'a/b',
+      '*.log',
+      'x y',
+      '!d.log',
+      '**/b/*',
+      '*',
+      '!*/',
+    );
+    const files = fc.uniqueArray(fc.tuple(path, fc.boolean()), {
+      minLength: 1,
+      maxLength: 15,
+      selector: ([at]) => at,
+    });
+    const rules = fc.array(
+      fc.tuple(
+        fc.constantFrom('', 'a', 'out', 'a/b'),
+        fc.array(rule, { minLength: 1, maxLength: 3 }),
+      ),
+      { maxLength: 3 },
+    );
+    const property = fc.asyncProperty(files, rules, async (wanted, ignores) => {
+      const texts = Object.fromEntries(
+        ignores.map(([folder, lines]) => [join(folder, '.gitignore'), lines.join('\n')]),
+      );
+      const all = [...wanted.map(([at]) => at), ...Object.keys(texts)];
+      const kept = wanted.filter(([at]) => !all.some((other) => other.startsWith(`${at}/`)));
+      const tracked = kept.filter(([, isTracked]) => isTracked).map(([at]) => at);
+      const made = new Bench(
+        temporary(),
+        { ...Object.fromEntries(kept.map(([at]) => [at, ''])), ...texts },
+        tracked,
+      );
+      const listed = made
+        .git('ls-files', '-co', '--exclude-standard', '-z')
+        .split('\0')
+        .filter(Boolean);
+      const scan = await made.scan();
+      expect(sourcesOf(scan)).toEqual(listed.toSorted());
+      expect((await made.asThere(scan)).entries).toEqual(scan.entries);
+    });
+    await fc.assert(property, { numRuns: sized(300, 15) });
+  },
+);

@@ -23,7 +23,10 @@ it('loses nothing if a pack cannot be written anew', () => {
   expect(compact).toThrow('EISDIR');
   rmdirSync(join(folder, 'pack-1'));
   compact();
-  expect([needed, spare].map((bytes) => new ContentStore(folder).read(hashOf(bytes)))).toEqual([needed, null]);
+  expect([needed, spare].map((bytes) => new ContentStore(folder).read(hashOf(bytes)))).toEqual([
+    needed,
+    null,
+  ]);
 });
 
 it('keeps an only copy again if a power cut has shortened its pack', () => {

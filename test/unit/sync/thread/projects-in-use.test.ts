@@ -1,5 +1,9 @@
 import { expect, it } from 'vitest';
-import { IN_USE_MS, KEPT_PATHS_MAX, unloadUnused } from '../../../../src/sync/thread/projects-in-use.ts';
+import {
+  IN_USE_MS,
+  KEPT_PATHS_MAX,
+  unloadUnused,
+} from '../../../../src/sync/thread/projects-in-use.ts';
 
 const NOW_MS = 10 * IN_USE_MS;
 
@@ -14,7 +18,10 @@ function unloadAmong(projects: Record<string, { agoMs: number; paths: number } |
 }
 
 it('keeps the projects that were scanned lately, and says when the first of them expires', () => {
-  const projects = { fresh: { agoMs: 1000, paths: 10 }, older: { agoMs: IN_USE_MS - 5, paths: 10 } };
+  const projects = {
+    fresh: { agoMs: 1000, paths: 10 },
+    older: { agoMs: IN_USE_MS - 5, paths: 10 },
+  };
   expect(unloadAmong(projects)).toEqual({ nextExpiryMs: 5, unloaded: [] });
 });
 
@@ -24,12 +31,19 @@ it('unloads a project that is no longer in use, and one that was never scanned',
 });
 
 it('keeps the project that was used last, however large it is', () => {
-  const projects = { small: { agoMs: 2000, paths: 10 }, huge: { agoMs: 1000, paths: 2 * KEPT_PATHS_MAX } };
+  const projects = {
+    small: { agoMs: 2000, paths: 10 },
+    huge: { agoMs: 1000, paths: 2 * KEPT_PATHS_MAX },
+  };
   expect(unloadAmong(projects).unloaded).toEqual(['small']);
 });
 
 it('unloads the projects that would exceed the bound on paths, the longest unused first', () => {
   const paths = 0.4 * KEPT_PATHS_MAX;
-  const projects = { third: { agoMs: 3, paths }, first: { agoMs: 1, paths }, second: { agoMs: 2, paths } };
+  const projects = {
+    third: { agoMs: 3, paths },
+    first: { agoMs: 1, paths },
+    second: { agoMs: 2, paths },
+  };
   expect(unloadAmong(projects).unloaded).toEqual(['third']);
 });

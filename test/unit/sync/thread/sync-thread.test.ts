@@ -1,5 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { CALLS_OPEN_MAX, STOP_MS_MAX, SyncThread } from '../../../../src/sync/thread/sync-thread.ts';
+import {
+  CALLS_OPEN_MAX,
+  STOP_MS_MAX,
+  SyncThread,
+} from '../../../../src/sync/thread/sync-thread.ts';
 import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
@@ -66,11 +70,15 @@ describe('WorkspaceThread', () => {
     const thread = threadWith(`
       if (message.t === 'call') parentPort.postMessage({ t: 'call', id: message.id, op: message.id, args: [Uint8Array.of(1), null], callback: -1 });
       else parentPort.postMessage({ t: 'done', id: message.id, value: message });`);
-    expect(await thread.files.round(ROUND, async (call) => Uint8Array.of(...call, 2))).toMatchObject({
+    expect(
+      await thread.files.round(ROUND, async (call) => Uint8Array.of(...call, 2)),
+    ).toMatchObject({
       t: 'done',
       value: Uint8Array.of(1, 2),
     });
-    expect(await thread.files.round(ROUND, () => Promise.reject(new Error('the link is down')))).toMatchObject({
+    expect(
+      await thread.files.round(ROUND, () => Promise.reject(new Error('the link is down'))),
+    ).toMatchObject({
       t: 'failed',
       message: 'the link is down',
     });
@@ -80,23 +88,33 @@ describe('WorkspaceThread', () => {
     const thread = threadWith(
       `parentPort.postMessage({ t: 'failed', id: message.id, code: 'io', message: 'disk trouble' })`,
     );
-    await expect(thread.files.list()).rejects.toMatchObject({ name: 'MeshError', code: 'io', message: 'disk trouble' });
+    await expect(thread.files.list()).rejects.toMatchObject({
+      name: 'MeshError',
+      code: 'io',
+      message: 'disk trouble',
+    });
   });
 
   it.runIf(thorough).each([
     ['exits', 'process.exit(7)', 'code 7'],
     ['throws', `throw new Error('a fault')`, 'a fault'],
     ['eats memory', `const all = []; for (;;) all.push(new Array(1e6).fill(message));`, 'memory'],
-  ])('rejects what is open where the thread %s, and starts another at the next call', async (_, fault, text) => {
-    const thread = threadWith(
-      `if (message.op === 'close') { ${fault} } else if (message.op === 'readNote') reply('x')`,
-    );
-    const open = thread.files.list();
-    const closing = thread.files.close('here');
-    await expect(closing).rejects.toMatchObject({ code: 'internal', message: expect.stringContaining(text) });
-    await expect(open).rejects.toMatchObject({ code: 'internal' });
-    expect(await thread.files.readNote('here', 'a')).toBe('x');
-  });
+  ])(
+    'rejects what is open where the thread %s, and starts another at the next call',
+    async (_, fault, text) => {
+      const thread = threadWith(
+        `if (message.op === 'close') { ${fault} } else if (message.op === 'readNote') reply('x')`,
+      );
+      const open = thread.files.list();
+      const closing = thread.files.close('here');
+      await expect(closing).rejects.toMatchObject({
+        code: 'internal',
+        message: expect.stringContaining(text),
+      });
+      await expect(open).rejects.toMatchObject({ code: 'internal' });
+      expect(await thread.files.readNote('here', 'a')).toBe('x');
+    },
+  );
 
   /** A thread that gives these answers to `unloadUnused`, never answers `close`, and gives its id to other calls. */
   const threadWithProjects = (answers: readonly (number | null)[]): SyncThread =>
@@ -162,7 +180,9 @@ describe('WorkspaceThread', () => {
 
   it('bounds the calls that are open', async () => {
     const thread = threadWith('');
-    const open = Array.from({ length: CALLS_OPEN_MAX }, async () => thread.files.close('here').catch(() => 'rejected'));
+    const open = Array.from({ length: CALLS_OPEN_MAX }, async () =>
+      thread.files.close('here').catch(() => 'rejected'),
+    );
     await expect(thread.files.close('one more')).rejects.toMatchObject({ code: 'limit' });
     await thread.stop();
     expect(new Set(await Promise.all(open))).toEqual(new Set(['rejected']));
@@ -182,7 +202,10 @@ describe('detachable', () => {
   it('copies slices, and takes whole buffers where they are given away', () => {
     const whole = new Uint8Array([1, 2, 3]);
     const transfer: ArrayBuffer[] = [];
-    const value = detachable({ ok: true, value: { want: whole, part: whole.subarray(1) } }, transfer);
+    const value = detachable(
+      { ok: true, value: { want: whole, part: whole.subarray(1) } },
+      transfer,
+    );
     expect(value).toEqual({ ok: true, value: { want: whole, part: new Uint8Array([2, 3]) } });
     expect(transfer[0]).toBe(whole.buffer);
     expect(transfer).toHaveLength(2);

@@ -33,12 +33,19 @@ function opened() {
 describe('the channel for calls about a tree', () => {
   it.runIf(thorough)('keeps the bytes of calls apart', async () => {
     const { wire, channel, asked } = opened();
-    const served = serveChannel(wire.second, asked, async (call) => Uint8Array.from(call), silentLogger);
+    const served = serveChannel(
+      wire.second,
+      asked,
+      async (call) => Uint8Array.from(call),
+      silentLogger,
+    );
     const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));
     const answers: Uint8Array[] = [];
     for (const some of [calls.slice(0, 3), calls.slice(3)]) {
       const count = answers.length + some.length;
-      void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) => answers.push(...got));
+      void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) =>
+        answers.push(...got),
+      );
       await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), {
         timeout: 60_000,
         interval: 1,
@@ -64,8 +71,16 @@ it.each([
   ['has not been measured', true, { isHere: false, speed: () => ({}) }],
   ['has the round trip of Wi-Fi', true, { isHere: false, speed: () => ({ rttMs: 8 }) }],
   ['has the round trip of a cable', false, { isHere: false, speed: () => ({ rttMs: 0.5 }) }],
-  ['is a cable that has proved slow', true, { isHere: false, speed: () => ({ rttMs: 0.5, bytesPerS: 12e6 }) }],
-  ['is far, but has proved fast', false, { isHere: false, speed: () => ({ rttMs: 8, bytesPerS: 110e6 }) }],
+  [
+    'is a cable that has proved slow',
+    true,
+    { isHere: false, speed: () => ({ rttMs: 0.5, bytesPerS: 12e6 }) },
+  ],
+  [
+    'is far, but has proved fast',
+    false,
+    { isHere: false, speed: () => ({ rttMs: 8, bytesPerS: 110e6 }) },
+  ],
 ])('whether files are compressed for a link that %s: %s', (_, isCompressed, link) => {
   expect(isWorthCompressing(link as TreeLink)).toBe(isCompressed);
 });

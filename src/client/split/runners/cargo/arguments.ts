@@ -2,7 +2,8 @@
 // the command stands, and what the line that runs one test keeps.
 import { wordSet } from '../../../../commands/rules/word-lists.ts';
 
-const OPTIONS_WITH_VALUE = wordSet(`-C -F -Z -j -p --bench --bin --color --config --example --exclude --features --jobs
+const OPTIONS_WITH_VALUE =
+  wordSet(`-C -F -Z -j -p --bench --bin --color --config --example --exclude --features --jobs
   --lockfile-path --manifest-path --message-format --package --profile --target --target-dir --test`);
 
 export interface Option {
@@ -30,7 +31,12 @@ export function cargoArgumentsOf(args: readonly string[]): CargoArguments | null
   const first = all.find(({ name }) => name === '');
   const command = first?.words[0];
   if (command !== 'test' && command !== 't') return null;
-  return { toolchain, command, options: all.filter((option) => option !== first), forTests: args.slice(end + 1) };
+  return {
+    toolchain,
+    command,
+    options: all.filter((option) => option !== first),
+    forTests: args.slice(end + 1),
+  };
 }
 
 function optionsOf(words: readonly string[]): Option[] {
@@ -38,7 +44,10 @@ function optionsOf(words: readonly string[]): Option[] {
   for (let at = 0; at < words.length;) {
     const word = words[at] ?? '';
     const count = OPTIONS_WITH_VALUE.has(word) ? 2 : 1;
-    options.push({ name: word.startsWith('-') ? word.replace(/=.*/s, '') : '', words: words.slice(at, at + count) });
+    options.push({
+      name: word.startsWith('-') ? word.replace(/=.*/s, '') : '',
+      words: words.slice(at, at + count),
+    });
     at += count;
   }
   return options;

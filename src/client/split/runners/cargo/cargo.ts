@@ -26,7 +26,9 @@ const EVERY_TARGET = 'cfg(any(all(), meshwork))';
 /** Cargo is always made quiet, since it would announce the units of other parts, too. */
 const VERBOSITY_OPTIONS = ['-q', '--quiet', '-v', '-vv', '--verbose'];
 const TARGET_OPTIONS =
-  '--all-targets --bench --benches --bin --bins --doc --example --examples --lib --test --tests'.split(' ');
+  '--all-targets --bench --benches --bin --bins --doc --example --examples --lib --test --tests'.split(
+    ' ',
+  );
 /** Bash reports the death of a program by a signal as a higher exit code. */
 const OWN_EXIT_CODE_MAX = 125;
 
@@ -40,11 +42,18 @@ export const cargo: Runner = {
   wordsToRunAlone(call, { selector }) {
     if (selector === undefined) return [...call.program, ...call.args];
     const typed = argumentsOf(call);
-    return [...call.program, ...typed.toolchain, 'test', ...wordsWithout(typed, ['', ...TARGET_OPTIONS]), ...selector];
+    return [
+      ...call.program,
+      ...typed.toolchain,
+      'test',
+      ...wordsWithout(typed, ['', ...TARGET_OPTIONS]),
+      ...selector,
+    ];
   },
   async resolve(call, here) {
     const typed = argumentsOf(call);
-    if (hasOption(typed, '--message-format')) throw new CannotSplit("`--message-format` can't hold for parts");
+    if (hasOption(typed, '--message-format'))
+      throw new CannotSplit("`--message-format` can't hold for parts");
     if (typed.forTests.some((word) => word.startsWith('--logfile')))
       throw new CannotSplit("`--logfile` can't hold for parts");
     const { version, isQuiet } = await settingsOf(call, typed, here);
@@ -58,7 +67,9 @@ export const cargo: Runner = {
       settings: version,
       partLine(ids) {
         const wanted = new Set(ids);
-        const part = units.filter(({ id }) => wanted.has(id)).map(({ number, heading }) => `${number} ${heading}\n`);
+        const part = units
+          .filter(({ id }) => wanted.has(id))
+          .map(({ number, heading }) => `${number} ${heading}\n`);
         return line(
           `command -v bash >/dev/null || { echo 'it has no bash' >"$mw/out/unfit"; exit 1; };`,
           writeFile('part', part.join('')),
@@ -78,7 +89,11 @@ function argumentsOf({ args }: RunnerCall): CargoArguments {
 }
 
 /** Unlike a variable, `--config` does not reach a cargo that a test starts. */
-function lineWithStandIn({ program }: RunnerCall, typed: CargoArguments, more: readonly string[]): string {
+function lineWithStandIn(
+  { program }: RunnerCall,
+  typed: CargoArguments,
+  more: readonly string[],
+): string {
   return line(
     writeFile('stand-in', fillScript(STAND_IN, { mark: MARK })),
     'chmod +x "$mw/stand-in" &&',
@@ -90,20 +105,34 @@ function lineWithStandIn({ program }: RunnerCall, typed: CargoArguments, more: r
 }
 
 /** Cargo builds the test programs for this, as the call itself would. */
-async function listUnits(call: RunnerCall, typed: CargoArguments, here: ThisMachine): Promise<CargoUnit[]> {
+async function listUnits(
+  call: RunnerCall,
+  typed: CargoArguments,
+  here: ThisMachine,
+): Promise<CargoUnit[]> {
   const prepare = `mw=${quoteWord(here.scratch)} && mkdir "$mw/out" && : >"$mw/out/report" &&`;
   const listing = line(prepare, lineWithStandIn(call, typed, ['--message-format=json']));
   const { exitCode, stdout } = await here.ask(['bash', '-c', listing]);
-  if (exitCode !== 0) throw new CannotSplit(`cargo could not build and list its tests (exit ${exitCode})`);
-  return unitsOf(startedIn(readFileSync(join(here.scratch, 'out/report'), 'utf8')), stdout, call.cwd);
+  if (exitCode !== 0)
+    throw new CannotSplit(`cargo could not build and list its tests (exit ${exitCode})`);
+  return unitsOf(
+    startedIn(readFileSync(join(here.scratch, 'out/report'), 'utf8')),
+    stdout,
+    call.cwd,
+  );
 }
 
-function reportOf(started: readonly Started[], units: readonly CargoUnit[], typed: CargoArguments): Report {
+function reportOf(
+  started: readonly Started[],
+  units: readonly CargoUnit[],
+  typed: CargoArguments,
+): Report {
   const ran = new Map<string, number>();
   const makeups = new Map<string, string>();
   const cases = started.flatMap((one, number) => {
     const unit = units[number];
-    if (unit?.identity !== identityOf(one)) throw new Error('cargo has started other programs than it listed');
+    if (unit?.identity !== identityOf(one))
+      throw new Error('cargo has started other programs than it listed');
     if (one.run === null) return [];
     ran.set(unit.id, one.run.ms);
     makeups.set(unit.id, makeupOf(one) ?? '');
@@ -127,14 +156,29 @@ function casesOf(
     const filters = typed.options.filter(({ name }) => name === '').flatMap(({ words }) => words);
     const selector = [...unit.targetWords, '--', ...filters, ...typed.forTests];
     const status = exitCode === 0 ? 'passed' : 'failed';
-    return [{ ...common, name: unit.id, status, message: `it ended with exit ${exitCode}\n${output}`, selector }];
+    return [
+      {
+        ...common,
+        name: unit.id,
+        status,
+        message: `it ended with exit ${exitCode}\n${output}`,
+        selector,
+      },
+    ];
   }
   if (outcomes === null || outcomes.some(({ status }) => status === 'failed') === (exitCode === 0))
     throw new Error(`${unit.id} ended with exit ${exitCode}, which its output does not explain`);
-  const withIgnored = typed.forTests.filter((word) => word === '--ignored' || word === '--include-ignored');
+  const withIgnored = typed.forTests.filter(
+    (word) => word === '--ignored' || word === '--include-ignored',
+  );
   return outcomes.map((outcome) => {
-    const filter = kind === 'doctests' ? [doctestFilterOf(outcome.name)] : ['--exact', outcome.name];
-    return { ...common, ...outcome, selector: [...unit.targetWords, '--', ...filter, ...withIgnored] };
+    const filter =
+      kind === 'doctests' ? [doctestFilterOf(outcome.name)] : ['--exact', outcome.name];
+    return {
+      ...common,
+      ...outcome,
+      selector: [...unit.targetWords, '--', ...filter, ...withIgnored],
+    };
   });
 }
 

@@ -74,15 +74,26 @@ export function outcomesIn(output: string): Outcome[] | null {
   return runs.length === 0 ? null : runs.flat();
 }
 
-function outcomesOfOneRun(lines: readonly string[], [passed = 0, failed = 0, ignored = 0]: number[]): Outcome[] {
+function outcomesOfOneRun(
+  lines: readonly string[],
+  [passed = 0, failed = 0, ignored = 0]: number[],
+): Outcome[] {
   // The harness prints `failures:` once above the output of the failed tests, and once above their names.
   const detailsAt = lines.indexOf('failures:');
   const namesAt = lines.lastIndexOf('failures:');
-  const results = lines.slice(0, detailsAt < 0 ? undefined : detailsAt).map((line) => RESULT.exec(line));
-  const namesWith = (word: string): string[] => results.flatMap((one) => (one?.[2] === word ? (one[1] ?? []) : []));
-  const failedNames = namesAt < 0 ? [] : linesOf(lines.slice(namesAt + 1).join('\n')).map((line) => line.trim());
+  const results = lines
+    .slice(0, detailsAt < 0 ? undefined : detailsAt)
+    .map((line) => RESULT.exec(line));
+  const namesWith = (word: string): string[] =>
+    results.flatMap((one) => (one?.[2] === word ? (one[1] ?? []) : []));
+  const failedNames =
+    namesAt < 0 ? [] : linesOf(lines.slice(namesAt + 1).join('\n')).map((line) => line.trim());
   const messages = messagesIn(lines.slice(detailsAt + 1, namesAt).join('\n'));
-  const outcomes = (status: Outcome['status'], count: number, names: readonly string[]): Outcome[] =>
+  const outcomes = (
+    status: Outcome['status'],
+    count: number,
+    names: readonly string[],
+  ): Outcome[] =>
     Array.from({ length: count }, (_, at) => {
       const name = names[at] ?? `${status} test ${at + 1}`;
       return { name, status, message: messages.get(name) ?? '' };
@@ -97,7 +108,8 @@ function outcomesOfOneRun(lines: readonly string[], [passed = 0, failed = 0, ign
 function messagesIn(details: string): Map<string, string> {
   const pieces = details.split(FAILURE_HEADING);
   const messages = new Map<string, string>();
-  for (let at = 1; at < pieces.length; at += 2) messages.set(pieces[at] ?? '', withPanicFirst(pieces[at + 1] ?? ''));
+  for (let at = 1; at < pieces.length; at += 2)
+    messages.set(pieces[at] ?? '', withPanicFirst(pieces[at + 1] ?? ''));
   return messages;
 }
 

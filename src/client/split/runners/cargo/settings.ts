@@ -18,9 +18,15 @@ export interface CargoSettings {
 }
 
 /** @throws CannotSplit */
-export async function settingsOf(call: RunnerCall, typed: CargoArguments, here: ThisMachine): Promise<CargoSettings> {
+export async function settingsOf(
+  call: RunnerCall,
+  typed: CargoArguments,
+  here: ThisMachine,
+): Promise<CargoSettings> {
   const cargo = [...call.program, ...typed.toolchain];
-  const overrides = typed.options.filter(({ name }) => name === '--config').flatMap(({ words }) => words);
+  const overrides = typed.options
+    .filter(({ name }) => name === '--config')
+    .flatMap(({ words }) => words);
   const [version, answer] = await Promise.all([
     here.ask([...cargo, '-vV']),
     // `cargo config` is not stable yet. The variable unlocks it for this one question, which builds nothing.
@@ -28,7 +34,8 @@ export async function settingsOf(call: RunnerCall, typed: CargoArguments, here: 
       env: { RUSTC_BOOTSTRAP: '1' },
     }),
   ]);
-  if (version.exitCode !== 0 || answer.exitCode !== 0) throw new CannotSplit('cargo does not tell its settings');
+  if (version.exitCode !== 0 || answer.exitCode !== 0)
+    throw new CannotSplit('cargo does not tell its settings');
   const config = configSchema.parse(JSON.parse(answer.stdout));
   const { env } = call;
   if (typed.command === 't' && (env['CARGO_ALIAS_T'] ?? config.alias.t) !== undefined)
@@ -38,7 +45,10 @@ export async function settingsOf(call: RunnerCall, typed: CargoArguments, here: 
   if (hasOwnRunner(call, config, version.stdout))
     throw new CannotSplit("cargo's settings name a runner for the test programs");
   const isQuietByDefault = env['CARGO_TERM_QUIET'] === 'true' || config.term.quiet === true;
-  return { version: version.stdout, isQuiet: isQuietByDefault || hasOption(typed, '-q', '--quiet') };
+  return {
+    version: version.stdout,
+    isQuiet: isQuietByDefault || hasOption(typed, '-q', '--quiet'),
+  };
 }
 
 const asInVariables = (text: string): string => text.toUpperCase().replaceAll(/[-.]/g, '_');
@@ -48,8 +58,14 @@ const asInVariables = (text: string): string => text.toUpperCase().replaceAll(/[
  * `cfg(…)` applies, cargo refuses the stand-in by itself.
  */
 function hasOwnRunner({ args, env }: RunnerCall, config: Config, version: string): boolean {
-  const inConfig = Object.keys(config.target).filter((name) => config.target[name]?.runner !== undefined);
-  const inVariables = Object.keys(env).flatMap((name) => /^CARGO_TARGET_(.+)_RUNNER$/.exec(name)?.[1] ?? []);
-  const named = asInVariables(JSON.stringify([version, args, config.build.target, env['CARGO_BUILD_TARGET']]));
+  const inConfig = Object.keys(config.target).filter(
+    (name) => config.target[name]?.runner !== undefined,
+  );
+  const inVariables = Object.keys(env).flatMap(
+    (name) => /^CARGO_TARGET_(.+)_RUNNER$/.exec(name)?.[1] ?? [],
+  );
+  const named = asInVariables(
+    JSON.stringify([version, args, config.build.target, env['CARGO_BUILD_TARGET']]),
+  );
   return [...inConfig, ...inVariables].some((target) => named.includes(asInVariables(target)));
 }

@@ -35,13 +35,21 @@ export const makeupOf = ({ tests }: Started): string | undefined => tests?.join(
 
 /** @param messages what cargo has printed with `--message-format=json` @throws CannotSplit */
 export function unitsOf(started: readonly Started[], messages: string, cwd: string): CargoUnit[] {
-  const artifacts = new Map(artifactsIn(messages).map((artifact) => [artifact.executable, artifact]));
+  const artifacts = new Map(
+    artifactsIn(messages).map((artifact) => [artifact.executable, artifact]),
+  );
   const units = started.map((one, number): CargoUnit => {
     const place = { number, identity: identityOf(one) };
     if (one.kind === 'doctests')
-      return { ...place, id: `${one.package} doctests`, heading: `   Doc-tests ${one.name}`, targetWords: ['--doc'] };
+      return {
+        ...place,
+        id: `${one.package} doctests`,
+        heading: `   Doc-tests ${one.name}`,
+        targetWords: ['--doc'],
+      };
     const artifact = artifacts.get(one.name);
-    if (artifact === undefined) throw new CannotSplit(`cargo does not say what ${one.name} was built from`);
+    if (artifact === undefined)
+      throw new CannotSplit(`cargo does not say what ${one.name} was built from`);
     return { ...place, ...programOf(one, artifact, cwd) };
   });
   if (new Set(units.map(({ id }) => id)).size < units.length)
@@ -51,11 +59,17 @@ export function unitsOf(started: readonly Started[], messages: string, cwd: stri
 
 /** Macros may print lines of their own between cargo's messages. */
 function artifactsIn(messages: string): Artifact[] {
-  const lines = linesOf(messages).filter((line) => line.startsWith('{"reason":"compiler-artifact"'));
+  const lines = linesOf(messages).filter((line) =>
+    line.startsWith('{"reason":"compiler-artifact"'),
+  );
   return lines.flatMap((line) => artifactSchema.safeParse(JSON.parse(line)).data ?? []);
 }
 
-function programOf(one: Started, artifact: Artifact, cwd: string): Omit<CargoUnit, 'number' | 'identity'> {
+function programOf(
+  one: Started,
+  artifact: Artifact,
+  cwd: string,
+): Omit<CargoUnit, 'number' | 'identity'> {
   const { target, executable } = artifact;
   const kind = target.kind.find((name) => NAMED_KINDS.includes(name));
   const source = relative(dirname(artifact.manifest_path), target.src_path);
@@ -76,7 +90,9 @@ function programOf(one: Started, artifact: Artifact, cwd: string): Omit<CargoUni
  */
 function sourcesOf({ executable, target }: Artifact): string[] {
   const rules = ifThere(() => readFileSync(`${executable}.d`, 'utf8'), UNREADABLE) ?? '';
-  const files = [...rules.matchAll(/^([^#].*):$/gm)].map(([, file = '']) => file.replaceAll('\\ ', ' '));
+  const files = [...rules.matchAll(/^([^#].*):$/gm)].map(([, file = '']) =>
+    file.replaceAll('\\ ', ' '),
+  );
   const [first] = files;
   if (first === undefined || !target.src_path.endsWith(first)) return [target.src_path];
   return files.map((file) => resolve(target.src_path.slice(0, -first.length), file));

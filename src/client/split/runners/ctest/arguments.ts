@@ -5,7 +5,8 @@ import { line, shellWords } from '../../shell-lines.ts';
 const RUNS_NO_TESTS =
   /^(?:-N|-h|-H|-help|-usage|-version|--(?:show-only|print-labels|list-presets|version|help[\w-]*|launch)(?:=.*)?)$/;
 /** In these modes ctest also builds, or runs a script, so it can be neither asked nor observed. */
-const OTHER_MODES = /^(?:-[DMST].*|--(?:dashboard|test-model|test-action|script.*|build-and-test)(?:=.*)?)$/;
+const OTHER_MODES =
+  /^(?:-[DMST].*|--(?:dashboard|test-model|test-action|script.*|build-and-test)(?:=.*)?)$/;
 /** These options choose tests in a way that numbers can't narrow, or write one file for the whole run. */
 const FOR_WHOLE_RUN =
   /^(?:-[FU]|-O.*|--(?:union|rerun-failed|tests-from-file|exclude-from-file|output-log|resource-spec-file)(?:=.*)?)$/;
@@ -50,9 +51,14 @@ export class CtestArguments {
     return word === option ? this.#own[at + 1] : word?.slice(option.length + 1);
   }
 
-  without({ flags = [], valued = [] }: Partial<Record<'flags' | 'valued', readonly string[]>>): CtestArguments {
+  without({
+    flags = [],
+    valued = [],
+  }: Partial<Record<'flags' | 'valued', readonly string[]>>): CtestArguments {
     const isDropped = (word: string, at: number): boolean =>
-      flags.includes(word) || valued.includes(word.split('=')[0] ?? '') || valued.includes(this.#own[at - 1] ?? '');
+      flags.includes(word) ||
+      valued.includes(word.split('=')[0] ?? '') ||
+      valued.includes(this.#own[at - 1] ?? '');
     const args = [...this.#own.filter((word, at) => !isDropped(word, at)), ...this.#forTests];
     return new CtestArguments({ program: this.#program, args });
   }

@@ -40,10 +40,16 @@ export const ctest: Runner = {
 
 async function resolveSuite(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   const args = new CtestArguments(call);
-  if (args.optionForWholeRun !== undefined) throw new CannotSplit(`${args.optionForWholeRun} can't hold for parts`);
+  if (args.optionForWholeRun !== undefined)
+    throw new CannotSplit(`${args.optionForWholeRun} can't hold for parts`);
   if (presetMayWriteFiles(args, call.cwd))
-    throw new CannotSplit('its preset may name one file for the report or the log of the whole run');
-  const [version, listing] = await Promise.all([here.ask([...call.program, '--version']), listTests(args, here)]);
+    throw new CannotSplit(
+      'its preset may name one file for the report or the log of the whole run',
+    );
+  const [version, listing] = await Promise.all([
+    here.ask([...call.program, '--version']),
+    listTests(args, here),
+  ]);
   const { buildFolder, units } = listing;
   const junit = args.valueOf(JUNIT);
   return {
@@ -61,18 +67,28 @@ async function resolveSuite(call: RunnerCall, here: ThisMachine): Promise<Suite>
       },
     },
     // A build of CMake names its programs by absolute path, so a node with other paths has at best an older one of its own.
-    needsOwnPath: withParents(buildFolder).some((folder) => existsSync(join(folder, 'CMakeCache.txt'))),
+    needsOwnPath: withParents(buildFolder).some((folder) =>
+      existsSync(join(folder, 'CMakeCache.txt')),
+    ),
     junit: junit === undefined ? undefined : resolve(buildFolder, junit),
     ownFiles: LOG_GLOBS,
   };
 }
 
-function partLineOf(args: CtestArguments, cwd: string, listing: Listing, ids: readonly string[]): string {
+function partLineOf(
+  args: CtestArguments,
+  cwd: string,
+  listing: Listing,
+  ids: readonly string[],
+): string {
   const numbers = ids.flatMap((id) => listing.numbers.get(id) ?? []);
   // The first three numbers are a range, which is empty. A part may have only disabled tests, which ctest counts as none.
   const options = `-I 0,0,0,${numbers.join()} --no-tests=ignore ${JUNIT} ${REPORT}`;
   const build = quoted(`./${relative(cwd, listing.buildFolder)}`);
-  return fillScript(KEEP_LOGS, { build, ctest: args.without({ valued: [JUNIT] }).lineWith(options) });
+  return fillScript(KEEP_LOGS, {
+    build,
+    ctest: args.without({ valued: [JUNIT] }).lineWith(options),
+  });
 }
 
 function reportOfPart(text: string, ids: readonly string[], args: CtestArguments): Report {
@@ -88,7 +104,9 @@ async function runWhole(call: RunnerCall, here: ThisMachine): Promise<WholeRun> 
   if (args.otherMode !== undefined || (own === undefined && presetMayWriteFiles(args, call.cwd)))
     return { exitCode: await here.show(args.with()), report: null };
   const file =
-    own === undefined ? join(here.scratch, 'report') : resolve(call.cwd, args.valueOf('--test-dir') ?? '', own);
+    own === undefined
+      ? join(here.scratch, 'report')
+      : resolve(call.cwd, args.valueOf('--test-dir') ?? '', own);
   const timeOfFile = (): number | null => ifThere(() => statSync(file).mtimeMs, UNREADABLE);
   const before = timeOfFile();
   const exitCode = await here.show(own === undefined ? args.with(JUNIT, file) : args.with());

@@ -33,7 +33,9 @@ export async function listTests(args: CtestArguments, here: ThisMachine): Promis
       .with(...options, '--output-junit', join(here.scratch, 'none'));
     const { exitCode, stdout, stderr } = await here.ask(words);
     if (exitCode === 0) return stdout;
-    throw new CannotSplit([`ctest can't list its tests`, ...linesOf(stderr).slice(0, 1)].join(': '));
+    throw new CannotSplit(
+      [`ctest can't list its tests`, ...linesOf(stderr).slice(0, 1)].join(': '),
+    );
   };
   const testsBy = async (...options: readonly string[]): Promise<ListedTest[]> => {
     const printed = await ask('--show-only=json-v1', ...options);
@@ -41,15 +43,19 @@ export async function listTests(args: CtestArguments, here: ThisMachine): Promis
     return listingSchema.parse(JSON.parse(printed.slice(printed.search(/^\{/m)))).tests;
   };
   const buildFolder = /^Test project (.+)$/m.exec(await ask('-N'))?.[1];
-  if (buildFolder === undefined) throw new CannotSplit('ctest does not say in which folder it runs');
+  if (buildFolder === undefined)
+    throw new CannotSplit('ctest does not say in which folder it runs');
   checkCustomSteps(buildFolder);
   const tests = await testsBy();
   checkTests(tests);
   // `-I` counts the tests that the filters on names and labels leave, before any is added for a fixture.
   const numbers = numbersOf(await testsBy('-I', '1,,1', '-FA', '.*'));
   const units = unitsOf(tests);
-  const partlyChosen = units.find(({ id, tests: count = 0 }) => (numbers.get(id)?.length ?? 0) > count);
-  if (partlyChosen !== undefined) throw new CannotSplit(`it runs only some of the tests named ${partlyChosen.id}`);
+  const partlyChosen = units.find(
+    ({ id, tests: count = 0 }) => (numbers.get(id)?.length ?? 0) > count,
+  );
+  if (partlyChosen !== undefined)
+    throw new CannotSplit(`it runs only some of the tests named ${partlyChosen.id}`);
   return { buildFolder, units, numbers };
 }
 
@@ -64,7 +70,9 @@ function checkCustomSteps(buildFolder: string): void {
 
 function checkTests(tests: readonly ListedTest[]): void {
   if (tests.some((test) => valuesOf(test, 'RESOURCE_GROUPS').length > 0))
-    throw new CannotSplit("its tests have RESOURCE_GROUPS, which stand for this machine's hardware");
+    throw new CannotSplit(
+      "its tests have RESOURCE_GROUPS, which stand for this machine's hardware",
+    );
   if (tests.length > 0 && tests.every((test) => valuesOf(test, 'DISABLED').includes(true)))
     throw new CannotSplit('all its tests are disabled');
 }
@@ -87,7 +95,9 @@ function unitsOf(tests: readonly ListedTest[]): Unit[] {
   const groups = new Groups();
   for (const test of tests) {
     const keysOf = (kind: string, ...properties: readonly string[]): string[] =>
-      properties.flatMap((property) => valuesOf(test, property)).map((value) => `${kind} ${String(value)}`);
+      properties
+        .flatMap((property) => valuesOf(test, property))
+        .map((value) => `${kind} ${String(value)}`);
     const awaited = valuesOf(test, 'DEPENDS')
       .map(String)
       .filter((name) => byName.has(name));
@@ -98,7 +108,11 @@ function unitsOf(tests: readonly ListedTest[]): Unit[] {
     ];
     for (const key of keys) groups.join(`test ${test.name}`, key);
   }
-  return [...byName].map(([id, { length }]) => ({ id, tests: length, tie: groups.nameOf(`test ${id}`) }));
+  return [...byName].map(([id, { length }]) => ({
+    id,
+    tests: length,
+    tie: groups.nameOf(`test ${id}`),
+  }));
 }
 
 /** Disjoint sets of keys. The smaller set moves into the larger, so that long chains take little time. */

@@ -10,7 +10,9 @@ import type { CtestArguments } from './arguments.ts';
 const presetSchema = z.object({
   name: z.string(),
   inherits: z.union([z.string(), z.array(z.string())]).default([]),
-  output: z.object({ outputJUnitFile: z.string().optional(), outputLogFile: z.string().optional() }).optional(),
+  output: z
+    .object({ outputJUnitFile: z.string().optional(), outputLogFile: z.string().optional() })
+    .optional(),
 });
 const fileSchema = z.object({
   include: z.array(z.string()).default([]),
@@ -29,7 +31,8 @@ export function presetMayWriteFiles(args: CtestArguments, cwd: string): boolean 
   const names = new Set([chosen]);
   for (const name of names) {
     const preset = presets.get(name);
-    if (preset === undefined || preset.output?.outputJUnitFile || preset.output?.outputLogFile) return true;
+    if (preset === undefined || preset.output?.outputJUnitFile || preset.output?.outputLogFile)
+      return true;
     for (const parent of [preset.inherits].flat()) names.add(parent);
   }
   return false;
@@ -40,7 +43,8 @@ function presetsIn(first: readonly string[]): Map<string, Preset> {
   const files = new Set(first);
   for (const file of files) {
     const text = ifThere(() => readFileSync(file, 'utf8'), UNREADABLE) ?? '';
-    const { include = [], testPresets = [] } = fileSchema.safeParse(parseJson(text.trimStart())).data ?? {};
+    const { include = [], testPresets = [] } =
+      fileSchema.safeParse(parseJson(text.trimStart())).data ?? {};
     for (const other of include) files.add(resolve(dirname(file), other));
     for (const preset of testPresets) presets.set(preset.name, preset);
   }

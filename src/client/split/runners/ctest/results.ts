@@ -6,7 +6,10 @@ import type { EndedPart, TestCase } from '../../runner.ts';
 import { linesOf } from '../../shell-lines.ts';
 
 /** These files of keep-logs.sh, and those that ctest has only while it runs, must not travel. */
-export const LOG_GLOBS: readonly string[] = ['**/Testing/Temporary/LastTest*', '**/Testing/Temporary/CTest*'];
+export const LOG_GLOBS: readonly string[] = [
+  '**/Testing/Temporary/LastTest*',
+  '**/Testing/Temporary/CTest*',
+];
 
 /** @throws if the report is not well-formed */
 export const casesIn = (report: string | Buffer): TestCase[] => readJunit(report).map(caseOf);
@@ -14,7 +17,14 @@ export const casesIn = (report: string | Buffer): TestCase[] => readJunit(report
 /** The report calls every test skipped that did not run, although most reasons for that fail the suite. */
 function caseOf({ name, status, ms, message }: JunitCase): TestCase {
   // ctest gives every ordinary failure the message `Failed`, before the test's own output.
-  const test = { unit: name, file: name, name, status, ms, message: message.replace(/^Failed\n/, '') };
+  const test = {
+    unit: name,
+    file: name,
+    name,
+    status,
+    ms,
+    message: message.replace(/^Failed\n/, ''),
+  };
   if (status !== 'skipped' || message.startsWith('SKIP_')) return test;
   if (message === '' || message === 'Disabled') return { ...test, isSkippedEverywhere: true };
   if (message === 'Fixture dependency failed') return { ...test, status: 'failed' };
@@ -39,5 +49,7 @@ export function writeLogs(buildFolder: string, parts: readonly EndedPart[]): voi
 /** Each line of such a log is `NUMBER:NAME`. */
 function countedLinesOf(log: string, { files, counted }: EndedPart): string[] {
   const names = new Set(counted);
-  return linesOf(files.file(log)?.toString() ?? '').filter((line) => names.has(line.slice(line.indexOf(':') + 1)));
+  return linesOf(files.file(log)?.toString() ?? '').filter((line) =>
+    names.has(line.slice(line.indexOf(':') + 1)),
+  );
 }

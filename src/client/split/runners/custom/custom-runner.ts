@@ -34,7 +34,8 @@ export const listingNoticeOf = ({ list }: SplitSettings): string =>
 const shellIn = (env: Variables): string => (findInPath('bash', env) === null ? 'sh' : 'bash');
 
 /** The words that run a shell line. */
-export const wordsOfLine = (line: string, env: Variables): string[] => plainWordsOf(line) ?? [shellIn(env), '-c', line];
+export const wordsOfLine = (line: string, env: Variables): string[] =>
+  plainWordsOf(line) ?? [shellIn(env), '-c', line];
 
 /** @returns undefined if the settings describe no runner */
 export function customRunner(settings: SplitSettings): (Runner & ProjectLines) | undefined {
@@ -54,9 +55,18 @@ export function customRunner(settings: SplitSettings): (Runner & ProjectLines) |
         throw new CannotSplit(
           `a second shell in \`run\` of [split] would take the unit ${quoted(changed)} apart. Pass it as an argument, as in bash -c 'cd "$1" && make' _ {}`,
         );
-      const parts = junit === null ? byExitCodes(line) : await byReports(line, new ReportPattern(cwd, junit), here);
+      const parts =
+        junit === null
+          ? byExitCodes(line)
+          : await byReports(line, new ReportPattern(cwd, junit), here);
       const units = ids.map((id) => ({ id }));
-      return { ...parts, noun: 'unit', units, isParallel: false, settings: JSON.stringify([list, run, junit]) };
+      return {
+        ...parts,
+        noun: 'unit',
+        units,
+        isParallel: false,
+        settings: JSON.stringify([list, run, junit]),
+      };
     },
   };
 }
@@ -102,13 +112,19 @@ function countedIn(reports: readonly JunitFile[], { superseded }: EndedPart): Ju
   return reports.flatMap((report) => {
     const cases = report.cases.filter(({ unit }) => !outdated.has(unit));
     if (cases.length === report.cases.length) return [report];
-    return cases.length === 0 ? [] : [{ path: report.path, cases, content: Buffer.from(mergedJunitOf(cases)) }];
+    return cases.length === 0
+      ? []
+      : [{ path: report.path, cases, content: Buffer.from(mergedJunitOf(cases)) }];
   });
 }
 
 function scriptOf(line: string, pattern: ReportPattern | null): string {
   const reports = pattern?.forShell ?? '';
-  return fillScript(RUN_UNITS, { line: quoted(line), reports, hasReports: String(pattern !== null) });
+  return fillScript(RUN_UNITS, {
+    line: quoted(line),
+    reports,
+    hasReports: String(pattern !== null),
+  });
 }
 
 const allAtOnce = (script: string, ids: readonly string[]): string =>

@@ -14,7 +14,11 @@ import { callsInScripts } from './stands-for.ts';
 const CALLS_FILE = 'own-calls.json';
 
 /** Only a program that is found by its name can be caught. @returns the folders that have to come first in the PATH */
-export function installOwnCatchers(session: string, { split, root }: SessionOrders, env: Variables): string[] {
+export function installOwnCatchers(
+  session: string,
+  { split, root }: SessionOrders,
+  env: Variables,
+): string[] {
   const byName = callsInScripts(split).filter(([name = '']) => !name.includes('/'));
   if (byName.length > 0) writeJsonFile(join(session, CALLS_FILE), { root, calls: byName });
   const calls = byName.filter(([name = '']) => findInPath(name, env) !== null);

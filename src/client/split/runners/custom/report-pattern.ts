@@ -59,7 +59,10 @@ export class ReportPattern {
       mkdirSync(dirname(join(this.#root, path)), { recursive: true });
       // A link in the report's place is replaced, and not followed.
       rmSync(join(this.#root, path), { force: true });
-      writeFileSync(join(this.#root, path), only?.content ?? mergedJunitOf(versions.flatMap(({ cases }) => cases)));
+      writeFileSync(
+        join(this.#root, path),
+        only?.content ?? mergedJunitOf(versions.flatMap(({ cases }) => cases)),
+      );
     }
   }
 
@@ -67,7 +70,11 @@ export class ReportPattern {
   #mayWrite(path: string): boolean {
     const fitting = new RegExp(`^${this.#pattern.split('*').map(literalPattern).join('[^/]*')}$`);
     const existing = withParents(join(this.#root, path)).find((one) => existsSync(one)) ?? '/';
-    return fitting.test(path) && isAtOrBelow(this.#root, realpathSync(existing)) && this.#isFreeForReport(path);
+    return (
+      fitting.test(path) &&
+      isAtOrBelow(this.#root, realpathSync(existing)) &&
+      this.#isFreeForReport(path)
+    );
   }
 
   #isFreeForReport(path: string): boolean {

@@ -42,10 +42,14 @@ export function junitFilesOf(files: ResultFiles): JunitFile[] {
       const unit = unitOf(test);
       return { unit, file: unit, name, status, ms, message };
     };
-    const reports = written.map((file) => ({ ...file, cases: readJunit(file.content).map(caseOf) }));
+    const reports = written.map((file) => ({
+      ...file,
+      cases: readJunit(file.content).map(caseOf),
+    }));
     if (reports.length === 0) throw new Error('`run` of [split] wrote none where `junit` says');
     const hasFailure = reports.some(({ cases }) => cases.some(({ status }) => status === 'failed'));
-    if (exitCode !== 0 && !hasFailure) throw new Error(`none has a failed test for exit ${exitCode}`);
+    if (exitCode !== 0 && !hasFailure)
+      throw new Error(`none has a failed test for exit ${exitCode}`);
     return reports;
   });
 }
@@ -57,12 +61,16 @@ function runsIn(files: ResultFiles): LineRun[] {
   let rest = files.file('report') ?? Buffer.alloc(0);
   while (rest.length > 0) {
     const end = rest.indexOf(NEWLINE);
-    const [, kind, value = ''] = /^(unit|file|exit) (.+)$/s.exec(rest.toString('utf8', 0, end)) ?? [];
+    const [, kind, value = ''] =
+      /^(unit|file|exit) (.+)$/s.exec(rest.toString('utf8', 0, end)) ?? [];
     rest = rest.subarray(end + 1);
     if (kind === 'unit') ids.push(value);
     else if (kind === 'file') {
       const bytes = Number.parseInt(value, 10);
-      written.push({ path: normalize(value.slice(value.indexOf(' ') + 1)), content: rest.subarray(0, bytes) });
+      written.push({
+        path: normalize(value.slice(value.indexOf(' ') + 1)),
+        content: rest.subarray(0, bytes),
+      });
       rest = rest.subarray(bytes);
     } else if (kind === 'exit') {
       runs.push({ ids, written, exitCode: Number(value) });
@@ -85,10 +93,15 @@ const SPELLINGS: readonly ((path: string) => string)[] = [
 ];
 
 /** @returns a function that finds a test's unit by its file, class, suite or name, and throws if there is none */
-function unitFinder(ids: readonly string[], relative: ResultFiles['relative']): (test: JunitCase) => string {
+function unitFinder(
+  ids: readonly string[],
+  relative: ResultFiles['relative'],
+): (test: JunitCase) => string {
   const [only] = ids;
   if (only !== undefined && ids.length === 1) return () => only;
-  const units = new Map(SPELLINGS.flatMap((spell) => ids.map((id) => [spell(relative(id)), id] as const)));
+  const units = new Map(
+    SPELLINGS.flatMap((spell) => ids.map((id) => [spell(relative(id)), id] as const)),
+  );
   return ({ places, name: title }) => {
     for (const place of places) {
       // A class may lie within a module, as `tests.test_a.Case` does in `tests/test_a.py`.

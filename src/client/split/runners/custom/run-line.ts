@@ -38,7 +38,9 @@ export class RunLine {
       this.#template = new LineTemplate(text.split(/(\{\})/));
     } catch (error) {
       if (!(error instanceof MeshError)) throw error;
-      throw new CannotSplit(`in \`run\` of [split], ${error.message.replace(/; nothing was run$/, '')}`);
+      throw new CannotSplit(
+        `in \`run\` of [split], ${error.message.replace(/; nothing was run$/, '')}`,
+      );
     }
   }
 
@@ -50,16 +52,22 @@ export class RunLine {
   forVariable(name: string): string {
     const line = this.#template.filledWithVariable(name);
     if (line !== null) return line;
-    throw new CannotSplit('in `run` of [split], {} stands in arithmetic or in a quoted here-document');
+    throw new CannotSplit(
+      'in `run` of [split], {} stands in arithmetic or in a quoted here-document',
+    );
   }
 
   /** The line for all units in "$@"; null unless each `{}` is an argument of its own, where there is room for several. */
   forArguments(): string | null {
     const script = parseShellLine(this.#text);
     const wholeWords = (script === null ? [] : nodesOf(script))
-      .flatMap(({ node }) => (node.type === 'Command' && node.name?.value !== 'cd' ? node.args : []))
+      .flatMap(({ node }) =>
+        node.type === 'Command' && node.name?.value !== 'cd' ? node.args : [],
+      )
       .filter(({ text }) => /^(['"]?)\{\}\1$/.test(text));
-    return wholeWords.length === this.#placeholders ? this.#text.replaceAll(AS_WHOLE_WORD, () => '"$@"') : null;
+    return wholeWords.length === this.#placeholders
+      ? this.#text.replaceAll(AS_WHOLE_WORD, () => '"$@"')
+      : null;
   }
 
   /**
@@ -84,5 +92,7 @@ export class RunLine {
 const innermostWordsIn = (line: string): string =>
   commandsIn(line)
     .filter(({ transparent }) => !transparent)
-    .map(({ argv }) => argv.map(({ text, dynamic }) => (dynamic ? `expands ${text}` : text)).join('\0'))
+    .map(({ argv }) =>
+      argv.map(({ text, dynamic }) => (dynamic ? `expands ${text}` : text)).join('\0'),
+    )
     .join('\0\0');

@@ -18,8 +18,12 @@ export function standsFor({ run, command: named }: SplitSettings, command: Comma
   const innermost = typed.at(-1);
   if (innermost === undefined) return false;
   const inRun = commandsIn(withAnyUnit(run));
-  const isKept = (wrapper: Invocation): boolean => isBareLauncher(wrapper) || inRun.some((own) => fits(wrapper, own));
-  return runnersAmong(inRun).some((runner) => fits(innermost, runner)) && typed.slice(0, -1).every(isKept);
+  const isKept = (wrapper: Invocation): boolean =>
+    isBareLauncher(wrapper) || inRun.some((own) => fits(wrapper, own));
+  return (
+    runnersAmong(inRun).some((runner) => fits(innermost, runner)) &&
+    typed.slice(0, -1).every(isKept)
+  );
 }
 
 /**
@@ -31,7 +35,10 @@ export function callsInScripts({ run }: SplitSettings): string[][] {
   const [runner, ...others] = inRun.filter(({ transparent }) => !transparent);
   if (runner === undefined || others.length > 0 || neededWordsOf(runner).length > 1) return [];
   const starts = inRun.filter((command) => command === runner || isBareLauncher(command));
-  return starts.flatMap((command) => [neededWordsOf(command), wordsOf(command).filter((word) => word !== ANY_UNIT)]);
+  return starts.flatMap((command) => [
+    neededWordsOf(command),
+    wordsOf(command).filter((word) => word !== ANY_UNIT),
+  ]);
 }
 
 /** The command of a line that is one command without shell features, and then those that it wraps; else nothing. */
@@ -53,7 +60,8 @@ const isOption = (word: string): boolean => word.startsWith('-');
 
 /** The programs that get the unit as an argument. If none does, as after `cd {}`, it may be any from there on. */
 function runnersAmong(commands: readonly Invocation[]): Invocation[] {
-  const isProgram = ({ transparent, name }: Invocation): boolean => !transparent && !isBuiltin(name);
+  const isProgram = ({ transparent, name }: Invocation): boolean =>
+    !transparent && !isBuiltin(name);
   const namesUnit = (command: Invocation): boolean => wordsOf(command).some(hasUnit);
   const given = commands.filter(isProgram).filter(namesUnit);
   if (given.length > 0) return given;

@@ -2,11 +2,13 @@
 // harmless: it belongs to the tests, and ends the list of packages.
 import { wordSet } from '../../../../commands/rules/word-lists.ts';
 
-const FLAGS_WITH_VALUE = wordSet(`C asmflags bench benchtime blockprofile blockprofilerate buildmode compiler count
+const FLAGS_WITH_VALUE =
+  wordSet(`C asmflags bench benchtime blockprofile blockprofilerate buildmode compiler count
   covermode coverpkg coverprofile cpu cpuprofile exec fuzz fuzzminimizetime fuzztime gccgoflags gcflags installsuffix
   ldflags list memprofile memprofilerate mod modfile mutexprofile mutexprofilefraction o outputdir overlay p parallel
   pgo pkgdir run shuffle skip tags timeout toolexec trace vet`);
-const SWITCHES = wordSet(`a artifacts asan benchmem buildvcs c cover failfast fullpath h help json linkshared
+const SWITCHES =
+  wordSet(`a artifacts asan benchmem buildvcs c cover failfast fullpath h help json linkshared
   modcacherw msan n race short trimpath v work x`);
 const FLAG = /^--?(?:test\.)?([^-=][^=]*)(?:=(.*))?$/s;
 /** These are all the spellings of false in Go's `strconv.ParseBool`. */
@@ -77,7 +79,9 @@ function flagAt(words: readonly string[], at: number): Flag | null {
 
 /** The flags in the value of GOFLAGS, where each is one word, which may be quoted as a whole. */
 export function defaultFlagsOf(goflags: string): Flag[] {
-  const words = [...goflags.matchAll(/"([^"]*)"|'([^']*)'|\S+/g)].map(([all, one, other]) => one ?? other ?? all);
+  const words = [...goflags.matchAll(/"([^"]*)"|'([^']*)'|\S+/g)].map(
+    ([all, one, other]) => one ?? other ?? all,
+  );
   return words.flatMap((word) => flagAt([word], 0) ?? []);
 }
 

@@ -53,7 +53,13 @@ export function packageRunsOf(all: readonly GoEvent[]): PackageRun[] {
     const end = events.findLast(({ Test, Action }) => Test === '' && Action in STATUS_BY_ACTION);
     if (end === undefined) return [];
     const failedBuild = byBuild.get(end.FailedBuild) ?? [];
-    return { id, hasFailed: end.Action === 'fail', ms: end.Elapsed * MS_PER_SECOND, events, failedBuild };
+    return {
+      id,
+      hasFailed: end.Action === 'fail',
+      ms: end.Elapsed * MS_PER_SECOND,
+      events,
+      failedBuild,
+    };
   });
 }
 
@@ -76,42 +82,61 @@ export function casesOf(run: PackageRun): TestCase[] {
     if (status === undefined) continue;
     running.delete(Test);
     // A test that fails without a word mostly does so because of a subtest.
-    const message = status === 'failed' ? messageOf(test.output) || messageOfSubtest(cases, Test) : '';
+    const message =
+      status === 'failed' ? messageOf(test.output) || messageOfSubtest(cases, Test) : '';
     cases.push({ ...caseOf(run, Test, status, message), ms: Elapsed * MS_PER_SECOND });
   }
   const all = [...cases, ...[...running].map(([name, test]) => unendedCaseOf(run, name, test))];
   return [...all, ...casesOfWholePackage(run, all)];
 }
 
-function caseOf({ id }: PackageRun, name: string, status: TestCase['status'], message = ''): TestCase {
+function caseOf(
+  { id }: PackageRun,
+  name: string,
+  status: TestCase['status'],
+  message = '',
+): TestCase {
   return { unit: id, file: id, name, status, ms: 0, message };
 }
 
 function messageOfSubtest(ended: readonly TestCase[], parent: string): string {
-  return ended.findLast(({ name, status }) => status === 'failed' && name.startsWith(`${parent}/`))?.message ?? '';
+  return (
+    ended.findLast(({ name, status }) => status === 'failed' && name.startsWith(`${parent}/`))
+      ?.message ?? ''
+  );
 }
 
 /** The exit code of the package's program decides on a test whose own result is missing. */
 function unendedCaseOf(run: PackageRun, name: string, { output, isPaused }: RunningTest): TestCase {
   if (!run.hasFailed) return caseOf(run, name, 'passed');
   if (isPaused) return { ...caseOf(run, name, 'skipped'), isSkippedEverywhere: true };
-  return caseOf(run, name, 'failed', messageOf([...output, ...ownOutputOf(run)]) || 'its program ended within it');
+  return caseOf(
+    run,
+    name,
+    'failed',
+    messageOf([...output, ...ownOutputOf(run)]) || 'its program ended within it',
+  );
 }
 
 function casesOfWholePackage(run: PackageRun, tests: readonly TestCase[]): TestCase[] {
   const own = ownOutputOf(run);
   if (run.hasFailed) {
     if (tests.some(({ status }) => status === 'failed')) return [];
-    const build = run.failedBuild.map(({ Output }) => Output).filter((text) => !text.startsWith('# '));
+    const build = run.failedBuild
+      .map(({ Output }) => Output)
+      .filter((text) => !text.startsWith('# '));
     return [caseOf(run, '', 'failed', messageOf([...build, ...own]) || own.join(''))];
   }
   // A `TestMain` that ends without running the tests, as when a key is missing, has skipped them all.
-  const hasRunNothing = tests.length === 0 && own.at(-1)?.startsWith('ok') === true && !own.includes('PASS\n');
+  const hasRunNothing =
+    tests.length === 0 && own.at(-1)?.startsWith('ok') === true && !own.includes('PASS\n');
   return hasRunNothing ? [caseOf(run, '', 'skipped')] : [];
 }
 
 const ownOutputOf = ({ events }: PackageRun): string[] =>
-  events.filter(({ Test, Action }) => Test === '' && Action === 'output').map(({ Output }) => Output);
+  events
+    .filter(({ Test, Action }) => Test === '' && Action === 'output')
+    .map(({ Output }) => Output);
 
 function messageOf(output: readonly string[]): string {
   const isFrame = (text: string): boolean =>

@@ -30,7 +30,9 @@ import { plainTextOf } from './plain-text.ts';
 const FLAGS_THAT_RUN_NO_TEST = ['c', 'h', 'help', 'list', 'n'];
 /** These measure the machine, or write files that can't be merged. */
 const FLAGS_FOR_ONE_RUN =
-  'artifacts bench blockprofile cpuprofile fuzz memprofile mutexprofile o outputdir trace'.split(' ');
+  'artifacts bench blockprofile cpuprofile fuzz memprofile mutexprofile o outputdir trace'.split(
+    ' ',
+  );
 /** These decide which packages and files there are, so `go list` gets them, too. */
 const FLAGS_THAT_SELECT_FILES = 'asan compiler mod modfile msan overlay race tags'.split(' ');
 /** A part sets these itself. `-v` would turn off the marks by which go tells a test's output from its result. */
@@ -69,7 +71,11 @@ export const go: Runner = {
     const packages = unit === PACKAGE_OF_FILES ? typed.packages : [unit];
     const levels = name.split('/').map((level) => `^${literalPattern(level)}$`);
     const filter = name === '' ? [] : ['-run', levels.join('/')];
-    const flags = wordsWithout(typed.flags, ['coverprofile', 'json', ...(name === '' ? [] : ['run'])]);
+    const flags = wordsWithout(typed.flags, [
+      'coverprofile',
+      'json',
+      ...(name === '' ? [] : ['run']),
+    ]);
     return [...call.program, 'test', ...typed.folderWords, ...packages, ...filter, ...flags];
   },
   async resolve(call, here) {
@@ -80,11 +86,15 @@ export const go: Runner = {
     ]);
     const [, goflags = ''] = settings.split('\n');
     const flags = [...defaultFlagsOf(goflags), ...typed.flags];
-    const forOneRun = [...FLAGS_FOR_ONE_RUN, ...FLAGS_THAT_RUN_NO_TEST].find((name) => isOn(flags, name));
+    const forOneRun = [...FLAGS_FOR_ONE_RUN, ...FLAGS_THAT_RUN_NO_TEST].find((name) =>
+      isOn(flags, name),
+    );
     if (forOneRun !== undefined) throw new CannotSplit(`\`-${forOneRun}\` can't hold for parts`);
     const packages = packagesIn(listing);
     if (packages.some(({ ImportPath }) => ImportPath.startsWith('_/')))
-      throw new CannotSplit('its packages lie in no module, so they have no names that hold on other nodes');
+      throw new CannotSplit(
+        'its packages lie in no module, so they have no names that hold on other nodes',
+      );
     return suiteOf({ call, typed, flags, packages }, settings, here);
   },
 };
@@ -97,12 +107,19 @@ function argumentsOf({ args }: RunnerCall): GoArguments {
 
 async function answerOf(here: ThisMachine, words: readonly string[]): Promise<string> {
   const { exitCode, stdout } = await here.ask(words);
-  if (exitCode !== 0) throw new CannotSplit(`\`${words.slice(0, 2).join(' ')}\` ended with exit ${exitCode}`);
+  if (exitCode !== 0)
+    throw new CannotSplit(`\`${words.slice(0, 2).join(' ')}\` ended with exit ${exitCode}`);
   return stdout;
 }
 
-function listingWords({ program }: RunnerCall, typed: GoArguments, packages: readonly string[]): string[] {
-  const flags = typed.flags.filter(({ name }) => FLAGS_THAT_SELECT_FILES.includes(name)).flatMap(({ words }) => words);
+function listingWords(
+  { program }: RunnerCall,
+  typed: GoArguments,
+  packages: readonly string[],
+): string[] {
+  const flags = typed.flags
+    .filter(({ name }) => FLAGS_THAT_SELECT_FILES.includes(name))
+    .flatMap(({ words }) => words);
   const fields = `-json=${Object.keys(packageSchema.shape).join(',')}`;
   return [...program, 'list', ...typed.folderWords, '-e', '-find', fields, ...flags, ...packages];
 }
@@ -116,7 +133,9 @@ const testFilesOf = (one: Package): string[] => [...one.TestGoFiles, ...one.XTes
 
 /** Build tags and cgo decide which files a node compiles. A package without tests can't lose any. */
 const makeupOf = (one: Package): string =>
-  testFilesOf(one).length === 0 ? '' : [...one.GoFiles, ...one.CgoFiles, ...testFilesOf(one)].join(' ');
+  testFilesOf(one).length === 0
+    ? ''
+    : [...one.GoFiles, ...one.CgoFiles, ...testFilesOf(one)].join(' ');
 
 function suiteOf(resolved: ResolvedCall, settings: string, here: ThisMachine): Suite {
   const { flags, packages } = resolved;
@@ -139,7 +158,10 @@ function suiteOf(resolved: ResolvedCall, settings: string, here: ThisMachine): S
   };
 }
 
-function partLineOf({ call, typed, flags, packages }: ResolvedCall, ids: readonly string[]): string {
+function partLineOf(
+  { call, typed, flags, packages }: ResolvedCall,
+  ids: readonly string[],
+): string {
   const named = ids.length === packages.length ? typed.packages : ids;
   const listing = `${shellWords(listingWords(call, typed, named))} >"$mw/out/packages" 2>/dev/null;`;
   // Flags that go does not know belong to the tests, and must follow the packages.
@@ -155,7 +177,9 @@ function partLineOf({ call, typed, flags, packages }: ResolvedCall, ids: readonl
 function reportOf({ typed, flags }: ResolvedCall, files: ResultFiles): Report {
   const events = eventsOf(files.report());
   const runs = packageRunsOf(events);
-  const found = new Map(packagesIn(files.file('packages')?.toString() ?? '').map((one) => [one.ImportPath, one]));
+  const found = new Map(
+    packagesIn(files.file('packages')?.toString() ?? '').map((one) => [one.ImportPath, one]),
+  );
   const makeups = runs.map(({ id }) => {
     const one = found.get(id);
     return [id, one === undefined ? 'not listed' : makeupOf(one)] as const;
@@ -178,7 +202,8 @@ function mergeOf({ call, typed, flags }: ResolvedCall, here: ThisMachine): Merge
     name: 'coverage',
     async run(parts, exitCode) {
       const counting = parts.filter(({ counted }) => counted.length > 0);
-      if (profile !== '') writeFileSync(resolve(call.cwd, typed.folder, profile), mergedProfileOf(counting));
+      if (profile !== '')
+        writeFileSync(resolve(call.cwd, typed.folder, profile), mergedProfileOf(counting));
       // A program such as gotestsum reads these, so they are printed once it is known which of them count.
       if (printsEvents) await here.write('stdout', counting.flatMap(countedEventLinesOf).join(''));
       return exitCode;

@@ -10,13 +10,20 @@ export interface TextOptions {
   readonly namesPackages: boolean;
 }
 
-export function plainTextOf(all: readonly GoEvent[], runs: readonly PackageRun[], options: TextOptions): string {
+export function plainTextOf(
+  all: readonly GoEvent[],
+  runs: readonly PackageRun[],
+  options: TextOptions,
+): string {
   const build = all.filter(({ Action }) => Action === 'build-output').map(({ Output }) => Output);
   const last = options.namesPackages && runs.some(({ hasFailed }) => hasFailed) ? 'FAIL\n' : '';
   return [...build, ...runs.map((run) => textOfPackage(run, options)), last].join('');
 }
 
-function textOfPackage({ events, hasFailed }: PackageRun, { isVerbose, namesPackages }: TextOptions): string {
+function textOfPackage(
+  { events, hasFailed }: PackageRun,
+  { isVerbose, namesPackages }: TextOptions,
+): string {
   const outputs = events.filter(({ Action }) => Action === 'output');
   if (!hasFailed && !isVerbose && namesPackages) return outputs.at(-1)?.Output ?? '';
   const printed: string[] = [];

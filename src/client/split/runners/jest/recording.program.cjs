@@ -14,7 +14,10 @@ function toJson(root) {
     if (typeof value !== 'object' || value === null) return value;
     while (ancestors.length > 0 && ancestors.at(-1).written !== this) ancestors.pop();
     if (ancestors.some(({ original }) => original === value)) return '[Circular]';
-    const written = typeof value.stack === 'string' ? { ...value, message: value.message, stack: value.stack } : value;
+    const written =
+      typeof value.stack === 'string'
+        ? { ...value, message: value.message, stack: value.stack }
+        : value;
     ancestors.push({ original: value, written });
     return written;
   });
@@ -59,7 +62,8 @@ class Recorder {
   #packV8Coverage({ result, codeTransformResult }) {
     if (!codeTransformResult) return { result };
     const { sourceMapPath, ...code } = codeTransformResult;
-    const sourceMap = sourceMapPath && existsSync(sourceMapPath) ? readFileSync(sourceMapPath, 'utf8') : null;
+    const sourceMap =
+      sourceMapPath && existsSync(sourceMapPath) ? readFileSync(sourceMapPath, 'utf8') : null;
     return { result, transformed: this.#share({ code, sourceMap }) };
   }
 
@@ -101,17 +105,24 @@ class Recording {
     return {
       ...JSON.parse(result, moveInText),
       testFilePath: resolve(this.#folder, unit),
-      coverage: coverage && Object.fromEntries(coverage.map((file) => this.#unpackCoverage(file, folder))),
+      coverage:
+        coverage && Object.fromEntries(coverage.map((file) => this.#unpackCoverage(file, folder))),
       v8Coverage: v8Coverage?.map((script) => this.#unpackV8Coverage(script)),
     };
   }
 
   #unpackCoverage({ counts, maps }, folder) {
-    const move = (path) => (path && isAbsolute(path) ? resolve(this.#folder, relative(folder, path)) : path);
+    const move = (path) =>
+      path && isAbsolute(path) ? resolve(this.#folder, relative(folder, path)) : path;
     const file = { ...JSON.parse(this.#shared[maps]), ...counts };
     file.path = move(file.path);
     const map = file.inputSourceMap;
-    if (map) file.inputSourceMap = { ...map, sourceRoot: move(map.sourceRoot), sources: map.sources.map(move) };
+    if (map)
+      file.inputSourceMap = {
+        ...map,
+        sourceRoot: move(map.sourceRoot),
+        sources: map.sources.map(move),
+      };
     return [file.path, file];
   }
 
@@ -119,7 +130,8 @@ class Recording {
     if (transformed === undefined) return { result };
     const { code, sourceMap } = JSON.parse(this.#shared[transformed]);
     const sourceMapPath = sourceMap === null ? null : `${this.#file}-${transformed}.map`;
-    if (sourceMapPath !== null && !existsSync(sourceMapPath)) writeFileSync(sourceMapPath, sourceMap);
+    if (sourceMapPath !== null && !existsSync(sourceMapPath))
+      writeFileSync(sourceMapPath, sourceMap);
     return { result, codeTransformResult: { ...code, sourceMapPath } };
   }
 }
@@ -131,7 +143,8 @@ function countedResults(parts, callFolder) {
     const recording = new Recording(file, callFolder);
     const units = new Set(counted);
     for (const entry of recording.entries)
-      if (units.has(entry.unit)) results.set(`${entry.project} ${entry.unit}`, () => recording.resultOf(entry));
+      if (units.has(entry.unit))
+        results.set(`${entry.project} ${entry.unit}`, () => recording.resultOf(entry));
   }
   return results;
 }
@@ -152,20 +165,28 @@ function replayRunnerOf({ parts, mayLackResults, configs, callFolder, onMatch })
 
     async runTests(tests) {
       const results = countedResults(parts, callFolder);
-      const keyOf = ({ context, path }) => `${configs.indexOf(context.config)} ${relative(callFolder, path)}`;
+      const keyOf = ({ context, path }) =>
+        `${configs.indexOf(context.config)} ${relative(callFolder, path)}`;
       const recorded = tests.filter((test) => results.has(keyOf(test)));
       // An error would reach the user's reporters, and they are to see only the whole run that follows.
-      if (recorded.length < results.size || (recorded.length < tests.length && !mayLackResults)) process.exit(1);
+      if (recorded.length < results.size || (recorded.length < tests.length && !mayLackResults))
+        process.exit(1);
       onMatch();
       for (const test of recorded) await this.#replay(test, results.get(keyOf(test))());
     }
 
     async #replay(test, result) {
       await this.#emit('test-file-start', test);
-      if (result.testResults.length === 0) return this.#emit('test-file-failure', test, result.testExecError);
+      if (result.testResults.length === 0)
+        return this.#emit('test-file-failure', test, result.testExecError);
       for (const one of result.testResults.filter(({ status }) => status !== 'pending')) {
         const { ancestorTitles, fullName, title, startAt } = one;
-        await this.#emit('test-case-start', test.path, { ancestorTitles, fullName, title, startedAt: startAt });
+        await this.#emit('test-case-start', test.path, {
+          ancestorTitles,
+          fullName,
+          title,
+          startedAt: startAt,
+        });
         await this.#emit('test-case-result', test.path, one);
       }
       return this.#emit('test-file-success', test, result);

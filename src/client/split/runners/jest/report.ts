@@ -30,8 +30,14 @@ export function readJestReport(text: string, bail: number): Report {
   const files = z.array(fileSchema).parse(jsonLines(text));
   const ran = new Map<string, number>();
   for (const { file, ms } of files) ran.set(file, (ran.get(file) ?? 0) + ms);
-  const failedTests = files.flatMap(({ tests }) => tests).filter(({ status }) => status === 'failed');
-  return { ran, cases: files.flatMap(casesOf), hasStoppedEarly: bail > 0 && failedTests.length >= bail };
+  const failedTests = files
+    .flatMap(({ tests }) => tests)
+    .filter(({ status }) => status === 'failed');
+  return {
+    ran,
+    cases: files.flatMap(casesOf),
+    hasStoppedEarly: bail > 0 && failedTests.length >= bail,
+  };
 }
 
 function casesOf({ file, tests, fault, options }: z.infer<typeof fileSchema>): TestCase[] {

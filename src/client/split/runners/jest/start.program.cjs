@@ -37,7 +37,9 @@ function list({ globalConfig, configs }, requireFromJest) {
     onlyCollects: globalConfig.collectTests === true,
     hasOwnSequencer: !globalConfig.testSequencer.includes('/@jest/test-sequencer/build/'),
     hasOwnRunner: configs.some(({ runner }) => !runner.includes('/jest-runner/build/')),
-    hasGlobalHooks: [globalConfig, ...configs].some((config) => config.globalSetup || config.globalTeardown),
+    hasGlobalHooks: [globalConfig, ...configs].some(
+      (config) => config.globalSetup || config.globalTeardown,
+    ),
     coversByV8: globalConfig.collectCoverage && globalConfig.coverageProvider === 'v8',
     bail: globalConfig.bail,
     isParallel: globalConfig.maxWorkers > 1,
@@ -57,7 +59,12 @@ function withOnlyUnits(globalConfig) {
     }
   }
   // The listing has chosen the files that failed last time, which each node knows only of its own runs.
-  return { ...globalConfig, testSequencer: pathOfClass(UnitSequencer), onlyFailures: false, seed: orders.seed };
+  return {
+    ...globalConfig,
+    testSequencer: pathOfClass(UnitSequencer),
+    onlyFailures: false,
+    seed: orders.seed,
+  };
 }
 
 function record({ globalConfig, configs }) {
@@ -93,9 +100,13 @@ const TASKS = { list, record, replay, observe: (settings) => settings };
 /** The call's options as jest has parsed them, written anew for a line that runs one test. */
 function optionsForOneTest(argv, { collectCoverage }) {
   // A name of one letter is an alias, or `_` for the filters.
-  const kept = Object.entries(argv).filter(([name]) => name.length > 1 && !NOT_FOR_ONE_TEST.has(name));
+  const kept = Object.entries(argv).filter(
+    ([name]) => name.length > 1 && !NOT_FOR_ONE_TEST.has(name),
+  );
   const wordOf = (name, value) => (value === true ? `--${name}` : `--${name}=${value}`);
-  const words = kept.flatMap(([name, values]) => [values ?? []].flat().map((value) => wordOf(name, value)));
+  const words = kept.flatMap(([name, values]) =>
+    [values ?? []].flat().map((value) => wordOf(name, value)),
+  );
   return collectCoverage ? [...words, '--coverage=false'] : words;
 }
 

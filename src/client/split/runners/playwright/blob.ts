@@ -47,7 +47,8 @@ export function blobForMerge(blob: Buffer, { report, counted, rootDir }: BlobCha
   const lines = files.get(EVENTS_FILE);
   if (lines === undefined) throw new CannotSplit("Playwright's blob report has an unknown form");
   const attachmentsLeft = new Map(counted.map(({ id, attachments }) => [id, [...attachments]]));
-  const isCounted = (id: string | undefined): boolean => id === undefined || attachmentsLeft.has(id);
+  const isCounted = (id: string | undefined): boolean =>
+    id === undefined || attachmentsLeft.has(id);
   const keptFiles = new Map<string, Buffer>();
 
   function pathOfNextAttachment(testId: string, inBlob: string): string {
@@ -61,10 +62,19 @@ export function blobForMerge(blob: Buffer, { report, counted, rootDir }: BlobCha
   function changedParams({ method, params }: BlobEvent): BlobEvent['params'] {
     const { config, project, attachments, testId = '', result } = params;
     if (config !== undefined) return { config: { ...config, rootDir } };
-    if (project !== undefined) return { project: { ...project, suites: countedEntries(project.suites, isCounted) } };
+    if (project !== undefined)
+      return { project: { ...project, suites: countedEntries(project.suites, isCounted) } };
     if (method === 'onEnd')
-      return { result: { ...result, status: counted.some((test) => hasFailed(test, report)) ? 'failed' : 'passed' } };
-    const moved = attachments?.map((one) => ({ ...one, path: one.path && pathOfNextAttachment(testId, one.path) }));
+      return {
+        result: {
+          ...result,
+          status: counted.some((test) => hasFailed(test, report)) ? 'failed' : 'passed',
+        },
+      };
+    const moved = attachments?.map((one) => ({
+      ...one,
+      path: one.path && pathOfNextAttachment(testId, one.path),
+    }));
     return { ...params, attachments: moved };
   }
 
@@ -76,7 +86,10 @@ export function blobForMerge(blob: Buffer, { report, counted, rootDir }: BlobCha
   return writeZip(keptFiles.set(EVENTS_FILE, Buffer.from(events.join(''))));
 }
 
-function countedEntries(entries: readonly Entry[], isCounted: (id: string | undefined) => boolean): Entry[] {
+function countedEntries(
+  entries: readonly Entry[],
+  isCounted: (id: string | undefined) => boolean,
+): Entry[] {
   return entries.flatMap((entry) => {
     if (entry.entries === undefined) return isCounted(entry.testId) ? [entry] : [];
     const inner = countedEntries(entry.entries, isCounted);

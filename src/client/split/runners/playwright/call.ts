@@ -53,7 +53,10 @@ export function placeReporter({ scratch }: ThisMachine, task: Task): PlacedRepor
 }
 
 /** Playwright leaves what follows `--` to the config file. Of two equal options before it, the later one counts. */
-export function divideArguments(args: readonly string[]): { own: readonly string[]; rest: readonly string[] } {
+export function divideArguments(args: readonly string[]): {
+  own: readonly string[];
+  rest: readonly string[];
+} {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   return { own: args.slice(0, end), rest: args.slice(end) };
 }
@@ -63,7 +66,9 @@ export function valueOf(args: readonly string[], ...names: readonly string[]): s
   const { own } = divideArguments(args);
   const values = own.flatMap((word, at) => {
     if (names.includes(word)) return own[at + 1] ?? [];
-    const start = names.map((name) => (name.startsWith('--') ? `${name}=` : name)).find((one) => word.startsWith(one));
+    const start = names
+      .map((name) => (name.startsWith('--') ? `${name}=` : name))
+      .find((one) => word.startsWith(one));
     return start === undefined ? [] : word.slice(start.length);
   });
   return values.at(-1);

@@ -13,7 +13,10 @@ for (const { protocol, hostname, port, host } of urls.map((url) => new URL(url))
   if (!THIS_MACHINE.test(hostname)) continue;
   const socket = connect(Number(port || USUAL_PORTS[protocol]), hostname.replaceAll(/[[\]]/g, ''));
   socket.on('connect', () => {
-    writeFileSync(unfitFile, `another program listens there at ${host}, the address of the webServer`);
+    writeFileSync(
+      unfitFile,
+      `another program listens there at ${host}, the address of the webServer`,
+    );
     process.exit(1);
   });
   // A refused connection is the answer that was hoped for.

@@ -1,6 +1,14 @@
 // Ends a split call of Playwright Test: gathers what its parts have left in the output folder, as a whole run would
 // leave it, and has Playwright replay their blob reports to the user's reporters.
-import { existsSync, lstatSync, mkdirSync, readdirSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  rmdirSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { isAtOrBelow } from '../../../../util/index.ts';
 import { CannotSplit, type EndedPart, type RunnerCall, type ThisMachine } from '../../runner.ts';
@@ -28,7 +36,10 @@ interface Part {
 const RESOURCES = 'resources';
 
 /** @returns the exit code of the call */
-export async function mergeParts(inputs: MergeInputs, ended: readonly EndedPart[]): Promise<number> {
+export async function mergeParts(
+  inputs: MergeInputs,
+  ended: readonly EndedPart[],
+): Promise<number> {
   const { settings, outputDir, beganMs } = inputs;
   const parts = ended.map(partOf).filter(({ counted }) => counted.length > 0);
   // Playwright begins each run by emptying this folder. What tests have written there by its name since then stays.
@@ -37,10 +48,15 @@ export async function mergeParts(inputs: MergeInputs, ended: readonly EndedPart[
   for (const part of parts) await unpackOutput(inputs, part);
   const ownNames = new Set(readdirSync(outputDir));
   if ([...ownNames].some((name) => name === RESOURCES || name.endsWith('.zip')))
-    throw new CannotSplit('its tests leave files in the output folder that Playwright would take for blob reports');
+    throw new CannotSplit(
+      'its tests leave files in the output folder that Playwright would take for blob reports',
+    );
   try {
     for (const [at, { files, ...results }] of parts.entries()) {
-      const blob = blobForMerge(fileOf(files, 'blob.zip'), { ...results, rootDir: settings.rootDir });
+      const blob = blobForMerge(fileOf(files, 'blob.zip'), {
+        ...results,
+        rootDir: settings.rootDir,
+      });
       writeFileSync(join(outputDir, `part-${at}.zip`), blob);
     }
     const status = await replay(inputs);
@@ -80,11 +96,15 @@ function fileOf(files: Part['files'], name: string): Buffer {
 }
 
 /** A unit's second run is in a later part than its first, so it finds the folders of its tests free again. */
-async function unpackOutput({ here, outputDir }: MergeInputs, { files, report, superseded }: Part): Promise<void> {
+async function unpackOutput(
+  { here, outputDir }: MergeInputs,
+  { files, report, superseded }: Part,
+): Promise<void> {
   const archive = join(here.scratch, 'output.tar');
   writeFileSync(archive, fileOf(files, 'output.tar'));
   const { exitCode, stderr } = await here.ask(['tar', '-xf', archive, '-C', outputDir]);
-  if (exitCode !== 0) throw new CannotSplit(`the files of a part can't be unpacked (${stderr.trim()})`);
+  if (exitCode !== 0)
+    throw new CannotSplit(`the files of a part can't be unpacked (${stderr.trim()})`);
   for (const path of superseded.flatMap(({ attachments }) => attachments)) {
     const [folder = ''] = relative(report.outputDir, path).split(sep);
     if (folder !== '' && isAtOrBelow(report.outputDir, path))
@@ -102,19 +122,29 @@ async function replay({ call, here, settings, outputDir }: MergeInputs): Promise
     return here.show(argv, { env: { PW_TEST_REPORTER: reporter.path } });
   };
   const named = valueOf(call.args, '--reporter');
-  const reporters = named?.split(',').map((name) => ({ name, hasFile: false })) ?? settings.reporters;
+  const reporters =
+    named?.split(',').map((name) => ({ name, hasFile: false })) ?? settings.reporters;
   // A run adds this reporter by itself if no other prints, but a merge does not.
   if (reporters.length > 0 && reporters.every((one) => printsNothing(one, call)))
     await mergeWith(call.env['CI'] ? 'dot' : 'line');
   const exitCode = await mergeWith(named);
   const status = reporter.result('status');
-  if (status === null) throw new CannotSplit(`\`playwright merge-reports\` ended with exit ${exitCode}`);
+  if (status === null)
+    throw new CannotSplit(`\`playwright merge-reports\` ended with exit ${exitCode}`);
   return exitCode === 0 ? status : 'failed';
 }
 
-function printsNothing({ name, hasFile }: Settings['reporters'][number], { env }: RunnerCall): boolean {
+function printsNothing(
+  { name, hasFile }: Settings['reporters'][number],
+  { env }: RunnerCall,
+): boolean {
   if (name !== 'json' && name !== 'junit') return ['html', 'blob', 'null'].includes(name);
-  return hasFile || Object.keys(env).some((variable) => variable.startsWith(`PLAYWRIGHT_${name.toUpperCase()}_OUTPUT`));
+  return (
+    hasFile ||
+    Object.keys(env).some((variable) =>
+      variable.startsWith(`PLAYWRIGHT_${name.toUpperCase()}_OUTPUT`),
+    )
+  );
 }
 
 /** `--last-failed` reads this file. */
@@ -122,13 +152,18 @@ function noteLastRun(outputDir: string, status: string, parts: readonly Part[]):
   const isDue = ({ outcome, isMeantToSkip }: ReportedTest): boolean =>
     outcome === 'unexpected' || (outcome === 'skipped' && !isMeantToSkip);
   const failedTests = parts.flatMap(({ counted }) => counted.filter(isDue).map(({ id }) => id));
-  writeFileSync(join(outputDir, '.last-run.json'), JSON.stringify({ status, failedTests }, undefined, 2));
+  writeFileSync(
+    join(outputDir, '.last-run.json'),
+    JSON.stringify({ status, failedTests }, undefined, 2),
+  );
 }
 
 /** The user's reporters may have written into this folder, too, so only the blobs and their contents are removed. */
 function removeTracesOfMerge(outputDir: string, ownNames: ReadonlySet<string>): void {
   if (!existsSync(outputDir)) return;
   const isOfMerge = (name: string): boolean =>
-    !ownNames.has(name) && (name === RESOURCES || /^(?:part-\d+\.zip|report(?:-\d+)?\.jsonl)$/.test(name));
-  for (const name of readdirSync(outputDir).filter(isOfMerge)) rmSync(join(outputDir, name), { recursive: true });
+    !ownNames.has(name) &&
+    (name === RESOURCES || /^(?:part-\d+\.zip|report(?:-\d+)?\.jsonl)$/.test(name));
+  for (const name of readdirSync(outputDir).filter(isOfMerge))
+    rmSync(join(outputDir, name), { recursive: true });
 }

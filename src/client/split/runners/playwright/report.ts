@@ -60,10 +60,17 @@ export function unitsOf({ tests }: PlaywrightReport): Unit[] {
 function caseOf(test: ReportedTest, report: PlaywrightReport): TestCase {
   const { file, ms, line, project, titles } = test;
   const known = { unit: file, file, name: nameOf(test), ms, message: '' };
-  if (test.outcome === 'skipped') return { ...known, status: 'skipped', isSkippedEverywhere: !test.isMeantToSkip };
+  if (test.outcome === 'skipped')
+    return { ...known, status: 'skipped', isSkippedEverywhere: !test.isMeantToSkip };
   if (!hasFailed(test, report)) return { ...known, status: 'passed' };
-  const message = stripVTControlCharacters(test.message) || 'it has passed, but was expected to fail';
-  return { ...known, status: 'failed', message, selector: [String(line), project, titles.at(-1) ?? ''] };
+  const message =
+    stripVTControlCharacters(test.message) || 'it has passed, but was expected to fail';
+  return {
+    ...known,
+    status: 'failed',
+    message,
+    selector: [String(line), project, titles.at(-1) ?? ''],
+  };
 }
 
 export function resultsOf(report: PlaywrightReport): Report {
@@ -78,7 +85,14 @@ export function resultsOfWholeRun(report: PlaywrightReport): Report {
   const results = resultsOf(report);
   if (results.hasStoppedEarly === true) return results;
   const errors = report.errors.map((error): TestCase => {
-    return { unit: '', file: '', name: '', status: 'failed', ms: 0, message: stripVTControlCharacters(error) };
+    return {
+      unit: '',
+      file: '',
+      name: '',
+      status: 'failed',
+      ms: 0,
+      message: stripVTControlCharacters(error),
+    };
   });
   return { ...results, cases: [...results.cases, ...errors] };
 }

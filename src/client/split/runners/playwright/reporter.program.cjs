@@ -35,7 +35,9 @@ function describeTest(test) {
     outcome: test.outcome(),
     ms: test.results.reduce((sum, { duration }) => sum + Math.max(0, duration), 0),
     message: failedResult?.errors.map(textOf).join('\n') ?? '',
-    attachments: test.results.flatMap(({ attachments }) => attachments.flatMap(({ path }) => path ?? [])),
+    attachments: test.results.flatMap(({ attachments }) =>
+      attachments.flatMap(({ path }) => path ?? []),
+    ),
   };
 }
 
@@ -50,15 +52,23 @@ async function settingsOf(config, suite) {
   const given = await loadedConfigOf(config.configFile);
   const projects = suite.suites.map((one) => one.project());
   const servers = [given, ...projects].flatMap(({ webServer }) => webServer ?? []);
-  const reporters = typeof given.reporter === 'string' ? [[given.reporter]] : (given.reporter ?? []);
+  const reporters =
+    typeof given.reporter === 'string' ? [[given.reporter]] : (given.reporter ?? []);
   return {
     version: config.version,
     configFile: config.configFile || null,
     rootDir: config.rootDir,
     outputDirs: [...new Set(projects.map(({ outputDir }) => outputDir))],
-    reporters: reporters.map(([name, options]) => ({ name, hasFile: options?.outputFile !== undefined })),
-    servers: servers.map(({ url, port }) => url ?? (port === undefined ? null : `http://localhost:${port}`)),
-    hasDependencies: projects.some(({ dependencies, teardown }) => dependencies.length > 0 || teardown),
+    reporters: reporters.map(([name, options]) => ({
+      name,
+      hasFile: options?.outputFile !== undefined,
+    })),
+    servers: servers.map(
+      ({ url, port }) => url ?? (port === undefined ? null : `http://localhost:${port}`),
+    ),
+    hasDependencies: projects.some(
+      ({ dependencies, teardown }) => dependencies.length > 0 || teardown,
+    ),
     hasGlobalHooks: Boolean(config.globalSetup || config.globalTeardown),
     asksForOneWorker: [given, ...(given.projects ?? [])].some(({ workers }) => workers === 1),
     isSharded: Boolean(config.shard),
@@ -104,7 +114,8 @@ module.exports = class SplitReporter {
 
   async onEnd({ status }) {
     if (task === 'merge') return writeOut('status', status);
-    if (task === 'list') writeOut('settings', JSON.stringify(await settingsOf(this.#config, this.#suite)));
+    if (task === 'list')
+      writeOut('settings', JSON.stringify(await settingsOf(this.#config, this.#suite)));
     const report = {
       tests: this.#suite.allTests().map(describeTest),
       errors: this.#errors,

@@ -46,11 +46,15 @@ export type NoteOf<Kind extends Note['kind']> = Extract<Note, { kind: Kind }>;
 /** @throws if a note is malformed */
 export const notesIn = (text: string): Note[] => z.array(noteSchema).parse(jsonLines(text));
 
-export function notesOf<Kind extends Note['kind']>(kind: Kind, notes: readonly Note[]): NoteOf<Kind>[] {
+export function notesOf<Kind extends Note['kind']>(
+  kind: Kind,
+  notes: readonly Note[],
+): NoteOf<Kind>[] {
   return notes.filter((note): note is NoteOf<Kind> => note.kind === kind);
 }
 
-export const makeupOf = (functions: readonly string[]): string => hash('sha256', functions.toSorted().join('\n'));
+export const makeupOf = (functions: readonly string[]): string =>
+  hash('sha256', functions.toSorted().join('\n'));
 
 /** A test has one report for each phase, and counts as pytest counts it. A subtest counts only if it does not pass. */
 function caseOf(result: NoteOf<'result'>, options: readonly string[]): TestCase | null {
@@ -62,11 +66,24 @@ function caseOf(result: NoteOf<'result'>, options: readonly string[]): TestCase 
 }
 
 /** If the process has died, the test that had begun and not ended is the one that failed. */
-function crashedCaseOf(results: readonly NoteOf<'result'>[], options: readonly string[]): TestCase[] {
+function crashedCaseOf(
+  results: readonly NoteOf<'result'>[],
+  options: readonly string[],
+): TestCase[] {
   const last = results.at(-1);
   if (last === undefined || last.phase === 'teardown' || last.phase === 'collect') return [];
   const message = 'pytest ended in the middle of this test';
-  return [{ unit: last.unit, file: last.unit, name: last.name, status: 'failed', ms: 0, message, selector: options }];
+  return [
+    {
+      unit: last.unit,
+      file: last.unit,
+      name: last.name,
+      status: 'failed',
+      ms: 0,
+      message,
+      selector: options,
+    },
+  ];
 }
 
 export function reportOf(notes: readonly Note[], hasFailed: boolean): Report {
@@ -88,9 +105,15 @@ export function reportOf(notes: readonly Note[], hasFailed: boolean): Report {
 export function partReportOf(notes: readonly Note[], ids: readonly string[]): Report {
   const [refused] = notesOf('refused', notes);
   if (refused !== undefined) throw new Error(refused.why);
-  if (notesOf('ended', notes).length === 0) throw new Error('pytest did not reach the end of its session');
+  if (notesOf('ended', notes).length === 0)
+    throw new Error('pytest did not reach the end of its session');
   const given = new Set(ids);
-  const own = notes.filter((note) => note.kind !== 'result' || note.phase !== 'collect' || given.has(note.unit));
+  const own = notes.filter(
+    (note) => note.kind !== 'result' || note.phase !== 'collect' || given.has(note.unit),
+  );
   const functions = new Map(notesOf('collected', notes)[0]?.functions);
-  return { ...reportOf(own, false), makeups: new Map(ids.map((id) => [id, makeupOf(functions.get(id) ?? [])])) };
+  return {
+    ...reportOf(own, false),
+    makeups: new Map(ids.map((id) => [id, makeupOf(functions.get(id) ?? [])])),
+  };
 }

@@ -15,7 +15,12 @@ import { type Note, notesIn } from './notes.ts';
 
 const FOLDER = 'meshwork_plugins';
 const LIBRARIES = { meshwork_loader: LOADER, meshwork_notes: NOTES, meshwork_guard: GUARD };
-const PLUGINS = { meshwork_list: LIST, meshwork_observe: OBSERVE, meshwork_part: PART, meshwork_replay: REPLAY };
+const PLUGINS = {
+  meshwork_list: LIST,
+  meshwork_observe: OBSERVE,
+  meshwork_part: PART,
+  meshwork_replay: REPLAY,
+};
 /** The name of a part's coverage data. coverage.py adds an ending for each process if its settings say so. */
 export const COVERAGE_DATA = 'coverage';
 /** This file of a part names the files that the part has left. */
@@ -41,23 +46,45 @@ export function programOf({ program: [first = '', ...rest], cwd }: RunnerCall): 
   return [path.includes('/') ? path : `./${path}`, ...rest];
 }
 
-const commandOf = (call: RunnerCall): string[] => [...programOf(call), '-p', 'meshwork_loader', ...call.args];
+const commandOf = (call: RunnerCall): string[] => [
+  ...programOf(call),
+  '-p',
+  'meshwork_loader',
+  ...call.args,
+];
 
-function filesFor(plugins: readonly Plugin[], orders: Orders): (readonly [name: string, text: string])[] {
-  const modules = [...Object.entries(LIBRARIES), ...plugins.map((name) => [name, PLUGINS[name]] as const)];
+function filesFor(
+  plugins: readonly Plugin[],
+  orders: Orders,
+): (readonly [name: string, text: string])[] {
+  const modules = [
+    ...Object.entries(LIBRARIES),
+    ...plugins.map((name) => [name, PLUGINS[name]] as const),
+  ];
   const allOrders = { ...orders, modules: plugins };
-  return [...modules.map(([name, text]) => [`${name}.py`, text] as const), ['orders.json', JSON.stringify(allOrders)]];
+  return [
+    ...modules.map(([name, text]) => [`${name}.py`, text] as const),
+    ['orders.json', JSON.stringify(allOrders)],
+  ];
 }
 
-export function prepareRun(call: RunnerCall, here: ThisMachine, plugin: Plugin, orders: Orders = {}): PreparedRun {
+export function prepareRun(
+  call: RunnerCall,
+  here: ThisMachine,
+  plugin: Plugin,
+  orders: Orders = {},
+): PreparedRun {
   const folder = mkdtempSync(join(here.scratch, 'pytest-'));
   const report = join(folder, 'out', 'report');
   for (const name of [FOLDER, 'out']) mkdirSync(join(folder, name));
-  for (const [name, text] of filesFor([plugin], orders)) writeFileSync(join(folder, FOLDER, name), text);
+  for (const [name, text] of filesFor([plugin], orders))
+    writeFileSync(join(folder, FOLDER, name), text);
   writeFileSync(report, '');
   return {
     argv: commandOf(call),
-    env: { PYTHONPATH: [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat().join(delimiter) },
+    env: {
+      PYTHONPATH: [call.env['PYTHONPATH'] ?? [], join(folder, FOLDER)].flat().join(delimiter),
+    },
     folder,
     notes: () => notesIn(readFileSync(report, 'utf8')),
   };
@@ -68,7 +95,9 @@ export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolea
   const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part'];
   const start = line(
     `mkdir "$mw/${FOLDER}" &&`,
-    ...filesFor(plugins, { ...orders, is_replayed: true }).map(([name, text]) => writeFile(`${FOLDER}/${name}`, text)),
+    ...filesFor(plugins, { ...orders, is_replayed: true }).map(([name, text]) =>
+      writeFile(`${FOLDER}/${name}`, text),
+    ),
     `PYTHONPATH="\${PYTHONPATH:+$PYTHONPATH:}$mw/${FOLDER}"`,
     hasCoverage ? `COVERAGE_FILE="$mw/out/${COVERAGE_DATA}"` : '',
     shellWords(commandOf(call)),

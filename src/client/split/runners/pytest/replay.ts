@@ -2,7 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { append, MS_PER_SECOND } from '../../../../util/index.ts';
-import { CannotSplit, type EndedPart, type Merge, type RunnerCall, type ThisMachine } from '../../runner.ts';
+import {
+  CannotSplit,
+  type EndedPart,
+  type Merge,
+  type RunnerCall,
+  type ThisMachine,
+} from '../../runner.ts';
 import { linesOf } from '../../shell-lines.ts';
 import { makeupOf, type NoteOf, notesIn, notesOf } from './notes.ts';
 import { COVERAGE_DATA, FILE_NAMES, prepareRun } from './plugins.ts';
@@ -35,17 +41,26 @@ export function replayOf(call: RunnerCall, here: ThisMachine, listing: Listing):
 }
 
 /** The reports that count, in the order of the listing. @throws CannotSplit if a part has run other tests than listed */
-function reportsOf(parts: readonly EndedPart[], listing: Listing, partsExitCode: number): unknown[] {
+function reportsOf(
+  parts: readonly EndedPart[],
+  listing: Listing,
+  partsExitCode: number,
+): unknown[] {
   const listed = new Map(listing.units.map(({ id, functions }) => [id, makeupOf(functions)]));
   const reports = new Map<string, unknown[]>();
   for (const part of parts) {
     const notes = notesIn(part.files.report());
     const counted = new Set(part.counted);
     const collected = notesOf('collected', notes)[0]?.functions ?? [];
-    const differing = collected.find(([id, functions]) => counted.has(id) && makeupOf(functions) !== listed.get(id));
+    const differing = collected.find(
+      ([id, functions]) => counted.has(id) && makeupOf(functions) !== listed.get(id),
+    );
     if (differing !== undefined && partsExitCode === 0)
-      throw new CannotSplit(`a part selects other tests of ${differing[0]} than the whole suite does`);
-    for (const { unit, data } of notesOf('result', notes)) if (counted.has(unit)) append(reports, unit, data);
+      throw new CannotSplit(
+        `a part selects other tests of ${differing[0]} than the whole suite does`,
+      );
+    for (const { unit, data } of notesOf('result', notes))
+      if (counted.has(unit)) append(reports, unit, data);
   }
   return listing.units.flatMap(({ id }) => reports.get(id) ?? []);
 }
@@ -54,7 +69,9 @@ function coverageFilesOf(parts: readonly EndedPart[], folder: string): string[] 
   const contents = parts
     .filter(({ counted }) => counted.length > 0)
     .flatMap(({ files }) => {
-      const names = linesOf(files.file(FILE_NAMES)?.toString() ?? '').filter((name) => name.startsWith(COVERAGE_DATA));
+      const names = linesOf(files.file(FILE_NAMES)?.toString() ?? '').filter((name) =>
+        name.startsWith(COVERAGE_DATA),
+      );
       if (names.length === 0) throw new CannotSplit('a part has left no coverage data');
       return names.flatMap((name) => files.file(name) ?? []);
     });

@@ -26,7 +26,8 @@ const doNothing = async () => {};
 /** With these options, vitest does something else than to run its tests once. */
 const OTHER_MODES = ['watch', 'ui', 'standalone', 'mergeReports', 'clearCache', 'listTags'];
 /** These options select tests or make reports, so the line that runs one test does without them. */
-const NOT_FOR_ONE_TEST = 'changed coverage lastFailed outputFile project reporter run shard testNamePattern'.split(' ');
+const NOT_FOR_ONE_TEST =
+  'changed coverage lastFailed outputFile project reporter run shard testNamePattern'.split(' ');
 /** The method by which vitest 5 records results. Earlier versions do that in `cache.results`. */
 const UPDATE_CACHE = '_update';
 
@@ -55,7 +56,9 @@ function optionsForOneTest({ coverage }) {
     const next = words[at + 1] ?? '-';
     const takesNext = !next.startsWith('-') && parse(['run', word, next]).filter.length === 0;
     const option = takesNext ? [word, next] : [word];
-    return Object.keys(parse(option).options).some((name) => NOT_FOR_ONE_TEST.includes(name)) ? [] : option;
+    return Object.keys(parse(option).options).some((name) => NOT_FOR_ONE_TEST.includes(name))
+      ? []
+      : option;
   });
   return coverage.enabled ? [...kept, '--coverage.enabled=false'] : kept;
 }
@@ -64,7 +67,9 @@ function optionsForOneTest({ coverage }) {
 async function vitestClass() {
   const chunks = join(dist, 'chunks');
   for (const chunk of readdirSync(chunks).filter((name) => /^cli-api\..*\.js$/.test(name))) {
-    const found = Object.values(await load(join(chunks, chunk))).find((one) => one?.name === 'Vitest');
+    const found = Object.values(await load(join(chunks, chunk))).find(
+      (one) => one?.name === 'Vitest',
+    );
     if (found !== undefined) return found;
   }
   const variables = { ...process.env };
@@ -85,7 +90,8 @@ function obstacleInSettings({ config, projects, reporters }) {
   if (config.inspect || config.inspectBrk) return 'it waits for a debugger';
   if (parse(args).options.lastFailed) return 'only this machine knows which tests failed last';
   if (reporters.some(isBlobReporter)) return 'it writes a blob report of its own';
-  if (configs.some(({ browser }) => browser?.enabled)) return 'it needs a browser, which another node may lack';
+  if (configs.some(({ browser }) => browser?.enabled))
+    return 'it needs a browser, which another node may lack';
   if (sequencer !== api.BaseSequencer && sequencer.name !== 'RandomSequencer')
     return 'a sequencer of its own orders its files';
   if (new Set(configs.map(({ sequence }) => sequence.groupOrder ?? 0)).size > 1)
@@ -99,16 +105,21 @@ function obstacleInSettings({ config, projects, reporters }) {
 function mustStayTogether(vitest, { project, pool }) {
   const { config } = project.workspaceProject ?? project;
   const isSerial = ({ fileParallelism, poolOptions }) =>
-    fileParallelism === false || poolOptions?.[pool]?.singleFork || poolOptions?.[pool]?.singleThread;
+    fileParallelism === false ||
+    poolOptions?.[pool]?.singleFork ||
+    poolOptions?.[pool]?.singleThread;
   return pool === 'typescript' || Boolean(isSerial(config) || isSerial(vitest.config));
 }
 
 /** The resolved settings hold seeds and tokens, so the files that they come from stand for them. */
 function digestOfSettings(vitest) {
   const configs = [vitest, ...vitest.projects].map((one) => (one.vite ?? one.server).config);
-  const files = new Set(configs.flatMap((config) => config.configFileDependencies).map((file) => resolve(file)));
+  const files = new Set(
+    configs.flatMap((config) => config.configFileDependencies).map((file) => resolve(file)),
+  );
   const digest = createHash('sha256').update(`${version} ${vitest.config.coverage.enabled}`);
-  for (const file of [...files].filter((one) => existsSync(one)).toSorted()) digest.update(readFileSync(file));
+  for (const file of [...files].filter((one) => existsSync(one)).toSorted())
+    digest.update(readFileSync(file));
   return digest.digest('hex');
 }
 
@@ -122,7 +133,10 @@ async function list(vitest, start) {
     roots: [vitest, ...vitest.projects].map(({ config }) => unitOf(config.root)),
   };
   const leaveListing = (specifications) => {
-    const files = specifications.map((one) => ({ id: unitOf(one.moduleId), isTied: mustStayTogether(vitest, one) }));
+    const files = specifications.map((one) => ({
+      id: unitOf(one.moduleId),
+      isTied: mustStayTogether(vitest, one),
+    }));
     leave('listing', { ...facts, files });
   };
   // Reporters and coverage would clear their files. If there is no test file, `runFiles` is not called.
@@ -134,9 +148,17 @@ async function list(vitest, start) {
 }
 
 function describeTask({ name, type, mode, result, tasks }) {
-  const errors = (result?.errors ?? []).map((error) => String(error.stack || error.message || error));
+  const errors = (result?.errors ?? []).map((error) =>
+    String(error.stack || error.message || error),
+  );
   const state = result?.state ?? mode;
-  const described = { name: String(name), state, isTodo: mode === 'todo', ms: result?.duration ?? 0, errors };
+  const described = {
+    name: String(name),
+    state,
+    isTodo: mode === 'todo',
+    ms: result?.duration ?? 0,
+    errors,
+  };
   return type === 'suite' ? { ...described, tasks: tasks.map(describeTask) } : described;
 }
 
@@ -159,7 +181,9 @@ function observe(vitest) {
     addSnapshots(result);
   };
   const describeFile = (file) => {
-    const own = projects.find((project) => (project.name ?? project.getName()) === (file.projectName ?? ''))?.config;
+    const own = projects.find(
+      (project) => (project.name ?? project.getName()) === (file.projectName ?? ''),
+    )?.config;
     const pattern = config.testNamePattern ?? own?.testNamePattern;
     return {
       id: unitOf(file.filepath),
@@ -174,7 +198,9 @@ function observe(vitest) {
     leave('report', {
       version,
       cwd: process.cwd(),
-      hasBailed: failures > 0 && projects.some((project) => project.config.bail > 0 && failures >= project.config.bail),
+      hasBailed:
+        failures > 0 &&
+        projects.some((project) => project.config.bail > 0 && failures >= project.config.bail),
       hasUnhandledErrors: state.getUnhandledErrors().length > 0,
       optionsForOneTest: process.exitCode ? optionsForOneTest(config) : [],
       files: state.getFiles().map(describeFile),
@@ -214,7 +240,9 @@ function runPart(vitest, start) {
  */
 function withoutPlaceholders(maps) {
   const hasHits = ([, file]) => Object.values(file.s).some((hits) => hits > 0);
-  const loaded = new Set(maps.flatMap((map) => Object.entries(map).filter(hasHits)).map(([path]) => path));
+  const loaded = new Set(
+    maps.flatMap((map) => Object.entries(map).filter(hasHits)).map(([path]) => path),
+  );
   const counts = (entry) => hasHits(entry) || !loaded.has(entry[0]);
   return maps.map((map) => Object.fromEntries(Object.entries(map).filter(counts)));
 }
@@ -223,7 +251,8 @@ function withoutPlaceholders(maps) {
 function treatCoverageAsInOneRun(vitest, provider) {
   const mergeReports = provider.mergeReports.bind(provider);
   provider.mergeReports = async (maps) => {
-    const isWanted = vitest.state.getCountOfFailedTests() === 0 || vitest.config.coverage.reportOnFailure;
+    const isWanted =
+      vitest.state.getCountOfFailedTests() === 0 || vitest.config.coverage.reportOnFailure;
     if (isWanted) await mergeReports(withoutPlaceholders(maps));
     await provider.cleanAfterRun?.();
   };

@@ -32,7 +32,8 @@ function scriptOf({ program, cwd }: RunnerCall): string {
   return isAtOrBelow(owner, cwd) ? relative(cwd, script) : script;
 }
 
-const orderText = (call: RunnerCall, order: Order): string => JSON.stringify({ ...order, script: scriptOf(call) });
+const orderText = (call: RunnerCall, order: Order): string =>
+  JSON.stringify({ ...order, script: scriptOf(call) });
 
 export function localDriver(call: RunnerCall, here: ThisMachine, order: Order): LocalDriver {
   const folder = mkdtempSync(join(here.scratch, `${order.step}-`));

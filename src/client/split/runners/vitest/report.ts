@@ -55,12 +55,15 @@ export const parseRun = (text: string): ObservedRun => runSchema.parse(JSON.pars
 /** A file whose worker died is left out, so that the call runs whole: the node may be to blame, and not the test. */
 export function reportOfPart(run: ObservedRun): Report {
   const unfinished = new Set(run.files.filter(({ suite }) => !hasEnded(suite)).map(({ id }) => id));
-  return reportOfWhole(run.hasBailed ? run : { ...run, files: run.files.filter(({ id }) => !unfinished.has(id)) });
+  return reportOfWhole(
+    run.hasBailed ? run : { ...run, files: run.files.filter(({ id }) => !unfinished.has(id)) },
+  );
 }
 
 export function reportOfWhole(run: ObservedRun): Report {
   const ran = new Map<string, number>();
-  for (const { id, loadMs, suite } of run.files) ran.set(id, (ran.get(id) ?? 0) + loadMs + suite.ms);
+  for (const { id, loadMs, suite } of run.files)
+    ran.set(id, (ran.get(id) ?? 0) + loadMs + suite.ms);
   const cases = run.files.flatMap((file) => casesOf(run, file, file.suite, []));
   return { ran, cases, hasStoppedEarly: run.hasBailed };
 }
@@ -68,7 +71,12 @@ export function reportOfWhole(run: ObservedRun): Report {
 const hasEnded = ({ state }: Task): boolean => state in STATUSES;
 
 /** @param names those of the suites around the task, and its own; none for the file itself */
-function casesOf(run: ObservedRun, file: TestFile, task: Task, names: readonly string[]): TestCase[] {
+function casesOf(
+  run: ObservedRun,
+  file: TestFile,
+  task: Task,
+  names: readonly string[],
+): TestCase[] {
   if (task.tasks === undefined) return [caseOf(run, file, task, names)];
   const cases = task.tasks.flatMap((child) => casesOf(run, file, child, [...names, child.name]));
   // A suite counts only if no test explains its failure, as when it can't be loaded or one of its hooks throws.
@@ -78,18 +86,32 @@ function casesOf(run: ObservedRun, file: TestFile, task: Task, names: readonly s
 
 function caseOf(run: ObservedRun, file: TestFile, task: Task, names: readonly string[]): TestCase {
   const status = STATUSES[task.state] ?? (run.hasBailed ? 'skipped' : 'failed');
-  const test = { unit: file.id, file: file.id, name: names.join(' '), status, ms: task.ms, message: '' };
+  const test = {
+    unit: file.id,
+    file: file.id,
+    name: names.join(' '),
+    status,
+    ms: task.ms,
+    message: '',
+  };
   const fullName = names.join(Number.parseInt(run.version, 10) >= ARROWS_SINCE_MAJOR ? ' > ' : ' ');
   if (status === 'passed') return test;
   if (status === 'skipped')
-    return { ...test, isSkippedEverywhere: task.isTodo || run.hasBailed || isFilteredOut(file, fullName) };
+    return {
+      ...test,
+      isSkippedEverywhere: task.isTodo || run.hasBailed || isFilteredOut(file, fullName),
+    };
   const pattern = `^${literalPattern(fullName)}${task.tasks === undefined ? '$' : ' '}`;
   const selector = [
     ...run.optionsForOneTest,
     ...(file.project === '' ? [] : [`--project=${file.project}`]),
     ...(names.length === 0 ? [] : ['-t', pattern]),
   ];
-  return { ...test, selector, message: hasEnded(task) ? task.errors.join('\n') : 'it did not finish' };
+  return {
+    ...test,
+    selector,
+    message: hasEnded(task) ? task.errors.join('\n') : 'it did not finish',
+  };
 }
 
 const isFilteredOut = ({ namePattern }: TestFile, fullName: string): boolean =>

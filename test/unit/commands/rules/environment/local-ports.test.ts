@@ -4,7 +4,10 @@ import {
   localPortsInWords,
   localPortsNamedBy,
 } from '../../../../../src/commands/rules/environment/local-ports.ts';
-import { filterEnv, variablesThere } from '../../../../../src/commands/rules/environment/sent-variables.ts';
+import {
+  filterEnv,
+  variablesThere,
+} from '../../../../../src/commands/rules/environment/sent-variables.ts';
 
 test.each<[Record<string, string>, number[]]>([
   [{ DATABASE_URL: 'postgres://me:pw@localhost:5433/x' }, [5433]],
@@ -16,9 +19,20 @@ test.each<[Record<string, string>, number[]]>([
   [{ PGHOST: '127.0.0.1' }, [5432]],
   [{ DB_HOST: 'localhost', DB_PORT: '99' }, [99]],
   [{ DB_HOST: 'localhost' }, []],
-  [{ DATABASE_URL: 'postgres://db.example.org:5432/x', NAME: 'localhost', API: 'http://my-localhost:80' }, []],
   [
-    { HTTP_PROXY: 'http://localhost:3128', SSH_CONNECTION: '127.0.0.1:5 x', ANTHROPIC_BASE_URL: 'http://localhost:8' },
+    {
+      DATABASE_URL: 'postgres://db.example.org:5432/x',
+      NAME: 'localhost',
+      API: 'http://my-localhost:80',
+    },
+    [],
+  ],
+  [
+    {
+      HTTP_PROXY: 'http://localhost:3128',
+      SSH_CONNECTION: '127.0.0.1:5 x',
+      ANTHROPIC_BASE_URL: 'http://localhost:8',
+    },
     [],
   ],
 ])('%j names the ports %j of this machine', (variables, ports) => {
@@ -51,21 +65,52 @@ test.each<[string, number[]]>([
 
 test("a proxy takes along the exceptions of the user's login", () => {
   const login = { NO_PROXY: '127.0.0.1:3000' };
-  const given = { login, named: {}, decisions: {}, isOtherPlatform: false, roots: [], topNames: new Set<string>() };
+  const given = {
+    login,
+    named: {},
+    decisions: {},
+    isOtherPlatform: false,
+    roots: [],
+    topNames: new Set<string>(),
+  };
   const variables = { ...login, https_proxy: 'http://proxy.example.org' };
   expect(filterEnv({ ...given, variables }).everywhere).toEqual(variables);
   expect(filterEnv({ ...given, variables: login }).everywhere).toEqual({});
 });
 
 test('a proxy on this machine is not sent, another one is', () => {
-  const variables = { HTTP_PROXY: 'http://localhost:3128', https_proxy: 'http://proxy.example.org:3128' };
+  const variables = {
+    HTTP_PROXY: 'http://localhost:3128',
+    https_proxy: 'http://proxy.example.org:3128',
+  };
   const ground = { roots: [], topNames: new Set<string>() };
-  const passed = filterEnv({ variables, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground });
+  const passed = filterEnv({
+    variables,
+    login: {},
+    named: {},
+    decisions: {},
+    isOtherPlatform: false,
+    ...ground,
+  });
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
 test('long values take no longer than they are long', () => {
-  const patterns = ['x', '/', ':', '/a:', 'a://', 'a+', 'x@', ' -I', 'file://', '127.0.0.1:', '[::1', '=/usr', '-'];
+  const patterns = [
+    'x',
+    '/',
+    ':',
+    '/a:',
+    'a://',
+    'a+',
+    'x@',
+    ' -I',
+    'file://',
+    '127.0.0.1:',
+    '[::1',
+    '=/usr',
+    '-',
+  ];
   const variables = Object.fromEntries(
     patterns.map((part, at) => [`V${at}_PATH`, part.repeat(Math.floor(65_000 / part.length))]),
   );
@@ -78,7 +123,14 @@ test('long values take no longer than they are long', () => {
   expect(() => localPortsNamedBy(all)).not.toThrow();
   expect(() =>
     variablesThere(
-      filterEnv({ variables: all, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground }),
+      filterEnv({
+        variables: all,
+        login: {},
+        named: {},
+        decisions: {},
+        isOtherPlatform: false,
+        ...ground,
+      }),
       '/tree',
     ),
   ).not.toThrow();

@@ -7,11 +7,18 @@ import {
   type Submitter,
   variablesThere,
 } from '../../../../../src/commands/rules/environment/sent-variables.ts';
-import { ENV_NAMES_MAX, ENV_VALUE_CHARS_MAX, envSchema } from '../../../../../src/protocol/job-spec.ts';
+import {
+  ENV_NAMES_MAX,
+  ENV_VALUE_CHARS_MAX,
+  envSchema,
+} from '../../../../../src/protocol/job-spec.ts';
 
 const ROOT = '/home/me/my app';
 const topNames = new Set(['bin', 'etc', 'home', 'opt', 'srv', 'tmp', 'usr', 'proj']);
-const submitter = (variables: Record<string, string>, more: Partial<Submitter> = {}): Submitter => ({
+const submitter = (
+  variables: Record<string, string>,
+  more: Partial<Submitter> = {},
+): Submitter => ({
   variables,
   login: { PATH: '/usr/local/bin:/usr/bin:/bin', LANG: 'C', EDITOR: 'vi' },
   named: {},
@@ -36,7 +43,10 @@ describe('what goes to another node', () => {
   });
 
   test('is also what a login shell sets, if somebody decided to send it', () => {
-    const more = { login: { NPM_TOKEN: 'x', MODE: 'slow' }, decisions: { NPM_TOKEN: 'send' } } as const;
+    const more = {
+      login: { NPM_TOKEN: 'x', MODE: 'slow' },
+      decisions: { NPM_TOKEN: 'send' },
+    } as const;
     expect(sent({ NPM_TOKEN: 'x', MODE: 'slow' }, more)).toEqual({ NPM_TOKEN: 'x' });
   });
 
@@ -85,7 +95,10 @@ describe('what goes to another node', () => {
 
   test('of a list of paths is each entry that may go', () => {
     const passed = filterEnv(
-      submitter({ LD_LIBRARY_PATH: `${ROOT}/lib:/srv/lib:/usr/lib/x:own`, ONLY_PATH: '/srv/a:/tmp' }),
+      submitter({
+        LD_LIBRARY_PATH: `${ROOT}/lib:/srv/lib:/usr/lib/x:own`,
+        ONLY_PATH: '/srv/a:/tmp',
+      }),
     );
     expect(passed.inProject).toEqual({ LD_LIBRARY_PATH: `${ROOT}/lib:/usr/lib/x:own` });
     expect(passed.outside).toEqual([
@@ -106,9 +119,18 @@ describe('what goes to another node', () => {
       TOKENIZERS_PARALLELISM: 'false',
       USE_TOKEN: '1',
     };
-    const passed = filterEnv(submitter(secrets, { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } }));
-    expect(passed.everywhere).toEqual({ NPM_TOKEN: 't', TOKENIZERS_PARALLELISM: 'false', USE_TOKEN: '1' });
-    expect(noticesOf(passed)).toMatchObject({ notices: [expect.stringContaining('AWS_ACCESS_KEY_ID')], onFailure: [] });
+    const passed = filterEnv(
+      submitter(secrets, { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } }),
+    );
+    expect(passed.everywhere).toEqual({
+      NPM_TOKEN: 't',
+      TOKENIZERS_PARALLELISM: 'false',
+      USE_TOKEN: '1',
+    });
+    expect(noticesOf(passed)).toMatchObject({
+      notices: [expect.stringContaining('AWS_ACCESS_KEY_ID')],
+      onFailure: [],
+    });
   });
 
   test.each([
@@ -128,7 +150,9 @@ describe('what goes to another node', () => {
 
   test('is always what is named', () => {
     const named = { NPM_TOKEN: 'n', HOME: '/x', DATA: '/srv/data', PATH: '/only' };
-    const passed = filterEnv(submitter({ NPM_TOKEN: 't', DATA: '/srv/other', PATH: `${ROOT}/bin` }, { named }));
+    const passed = filterEnv(
+      submitter({ NPM_TOKEN: 't', DATA: '/srv/other', PATH: `${ROOT}/bin` }, { named }),
+    );
     expect(passed).toMatchObject({ everywhere: named, path: [], outside: [], secrets: [] });
   });
 
@@ -162,8 +186,13 @@ describe('what names the project', () => {
   test('names the tree there', () => {
     const variables = { VIRTUAL_ENV: `${ROOT}/.venv`, PATH: `${ROOT}/.venv/bin`, MODE: 'x' };
     const there = variablesThere(filterEnv(submitter(variables)), '/tree');
-    expect(there).toEqual({ env: { VIRTUAL_ENV: '/tree/.venv', MODE: 'x' }, path_first: ['/tree/.venv/bin'] });
-    expect(variablesThere(filterEnv(submitter(variables)), null).env['VIRTUAL_ENV']).toBe(`${ROOT}/.venv`);
+    expect(there).toEqual({
+      env: { VIRTUAL_ENV: '/tree/.venv', MODE: 'x' },
+      path_first: ['/tree/.venv/bin'],
+    });
+    expect(variablesThere(filterEnv(submitter(variables)), null).env['VIRTUAL_ENV']).toBe(
+      `${ROOT}/.venv`,
+    );
   });
 
   test.each([

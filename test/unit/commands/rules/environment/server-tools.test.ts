@@ -6,15 +6,25 @@ import {
 } from '../../../../../src/commands/rules/environment/server-tools.ts';
 
 it("leaves out what leads to a submitter's servers, and keeps what turns them off", () => {
-  const variables = { SCCACHE_SERVER_PORT: '4300', NX_DAEMON: 'true', TURBO_DAEMON: 'false', GRADLE_OPTS: '-Xmx1g' };
+  const variables = {
+    SCCACHE_SERVER_PORT: '4300',
+    NX_DAEMON: 'true',
+    TURBO_DAEMON: 'false',
+    GRADLE_OPTS: '-Xmx1g',
+  };
   expect(withoutServers(variables)).toEqual({ TURBO_DAEMON: 'false', GRADLE_OPTS: '-Xmx1g' });
 });
 
 it.each([
   ['', {}],
   ['-Xmx1g ', { GRADLE_OPTS: '-Xmx1g' }],
-])('takes the words of a view off the options "%s" of a command that is submitted in it', (before, left) => {
-  const own = '/proc/7/cwd';
-  const words = APPENDED_WORDS.map(([, text]) => withPlaces(text, { own, kept: '', port: '' })).join(' ');
-  expect(withoutServers({ MW_VIEW: own, GRADLE_OPTS: before + words })).toEqual(left);
-});
+])(
+  'takes the words of a view off the options "%s" of a command that is submitted in it',
+  (before, left) => {
+    const own = '/proc/7/cwd';
+    const words = APPENDED_WORDS.map(([, text]) =>
+      withPlaces(text, { own, kept: '', port: '' }),
+    ).join(' ');
+    expect(withoutServers({ MW_VIEW: own, GRADLE_OPTS: before + words })).toEqual(left);
+  },
+);

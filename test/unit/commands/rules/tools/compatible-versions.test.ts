@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { compatible, pinSatisfied, projectPins } from '../../../../../src/commands/rules/tools/compatible-versions.ts';
+import {
+  compatible,
+  pinSatisfied,
+  projectPins,
+} from '../../../../../src/commands/rules/tools/compatible-versions.ts';
 
 const pins = (files: Record<string, string>) =>
   projectPins(Object.entries(files).map(([name, text]) => ({ name, text })));
@@ -69,7 +73,10 @@ describe('the pins of a project', () => {
     [{ '.node-version': '22.1' }, { node: '22.1' }],
     [{ '.nvmrc': '20', '.node-version': '22' }, { node: '20' }],
     [{ '.nvmrc': 'node', '.node-version': '22' }, { node: '22' }],
-    [{ 'rust-toolchain.toml': '[toolchain]\nchannel = "1.79.0"\n' }, { rustc: '1.79.0', cargo: '1.79.0' }],
+    [
+      { 'rust-toolchain.toml': '[toolchain]\nchannel = "1.79.0"\n' },
+      { rustc: '1.79.0', cargo: '1.79.0' },
+    ],
     [{ 'rust-toolchain': '1.79\n' }, { rustc: '1.79', cargo: '1.79' }],
     [{ 'rust-toolchain': 'nightly-2024-05-01' }, {}],
     [{ 'rust-toolchain.toml': "channel = 'stable'" }, {}],

@@ -1,9 +1,22 @@
 import { describe, expect, test } from 'vitest';
-import { base32, makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
-import { ENDED_SHOWS_MS, OwnerShare, WASTED_FOR_MS } from '../../../../../src/jobs/rules/executor/admission.ts';
+import {
+  base32,
+  makeJobId,
+  type JobId,
+  type LeaseId,
+  type NodeId,
+} from '../../../../../src/util/ids.ts';
+import {
+  ENDED_SHOWS_MS,
+  OwnerShare,
+  WASTED_FOR_MS,
+} from '../../../../../src/jobs/rules/executor/admission.ts';
 import { Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
 import { LEASE_TTL_MS } from '../../../../../src/jobs/rules/executor/leases.ts';
-import type { ExecutorEffect, ExecutorInput } from '../../../../../src/jobs/rules/executor/executor-state.ts';
+import type {
+  ExecutorEffect,
+  ExecutorInput,
+} from '../../../../../src/jobs/rules/executor/executor-state.ts';
 import type { LeaseKey } from '../../../../../src/sync/rules/sync-events.ts';
 import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
 import { type JobMessageOf, SLOTLESS_MAX } from '../../../../../src/protocol/jobs.ts';
@@ -11,7 +24,8 @@ import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 
-const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
+const nodeId = (number: number): NodeId =>
+  base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
 const [SELF, A, B] = [nodeId(1), nodeId(2), nodeId(3)];
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 const GIB = 2 ** 30;
@@ -59,7 +73,14 @@ class World {
     number: number,
     { from = A, requires = {}, parent, workspace = false, memoryPeakBytes, slotless }: Ask = {},
   ): string {
-    const cwd = { path: '/', home_relative: null, boot_id: null, device: '1', inode: '2', clean_commit: null };
+    const cwd = {
+      path: '/',
+      home_relative: null,
+      boot_id: null,
+      device: '1',
+      inode: '2',
+      clean_commit: null,
+    };
     const reserve: JobMessageOf<'job.reserve'> = {
       t: 'job.reserve',
       job: jobId(number),
@@ -100,8 +121,23 @@ class World {
   run(number: number, ask: Ask = {}, nesting = 0): void {
     expect(this.ask(number, ask)).toBe('yes');
     const lease = this.#leaseOf.get(number) as LeaseId;
-    const spec = { command, env: {}, umask: 18, timeout_ms: null, stdin: false, ...PLAIN_ATTEMPT, nesting };
-    const start = { t: 'job.start', job: jobId(number), attempt: 1, lease, spec, cwd: '/' } as const;
+    const spec = {
+      command,
+      env: {},
+      umask: 18,
+      timeout_ms: null,
+      stdin: false,
+      ...PLAIN_ATTEMPT,
+      nesting,
+    };
+    const start = {
+      t: 'job.start',
+      job: jobId(number),
+      attempt: 1,
+      lease,
+      spec,
+      cwd: '/',
+    } as const;
     const message = { ...start, streams: null, window_bytes: 1 };
     const effects = this.step({ kind: 'message', from: ask.from ?? A, message });
     expect(effects.map(({ kind }) => kind)).toEqual(['run']);
@@ -110,8 +146,16 @@ class World {
   /** @returns who is told of a free slot */
   end(number: number): NodeId[] {
     const outcome = { kind: 'exited', code: 0 } as const;
-    const bytes = { stdout_bytes: 0, stderr_bytes: 0, truncated: false, left_running: 0, duration_ms: 1 };
-    return this.#told(this.step({ kind: 'ended', job: jobId(number), attempt: 1, result: { outcome, ...bytes } }));
+    const bytes = {
+      stdout_bytes: 0,
+      stderr_bytes: 0,
+      truncated: false,
+      left_running: 0,
+      duration_ms: 1,
+    };
+    return this.#told(
+      this.step({ kind: 'ended', job: jobId(number), attempt: 1, result: { outcome, ...bytes } }),
+    );
   }
 
   timer(): NodeId[] {
@@ -176,7 +220,9 @@ describe('a command whose earlier runs took much memory', () => {
   test('waits while another one is yet to take what is free, and is told when that has ended', () => {
     const world = new World(4);
     world.run(1, hungry);
-    expect(world.ask(2, hungry)).toBe('full: has 2.0 GiB of memory free, and the command needs about 6.0 GiB');
+    expect(world.ask(2, hungry)).toBe(
+      'full: has 2.0 GiB of memory free, and the command needs about 6.0 GiB',
+    );
     // The first has taken all that it will take, so that what is measured as free is free.
     world.memory.set(1, 6 * GIB);
     expect(world.ask(2, hungry)).toBe('yes');
@@ -239,7 +285,12 @@ describe('a nested job', () => {
     world.run(2, { parent: 1 }, 1);
     world.run(3, { parent: 2 }, 2);
     expect(world.executor.slotsFree).toBe(0);
-    expect([1, 2, 3, 4].map((number) => world.executor.nestingOf(jobId(number)))).toEqual([0, 1, 2, null]);
+    expect([1, 2, 3, 4].map((number) => world.executor.nestingOf(jobId(number)))).toEqual([
+      0,
+      1,
+      2,
+      null,
+    ]);
   });
 
   test('borrows three levels deep and no deeper, whatever its origin says of its depth', () => {
@@ -267,7 +318,9 @@ describe('a nested job', () => {
     world.run(2, { parent: 1, requires: { cpus: 3 } });
     expect(world.ask(3, { requires: { cpus: 1 } })).toBe('yes');
     world.end(2);
-    expect(world.ask(4, { parent: 1, requires: { cpus: 4 } })).toMatch(/^full: has 4 cores, of which 4 are reserved/);
+    expect(world.ask(4, { parent: 1, requires: { cpus: 4 } })).toMatch(
+      /^full: has 4 cores, of which 4 are reserved/,
+    );
   });
 
   test('borrows only of a job of its own node, or for a job of this one', () => {
@@ -282,7 +335,14 @@ describe('another attempt of a job that still runs here', () => {
   test('ends the earlier one, and waits for its end', () => {
     const world = new World(2);
     world.run(1);
-    const cwd = { path: '/', home_relative: null, boot_id: null, device: '1', inode: '2', clean_commit: null };
+    const cwd = {
+      path: '/',
+      home_relative: null,
+      boot_id: null,
+      device: '1',
+      inode: '2',
+      clean_commit: null,
+    };
     const effects = world.step({
       kind: 'message',
       from: A,
@@ -300,10 +360,9 @@ describe('another attempt of a job that still runs here', () => {
         parent: null,
       },
     });
-    expect(effects.map((effect) => (effect.kind === 'send' ? effect.message.t : effect.kind))).toEqual([
-      'kill',
-      'job.refused',
-    ]);
+    expect(
+      effects.map((effect) => (effect.kind === 'send' ? effect.message.t : effect.kind)),
+    ).toEqual(['kill', 'job.refused']);
     expect(world.end(1)).toEqual([A]);
   });
 });
@@ -331,7 +390,8 @@ describe('a lease for which files are sent', () => {
     for (const number of numbers) expect(world.ask(number, { workspace: true })).toBe('yes');
     for (let i = 0; i < 50; i++) {
       world.nowMs += LEASE_TTL_MS - 1;
-      for (const number of numbers) world.step({ kind: 'renew', ...world.leaseOf(number), ttlMs: LEASE_TTL_MS });
+      for (const number of numbers)
+        world.step({ kind: 'renew', ...world.leaseOf(number), ttlMs: LEASE_TTL_MS });
       expect(world.timer()).toEqual([]);
       expect(world.executor.slotsFree).toBe(1);
     }
@@ -356,7 +416,12 @@ describe('a lease for which files are sent', () => {
     const world = new World(1);
     expect(world.ask(1)).toBe('yes');
     for (const kind of ['renew', 'unlease'] as const)
-      world.step({ kind, ...world.leaseOf(1), ttlMs: 10 * LEASE_TTL_MS, wasted: false } as ExecutorInput);
+      world.step({
+        kind,
+        ...world.leaseOf(1),
+        ttlMs: 10 * LEASE_TTL_MS,
+        wasted: false,
+      } as ExecutorInput);
     expect(world.executor.slotsFree).toBe(0);
     expect(world.executor.nextDeadlineMs()).toBe(LEASE_TTL_MS);
   });

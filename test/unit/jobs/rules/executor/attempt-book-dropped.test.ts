@@ -1,6 +1,10 @@
 import { expect, it } from 'vitest';
 import type { JobId, NodeId } from '../../../../../src/util/ids.ts';
-import { AttemptRecords, endedEntry, startedEntry } from '../../../../../src/jobs/rules/executor/attempt-records.ts';
+import {
+  AttemptRecords,
+  endedEntry,
+  startedEntry,
+} from '../../../../../src/jobs/rules/executor/attempt-records.ts';
 
 const JOB = '01J00000000000000000000000' as JobId;
 const FROM = 'a'.repeat(52) as NodeId;
@@ -13,7 +17,14 @@ it('what was dropped was given to a runner all the same, in every attempt up to 
   const given = { ...key, from: FROM, durable: true, nesting: 0, grant };
   book.apply(startedEntry({ ...given, cwd: '/', command: 'true', instance: 'r', startedAtMs: 0 }));
   const outcome = { kind: 'exited', code: 0 } as const;
-  const result = { outcome, stdout_bytes: 0, stderr_bytes: 0, truncated: false, left_running: 0, duration_ms: 1 };
+  const result = {
+    outcome,
+    stdout_bytes: 0,
+    stderr_bytes: 0,
+    truncated: false,
+    left_running: 0,
+    duration_ms: 1,
+  };
   book.apply(endedEntry(key, result, 1));
   book.apply({ e: 'dropped', ...key, at_ms: 2 });
   const { attempts, given: over, isWhole } = book.restore([], 3);

@@ -16,7 +16,15 @@ const grant = { cpus: 2, memoryBytes: 5, parent: null, lender: null };
 
 const started = (number: number, attempt = 1): AttemptEntry => {
   const shown = { cwd: '/', command: 'make', instance: 'i', startedAtMs: 0 };
-  return startedEntry({ job: jobId(number), attempt, from: ORIGIN, durable: false, nesting: 1, grant, ...shown });
+  return startedEntry({
+    job: jobId(number),
+    attempt,
+    from: ORIGIN,
+    durable: false,
+    nesting: 1,
+    grant,
+    ...shown,
+  });
 };
 const result = (bytes = 0): AttemptResult => ({
   outcome: { kind: 'exited', code: 0 },
@@ -70,7 +78,8 @@ describe('what is kept of ended attempts', () => {
 
   test('is gone when it was dropped, but for the time of that', () => {
     const book = endedAt({ bytes: 40 }, { bytes: 40 }, { bytes: 30 });
-    for (const { job, attempt } of book.expired(7)) book.apply({ e: 'dropped', job, attempt, at_ms: 7 });
+    for (const { job, attempt } of book.expired(7))
+      book.apply({ e: 'dropped', job, attempt, at_ms: 7 });
     expect(book.expired(7)).toEqual([]);
     expect(book.find(jobId(1))).toEqual([]);
     expect(book.droppedAt(jobId(1).slice(0, 12))).toBe(7);
@@ -105,7 +114,13 @@ test('its entries, applied to an empty book, make the same book', () => {
 test('entries of which the beginning is missing, or that come twice, change nothing', () => {
   const book = bookOf(ended(1), acked(1), { e: 'detached', job: jobId(1), attempt: 1 });
   expect(book.entries()).toEqual([]);
-  const twice = bookOf(started(1), ended(1, { bytes: 40 }), ended(1, { bytes: 4 }), started(1), ended(1));
+  const twice = bookOf(
+    started(1),
+    ended(1, { bytes: 40 }),
+    ended(1, { bytes: 4 }),
+    started(1),
+    ended(1),
+  );
   expect(twice.get({ job: jobId(1), attempt: 1 })?.end?.result.stdout_bytes).toBe(40);
 });
 
@@ -122,7 +137,10 @@ describe('after a restart of the daemon', () => {
   });
 
   test('what ended meanwhile has its result, from the runner', () => {
-    const restored = bookOf(started(1)).restore([{ ...key(1), kind: 'ended', result: result(4) }], 9);
+    const restored = bookOf(started(1)).restore(
+      [{ ...key(1), kind: 'ended', result: result(4) }],
+      9,
+    );
     expect(restored.entries).toEqual([endedEntry(key(1), result(4), 9)]);
     expect(restored.attempts).toMatchObject([{ kind: 'ended', result: { stdout_bytes: 4 } }]);
   });
@@ -131,7 +149,9 @@ describe('after a restart of the daemon', () => {
     const book = bookOf(started(1));
     const restored = book.restore([], 9);
     expect(restored.entries).toMatchObject([{ e: 'ended', outcome: { kind: 'unknown' } }]);
-    expect(restored.attempts).toMatchObject([{ kind: 'ended', result: { outcome: { kind: 'unknown' } } }]);
+    expect(restored.attempts).toMatchObject([
+      { kind: 'ended', result: { outcome: { kind: 'unknown' } } },
+    ]);
     expect(book.restore([], 9).entries).toEqual([]);
   });
 

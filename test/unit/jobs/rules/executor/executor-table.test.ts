@@ -86,7 +86,14 @@ const PLACED = { cwd: '/workspaces/tree', ttlMs: LEASE_TTL_MS };
 const key = { job: JOB, attempt: 1 };
 const command = { kind: 'line', line: 'make' } as const;
 
-const evidence = { home_relative: null, boot_id: null, device: '1', inode: '2', clean_commit: null, git_prefix: null };
+const evidence = {
+  home_relative: null,
+  boot_id: null,
+  device: '1',
+  inode: '2',
+  clean_commit: null,
+  git_prefix: null,
+};
 const reserve: JobMessageOf<'job.reserve'> = {
   t: 'job.reserve',
   ...key,
@@ -160,7 +167,9 @@ function detailOf(message: JobMessage): string {
   if (message.t === 'job.refused' && message.full) return ' full';
   if (message.t === 'job.ended') return ` ${message.outcome.kind}`;
   if (message.t === 'job.gone') return ` ${message.kind}`;
-  return message.t === 'job.attached' ? ` ${message.running ? 'running' : 'over'} ${message.stdin_offset}` : '';
+  return message.t === 'job.attached'
+    ? ` ${message.running ? 'running' : 'over'} ${message.stdin_offset}`
+    : '';
 }
 
 const verdict = { ok: true, cwd: '/work', toolsFound: [] } as const;
@@ -235,7 +244,9 @@ const REACH: Record<State, (world: World) => void> = {
 const NO_GRANT = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
 const GIVEN = { ...key, from: ORIGIN, durable: false, nesting: 0, grant: NO_GRANT };
 function restore(world: World, attempts: readonly RestoredAttempt[]): void {
-  expect(world.step({ kind: 'restored', attempts, given: [], unjournaled: [], isWhole: true })).toBe('-');
+  expect(
+    world.step({ kind: 'restored', attempts, given: [], unjournaled: [], isWhole: true }),
+  ).toBe('-');
 }
 
 const HAPPEN: Record<Event, (world: World) => string> = {
@@ -252,12 +263,16 @@ const HAPPEN: Record<Event, (world: World) => string> = {
     return world.step({ kind: 'checked', ...key, from: ORIGIN, verdict: { ok: false, reasons } });
   },
   release: (world) => world.receive({ t: 'job.release', ...key, lease: LEASE }),
-  'release, other lease': (world) => world.receive({ t: 'job.release', ...key, lease: 'b'.repeat(26) as LeaseId }),
+  'release, other lease': (world) =>
+    world.receive({ t: 'job.release', ...key, lease: 'b'.repeat(26) as LeaseId }),
   start: (world) => world.receive(start),
   'start, other lease': (world) => world.receive({ ...start, lease: 'b'.repeat(26) as LeaseId }),
   'start by another origin': (world) => world.receive(start, OTHER),
   'start of another command': (world) =>
-    world.receive({ ...start, spec: { ...start.spec, command: { kind: 'line', line: 'rm -rf /' } } }),
+    world.receive({
+      ...start,
+      spec: { ...start.spec, command: { kind: 'line', line: 'rm -rf /' } },
+    }),
   cancel: (world) => world.receive({ t: 'job.cancel', ...key }),
   'cancel by another origin': (world) => world.receive({ t: 'job.cancel', ...key }, OTHER),
   'cancel by a third node': (world) => world.step({ kind: 'cancel', job: JOB }),
@@ -273,16 +288,19 @@ const HAPPEN: Record<Event, (world: World) => string> = {
   dropped: (world) => world.step({ kind: 'dropped', ...key }),
   started: (world) => world.step({ kind: 'started', ...key }),
   ended: (world) => world.step({ kind: 'ended', ...key, result: RESULT }),
-  not_run: (world) => world.step({ kind: 'not_run', ...key, reason: { code: 'other', text: 'no runner' } }),
+  not_run: (world) =>
+    world.step({ kind: 'not_run', ...key, reason: { code: 'other', text: 'no runner' } }),
   link_down: (world) => world.step({ kind: 'link_down', peer: ORIGIN }),
   'link_down of another': (world) => world.step({ kind: 'link_down', peer: OTHER }),
   'no slots any more': (world) => world.step({ kind: 'slots_changed', slots: 0 }),
   runner_lost: (world) => world.step({ kind: 'runner_lost', message: 'it died' }),
   renew: (world) => world.step({ kind: 'renew', ...key, lease: LEASE, ttlMs: LEASE_TTL_MS }),
   ready: (world) => world.step({ kind: 'ready', ...key, lease: LEASE, ...PLACED }),
-  'ready, other lease': (world) => world.step({ kind: 'ready', ...key, lease: OTHER_LEASE, ...PLACED }),
+  'ready, other lease': (world) =>
+    world.step({ kind: 'ready', ...key, lease: OTHER_LEASE, ...PLACED }),
   unlease: (world) => world.step({ kind: 'unlease', ...key, lease: LEASE, wasted: false }),
-  'unlease, other lease': (world) => world.step({ kind: 'unlease', ...key, lease: OTHER_LEASE, wasted: false }),
+  'unlease, other lease': (world) =>
+    world.step({ kind: 'unlease', ...key, lease: OTHER_LEASE, wasted: false }),
   'lease time passes': (world) => {
     world.nowMs += LEASE_TTL_MS;
     return world.step({ kind: 'timer' });
@@ -498,7 +516,10 @@ describe.each(Object.keys(TABLE) as State[])('an attempt that is %s', (state) =>
     expect(HAPPEN[event](world)).toBe(expected);
     const frees = FREES[state];
     const becomesLeased = state === 'checking' && event === 'checked: yes';
-    const taken = event === 'no slots any more' || becomesLeased || (frees !== undefined && !frees.includes(event));
+    const taken =
+      event === 'no slots any more' ||
+      becomesLeased ||
+      (frees !== undefined && !frees.includes(event));
     expect(world.executor.slotsFree).toBe(taken ? 0 : 1);
   });
 });

@@ -1,15 +1,29 @@
 import { describe, expect, test } from 'vitest';
 import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
-import { CHECKS_MAX, CHECKS_PER_ORIGIN_MAX, Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
-import type { ExecutorEffect, ExecutorInput } from '../../../../../src/jobs/rules/executor/executor-state.ts';
-import { HINT_HOLD_MS, WaitingOrigins, WAITERS_MAX } from '../../../../../src/jobs/rules/executor/waiting-origins.ts';
+import {
+  CHECKS_MAX,
+  CHECKS_PER_ORIGIN_MAX,
+  Executor,
+} from '../../../../../src/jobs/rules/executor/executor.ts';
+import type {
+  ExecutorEffect,
+  ExecutorInput,
+} from '../../../../../src/jobs/rules/executor/executor-state.ts';
+import {
+  HINT_HOLD_MS,
+  WaitingOrigins,
+  WAITERS_MAX,
+} from '../../../../../src/jobs/rules/executor/waiting-origins.ts';
 import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../../../src/protocol/jobs.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 
 const nodeId = (number: number): NodeId =>
-  base32(Uint8Array.from({ length: 33 }, (_, i) => (i === 0 ? number >> 8 : number & 255))).slice(0, 52) as NodeId;
+  base32(Uint8Array.from({ length: 33 }, (_, i) => (i === 0 ? number >> 8 : number & 255))).slice(
+    0,
+    52,
+  ) as NodeId;
 const [A, B, C, SELF] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4)];
 
 class World {
@@ -18,11 +32,21 @@ class World {
   readonly executor: Executor;
 
   constructor(slots: number, reconnectMs = 0) {
-    const newLeaseId = (): LeaseId => base32(Uint8Array.of(++this.#leases, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
+    const newLeaseId = (): LeaseId =>
+      base32(Uint8Array.of(++this.#leases, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
     const [facts, load, instance] = [() => FACTS, () => LOAD, () => 'runner'];
     const share = { onBattery: false, yieldToOwner: true };
     const self = (): NodeId => SELF;
-    this.executor = new Executor({ slots, facts, load, instance, newLeaseId, self, share, reconnectMs });
+    this.executor = new Executor({
+      slots,
+      facts,
+      load,
+      instance,
+      newLeaseId,
+      self,
+      share,
+      reconnectMs,
+    });
   }
 
   step(input: ExecutorInput): ExecutorEffect[] {
@@ -30,16 +54,33 @@ class World {
   }
 
   /** Asks and judges at once; what was answered to whom, `slot_free`s included. */
-  reserve(from: NodeId, number: number, requires: Partial<Requirements> = {}, toolsFound: string[] = []): string[] {
+  reserve(
+    from: NodeId,
+    number: number,
+    requires: Partial<Requirements> = {},
+    toolsFound: string[] = [],
+  ): string[] {
     const message = this.message(number, requires);
     const first = this.step({ kind: 'message', from, message });
     const { job, attempt } = message;
-    const checked = { kind: 'checked', job, attempt, from, verdict: { ok: true, cwd: '/', toolsFound } } as const;
+    const checked = {
+      kind: 'checked',
+      job,
+      attempt,
+      from,
+      verdict: { ok: true, cwd: '/', toolsFound },
+    } as const;
     return [...first, ...this.step(checked)].flatMap(textOf);
   }
 
   message(number: number, requires: Partial<Requirements> = {}): JobMessageOf<'job.reserve'> {
-    const evidence = { home_relative: null, boot_id: null, device: '1', inode: '2', clean_commit: null };
+    const evidence = {
+      home_relative: null,
+      boot_id: null,
+      device: '1',
+      inode: '2',
+      clean_commit: null,
+    };
     return {
       t: 'job.reserve',
       job: makeJobId(number, new Uint8Array(16)),
@@ -57,7 +98,9 @@ class World {
 
   cancel(from: NodeId, number: number): string[] {
     const { job, attempt } = this.message(number);
-    return this.step({ kind: 'message', from, message: { t: 'job.cancel', job, attempt } }).flatMap(textOf);
+    return this.step({ kind: 'message', from, message: { t: 'job.cancel', job, attempt } }).flatMap(
+      textOf,
+    );
   }
 
   timer(): string[] {
@@ -87,7 +130,8 @@ test('a node works for others while one of them has a job or a lease here', () =
 describe('slots', () => {
   test('are counted at the grant, not when the request came', () => {
     const world = new World(1);
-    for (const number of [1, 2]) world.step({ kind: 'message', from: A, message: world.message(number) });
+    for (const number of [1, 2])
+      world.step({ kind: 'message', from: A, message: world.message(number) });
     const verdict = { ok: true, cwd: '/', toolsFound: [] } as const;
     const answers = [1, 2].flatMap((number) => {
       const { job, attempt } = world.message(number);
@@ -129,11 +173,25 @@ test("a job that runs for one origin is not started for another: its end ends al
     world.step({ kind: 'message', from, message: reserve });
     const verdict = { ok: true, cwd: '/', toolsFound: [] } as const;
     const [granted] = world.step({ kind: 'checked', job, attempt, from, verdict });
-    if (granted?.kind !== 'send' || granted.message.t !== 'job.reserved' || granted.message.lease === null) return [];
+    if (
+      granted?.kind !== 'send' ||
+      granted.message.t !== 'job.reserved' ||
+      granted.message.lease === null
+    )
+      return [];
     const spec = { command, env: {}, umask: 0, timeout_ms: null, stdin: false, ...PLAIN_ATTEMPT };
     const streams = { stdin: null, stdout: 1, stderr: 3 };
     const { lease } = granted.message;
-    const message = { t: 'job.start', job, attempt, lease, spec, cwd: '/', streams, window_bytes: 1 } as const;
+    const message = {
+      t: 'job.start',
+      job,
+      attempt,
+      lease,
+      spec,
+      cwd: '/',
+      streams,
+      window_bytes: 1,
+    } as const;
     return world.step({ kind: 'message', from, message }).map(({ kind }) => kind);
   };
   expect(start(A, 1)).toEqual(['run']);
@@ -144,7 +202,9 @@ test("a job that runs for one origin is not started for another: its end ends al
 describe('requirements are compared again', () => {
   test('all failed ones are told, whatever the slots', () => {
     const world = new World(0);
-    expect(world.reserve(A, 1, { os: 'darwin', cpus: 99, memory_bytes: 2 ** 50 })).toEqual(['A os cpus memory']);
+    expect(world.reserve(A, 1, { os: 'darwin', cpus: 99, memory_bytes: 2 ** 50 })).toEqual([
+      'A os cpus memory',
+    ]);
   });
 
   test('a required tool may be one that the facts do not list', () => {
@@ -225,18 +285,40 @@ test.each([
   ['fell silent', 0, undefined, 60_000],
   ['was closed', 14_000, undefined, 75_000],
   ['fell silent', 0, 43_200_000, 43_200_000],
-])('a command whose link %s ends after a minute, or the time that it asks for', (_, heardAtMs, askedMs, endsAtMs) => {
-  const world = new World(1, 60_000);
-  world.reserve(A, 1);
-  const { job, attempt, command } = world.message(1);
-  const lease = base32(Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
-  const spec = { command, env: {}, umask: 18, timeout_ms: null, stdin: false, ...PLAIN_ATTEMPT, reconnect_ms: askedMs };
-  const streams = { stdin: null, stdout: 1, stderr: 2 };
-  const message = { t: 'job.start', job, attempt, lease, spec, cwd: '/', streams, window_bytes: 1 } as const;
-  world.step({ kind: 'message', from: A, message });
-  world.nowMs = 15_000;
-  world.step({ kind: 'link_down', peer: A, heardAtMs });
-  expect(world.executor.nextDeadlineMs()).toBe(endsAtMs);
-  world.nowMs = endsAtMs;
-  expect(world.step({ kind: 'timer' })).toMatchObject([{ kind: 'kill', awayMs: askedMs ?? 60_000 }]);
-});
+])(
+  'a command whose link %s ends after a minute, or the time that it asks for',
+  (_, heardAtMs, askedMs, endsAtMs) => {
+    const world = new World(1, 60_000);
+    world.reserve(A, 1);
+    const { job, attempt, command } = world.message(1);
+    const lease = base32(Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
+    const spec = {
+      command,
+      env: {},
+      umask: 18,
+      timeout_ms: null,
+      stdin: false,
+      ...PLAIN_ATTEMPT,
+      reconnect_ms: askedMs,
+    };
+    const streams = { stdin: null, stdout: 1, stderr: 2 };
+    const message = {
+      t: 'job.start',
+      job,
+      attempt,
+      lease,
+      spec,
+      cwd: '/',
+      streams,
+      window_bytes: 1,
+    } as const;
+    world.step({ kind: 'message', from: A, message });
+    world.nowMs = 15_000;
+    world.step({ kind: 'link_down', peer: A, heardAtMs });
+    expect(world.executor.nextDeadlineMs()).toBe(endsAtMs);
+    world.nowMs = endsAtMs;
+    expect(world.step({ kind: 'timer' })).toMatchObject([
+      { kind: 'kill', awayMs: askedMs ?? 60_000 },
+    ]);
+  },
+);

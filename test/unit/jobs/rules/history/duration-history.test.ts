@@ -12,14 +12,18 @@ import type { NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 
 const PLACE: ProjectLocation = { id: '/home/u/p', root: '/home/u/p', prefix: '' };
-const keyOf = (line: string, place: ProjectLocation = PLACE) => commandKey(place, { kind: 'line', line });
+const keyOf = (line: string, place: ProjectLocation = PLACE) =>
+  commandKey(place, { kind: 'line', line });
 
 describe('the key of a command', () => {
   it.each([
     ['cargo test  -p a', "cargo test -p 'a'"],
     ['make -C /home/u/p/sub', 'make -C ./sub'],
     ['tar xf /tmp/a.Xy12/b.tar', 'tar xf /tmp/other/c'],
-    ['deploy --id 0b0e7a62-3f9e-4f0e-9d0a-6e1f0c0b8a11', 'deploy --id 1c1e7a62-3f9e-4f0e-9d0a-6e1f0c0b8a22'],
+    [
+      'deploy --id 0b0e7a62-3f9e-4f0e-9d0a-6e1f0c0b8a11',
+      'deploy --id 1c1e7a62-3f9e-4f0e-9d0a-6e1f0c0b8a22',
+    ],
     ['git archive 03a187b', 'git archive e40ad23'],
   ])('is the same for %s and %s', (one, other) => {
     expect(keyOf(one)).toEqual(keyOf(other));
@@ -52,7 +56,9 @@ describe('the key of a command', () => {
   });
 
   it('takes an argv for the line that people would type', () => {
-    expect(commandKey(PLACE, { kind: 'argv', argv: ['cargo', 'test'] })).toEqual(keyOf('cargo test'));
+    expect(commandKey(PLACE, { kind: 'argv', argv: ['cargo', 'test'] })).toEqual(
+      keyOf('cargo test'),
+    );
   });
 
   it('holds none of the words and is short, whatever the command', () => {

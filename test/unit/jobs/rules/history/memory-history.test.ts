@@ -34,7 +34,8 @@ test('a new command is taken for one that differs in numbers, where those are al
   history.record(key('shard 1', 'shard #'), 2 * GIB, true);
   history.record(key('shard 2', 'shard #'), 3 * GIB, true);
   expect(history.estimate(key('shard 3', 'shard #'))).toBe(3 * GIB);
-  for (const bytes of [GIB / 2, 40 * GIB, 50 * GIB]) history.record(key('shard 1', 'shard #'), bytes, true);
+  for (const bytes of [GIB / 2, 40 * GIB, 50 * GIB])
+    history.record(key('shard 1', 'shard #'), bytes, true);
   expect(history.estimate(key('shard 3', 'shard #'))).toBeNull();
 });
 

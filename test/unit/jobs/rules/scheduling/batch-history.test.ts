@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/util/random.ts';
-import { type CommandKey, DurationHistory } from '../../../../../src/jobs/rules/history/duration-history.ts';
+import {
+  type CommandKey,
+  DurationHistory,
+} from '../../../../../src/jobs/rules/history/duration-history.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { candidate, request, RULES, self } from './nodes.ts';
@@ -20,7 +23,11 @@ interface Running {
 }
 
 /** A batch in order, each job placed as the origin would, every second and whenever a slot frees. @returns its makespan, seconds */
-function makespanOf(works: readonly number[], history: DurationHistory | null, seed: number): number {
+function makespanOf(
+  works: readonly number[],
+  history: DurationHistory | null,
+  seed: number,
+): number {
   const random = seededRandom(seed);
   const bare = [self(), candidate('quick'), candidate('slow')].map((node) => ({
     ...node,
@@ -33,7 +40,8 @@ function makespanOf(works: readonly number[], history: DurationHistory | null, s
   const nodesNow = (): Candidate[] =>
     bare.map((node, at) => {
       const jobs = running.filter((run) => run.node === at).length;
-      const load = node.load === null ? null : { ...node.load, jobs_running: jobs, slots_free: SLOTS - jobs };
+      const load =
+        node.load === null ? null : { ...node.load, jobs_running: jobs, slots_free: SLOTS - jobs };
       return { ...node, load };
     });
   const startNext = (): boolean => {
@@ -50,12 +58,18 @@ function makespanOf(works: readonly number[], history: DurationHistory | null, s
       },
       ...(history === null
         ? {}
-        : { history: { durationS: history.estimate(keyOf(job)), slownessOf: (node) => history.slownessOf(node) } }),
+        : {
+            history: {
+              durationS: history.estimate(keyOf(job)),
+              slownessOf: (node) => history.slownessOf(node),
+            },
+          }),
     });
     const ordered = placement.kind === 'candidates' ? placement.ordered : [];
     const at = nodes.findIndex(({ id }) => id === ordered.find(({ score }) => score.slots > 0)?.id);
     if (at < 0) {
-      passedOverSinceS ??= placement.kind === 'candidates' && placement.passedOver.length > 0 ? nowS : null;
+      passedOverSinceS ??=
+        placement.kind === 'candidates' && placement.passedOver.length > 0 ? nowS : null;
       return false;
     }
     const seconds = (works[job] ?? 0) * (SLOWNESS[at] ?? 1);
@@ -75,30 +89,38 @@ function makespanOf(works: readonly number[], history: DurationHistory | null, s
   }
 }
 
-describe.runIf(thorough)('a batch on three nodes of which one is secretly five times slower', () => {
-  test.each([
-    [9, 1.6],
-    [16, 1.6],
-    [24, 1.3],
-    [60, 1.2],
-  ])('of %i jobs: the last ones do not wait for it, which an earlier batch told', (count, limit) => {
-    const known: number[] = [];
-    const unknown: number[] = [];
-    const bounds: number[] = [];
-    for (let seed = 1; seed <= 10; seed += 1) {
-      const random = seededRandom(seed);
-      const batchOf = (jobs: number): number[] => Array.from({ length: jobs }, () => 4 + 4 * random.next());
-      const history = new DurationHistory();
-      makespanOf(batchOf(60), history, seed);
-      const works = batchOf(count);
-      const capacity = SLOWNESS.reduce((sum, times) => sum + SLOTS / times, 0);
-      bounds.push(Math.max(works.reduce((sum, work) => sum + work, 0) / capacity, ...works));
-      unknown.push(makespanOf(works, null, seed));
-      known.push(makespanOf(works, history, seed));
-    }
-    const meanOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0) / 10;
-    const context = `with ${String(known)}, without ${String(unknown)}, bounds ${String(bounds)} s`;
-    expect(meanOf(known), context).toBeLessThan(meanOf(unknown));
-    expect(meanOf(known), context).toBeLessThan(limit * meanOf(bounds));
-  });
-});
+describe.runIf(thorough)(
+  'a batch on three nodes of which one is secretly five times slower',
+  () => {
+    test.each([
+      [9, 1.6],
+      [16, 1.6],
+      [24, 1.3],
+      [60, 1.2],
+    ])(
+      'of %i jobs: the last ones do not wait for it, which an earlier batch told',
+      (count, limit) => {
+        const known: number[] = [];
+        const unknown: number[] = [];
+        const bounds: number[] = [];
+        for (let seed = 1; seed <= 10; seed += 1) {
+          const random = seededRandom(seed);
+          const batchOf = (jobs: number): number[] =>
+            Array.from({ length: jobs }, () => 4 + 4 * random.next());
+          const history = new DurationHistory();
+          makespanOf(batchOf(60), history, seed);
+          const works = batchOf(count);
+          const capacity = SLOWNESS.reduce((sum, times) => sum + SLOTS / times, 0);
+          bounds.push(Math.max(works.reduce((sum, work) => sum + work, 0) / capacity, ...works));
+          unknown.push(makespanOf(works, null, seed));
+          known.push(makespanOf(works, history, seed));
+        }
+        const meanOf = (values: readonly number[]): number =>
+          values.reduce((sum, value) => sum + value, 0) / 10;
+        const context = `with ${String(known)}, without ${String(unknown)}, bounds ${String(bounds)} s`;
+        expect(meanOf(known), context).toBeLessThan(meanOf(unknown));
+        expect(meanOf(known), context).toBeLessThan(limit * meanOf(bounds));
+      },
+    );
+  },
+);

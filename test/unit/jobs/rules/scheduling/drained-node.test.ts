@@ -14,28 +14,41 @@ const LONG_MS = 10 * DEFAULT_TIMINGS.impossibleMs;
 afterEach(() => setCommandHome(null));
 
 describe('placement', () => {
-  const decide = (asked: Parameters<typeof request>[0], ...nodes: Parameters<typeof place>[1]['nodes']) =>
-    place(request(asked), { nodes, rules: RULES, random: seededRandom(1) });
+  const decide = (
+    asked: Parameters<typeof request>[0],
+    ...nodes: Parameters<typeof place>[1]['nodes']
+  ) => place(request(asked), { nodes, rules: RULES, random: seededRandom(1) });
 
   test('passes a drained node over and says why', () => {
     const beta = candidate('beta', DRAINED);
     const placement = decide({}, self(), beta, candidate('gamma'));
-    expect(placement).toMatchObject({ kind: 'candidates', ordered: [{ name: 'gamma' }, { name: 'here' }] });
+    expect(placement).toMatchObject({
+      kind: 'candidates',
+      ordered: [{ name: 'gamma' }, { name: 'here' }],
+    });
     const drained = 'is drained: it takes no new jobs of others until';
     const told = { code: 'draining', text: `${drained} its owner or an admin undrains it` };
     expect(placement.rejected).toMatchObject([{ name: 'beta', reasons: [told] }]);
     setCommandHome('/srv/second');
-    const toAdmin = { code: 'draining', text: `${drained} \`meshwork undrain beta --home /srv/second\`` };
-    expect(decide({}, self(), { ...beta, mayUndrain: true }, candidate('gamma')).rejected).toMatchObject([
-      { name: 'beta', reasons: [toAdmin] },
-    ]);
+    const toAdmin = {
+      code: 'draining',
+      text: `${drained} \`meshwork undrain beta --home /srv/second\``,
+    };
+    expect(
+      decide({}, self(), { ...beta, mayUndrain: true }, candidate('gamma')).rejected,
+    ).toMatchObject([{ name: 'beta', reasons: [toAdmin] }]);
   });
 
   test('tells an admin once that a node is drained, which the node says in other words', () => {
     const beta = candidate('beta', { ...DRAINED, node: { mayUndrain: true } });
     const refusals = new Map([[beta.id, [drainedReason(null)]]]);
     const nodes = [self(), beta];
-    const { rejected } = place(request(), { nodes, rules: RULES, random: seededRandom(1), refusals });
+    const { rejected } = place(request(), {
+      nodes,
+      rules: RULES,
+      random: seededRandom(1),
+      refusals,
+    });
     expect(rejected.map(({ reasons }) => reasons)).toEqual([[drainedReason('beta')]]);
   });
 
@@ -45,7 +58,9 @@ describe('placement', () => {
   });
 
   test('goes on to place what was submitted at the drained node there', () => {
-    expect(decide({ target: { kind: 'local' } }, self(DRAINED))).toMatchObject({ kind: 'candidates' });
+    expect(decide({ target: { kind: 'local' } }, self(DRAINED))).toMatchObject({
+      kind: 'candidates',
+    });
   });
 });
 

@@ -10,7 +10,10 @@ const SETTLED_AT_MS = 6000;
 /** A node that has just started, in a mesh with `beta`. */
 class YoungWorld {
   unseen: readonly UnseenMember[] = [{ id: idOf('beta'), name: 'beta' }];
-  readonly world = new OriginWorld([slotless], { unseen: () => this.unseen, settledAtMs: () => SETTLED_AT_MS });
+  readonly world = new OriginWorld([slotless], {
+    unseen: () => this.unseen,
+    settledAtMs: () => SETTLED_AT_MS,
+  });
 
   submit(number: number, asked: Partial<PlacementRequest>): JobId {
     return this.world.submit(number, {}, asked);
@@ -35,7 +38,11 @@ describe('a moment after this node has started', () => {
     const young = new YoungWorld();
     const job = young.submit(1, asked);
     expect(young.world.result(job)).toBeUndefined();
-    young.hear(candidate('beta', { node: { name: asked.target?.kind === 'node' ? asked.target.node : 'beta' } }));
+    young.hear(
+      candidate('beta', {
+        node: { name: asked.target?.kind === 'node' ? asked.target.node : 'beta' },
+      }),
+    );
     expect(young.world.asked()).toHaveLength(1);
   });
 
@@ -48,15 +55,23 @@ describe('a moment after this node has started', () => {
       code: 'node_unreachable',
       message: expect.stringMatching(/beta: is known, but nothing was heard/),
     });
-    expect(young.world.result(young.submit(2, onNode('beta')))).toMatchObject({ code: 'node_unreachable' });
+    expect(young.world.result(young.submit(2, onNode('beta')))).toMatchObject({
+      code: 'node_unreachable',
+    });
   });
 
   test('what its node says is the end of waiting', () => {
     const young = new YoungWorld();
-    const job = young.submit(1, { ...onNode('beta'), requires: { ...NO_REQUIREMENTS, capabilities: ['tool:none'] } });
+    const job = young.submit(1, {
+      ...onNode('beta'),
+      requires: { ...NO_REQUIREMENTS, capabilities: ['tool:none'] },
+    });
     young.hear();
     young.world.waitFor(SETTLED_AT_MS - 2000);
-    expect(young.world.result(job)).toMatchObject({ code: 'no_capable_node', message: expect.stringMatching(/none/) });
+    expect(young.world.result(job)).toMatchObject({
+      code: 'no_capable_node',
+      message: expect.stringMatching(/none/),
+    });
   });
 
   test('later, a member that stays silent holds up no job that all others refuse', () => {
@@ -71,6 +86,8 @@ describe('a moment after this node has started', () => {
   test('a name that no member can have is refused at once', () => {
     const young = new YoungWorld();
     young.hear();
-    expect(young.world.result(young.submit(1, onNode('nobody')))).toMatchObject({ code: 'unknown_node' });
+    expect(young.world.result(young.submit(1, onNode('nobody')))).toMatchObject({
+      code: 'unknown_node',
+    });
   });
 });

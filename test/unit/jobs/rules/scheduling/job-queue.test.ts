@@ -6,7 +6,14 @@ import { AGING_MS, NEWCOMER_TURNS } from '../../../../../src/jobs/rules/scheduli
 let sequence = 0;
 function waiting(submitter: string, more: Partial<QueueEntry> = {}): QueueEntry {
   sequence += 1;
-  return { job: makeJobId(sequence, new Uint8Array(16)), sequence, priority: 0, submitter, sinceMs: 0, ...more };
+  return {
+    job: makeJobId(sequence, new Uint8Array(16)),
+    sequence,
+    priority: 0,
+    submitter,
+    sinceMs: 0,
+    ...more,
+  };
 }
 
 const names = (queue: JobQueue, count: number, nowMs = 0): string =>

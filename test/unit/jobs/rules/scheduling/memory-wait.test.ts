@@ -17,13 +17,18 @@ describe('placement of a command whose earlier runs took 6 GB', () => {
     const fast = { facts: { cores: 64, slots: 64 }, load: { ...tight.load, slots_free: 64 } };
     const placement = decide(self({ load: { cpu_percent: 80 } }), candidate('beta', fast));
     expect(placement).toMatchObject({
-      ordered: [{ name: 'here' }, { name: 'beta', score: { slots: 0, usableMemoryBytes: 4 * GIB } }],
+      ordered: [
+        { name: 'here' },
+        { name: 'beta', score: { slots: 0, usableMemoryBytes: 4 * GIB } },
+      ],
     });
   });
 
   test('takes a node on which nothing else needs memory, however little it has', () => {
     const small = { load: { memory_available_bytes: GIB } };
-    expect(decide(self(small))).toMatchObject({ ordered: [{ score: { usableMemoryBytes: null } }] });
+    expect(decide(self(small))).toMatchObject({
+      ordered: [{ score: { usableMemoryBytes: null } }],
+    });
     const slow = { load: { cpu_percent: 80 } };
     expect(decide(self(small), candidate('beta', slow))).toMatchObject({
       ordered: [{ name: 'beta' }, { name: 'here' }],
@@ -42,7 +47,8 @@ describe('in the queue', () => {
     const { world, job } = waiting();
     expect(world.asked()).toEqual([]);
     expect(world.origin.view(job, world.nowMs)).toMatchObject({
-      detail: 'waits for a slot: 1st of 1; beta has 4.0 GiB of memory free, and the command needs about 6.0 GiB',
+      detail:
+        'waits for a slot: 1st of 1; beta has 4.0 GiB of memory free, and the command needs about 6.0 GiB',
       waitsAt: [one('beta').id],
     });
     const small = world.submit(2);

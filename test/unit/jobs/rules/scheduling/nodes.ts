@@ -1,6 +1,9 @@
 import { base32, type NodeId } from '../../../../../src/util/ids.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import type { PlacementRequest, ToolRules } from '../../../../../src/commands/rules/placement-request.ts';
+import type {
+  PlacementRequest,
+  ToolRules,
+} from '../../../../../src/commands/rules/placement-request.ts';
 import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
 import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 
@@ -43,7 +46,10 @@ export interface Overrides {
   readonly node?: Partial<Candidate>;
 }
 
-export function candidate(name: string, { facts = {}, load = {}, node = {} }: Overrides = {}): Candidate {
+export function candidate(
+  name: string,
+  { facts = {}, load = {}, node = {} }: Overrides = {},
+): Candidate {
   return {
     id: idOf(name),
     name,
@@ -73,7 +79,9 @@ export const NO_REQUIREMENTS: Requirements = {
 };
 
 export function request(
-  overrides: Partial<Omit<PlacementRequest, 'requires'>> & { readonly requires?: Partial<Requirements> } = {},
+  overrides: Partial<Omit<PlacementRequest, 'requires'>> & {
+    readonly requires?: Partial<Requirements>;
+  } = {},
 ): PlacementRequest {
   return {
     jobClass: 'heavy',

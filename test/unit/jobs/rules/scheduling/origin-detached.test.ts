@@ -1,5 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { AttemptPlace, RestoredJob } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import type {
+  AttemptPlace,
+  RestoredJob,
+} from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import { ATTACH_TIMEOUT_MS } from '../../../../../src/jobs/rules/scheduling/attempt-watch.ts';
 import { START_SILENCE_MS } from '../../../../../src/jobs/rules/scheduling/origin-state.ts';
 import { idOf } from './nodes.ts';
@@ -72,7 +75,9 @@ describe('a job whose executor is unreachable', () => {
     world.set('beta', { state: 'left' });
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
     const members = new Set([idOf('beta')]);
-    const revoked = new OriginWorld([slotless, one('beta')], { isMember: (node) => members.has(node) });
+    const revoked = new OriginWorld([slotless, one('beta')], {
+      isMember: (node) => members.has(node),
+    });
     const other = revoked.submit(1);
     revoked.run('beta', other);
     members.clear();
@@ -101,7 +106,10 @@ describe('a job whose executor is unreachable', () => {
   test('is ended when its end was asked for meanwhile', () => {
     const { world, job } = detachedWorld();
     world.step({ kind: 'cancel', job });
-    expect(world.sent(world.link('beta', 'link_up'))).toEqual(['job.cancel beta', 'attach beta #1']);
+    expect(world.sent(world.link('beta', 'link_up'))).toEqual([
+      'job.cancel beta',
+      'attach beta #1',
+    ]);
     world.receive('beta', attached(job));
     expect(world.origin.view(job, world.nowMs)?.state).toBe('cancelling');
     world.end('beta', job, 1, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
@@ -138,7 +146,9 @@ describe('an outcome that was unknown', () => {
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', unresolved: { attempt: 1, unwanted: false } }]);
+    expect(world.end('beta', job)).toMatchObject([
+      { kind: 'late', unresolved: { attempt: 1, unwanted: false } },
+    ]);
     expect(world.link('beta', 'link_down')).toEqual([]);
     expect(world.link('beta', 'link_up')).toEqual([]);
   });
@@ -175,13 +185,16 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.receive('beta', attached(job))).toEqual([]);
     return { world, job };
   }
-  const finishes = (world: OriginWorld) => world.effects.filter(({ kind }) => kind === 'finish').length;
+  const finishes = (world: OriginWorld) =>
+    world.effects.filter(({ kind }) => kind === 'finish').length;
 
   test('is resumed until its result comes late, and is not finished again', () => {
     const { world, job } = resumedWorld();
     expect(world.origin.resumedJobs).toEqual([job]);
     expect(world.origin.nextDeadlineMs()).toBeNull();
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', unresolved: { attempt: 1, unwanted: false } }]);
+    expect(world.end('beta', job)).toMatchObject([
+      { kind: 'late', unresolved: { attempt: 1, unwanted: false } },
+    ]);
     expect(world.origin.resumedJobs).toEqual([]);
     expect([finishes(world), world.asked()]).toEqual([1, ['1@beta']]);
   });
@@ -193,7 +206,9 @@ describe('a job of unknown outcome whose node says that it runs', () => {
       world.link('beta', 'link_down');
       world.waitFor(world.nowMs + awayMs);
       const isLost = awayMs === DEFAULT_TIMINGS.reconnectMs;
-      expect(world.effects.filter(({ kind }) => kind === 'lost_again')).toHaveLength(isLost ? 1 : 0);
+      expect(world.effects.filter(({ kind }) => kind === 'lost_again')).toHaveLength(
+        isLost ? 1 : 0,
+      );
       expect(world.origin.resumedJobs).toEqual(isLost ? [] : [job]);
       world.set('beta', { reachable: true, state: 'alive' });
       expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
@@ -221,17 +236,24 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     expect(world.sent(world.step({ kind: 'cancel', job }))).toEqual(['job.cancel beta']);
     expect(world.step({ kind: 'cancel', job })).toEqual([]);
     world.link('beta', 'link_down');
-    expect(world.sent(world.link('beta', 'link_up'))).toEqual(['job.cancel beta', 'attach beta #1']);
+    expect(world.sent(world.link('beta', 'link_up'))).toEqual([
+      'job.cancel beta',
+      'attach beta #1',
+    ]);
     world.receive('beta', attached(job));
     expect(world.origin.resumedJobs).toEqual([job]);
     const outcome = { kind: 'cancelled', code: null, signal: 'SIGTERM' } as const;
-    expect(world.end('beta', job, 1, outcome)).toMatchObject([{ kind: 'late', unresolved: { unwanted: true } }]);
+    expect(world.end('beta', job, 1, outcome)).toMatchObject([
+      { kind: 'late', unresolved: { unwanted: true } },
+    ]);
   });
 
   test('is not resumed where it is to be ended, because its client is gone', () => {
     const { world, job } = resumedWorld({ endsWithClient: () => true });
     expect(world.origin.resumedJobs).toEqual([]);
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', unresolved: { unwanted: true } }]);
+    expect(world.end('beta', job)).toMatchObject([
+      { kind: 'late', unresolved: { unwanted: true } },
+    ]);
   });
 });
 
@@ -244,8 +266,13 @@ describe('a job that may be run again', () => {
     expect(world.asked().at(-1)).toBe(`1@${other}`);
     world.run(other, job, 2);
     world.set(first, { reachable: true, state: 'alive' });
-    expect(world.sent(world.link(first, 'link_up'))).toEqual([`job.cancel ${first}`, `attach ${first} #1`]);
-    expect(world.end(first, job, 1)).toMatchObject([{ kind: 'late', unresolved: { attempt: 1, unwanted: true } }]);
+    expect(world.sent(world.link(first, 'link_up'))).toEqual([
+      `job.cancel ${first}`,
+      `attach ${first} #1`,
+    ]);
+    expect(world.end(first, job, 1)).toMatchObject([
+      { kind: 'late', unresolved: { attempt: 1, unwanted: true } },
+    ]);
     world.end(other, job, 2);
     expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 2, place: { name: other } });
     expect(world.result(job)?.reruns).toHaveLength(1);
@@ -262,7 +289,11 @@ describe('a job that may be run again', () => {
     expect(second).not.toBe(first);
     world.run(second, job, 2);
     world.end(second, job, 2, lost);
-    expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 2, ended: { outcome: lost } });
+    expect(world.result(job)).toMatchObject({
+      kind: 'ended',
+      attempts: 2,
+      ended: { outcome: lost },
+    });
   });
 
   test('is not where it was to be ended, cannot be repeated, or has nowhere to go', () => {
@@ -325,9 +356,15 @@ describe('jobs of an earlier daemon', () => {
 
   test('that ran are asked after, at once where their node is in reach', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY }), one('gamma')]);
-    expect(world.sent(world.step({ kind: 'restore', job: restored({ place: PLACE }) }))).toEqual([]);
+    expect(world.sent(world.step({ kind: 'restore', job: restored({ place: PLACE }) }))).toEqual(
+      [],
+    );
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
-    const second = restored({ submission: submissionOf(2), attempt: 2, place: { ...PLACE, node: idOf('gamma') } });
+    const second = restored({
+      submission: submissionOf(2),
+      attempt: 2,
+      place: { ...PLACE, node: idOf('gamma') },
+    });
     expect(world.sent(world.step({ kind: 'restore', job: second }))).toEqual(['attach beta #2']);
     world.receive('beta', attached(jobId(1)));
     world.end('beta', jobId(1));
@@ -346,7 +383,10 @@ describe('jobs of an earlier daemon', () => {
 
   test('of unknown outcome are asked after too', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY })]);
-    world.step({ kind: 'restore_loose', unresolved: { job: jobId(1), attempt: 1, place: PLACE, unwanted: false } });
+    world.step({
+      kind: 'restore_loose',
+      unresolved: { job: jobId(1), attempt: 1, place: PLACE, unwanted: false },
+    });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
     expect(world.end('beta', jobId(1))).toMatchObject([{ kind: 'late' }]);
   });
@@ -354,7 +394,9 @@ describe('jobs of an earlier daemon', () => {
 
 describe('a nested job', () => {
   test('asks its own node for the slot of its parent although that is full', () => {
-    const world = new OriginWorld([one('beta', { node: { isSelf: true }, load: { slots_free: 0, jobs_running: 1 } })]);
+    const world = new OriginWorld([
+      one('beta', { node: { isSelf: true }, load: { slots_free: 0, jobs_running: 1 } }),
+    ]);
     world.submit(1);
     world.refuse('beta', jobId(1), 'full');
     expect(world.asked()).toEqual(['1@beta']);

@@ -1,7 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import type { JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import { CHECK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
-import { DEFAULT_TIMEOUTS, LINK_SILENCE_MS, SUSPICION_MS, timingsOf } from '../../../../../src/protocol/timings.ts';
+import {
+  DEFAULT_TIMEOUTS,
+  LINK_SILENCE_MS,
+  SUSPICION_MS,
+  timingsOf,
+} from '../../../../../src/protocol/timings.ts';
 import { idOf, type Overrides } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 
@@ -14,7 +19,13 @@ interface Setting {
 }
 
 /** A job that has run on `beta` for ten seconds, over a link that answers each probe unless it is cut. */
-function running({ reconnectMs = 60_000, longWaitMs, isBackground = false, terms = {}, beta = {} }: Setting = {}) {
+function running({
+  reconnectMs = 60_000,
+  longWaitMs,
+  isBackground = false,
+  terms = {},
+  beta = {},
+}: Setting = {}) {
   const link = { heardAtMs: 0 as number | null, isCut: false };
   const world = new OriginWorld([slotless, one('beta', beta)], {
     timings: timingsOf({ ...DEFAULT_TIMEOUTS, reconnectMs }),
@@ -35,7 +46,11 @@ function running({ reconnectMs = 60_000, longWaitMs, isBackground = false, terms
         if (effect.kind === 'probe' && !link.isCut) link.heardAtMs = atMs;
         if (effect.kind === 'finish') endedAtMs = atMs;
         if (effect.kind === 'reach')
-          told.push({ atMs, fate: effect.away?.fate ?? 'back', endsAtMs: atMs + (effect.away?.in_ms ?? 0) });
+          told.push({
+            atMs,
+            fate: effect.away?.fate ?? 'back',
+            endsAtMs: atMs + (effect.away?.in_ms ?? 0),
+          });
       }
     }
   };
@@ -60,23 +75,30 @@ describe('a node with a job that falls silent', () => {
       'ends',
       60_000,
     ],
-  ])('is told after two seconds, with the time at which the job ends: %s', (_, setting, fate, afterMs) => {
-    const { world, link, told, pass, close, endedAtMs } = running(setting);
-    const cutAtMs = world.nowMs;
-    link.isCut = true;
-    pass(LINK_SILENCE_MS);
-    close();
-    pass(120_000);
-    expect(told).toEqual([{ atMs: cutAtMs + 2000, fate, endsAtMs: cutAtMs + afterMs }]);
-    expect(endedAtMs()).toBe(cutAtMs + afterMs);
-    expect(world.origin.nextDeadlineMs()).toBeNull();
-  });
+  ])(
+    'is told after two seconds, with the time at which the job ends: %s',
+    (_, setting, fate, afterMs) => {
+      const { world, link, told, pass, close, endedAtMs } = running(setting);
+      const cutAtMs = world.nowMs;
+      link.isCut = true;
+      pass(LINK_SILENCE_MS);
+      close();
+      pass(120_000);
+      expect(told).toEqual([{ atMs: cutAtMs + 2000, fate, endsAtMs: cutAtMs + afterMs }]);
+      expect(endedAtMs()).toBe(cutAtMs + afterMs);
+      expect(world.origin.nextDeadlineMs()).toBeNull();
+    },
+  );
 
   test('is told to be back, and the job goes on', () => {
     const { world, job, link, told, pass } = running();
     link.isCut = true;
     pass(10_000);
-    expect(world.origin.awayOf(job, world.nowMs)).toEqual({ node: 'beta', fate: 'ends', in_ms: 50_000 });
+    expect(world.origin.awayOf(job, world.nowMs)).toEqual({
+      node: 'beta',
+      fate: 'ends',
+      in_ms: 50_000,
+    });
     Object.assign(link, { isCut: false, heardAtMs: world.nowMs });
     pass(120_000);
     expect(told.map(({ fate }) => fate)).toEqual(['ends', 'back']);
@@ -109,7 +131,11 @@ test('a job whose changes are on their way home is told how long the wait for th
   const world = new OriginWorld([slotless, one('beta')], { heardAtMs: () => 0, returningJobs });
   world.run('beta', world.submit(1));
   world.waitFor(10_000);
-  expect(world.origin.awayOf(jobId(2), 10_000)).toEqual({ node: 'beta', fate: 'changes_wait', in_ms: 40_000 });
+  expect(world.origin.awayOf(jobId(2), 10_000)).toEqual({
+    node: 'beta',
+    fate: 'changes_wait',
+    in_ms: 40_000,
+  });
 });
 
 test('a daemon that was killed is told with the shorter wait for it', () => {

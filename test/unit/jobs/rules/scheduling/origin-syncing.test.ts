@@ -29,23 +29,35 @@ test('a node that falls silent while files are sent: the job is told by when it 
   const world = new OriginWorld([slotless, one('beta')], { heardAtMs: () => 0 });
   const job = syncing(world);
   world.waitFor(5000);
-  expect(world.origin.awayOf(job, 5000)).toEqual({ node: 'beta', fate: 'not_begun', in_ms: 15_000 });
+  expect(world.origin.awayOf(job, 5000)).toEqual({
+    node: 'beta',
+    fate: 'not_begun',
+    in_ms: 15_000,
+  });
 });
 
 describe('whose files are sent', () => {
   test('another node: it is told so in the reservation, and they are sent with the lease', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1, {}, ANY);
-    expect(world.effects.at(-1)).toMatchObject({ kind: 'send', message: { t: 'job.reserve', workspace: true } });
+    expect(world.effects.at(-1)).toMatchObject({
+      kind: 'send',
+      message: { t: 'job.reserve', workspace: true },
+    });
     world.grant('beta', job);
-    expect(world.effects).toContainEqual(expect.objectContaining({ kind: 'sync', job, attempt: 1 }));
+    expect(world.effects).toContainEqual(
+      expect.objectContaining({ kind: 'sync', job, attempt: 1 }),
+    );
     expect(kinds(world.effects)).not.toContain('start');
   });
 
   test('this node: it runs in the project itself', () => {
     const world = new OriginWorld([self({ facts: { slots: 1 }, load: { slots_free: 1 } })]);
     const job = world.submit(1, {}, ANY);
-    expect(world.effects.at(-1)).toMatchObject({ kind: 'send', message: { t: 'job.reserve', workspace: false } });
+    expect(world.effects.at(-1)).toMatchObject({
+      kind: 'send',
+      message: { t: 'job.reserve', workspace: false },
+    });
     world.grant('here', job);
     expect(kinds(world.effects)).toContain('start');
     expect(kinds(world.effects)).not.toContain('sync');
@@ -54,7 +66,10 @@ describe('whose files are sent', () => {
   test('no project: nothing is sent', () => {
     const world = new OriginWorld([slotless, one('beta')]);
     const job = world.submit(1);
-    expect(world.effects.at(-1)).toMatchObject({ kind: 'send', message: { t: 'job.reserve', workspace: false } });
+    expect(world.effects.at(-1)).toMatchObject({
+      kind: 'send',
+      message: { t: 'job.reserve', workspace: false },
+    });
     world.grant('beta', job);
     expect(kinds(world.effects)).not.toContain('sync');
   });
@@ -66,7 +81,9 @@ describe('while files are on their way', () => {
     const job = syncing(world);
     const say = (phase: 'syncing' | 'preparing', detail: string): string[] =>
       states(world.step({ kind: 'sync_progress', ...key(job), phase, detail }));
-    expect(say('syncing', '3 of 9 files')).toEqual(["syncing: sends the project's files to beta: 3 of 9 files"]);
+    expect(say('syncing', '3 of 9 files')).toEqual([
+      "syncing: sends the project's files to beta: 3 of 9 files",
+    ]);
     expect(say('syncing', '3 of 9 files')).toEqual([]);
     expect(say('preparing', '')).toEqual(['preparing: beta: prepares dependencies']);
     expect(say('preparing', 'running `npm ci`')).toEqual(['preparing: beta: running `npm ci`']);
@@ -101,7 +118,9 @@ describe('while files are on their way', () => {
     const job = syncing(world);
     const other = { job, attempt: 1, lease: 'b'.repeat(26) as LeaseId };
     expect(world.step({ kind: 'synced', ...other, cwd: '/x' })).toEqual([]);
-    expect(world.step({ kind: 'sync_progress', ...other, phase: 'syncing', detail: 'x' })).toEqual([]);
+    expect(world.step({ kind: 'sync_progress', ...other, phase: 'syncing', detail: 'x' })).toEqual(
+      [],
+    );
     const reason = { code: 'sync', text: 'no' } as const;
     expect(world.step({ kind: 'sync_failed', ...other, reason, final: true })).toEqual([]);
     expect(world.origin.view(job, world.nowMs)?.state).toBe('syncing');
@@ -114,12 +133,22 @@ describe('files that are in place', () => {
     const job = syncing(world);
     world.nowMs += 700;
     const [, start] = world.step({ kind: 'synced', ...key(job), cwd: '/tree/sub' });
-    expect(start).toMatchObject({ kind: 'start', attempt: 1, place: { cwd: '/tree/sub', syncMs: 700, lease: LEASE } });
+    expect(start).toMatchObject({
+      kind: 'start',
+      attempt: 1,
+      place: { cwd: '/tree/sub', syncMs: 700, lease: LEASE },
+    });
     world.nowMs += 50;
     world.receive('beta', { t: 'job.started', job, attempt: 1 });
     world.nowMs += 1000;
     world.end('beta', job);
-    expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 1, queueMs: 0, syncMs: 700, dispatchMs: 50 });
+    expect(world.result(job)).toMatchObject({
+      kind: 'ended',
+      attempts: 1,
+      queueMs: 0,
+      syncMs: 700,
+      dispatchMs: 50,
+    });
   });
 
   test('what was sent twice counts the last time', () => {
@@ -146,7 +175,12 @@ describe('files that do not get there', () => {
     const effects = world.step({ kind: 'cancel', job });
     expect(kinds(effects)).toEqual(['sync_abort', 'send', 'finish']);
     expect(world.sent(effects)).toEqual(['job.release beta']);
-    expect(world.result(job)).toMatchObject({ kind: 'cancelled', attempts: 0, syncMs: 200, dispatchMs: 0 });
+    expect(world.result(job)).toMatchObject({
+      kind: 'cancelled',
+      attempts: 0,
+      syncMs: 200,
+      dispatchMs: 0,
+    });
   });
 
   test('the link goes down: nothing is sent after it, the job keeps its attempt and waits', () => {
@@ -155,7 +189,12 @@ describe('files that do not get there', () => {
     world.set('beta', { state: 'suspect', reachable: false });
     const effects = world.link('beta', 'link_down');
     expect(kinds(effects)).toEqual(['sync_abort']);
-    expect(world.origin.view(job, world.nowMs)).toMatchObject({ state: 'queued', attempt: 1, place: null, syncMs: 0 });
+    expect(world.origin.view(job, world.nowMs)).toMatchObject({
+      state: 'queued',
+      attempt: 1,
+      place: null,
+      syncMs: 0,
+    });
     expect(kinds(world.effects)).not.toContain('requeued');
   });
 
@@ -174,7 +213,11 @@ describe('files that do not get there', () => {
     world.set('beta', { state: 'dead', reachable: false });
     world.link('beta', 'link_down');
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs + 2 * RETRY_MS);
-    expect(world.result(job)).toMatchObject({ kind: 'refused', code: 'node_unreachable', attempts: 0 });
+    expect(world.result(job)).toMatchObject({
+      kind: 'refused',
+      code: 'node_unreachable',
+      attempts: 0,
+    });
   });
 
   test('its only node comes back and refuses it for good: it is not waited for', () => {
@@ -201,7 +244,9 @@ describe('files that do not get there', () => {
     const job = syncing(world, BETA);
     world.step({ kind: 'sync_failed', ...key(job), reason, final: true });
     expect(world.result(job)).toMatchObject({ kind: 'refused', code: 'sync_failed', attempts: 0 });
-    expect(world.result(job)).toMatchObject({ message: expect.stringContaining('beta: has no room for them') });
+    expect(world.result(job)).toMatchObject({
+      message: expect.stringContaining('beta: has no room for them'),
+    });
   });
 
   test('for reasons that pass: asked again after a pause, and not for ever', () => {

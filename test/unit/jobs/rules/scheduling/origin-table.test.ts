@@ -2,8 +2,15 @@ import { describe, expect, test } from 'vitest';
 import { makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import { Origin } from '../../../../../src/jobs/rules/scheduling/origin.ts';
-import type { OriginEffect, OriginInput, Submission } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
-import { type PlacementRequest, SENT_ANYWHERE } from '../../../../../src/commands/rules/placement-request.ts';
+import type {
+  OriginEffect,
+  OriginInput,
+  Submission,
+} from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import {
+  type PlacementRequest,
+  SENT_ANYWHERE,
+} from '../../../../../src/commands/rules/placement-request.ts';
 import type { JobMessage } from '../../../../../src/protocol/jobs.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
 
@@ -61,7 +68,14 @@ const JOB = makeJobId(1, new Uint8Array(16));
 const LEASE = 'a'.repeat(26) as LeaseId;
 const OTHER_LEASE = 'b'.repeat(26) as LeaseId;
 const FULL = { ...LOAD, slots_free: 0, jobs_running: 4 };
-const CWD = { home_relative: null, boot_id: null, device: '1', inode: '2', clean_commit: null, git_prefix: null };
+const CWD = {
+  home_relative: null,
+  boot_id: null,
+  device: '1',
+  inode: '2',
+  clean_commit: null,
+  git_prefix: null,
+};
 
 const submission = (job: JobId, more: Partial<PlacementRequest> = {}): Submission => ({
   job,
@@ -135,7 +149,11 @@ const refused = (full: boolean): JobMessage => {
   const reasons = [{ code: full ? 'full' : 'files', text: 'no' } as const];
   return { t: 'job.refused', ...key, reasons, full, load: full ? FULL : LOAD };
 };
-const notStarted: JobMessage = { t: 'job.not_started', ...key, reason: { code: 'other', text: 'too late' } };
+const notStarted: JobMessage = {
+  t: 'job.not_started',
+  ...key,
+  reason: { code: 'other', text: 'too late' },
+};
 const ended: JobMessage = {
   t: 'job.ended',
   ...key,
@@ -226,7 +244,8 @@ const HAPPEN: Record<Event, (world: World) => string> = {
   },
   started: (world) => world.receive(beta, { t: 'job.started', ...key }),
   not_started: (world) => world.receive(beta, notStarted),
-  'not_started, other attempt': (world) => world.receive(beta, { ...notStarted, attempt: 2 } as JobMessage),
+  'not_started, other attempt': (world) =>
+    world.receive(beta, { ...notStarted, attempt: 2 } as JobMessage),
   ended: (world) => world.receive(beta, ended),
   'ended by another node': (world) => world.receive(gamma, ended),
   attached: (world) => world.receive(beta, attached),
@@ -241,16 +260,25 @@ const HAPPEN: Record<Event, (world: World) => string> = {
   'link_down of another': (world) => world.step({ kind: 'link_down', node: gamma }),
   nodes_changed: (world) => world.step({ kind: 'nodes_changed' }),
   cancel: (world) => world.step({ kind: 'cancel', job: JOB }),
-  start_not_written: (world) => world.step({ kind: 'start_not_written', ...key, reason: 'no link' }),
+  start_not_written: (world) =>
+    world.step({ kind: 'start_not_written', ...key, reason: 'no link' }),
   sync_progress: (world) =>
-    world.step({ kind: 'sync_progress', ...key, lease: LEASE, phase: 'preparing', detail: 'npm ci' }),
+    world.step({
+      kind: 'sync_progress',
+      ...key,
+      lease: LEASE,
+      phase: 'preparing',
+      detail: 'npm ci',
+    }),
   synced: (world) => world.step({ kind: 'synced', ...key, lease: LEASE, cwd: '/there' }),
-  'synced, other lease': (world) => world.step({ kind: 'synced', ...key, lease: OTHER_LEASE, cwd: '/there' }),
+  'synced, other lease': (world) =>
+    world.step({ kind: 'synced', ...key, lease: OTHER_LEASE, cwd: '/there' }),
   'synced, other job': (world) => {
     const job = makeJobId(2, new Uint8Array(16));
     return world.step({ kind: 'synced', job, attempt: 1, lease: LEASE, cwd: '/there' });
   },
-  sync_failed: (world) => world.step({ kind: 'sync_failed', ...key, lease: LEASE, reason: NO_ROOM, final: false }),
+  sync_failed: (world) =>
+    world.step({ kind: 'sync_failed', ...key, lease: LEASE, reason: NO_ROOM, final: false }),
   'sync_failed for good': (world) =>
     world.step({ kind: 'sync_failed', ...key, lease: LEASE, reason: NO_ROOM, final: true }),
   'sync_failed for good at the last': (world) => {

@@ -32,7 +32,13 @@ export function submissionOf(
   asked: Parameters<typeof request>[0] = { target: { kind: 'any' } },
   terms: Partial<JobTerms> = {},
 ): Submission {
-  const evidence = { home_relative: null, boot_id: null, device: '1', inode: '2', clean_commit: null };
+  const evidence = {
+    home_relative: null,
+    boot_id: null,
+    device: '1',
+    inode: '2',
+    clean_commit: null,
+  };
   return {
     job: jobId(number),
     command: { kind: 'line', line: 'make' },
@@ -51,7 +57,12 @@ export class OriginWorld {
 
   constructor(nodes: readonly Candidate[], options: Partial<OriginOptions> = {}) {
     this.nodes = [...nodes];
-    this.origin = new Origin({ nodes: () => this.nodes, rules: RULES, random: seededRandom(1), ...options });
+    this.origin = new Origin({
+      nodes: () => this.nodes,
+      rules: RULES,
+      random: seededRandom(1),
+      ...options,
+    });
   }
 
   step(input: OriginInput): OriginEffect[] {
@@ -60,7 +71,11 @@ export class OriginWorld {
     return effects;
   }
 
-  submit(number: number, terms: Partial<JobTerms> = {}, asked?: Parameters<typeof request>[0]): JobId {
+  submit(
+    number: number,
+    terms: Partial<JobTerms> = {},
+    asked?: Parameters<typeof request>[0],
+  ): JobId {
     this.step({ kind: 'submit', submission: submissionOf(number, asked, terms) });
     return jobId(number);
   }
@@ -76,17 +91,35 @@ export class OriginWorld {
     this.receive(from, { t: 'job.started', job, attempt });
   }
 
-  refuse(from: string, job: JobId, code: Reason['code'], load: Partial<Load> = FULL, text = `is ${code}`): void {
+  refuse(
+    from: string,
+    job: JobId,
+    code: Reason['code'],
+    load: Partial<Load> = FULL,
+    text = `is ${code}`,
+  ): void {
     const reasons = [{ code, text }];
     const full = code === 'full';
-    this.receive(from, { t: 'job.refused', job, attempt: 1, reasons, full, load: { ...LOAD, ...load } });
+    this.receive(from, {
+      t: 'job.refused',
+      job,
+      attempt: 1,
+      reasons,
+      full,
+      load: { ...LOAD, ...load },
+    });
   }
 
   receive(from: string, message: JobMessage): OriginEffect[] {
     return this.step({ kind: 'message', from: idOf(from), message });
   }
 
-  end(from: string, job: JobId, attempt = 1, outcome: Outcome = { kind: 'exited', code: 3 }): OriginEffect[] {
+  end(
+    from: string,
+    job: JobId,
+    attempt = 1,
+    outcome: Outcome = { kind: 'exited', code: 3 },
+  ): OriginEffect[] {
     const counts = {
       stdout_bytes: 0,
       stderr_bytes: 0,
@@ -119,7 +152,9 @@ export class OriginWorld {
   }
 
   result(job: JobId): JobResult | undefined {
-    return this.effects.flatMap((effect) => (effect.kind === 'finish' && effect.job === job ? [effect.result] : []))[0];
+    return this.effects.flatMap((effect) =>
+      effect.kind === 'finish' && effect.job === job ? [effect.result] : [],
+    )[0];
   }
 
   /** `job@node` for each reservation asked, in order. */

@@ -58,17 +58,27 @@ describe('one job', () => {
   test('an impossible one is refused at once', () => {
     const world = worldOf(self(), one('beta'));
     const job = world.submit(1, {}, { requires: { capabilities: ['gpu'] } });
-    expect(world.result(job)).toMatchObject({ kind: 'refused', code: 'no_capable_node', attempts: 0 });
+    expect(world.result(job)).toMatchObject({
+      kind: 'refused',
+      code: 'no_capable_node',
+      attempts: 0,
+    });
     expect(world.asked()).toEqual([]);
   });
 
   test('refused for its files everywhere, it runs here and says why', () => {
-    const world = worldOf(self({ load: { overloaded: true, cpu_percent: 95 } }), one('beta'), one('gamma'));
+    const world = worldOf(
+      self({ load: { overloaded: true, cpu_percent: 95 } }),
+      one('beta'),
+      one('gamma'),
+    );
     const job = world.submit(1);
     for (const { id, name } of world.nodes) {
-      if (name !== 'here' && world.asked().at(-1) === `1@${world.nameOf(id)}`) world.refuse(name, job, 'files');
+      if (name !== 'here' && world.asked().at(-1) === `1@${world.nameOf(id)}`)
+        world.refuse(name, job, 'files');
     }
-    for (const name of ['beta', 'gamma']) if (world.asked().at(-1) === `1@${name}`) world.refuse(name, job, 'files');
+    for (const name of ['beta', 'gamma'])
+      if (world.asked().at(-1) === `1@${name}`) world.refuse(name, job, 'files');
     expect(world.asked().at(-1)).toBe('1@here');
     world.grant('here', job);
     world.end('here', job);
@@ -102,9 +112,18 @@ describe('one job', () => {
     const job = world.submit(1);
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       world.grant('beta', job, attempt);
-      world.receive('beta', { t: 'job.not_started', job, attempt, reason: { code: 'other', text: 'too late' } });
+      world.receive('beta', {
+        t: 'job.not_started',
+        job,
+        attempt,
+        reason: { code: 'other', text: 'too late' },
+      });
     }
-    expect(world.result(job)).toMatchObject({ kind: 'refused', code: 'refused', attempts: ATTEMPTS_MAX });
+    expect(world.result(job)).toMatchObject({
+      kind: 'refused',
+      code: 'refused',
+      attempts: ATTEMPTS_MAX,
+    });
   });
 
   test('at most once: a link that goes down after start asks no other node', () => {
@@ -164,7 +183,11 @@ describe('the queue', () => {
   });
 
   test('a job that fits one busy node does not hold up the others', () => {
-    const world = worldOf(slotless, one('beta', { facts: { gpus: ['x'] } }), one('gamma', { load: { slots_free: 0 } }));
+    const world = worldOf(
+      slotless,
+      one('beta', { facts: { gpus: ['x'] } }),
+      one('gamma', { load: { slots_free: 0 } }),
+    );
     world.submit(1, {}, { target: { kind: 'any' }, requires: { capabilities: ['gpu'] } });
     world.grant('beta', jobId(1));
     world.submit(2, {}, { target: { kind: 'any' }, requires: { capabilities: ['gpu'] } });
@@ -189,7 +212,8 @@ describe('the queue', () => {
   test('many at once go evenly to equal nodes, before any of these has said a word', () => {
     const calm = { facts: { slots: 8 }, load: { slots_free: 8, jobs_running: 0 } };
     const world = worldOf(self(calm), candidate('beta', calm), candidate('gamma', calm));
-    for (let number = 1; number <= 12; number++) world.submit(number, {}, { target: { kind: 'any' } });
+    for (let number = 1; number <= 12; number++)
+      world.submit(number, {}, { target: { kind: 'any' } });
     const nodes = world.asked().map((text) => text.split('@')[1]);
     expect(new Set(nodes).size).toBe(3);
     for (const name of nodes) expect(nodes.filter((other) => other === name)).toHaveLength(4);
@@ -242,7 +266,10 @@ describe('what is known of nodes', () => {
     expect(world.origin.candidates()[1]?.inFlight).toBe(1);
     world.grant('beta', job, 1, { slots_free: 3, jobs_running: 1 });
     expect(world.origin.candidates()[1]).toMatchObject({ inFlight: 0, load: { slots_free: 3 } });
-    world.nodes = [slotless, candidate('beta', { load: { slots_free: 2 }, node: { loadAtMs: 1001 } })];
+    world.nodes = [
+      slotless,
+      candidate('beta', { load: { slots_free: 2 }, node: { loadAtMs: 1001 } }),
+    ];
     expect(world.origin.candidates()[1]).toMatchObject({ load: { slots_free: 2 } });
   });
 
@@ -251,6 +278,8 @@ describe('what is known of nodes', () => {
     const job = world.submit(1);
     world.grant('beta', job);
     world.end('beta', job);
-    expect(world.origin.candidates()[1]).toMatchObject({ load: { slots_free: 1, jobs_running: 3 } });
+    expect(world.origin.candidates()[1]).toMatchObject({
+      load: { slots_free: 1, jobs_running: 3 },
+    });
   });
 });

@@ -14,12 +14,16 @@ const decide = (
 ): Placement => place(request(asked), { nodes, rules: RULES, random: seededRandom(1), refusals });
 
 const names = (placement: Placement): string[] =>
-  placement.kind === 'candidates' ? placement.ordered.map(({ name }) => name) : [`impossible: ${placement.code}`];
+  placement.kind === 'candidates'
+    ? placement.ordered.map(({ name }) => name)
+    : [`impossible: ${placement.code}`];
 const sorted = (placement: Placement): string[] => names(placement).sort();
 const reasons = (placement: Placement, name: string): string[] =>
   placement.rejected.find((node) => node.name === name)?.reasons.map(({ code }) => code) ?? [];
-const route = (placement: Placement): string => (placement.kind === 'candidates' ? placement.route : '');
-const message = (placement: Placement): string => (placement.kind === 'impossible' ? placement.message : '');
+const route = (placement: Placement): string =>
+  placement.kind === 'candidates' ? placement.route : '';
+const message = (placement: Placement): string =>
+  placement.kind === 'impossible' ? placement.message : '';
 
 const BUSY: Overrides = { load: { overloaded: true, cpu_percent: 95 } };
 
@@ -62,17 +66,28 @@ describe('classes and targets', () => {
   test('other leaves an overloaded node for one that is not overloaded and has a free slot', () => {
     const other = { jobClass: 'other' } as const;
     expect(names(decide(other, [self(BUSY), candidate('beta')]))).toEqual(['beta', 'here']);
-    expect(names(decide(other, [self(BUSY), candidate('beta', { load: { slots_free: 0, jobs_running: 4 } })]))[0]).toBe(
-      'here',
-    );
+    expect(
+      names(
+        decide(other, [
+          self(BUSY),
+          candidate('beta', { load: { slots_free: 0, jobs_running: 4 } }),
+        ]),
+      )[0],
+    ).toBe('here');
     expect(names(decide({ jobClass: 'light' }, [self(BUSY), candidate('beta')]))).toEqual(['here']);
     expect(names(decide({ jobClass: 'bound' }, [self(BUSY), candidate('beta')]))).toEqual(['here']);
   });
 
   test('an overloaded node comes after every node that is not, however slow that is', () => {
-    const nearlyFull = { load: { cpu_percent: 39, slots_free: 1, jobs_running: 3 }, facts: { cores: 1 } };
+    const nearlyFull = {
+      load: { cpu_percent: 39, slots_free: 1, jobs_running: 3 },
+      facts: { cores: 1 },
+    };
     const fast = { ...BUSY, facts: { cores: 64 } };
-    expect(names(decide({}, [self(nearlyFull), candidate('beta', fast)]))).toEqual(['here', 'beta']);
+    expect(names(decide({}, [self(nearlyFull), candidate('beta', fast)]))).toEqual([
+      'here',
+      'beta',
+    ]);
   });
 });
 
@@ -80,7 +95,9 @@ describe('requirements', () => {
   const nodes = [
     self(),
     candidate('mac', { facts: { os: 'darwin', arch: 'arm64', labels: { room: 'attic' } } }),
-    candidate('big', { facts: { cores: 32, gpus: ['rtx'], tools: { make: '4.3', docker: '24.0' } } }),
+    candidate('big', {
+      facts: { cores: 32, gpus: ['rtx'], tools: { make: '4.3', docker: '24.0' } },
+    }),
   ];
 
   test.each([
@@ -109,15 +126,22 @@ describe('requirements', () => {
     const requires = { capabilities: ['gpu'] };
     expect(names(decide({ jobClass: 'light', requires }, nodes))).toEqual(['big']);
     expect(names(decide({ jobClass: 'other', requires }, nodes))).toEqual(['big']);
-    expect(names(decide({ jobClass: 'bound', requires }, nodes))).toEqual(['impossible: no_capable_node']);
+    expect(names(decide({ jobClass: 'bound', requires }, nodes))).toEqual([
+      'impossible: no_capable_node',
+    ]);
     expect(names(decide({ requires, target: { kind: 'node', node: 'mac' } }, nodes))).toEqual([
       'impossible: no_capable_node',
     ]);
-    expect(names(decide({ requires, target: { kind: 'local' } }, nodes))).toEqual(['impossible: no_capable_node']);
+    expect(names(decide({ requires, target: { kind: 'local' } }, nodes))).toEqual([
+      'impossible: no_capable_node',
+    ]);
   });
 
   test('met nowhere: every node with all its reasons', () => {
-    const placement = decide({ requires: { os: 'windows', cpus: 64, capabilities: ['gpu', 'tool:docker'] } }, nodes);
+    const placement = decide(
+      { requires: { os: 'windows', cpus: 64, capabilities: ['gpu', 'tool:docker'] } },
+      nodes,
+    );
     expect(reasons(placement, 'here')).toEqual(['os', 'capability', 'capability', 'cpus']);
     expect(reasons(placement, 'big')).toEqual(['os', 'cpus']);
     expect(message(placement)).toBe(
@@ -144,18 +168,33 @@ describe('the same platform', () => {
     expect(route(placement)).toContain('of the 2 nodes that can take it, while mac');
     expect(route(placement)).toContain('mac runs darwin instead of linux');
     expect(route(placement)).toContain('arm is arm64 instead of x64');
-    expect(route(placement)).toContain('old has node 18.2.0 instead of 20.11.1 (--os any would allow it)');
+    expect(route(placement)).toContain(
+      'old has node 18.2.0 instead of 20.11.1 (--os any would allow it)',
+    );
   });
 
   test('a node that lacks more than the platform is no case for --os any', () => {
-    const placement = decide({}, [self(), candidate('mac', { facts: { os: 'darwin', tools: {} } })]);
-    expect(route(placement)).toBe('here: `make` is heavy, and only this node can take it, since mac has no make');
+    const placement = decide({}, [
+      self(),
+      candidate('mac', { facts: { os: 'darwin', tools: {} } }),
+    ]);
+    expect(route(placement)).toBe(
+      'here: `make` is heavy, and only this node can take it, since mac has no make',
+    );
     expect(reasons(placement, 'mac')).toEqual(['tool_missing', 'os']);
   });
 
   test('a compiler is asked only of the nodes that get the variable which names it', () => {
-    const asked = { tools: ['make', 'ccache'], platformTools: ['ccache'], requires: { os: 'any' } } as const;
-    const placement = decide(asked, [self(), candidate('beta'), candidate('mac', { facts: { os: 'darwin' } })]);
+    const asked = {
+      tools: ['make', 'ccache'],
+      platformTools: ['ccache'],
+      requires: { os: 'any' },
+    } as const;
+    const placement = decide(asked, [
+      self(),
+      candidate('beta'),
+      candidate('mac', { facts: { os: 'darwin' } }),
+    ]);
     expect(reasons(placement, 'beta')).toEqual(['tool_missing']);
     expect(placement).toMatchObject({ ordered: [{ name: 'mac', spared: ['ccache'] }] });
   });
@@ -167,58 +206,93 @@ describe('the same platform', () => {
       candidate('off', { facts: { tools: { node: '20.9.0' } } }),
       candidate('unknown', { facts: { tools: { node: '' } } }),
     ];
-    expect(sorted(decide({ tools: ['node'], pins: { node: '20.11' } }, nodes))).toEqual(['exact', 'here', 'unknown']);
+    expect(sorted(decide({ tools: ['node'], pins: { node: '20.11' } }, nodes))).toEqual([
+      'exact',
+      'here',
+      'unknown',
+    ]);
   });
 
   test('a named system relaxes versions, and the differences are shown', () => {
-    const nodes = [self(), candidate('old', { facts: { tools: { node: '18.2.0' } }, load: { cpu_percent: 0 } })];
+    const nodes = [
+      self(),
+      candidate('old', { facts: { tools: { node: '18.2.0' } }, load: { cpu_percent: 0 } }),
+    ];
     const placement = decide({ tools: ['node'], requires: { os: 'linux' } }, nodes);
     expect(sorted(placement)).toEqual(['here', 'old']);
-    const old = placement.kind === 'candidates' ? placement.ordered.find(({ name }) => name === 'old') : undefined;
+    const old =
+      placement.kind === 'candidates'
+        ? placement.ordered.find(({ name }) => name === 'old')
+        : undefined;
     expect(old?.tools).toEqual({ node: { here: '20.11.1', there: '18.2.0' } });
   });
 
   test('a named node is taken whatever its platform', () => {
     const mac = candidate('mac', { facts: { os: 'darwin', arch: 'arm64', tools: { make: '9' } } });
-    expect(names(decide({ target: { kind: 'node', node: 'mac' } }, [self(), mac]))).toEqual(['mac']);
+    expect(names(decide({ target: { kind: 'node', node: 'mac' } }, [self(), mac]))).toEqual([
+      'mac',
+    ]);
   });
 });
 
 describe('own tools', () => {
   test('one that is missing is a reason against a node, named or not', () => {
-    const nodes = [self({ facts: { tools: {} } }), candidate('beta'), candidate('bare', { facts: { tools: {} } })];
+    const nodes = [
+      self({ facts: { tools: {} } }),
+      candidate('beta'),
+      candidate('bare', { facts: { tools: {} } }),
+    ];
     expect(names(decide({}, nodes))).toEqual(['beta']);
     expect(names(decide({ jobClass: 'other' }, nodes))).toEqual(['beta']);
-    expect(names(decide({ target: { kind: 'node', node: 'bare' } }, nodes))).toEqual(['impossible: no_capable_node']);
+    expect(names(decide({ target: { kind: 'node', node: 'bare' } }, nodes))).toEqual([
+      'impossible: no_capable_node',
+    ]);
   });
 
   test('missing everywhere: it runs here, where the shell says so', () => {
     const nodes = [self(), candidate('beta')];
     const placement = decide({ tools: ['cargo'] }, nodes);
     expect(names(placement)).toEqual(['here']);
-    expect(route(placement)).toContain('runs here although this node has no cargo, since beta has no cargo');
+    expect(route(placement)).toContain(
+      'runs here although this node has no cargo, since beta has no cargo',
+    );
     expect(names(decide({ tools: ['cargo'], target: { kind: 'local' } }, nodes))).toEqual(['here']);
-    expect(names(decide({ tools: ['cargo'], requires: { capabilities: ['tool:cargo'] } }, nodes))).toEqual([
-      'impossible: no_capable_node',
-    ]);
+    expect(
+      names(decide({ tools: ['cargo'], requires: { capabilities: ['tool:cargo'] } }, nodes)),
+    ).toEqual(['impossible: no_capable_node']);
   });
 
   test('one in no catalogue may be anywhere until a node lists it or says no', () => {
     const nodes = [self(), candidate('beta')];
-    expect(sorted(decide({ tools: ['x-tool'], toolsHere: ['x-tool'] }, nodes))).toEqual(['beta', 'here']);
+    expect(sorted(decide({ tools: ['x-tool'], toolsHere: ['x-tool'] }, nodes))).toEqual([
+      'beta',
+      'here',
+    ]);
     expect(sorted(decide({ tools: ['x-tool'] }, nodes))).toEqual(['beta']);
-    const refused = new Map([[idOf('beta'), [{ code: 'tool_missing', text: 'has no x-tool' } as const]]]);
+    const refused = new Map([
+      [idOf('beta'), [{ code: 'tool_missing', text: 'has no x-tool' } as const]],
+    ]);
     expect(names(decide({ tools: ['x-tool'] }, nodes, refused))).toEqual(['here']);
-    const listing = [self(), candidate('beta'), candidate('gamma', { facts: { tools: { 'x-tool': '1' } } })];
+    const listing = [
+      self(),
+      candidate('beta'),
+      candidate('gamma', { facts: { tools: { 'x-tool': '1' } } }),
+    ];
     expect(sorted(decide({ tools: ['x-tool'] }, listing))).toEqual(['gamma']);
-    expect(sorted(decide({ requires: { capabilities: ['tool:x-tool'] }, tools: [] }, listing))).toEqual(['gamma']);
+    expect(
+      sorted(decide({ requires: { capabilities: ['tool:x-tool'] }, tools: [] }, listing)),
+    ).toEqual(['gamma']);
   });
 });
 
 describe('nodes that are no candidates', () => {
   test.each([
     ['suspect', { node: { state: 'suspect' } }, ['state']],
-    ['dead and unreachable', { node: { state: 'dead', reachable: false } }, ['state', 'unreachable']],
+    [
+      'dead and unreachable',
+      { node: { state: 'dead', reachable: false } },
+      ['state', 'unreachable'],
+    ],
     ['left', { node: { state: 'left' } }, ['state']],
     ['unreachable', { node: { reachable: false } }, ['unreachable']],
     ['without load', { load: null }, ['state']],
@@ -239,7 +313,13 @@ describe('nodes that are no candidates', () => {
     const suspect = [self(), candidate('beta', { node: { state: 'suspect' } })];
     expect(names(decide(named, suspect))).toEqual(['impossible: node_unreachable']);
     const told = (code: Reason['code']): string[] =>
-      names(decide(named, [self(), candidate('beta')], new Map([[idOf('beta'), [{ code, text: 'no' }]]])));
+      names(
+        decide(
+          named,
+          [self(), candidate('beta')],
+          new Map([[idOf('beta'), [{ code, text: 'no' }]]]),
+        ),
+      );
     expect(told('cwd_missing')).toEqual(['impossible: cwd_missing']);
     expect(told('cwd_not_allowed')).toEqual(['impossible: cwd_not_allowed']);
     expect(told('denied')).toEqual(['impossible: refused']);
@@ -247,7 +327,9 @@ describe('nodes that are no candidates', () => {
 
   test('unknown and ambiguous names are refused before anything else', () => {
     const nodes = [self(), candidate('beta'), candidate('betatwo')];
-    expect(names(decide({ target: { kind: 'node', node: 'nobody' } }, nodes))).toEqual(['impossible: unknown_node']);
+    expect(names(decide({ target: { kind: 'node', node: 'nobody' } }, nodes))).toEqual([
+      'impossible: unknown_node',
+    ]);
     expect(names(decide({ target: { kind: 'node', node: 'betat' } }, nodes))).toEqual(['betatwo']);
   });
 
@@ -260,16 +342,23 @@ describe('nodes that are no candidates', () => {
     };
     const named = place(request({ target: { kind: 'node', node: 'gamma' } }), context);
     expect(names(named)).toEqual(['impossible: node_unreachable']);
-    expect(message(named)).toMatch(/gamma: is known, but nothing was heard of it since .*; has no link to this node/);
-    expect(names(place(request({ target: { kind: 'node', node: idOf('deaf').slice(0, 9) } }), context))).toEqual([
-      'impossible: node_unreachable',
-    ]);
+    expect(message(named)).toMatch(
+      /gamma: is known, but nothing was heard of it since .*; has no link to this node/,
+    );
+    expect(
+      names(place(request({ target: { kind: 'node', node: idOf('deaf').slice(0, 9) } }), context)),
+    ).toEqual(['impossible: node_unreachable']);
     const automatic = place(request(), context);
     expect(names(automatic)).toEqual(['here']);
     expect(reasons(automatic, 'gamma')).toEqual(['state', 'unreachable']);
     // One of that name that speaks is meant.
-    const both = { ...context, nodes: [self(), candidate('gamma', { node: { id: idOf('other') } })] };
-    expect(names(place(request({ target: { kind: 'node', node: 'gamma' } }), both))).toEqual(['gamma']);
+    const both = {
+      ...context,
+      nodes: [self(), candidate('gamma', { node: { id: idOf('other') } })],
+    };
+    expect(names(place(request({ target: { kind: 'node', node: 'gamma' } }), both))).toEqual([
+      'gamma',
+    ]);
   });
 });
 
@@ -280,12 +369,21 @@ describe('the route names what has decided', () => {
 
   test.each([
     [[self()], 'the mesh has no other node'],
-    [[self(), candidate('beta', bare)], 'only this node can take it, since beta has no make and no git'],
-    [[self(bare), candidate('beta')], 'only beta can take it, since this node has no make and no git'],
+    [
+      [self(), candidate('beta', bare)],
+      'only this node can take it, since beta has no make and no git',
+    ],
+    [
+      [self(bare), candidate('beta')],
+      'only beta can take it, since this node has no make and no git',
+    ],
     [[self(), candidate('beta', gone)], 'only this node can take it, since beta is unreachable'],
     [[self(full), candidate('beta')], 'runs there since this node has no free slot'],
     [
-      [self({ facts: { cores: 1 } }), candidate('beta', { facts: { cores: 64 }, load: { overloaded: true } })],
+      [
+        self({ facts: { cores: 1 } }),
+        candidate('beta', { facts: { cores: 64 }, load: { overloaded: true } }),
+      ],
       'runs here since beta is overloaded',
     ],
     [
@@ -301,8 +399,14 @@ describe('the route names what has decided', () => {
     const placement = decide({}, [self(), candidate('beta', { facts: { cores: 64 } })]);
     expect(placement).toMatchObject({
       ordered: [
-        { route: 'beta: `make` is heavy, and should end soonest there, of the 2 nodes that can take it' },
-        { route: 'here: `make` is heavy, and runs here since beta, the first choice, could not start it at once' },
+        {
+          route:
+            'beta: `make` is heavy, and should end soonest there, of the 2 nodes that can take it',
+        },
+        {
+          route:
+            'here: `make` is heavy, and runs here since beta, the first choice, could not start it at once',
+        },
       ],
     });
   });
@@ -313,7 +417,9 @@ test('nodes that refused are out, and route says so; refused everywhere, it runs
   const nodes = [self(BUSY), candidate('beta'), candidate('gamma')];
   const once = decide({}, nodes, new Map([[idOf('beta'), files]]));
   expect(names(once)).toEqual(['gamma', 'here']);
-  expect(route(once)).toContain('since this node is overloaded, while beta has other files in /work');
+  expect(route(once)).toContain(
+    'since this node is overloaded, while beta has other files in /work',
+  );
   const twice = decide({}, nodes, new Map([idOf('beta'), idOf('gamma')].map((id) => [id, files])));
   expect(names(twice)).toEqual(['here']);
   const thrice = decide({}, nodes, new Map(nodes.map(({ id }) => [id, files])));

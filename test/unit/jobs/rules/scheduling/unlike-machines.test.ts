@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import { SENT_ANYWHERE, type WorkspaceTerms } from '../../../../../src/commands/rules/placement-request.ts';
+import {
+  SENT_ANYWHERE,
+  type WorkspaceTerms,
+} from '../../../../../src/commands/rules/placement-request.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 import { candidate, idOf, type Overrides, request, RULES, self } from './nodes.ts';
@@ -11,28 +14,50 @@ const linux = (name: string, more: Overrides = {}): Candidate =>
   candidate(name, { ...more, facts: { tools: { make: '4.3', docker: '27.0' }, ...more.facts } });
 const MESH = [self({ facts: MAC }), candidate('laptop', { facts: MAC }), linux('builder')];
 
-function decide(asked: Parameters<typeof request>[0], terms: Partial<WorkspaceTerms> = {}, nodes = MESH) {
+function decide(
+  asked: Parameters<typeof request>[0],
+  terms: Partial<WorkspaceTerms> = {},
+  nodes = MESH,
+) {
   const workspace = { ...SENT_ANYWHERE, ...terms };
-  const placement = place(request({ ...asked, workspace }), { nodes, rules: RULES, random: seededRandom(1) });
+  const placement = place(request({ ...asked, workspace }), {
+    nodes,
+    rules: RULES,
+    random: seededRandom(1),
+  });
   return placement.kind === 'candidates'
     ? { nodes: placement.ordered.map(({ name }) => name).sort(), text: placement.route }
     : { nodes: [], text: placement.message };
 }
 
 const SECRET = { staysHere: { code: 'secrets', text: '.env is undecided' } } as const;
-const DOCKER = { jobClass: 'bound', tools: ['docker'], toolsHere: [], usesContainers: true } as const;
+const DOCKER = {
+  jobClass: 'bound',
+  tools: ['docker'],
+  toolsHere: [],
+  usesContainers: true,
+} as const;
 
 describe('a requirement that this machine does not meet', () => {
-  test.each([{ os: 'linux' }, { arch: 'x64' }, { capabilities: ['tool:docker'] }] satisfies Partial<Requirements>[])(
+  test.each([
+    { os: 'linux' },
+    { arch: 'x64' },
+    { capabilities: ['tool:docker'] },
+  ] satisfies Partial<Requirements>[])(
     '%j sends a bound command as naming a node does',
     (requires) => {
       const asked = { jobClass: 'bound', mustLeave: 'requirement', requires } as const;
-      expect(decide(asked, { ...SECRET, whyAvoided: () => 'lacks data' }).nodes).toEqual(['builder']);
+      expect(decide(asked, { ...SECRET, whyAvoided: () => 'lacks data' }).nodes).toEqual([
+        'builder',
+      ]);
     },
   );
 
   test('takes a node of this platform before another', () => {
-    const nodes = [...MESH, candidate('mini', { facts: { ...MAC, tools: { make: '4.3', docker: '27.0' } } })];
+    const nodes = [
+      ...MESH,
+      candidate('mini', { facts: { ...MAC, tools: { make: '4.3', docker: '27.0' } } }),
+    ];
     const requires = { capabilities: ['tool:docker'] };
     expect(decide({ mustLeave: 'requirement', requires }, {}, nodes).nodes).toEqual(['mini']);
   });
@@ -44,9 +69,15 @@ describe('a container command whose tool this machine lacks', () => {
 
   test('goes to the node that has it, unless it would miss something there', () => {
     expect(decide(asked).nodes).toEqual(['builder']);
-    expect(decide(asked, SECRET)).toEqual({ nodes: [], text: expect.stringMatching(/builder: .env is undecided/) });
+    expect(decide(asked, SECRET)).toEqual({
+      nodes: [],
+      text: expect.stringMatching(/builder: .env is undecided/),
+    });
     const down = [self({ facts: MAC }), linux('builder', { node: { state: 'dead' } })];
-    expect(decide(asked, {}, down)).toEqual({ nodes: [], text: expect.stringContaining('builder: is unreachable') });
+    expect(decide(asked, {}, down)).toEqual({
+      nodes: [],
+      text: expect.stringContaining('builder: is unreachable'),
+    });
     expect(decide(asked, {}, MESH.slice(0, 2)).nodes).toEqual(['here']);
   });
 
@@ -58,7 +89,11 @@ describe('a container command whose tool this machine lacks', () => {
   test('does not go elsewhere while the node with the images is away, but once that has left or lacks the tool', () => {
     const required = { ...DOCKER, mustLeave: 'requirement', requires: { os: 'linux' } } as const;
     const withBuilder = (how: Overrides) =>
-      decide(required, { imagesAt: idOf('builder') }, [self({ facts: MAC }), linux('builder', how), linux('tower')]);
+      decide(required, { imagesAt: idOf('builder') }, [
+        self({ facts: MAC }),
+        linux('builder', how),
+        linux('tower'),
+      ]);
     expect(withBuilder({ node: { state: 'dead' } })).toEqual({
       nodes: [],
       text: expect.stringContaining('are on builder'),
@@ -87,10 +122,18 @@ describe('what can not bring its products home', () => {
   test('a build stays here and says why, unless any system was accepted', () => {
     const { nodes, text } = decide({}, inVain);
     expect(nodes).toEqual(['here']);
-    expect(text).toContain('laptop has the project at another path, so what it builds could not come home');
+    expect(text).toContain(
+      'laptop has the project at another path, so what it builds could not come home',
+    );
     expect(decide({ requires: { os: 'darwin' } }, inVain).nodes).toEqual(['here']);
-    expect(decide({ requires: { os: 'any' } }, inVain).nodes).toEqual(['builder', 'here', 'laptop']);
-    expect(decide({ requires: { os: 'linux' }, mustLeave: 'requirement' }, inVain).nodes).toEqual(['builder']);
+    expect(decide({ requires: { os: 'any' } }, inVain).nodes).toEqual([
+      'builder',
+      'here',
+      'laptop',
+    ]);
+    expect(decide({ requires: { os: 'linux' }, mustLeave: 'requirement' }, inVain).nodes).toEqual([
+      'builder',
+    ]);
   });
 
   test('a check goes to other platforms if the project says so, and the route names that setting', () => {

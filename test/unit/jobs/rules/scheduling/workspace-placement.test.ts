@@ -4,7 +4,10 @@ import type { NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
-import { SENT_ANYWHERE, type WorkspaceTerms } from '../../../../../src/commands/rules/placement-request.ts';
+import {
+  SENT_ANYWHERE,
+  type WorkspaceTerms,
+} from '../../../../../src/commands/rules/placement-request.ts';
 import type { Reason } from '../../../../../src/protocol/jobs.ts';
 import { candidate, idOf, request, RULES, self, type Overrides } from './nodes.ts';
 
@@ -14,7 +17,10 @@ const FULL: Overrides = { load: { slots_free: 0, jobs_running: 4 } };
 
 type Asked = Omit<NonNullable<Parameters<typeof request>[0]>, 'workspace'>;
 
-const workspace = (terms: Partial<WorkspaceTerms> = {}): WorkspaceTerms => ({ ...SENT_ANYWHERE, ...terms });
+const workspace = (terms: Partial<WorkspaceTerms> = {}): WorkspaceTerms => ({
+  ...SENT_ANYWHERE,
+  ...terms,
+});
 
 function decide(
   terms: Partial<WorkspaceTerms>,
@@ -24,25 +30,41 @@ function decide(
   seed = 1,
 ): Placement {
   const random = seededRandom(seed);
-  return place(request({ ...asked, workspace: workspace(terms) }), { nodes, rules: RULES, random, refusals });
+  return place(request({ ...asked, workspace: workspace(terms) }), {
+    nodes,
+    rules: RULES,
+    random,
+    refusals,
+  });
 }
 
 const names = (placement: Placement): string[] =>
-  placement.kind === 'candidates' ? placement.ordered.map(({ name }) => name) : [`impossible: ${placement.code}`];
+  placement.kind === 'candidates'
+    ? placement.ordered.map(({ name }) => name)
+    : [`impossible: ${placement.code}`];
 const reasons = (placement: Placement, name: string): string[] =>
   placement.rejected.find((node) => node.name === name)?.reasons.map(({ code }) => code) ?? [];
-const route = (placement: Placement): string => (placement.kind === 'candidates' ? placement.route : '');
-const message = (placement: Placement): string => (placement.kind === 'impossible' ? placement.message : '');
+const route = (placement: Placement): string =>
+  placement.kind === 'candidates' ? placement.route : '';
+const message = (placement: Placement): string =>
+  placement.kind === 'impossible' ? placement.message : '';
 const scoreAt = (placement: Placement, name: string) =>
-  placement.kind === 'candidates' ? placement.ordered.find((one) => one.name === name)?.score : undefined;
+  placement.kind === 'candidates'
+    ? placement.ordered.find((one) => one.name === name)?.score
+    : undefined;
 
 describe('bytes to send', () => {
   const to = (bytes: Readonly<Record<string, number>>) => ({
-    bytesTo: (node: NodeId) => Object.entries(bytes).find(([name]) => idOf(name) === node)?.[1] ?? 0,
+    bytesTo: (node: NodeId) =>
+      Object.entries(bytes).find(([name]) => idOf(name) === node)?.[1] ?? 0,
   });
 
   test('are part of the score of other nodes, and of this one never', () => {
-    const placement = decide(to({ beta: 100 * MB, here: 100 * MB }), [self(), candidate('beta'), candidate('gamma')]);
+    const placement = decide(to({ beta: 100 * MB, here: 100 * MB }), [
+      self(),
+      candidate('beta'),
+      candidate('gamma'),
+    ]);
     const [here, beta, gamma] = ['here', 'beta', 'gamma'].map((name) => scoreAt(placement, name));
     expect(here).toMatchObject({ syncS: 0, syncBytes: null });
     expect(beta?.syncBytes).toBe(100 * MB);
@@ -58,13 +80,21 @@ describe('bytes to send', () => {
     expect(scoreAt(placement, 'beta')).toMatchObject({ syncS: 0, syncBytes: null });
   });
 
-  test.each([1, 2, 3, 4, 5])('between equals this node is first, then the warm one (seed %i)', (seed) => {
-    const terms = to({ beta: 20 * MB, gamma: 0, delta: 20 * MB });
-    const nodes = [candidate('beta'), candidate('delta'), self(), candidate('gamma')];
-    expect(names(decide(terms, nodes, {}, new Map(), seed)).slice(0, 2)).toEqual(['here', 'gamma']);
-    const used = nodes.map((node) => (node.isSelf ? self({ load: { jobs_running: 1, slots_free: 3 } }) : node));
-    expect(names(decide(terms, used, {}, new Map(), seed))[0]).toBe('gamma');
-  });
+  test.each([1, 2, 3, 4, 5])(
+    'between equals this node is first, then the warm one (seed %i)',
+    (seed) => {
+      const terms = to({ beta: 20 * MB, gamma: 0, delta: 20 * MB });
+      const nodes = [candidate('beta'), candidate('delta'), self(), candidate('gamma')];
+      expect(names(decide(terms, nodes, {}, new Map(), seed)).slice(0, 2)).toEqual([
+        'here',
+        'gamma',
+      ]);
+      const used = nodes.map((node) =>
+        node.isSelf ? self({ load: { jobs_running: 1, slots_free: 3 } }) : node,
+      );
+      expect(names(decide(terms, used, {}, new Map(), seed))[0]).toBe('gamma');
+    },
+  );
 
   test('a large tree goes to a faster node only where that pays', () => {
     const fast = candidate('beta', { facts: { cores: 64, slots: 64 } });
@@ -80,16 +110,24 @@ describe('bytes to send', () => {
 });
 
 describe('what keeps a command here', () => {
-  const staysHere = { code: 'secrets', text: 'nobody decided about .env (meshwork secrets send|skip .env)' } as const;
+  const staysHere = {
+    code: 'secrets',
+    text: 'nobody decided about .env (meshwork secrets send|skip .env)',
+  } as const;
   const nodes = [self(), candidate('beta'), candidate('gamma', FULL)];
 
-  test.each(['bash', 'any'] as const)('%s: it runs here, the route says why, and so do the others', (kind) => {
-    const placement = decide({ staysHere }, nodes, { target: { kind } });
-    expect(names(placement)).toEqual(['here']);
-    expect(route(placement)).toBe(`here: \`make\` is heavy, but stays here because ${staysHere.text}`);
-    expect(reasons(placement, 'beta')).toEqual(['secrets']);
-    expect(reasons(placement, 'gamma')).toEqual(['secrets']);
-  });
+  test.each(['bash', 'any'] as const)(
+    '%s: it runs here, the route says why, and so do the others',
+    (kind) => {
+      const placement = decide({ staysHere }, nodes, { target: { kind } });
+      expect(names(placement)).toEqual(['here']);
+      expect(route(placement)).toBe(
+        `here: \`make\` is heavy, but stays here because ${staysHere.text}`,
+      );
+      expect(reasons(placement, 'beta')).toEqual(['secrets']);
+      expect(reasons(placement, 'gamma')).toEqual(['secrets']);
+    },
+  );
 
   test('what speaks against staying follows the cause, and the remedy comes last', () => {
     const large = { code: 'too_large', text: 'the project is too large. Leave out data' } as const;
@@ -120,16 +158,23 @@ describe('what keeps a command here', () => {
   });
 
   test('its program is missing here: here the shell says so', () => {
-    const placement = decide({ staysHere }, [self(), candidate('beta', { facts: { tools: { go: '1' } } })], {
-      tools: ['go'],
-    });
+    const placement = decide(
+      { staysHere },
+      [self(), candidate('beta', { facts: { tools: { go: '1' } } })],
+      {
+        tools: ['go'],
+      },
+    );
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toContain('has no go');
   });
 });
 
 describe('what refuses every other node', () => {
-  const refused = { code: 'too_large', text: 'the project has 3 GiB, 2 GiB are sent at most' } as const;
+  const refused = {
+    code: 'too_large',
+    text: 'the project has 3 GiB, 2 GiB are sent at most',
+  } as const;
 
   test('automatic routing keeps it here', () => {
     const placement = decide({ refused }, [self(), candidate('beta')]);
@@ -160,22 +205,27 @@ describe('what refuses every other node', () => {
 });
 
 describe('large ignored files', () => {
-  const lackedBy = (node: NodeId): string | null => (node === idOf('gamma') ? 'data (9 GiB) is too large' : null);
+  const lackedBy = (node: NodeId): string | null =>
+    node === idOf('gamma') ? 'data (9 GiB) is too large' : null;
   const nodes = [self({ load: { overloaded: true } }), candidate('beta'), candidate('gamma')];
 
   test('automatic routing leaves out the nodes that lack them; a named one gets them', () => {
     const placement = decide({ whyAvoided: lackedBy }, nodes);
     expect(names(placement)).toEqual(['beta', 'here']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
-    expect(names(decide({ whyAvoided: lackedBy }, nodes, { target: { kind: 'node', node: 'gamma' } }))).toEqual([
-      'gamma',
-    ]);
+    expect(
+      names(decide({ whyAvoided: lackedBy }, nodes, { target: { kind: 'node', node: 'gamma' } })),
+    ).toEqual(['gamma']);
   });
 });
 
 describe('the newest products', () => {
   const productsAt = { node: idOf('beta'), what: 'build/' };
-  const nodes = [self(), candidate('beta'), candidate('gamma', { facts: { cores: 64, slots: 64 } })];
+  const nodes = [
+    self(),
+    candidate('beta'),
+    candidate('gamma', { facts: { cores: 64, slots: 64 } }),
+  ];
 
   test.each([
     ['bash', 'heavy'],
@@ -185,7 +235,9 @@ describe('the newest products', () => {
   ] as const)('%s, %s: goes where they are', (kind, jobClass) => {
     const placement = decide({ productsAt }, nodes, { jobClass, target: { kind } });
     expect(names(placement)).toEqual(['beta']);
-    expect(route(placement)).toBe("beta: `make` is heavy, and goes where the project's newest products (build/) are");
+    expect(route(placement)).toBe(
+      "beta: `make` is heavy, and goes where the project's newest products (build/) are",
+    );
     expect(reasons(placement, 'here')).toEqual(['products']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
   });
@@ -196,7 +248,9 @@ describe('the newest products', () => {
 
   test('light and bound commands stay here', () => {
     expect(names(decide({ productsAt }, nodes, { jobClass: 'light' }))).toEqual(['here']);
-    expect(names(decide({ productsAt }, nodes, { jobClass: 'bound', target: { kind: 'any' } }))).toEqual(['here']);
+    expect(
+      names(decide({ productsAt }, nodes, { jobClass: 'bound', target: { kind: 'any' } })),
+    ).toEqual(['here']);
   });
 
   test.each([
@@ -206,14 +260,18 @@ describe('the newest products', () => {
   ] as const)('%s: as usual, and the route says what is missing', (_what, beta, why) => {
     const placement = decide({ productsAt }, [self(), beta, candidate('gamma')]);
     expect(names(placement).sort()).toEqual(['gamma', 'here']);
-    expect(route(placement)).toContain("the project's newest products (build/) are on beta, which ");
+    expect(route(placement)).toContain(
+      "the project's newest products (build/) are on beta, which ",
+    );
     expect(route(placement)).toContain(why);
   });
 
   test('a node that is not known any more', () => {
     const placement = decide({ productsAt }, [self(), candidate('gamma')], { jobClass: 'other' });
     expect(names(placement)).toEqual(['here']);
-    expect(route(placement)).toContain('products (build/) are on a node that is not known here any more');
+    expect(route(placement)).toContain(
+      'products (build/) are on a node that is not known here any more',
+    );
   });
 
   test('it refused: as usual', () => {
@@ -224,7 +282,9 @@ describe('the newest products', () => {
   });
 
   test('a refusal that quotes output is one line of the route', () => {
-    const refusals = new Map([[idOf('beta'), [{ code: 'sync', text: '`npm ci` failed\nnpm error E' } as const]]]);
+    const refusals = new Map([
+      [idOf('beta'), [{ code: 'sync', text: '`npm ci` failed\nnpm error E' } as const]],
+    ]);
     const shown = route(decide({}, [self(), candidate('beta')], {}, refusals));
     expect(shown).toMatch(/since for beta, `npm ci` failed$/);
   });
@@ -272,7 +332,10 @@ describe('whatever is known of nodes and files', () => {
           return candidate(name, { facts, load, node: { state, reachable: state === 'alive' } });
         };
         const nodes = [make('here', own), make('beta', one), make('gamma', two)];
-        const target = ask.kind === 'beta' ? ({ kind: 'node', node: 'beta' } as const) : ({ kind: ask.kind } as const);
+        const target =
+          ask.kind === 'beta'
+            ? ({ kind: 'node', node: 'beta' } as const)
+            : ({ kind: ask.kind } as const);
         const products = ask.productsAt;
         const terms: Partial<WorkspaceTerms> = {
           staysHere: ask.stays ? { code: 'secrets', text: 'has secrets' } : null,
@@ -280,19 +343,30 @@ describe('whatever is known of nodes and files', () => {
           bytesTo: (id) => (id === idOf('beta') ? one.bytes : two.bytes),
           productsAt: products === null ? null : { node: idOf(products), what: 'build/' },
         };
-        const placement = decide(terms, nodes, { jobClass: ask.jobClass, target }, new Map(), ask.seed);
+        const placement = decide(
+          terms,
+          nodes,
+          { jobClass: ask.jobClass, target },
+          new Map(),
+          ask.seed,
+        );
         const ordered = placement.kind === 'candidates' ? placement.ordered : [];
         const isAutomatic = ask.kind === 'bash' || ask.kind === 'any';
-        const told = [...ordered.map(({ name }) => name), ...placement.rejected.map(({ name }) => name)];
+        const told = [
+          ...ordered.map(({ name }) => name),
+          ...placement.rejected.map(({ name }) => name),
+        ];
         expect(told.sort()).toEqual(['beta', 'gamma', 'here']);
-        for (const { reasons: why } of placement.rejected) if (isAutomatic) expect(why).not.toEqual([]);
+        for (const { reasons: why } of placement.rejected)
+          if (isAutomatic) expect(why).not.toEqual([]);
         const mayLeave = !ask.refused && !(ask.stays && isAutomatic);
         if (!mayLeave) expect(ordered.filter(({ isSelf }) => !isSelf)).toEqual([]);
         for (const { isSelf, score } of ordered) {
           expect(score.syncBytes === null).toBe(isSelf);
           expect(Number.isFinite(score.finishS)).toBe(true);
         }
-        const goesToProducts = isAutomatic && (ask.jobClass === 'heavy' || ask.jobClass === 'other');
+        const goesToProducts =
+          isAutomatic && (ask.jobClass === 'heavy' || ask.jobClass === 'other');
         if (goesToProducts && products !== null && ordered.some(({ name }) => name === products)) {
           expect(ordered).toHaveLength(1);
         }

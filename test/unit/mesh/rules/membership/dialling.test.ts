@@ -142,7 +142,9 @@ test('both ends keep the same link, in whatever order they see the two', () => {
     const choice = first ? chooseLink(B, A, theirs, 0, ours) : chooseLink(B, A, ours, 0, theirs);
     return (choice === 'existing') === first ? 'dialled by A' : 'dialled by B';
   };
-  expect([keptByA(true), keptByA(false), keptByB(true), keptByB(false)]).toEqual(Array(4).fill('dialled by A'));
+  expect([keptByA(true), keptByA(false), keptByB(true), keptByB(false)]).toEqual(
+    Array(4).fill('dialled by A'),
+  );
 });
 
 test('a link that carried nothing for a while gives way, and so does one that its dialler dialled again', () => {
@@ -192,7 +194,10 @@ test('at most 16 are kept, the best of them', () => {
 
 test('a way through ssh is tried last, and never gives way to what others say', () => {
   const many = Array.from({ length: 40 }, (_, i) => hint(`192.168.1.${i}`));
-  const ordered = orderAddresses([...many, { host: 'ada@box', port: 0, ssh: true, source: 'hint' }], local);
+  const ordered = orderAddresses(
+    [...many, { host: 'ada@box', port: 0, ssh: true, source: 'hint' }],
+    local,
+  );
   expect(ordered).toHaveLength(16);
   expect(ordered.at(-1)).toEqual({ host: 'ada@box', port: 0, ssh: true });
 });

@@ -1,6 +1,9 @@
 import type { MeshId, NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
-import type { MembershipEffect, MembershipInput } from '../../../../../src/mesh/rules/membership/membership-types.ts';
+import type {
+  MembershipEffect,
+  MembershipInput,
+} from '../../../../../src/mesh/rules/membership/membership-types.ts';
 import { Membership } from '../../../../../src/mesh/rules/membership/membership.ts';
 import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
 import type {
@@ -44,7 +47,11 @@ export const load = (changes: Partial<Load> = {}): Load => ({
   ...changes,
 });
 
-export const record = (id: NodeId, incarnation: number, changes: Partial<MemberRecord> = {}): MemberRecord => ({
+export const record = (
+  id: NodeId,
+  incarnation: number,
+  changes: Partial<MemberRecord> = {},
+): MemberRecord => ({
   mesh: MESH,
   id,
   incarnation,
@@ -60,7 +67,13 @@ export const item = (
   incarnation: number,
   changes: Partial<MemberRecord> = {},
   view: Partial<RecordItem> = {},
-): RecordItem => ({ record: record(id, incarnation, changes), sig: 'c2ln', state: 'alive', age_ms: 0, ...view });
+): RecordItem => ({
+  record: record(id, incarnation, changes),
+  sig: 'c2ln',
+  state: 'alive',
+  age_ms: 0,
+  ...view,
+});
 
 /** One membership whose signatures, checks and writes are answered at once, unless held back. */
 export class Rig {
@@ -74,7 +87,11 @@ export class Rig {
   constructor(trusted: readonly NodeId[] = [B, C], incarnation = 1, self: NodeId = A) {
     this.core = new Membership({ self, mesh: MESH, incarnation, random: seededRandom(1) });
     this.step({ kind: 'trust_changed', trusted: new Set(trusted) });
-    this.step({ kind: 'local_changed', facts: facts('self'), addresses: [{ host: '10.0.0.1', port: 47470 }] });
+    this.step({
+      kind: 'local_changed',
+      facts: facts('self'),
+      addresses: [{ host: '10.0.0.1', port: 47470 }],
+    });
     this.out = [];
   }
 
@@ -111,8 +128,19 @@ export class Rig {
     this.from(peer, { t: 'member.records', items });
   }
 
-  beat(peer: NodeId, incarnation = 1, changes: Partial<MemberMessageOf<'member.heartbeat'>> = {}): void {
-    this.from(peer, { t: 'member.heartbeat', incarnation, version: 1, seq: 0, load: null, ...changes });
+  beat(
+    peer: NodeId,
+    incarnation = 1,
+    changes: Partial<MemberMessageOf<'member.heartbeat'>> = {},
+  ): void {
+    this.from(peer, {
+      t: 'member.heartbeat',
+      incarnation,
+      version: 1,
+      seq: 0,
+      load: null,
+      ...changes,
+    });
   }
 
   /** Lets time pass, stopping at each deadline as the runtime's one timer does. */

@@ -2,7 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { MeshError } from '../../../../../src/util/errors.ts';
 import type { MeshId } from '../../../../../src/util/ids.ts';
 import { VERIFICATIONS_PER_PEER_MAX } from '../../../../../src/mesh/rules/membership/membership.ts';
-import { MEMBERS_MAX, TOMBSTONE_MS, type DigestEntry } from '../../../../../src/protocol/membership.ts';
+import {
+  MEMBERS_MAX,
+  TOMBSTONE_MS,
+  type DigestEntry,
+} from '../../../../../src/protocol/membership.ts';
 import { A, B, C, facts, item, load, nodeId, Rig } from './fixtures.ts';
 
 const linkedRig = (): { rig: Rig; link: number } => {
@@ -119,7 +123,11 @@ describe('load and facts', () => {
   });
 });
 
-const entry = (id: DigestEntry['id'], incarnation: number, changes: Partial<DigestEntry> = {}): DigestEntry => ({
+const entry = (
+  id: DigestEntry['id'],
+  incarnation: number,
+  changes: Partial<DigestEntry> = {},
+): DigestEntry => ({
   id,
   incarnation,
   version: 1,
@@ -133,12 +141,17 @@ describe('this node accused', () => {
     const { rig } = linkedRig();
     rig.answers.persist = false;
     rig.from(B, { t: 'member.accuse', incarnation: 1, state: 'suspect' });
-    expect(rig.kinds('persist_incarnation')).toEqual([{ kind: 'persist_incarnation', incarnation: 2 }]);
+    expect(rig.kinds('persist_incarnation')).toEqual([
+      { kind: 'persist_incarnation', incarnation: 2 },
+    ]);
     rig.pass(4000);
     expect(rig.sent('member.records')).toEqual([]);
     expect(rig.sent('member.heartbeat').every(({ incarnation }) => incarnation === 1)).toBe(true);
     rig.step({ kind: 'persisted', incarnation: 2 });
-    expect(rig.sent('member.records')[0]?.items[0]?.record).toMatchObject({ id: A, incarnation: 2 });
+    expect(rig.sent('member.records')[0]?.items[0]?.record).toMatchObject({
+      id: A,
+      incarnation: 2,
+    });
   });
 
   test('once for all accusers of one incarnation, and not for old ones', () => {
@@ -206,7 +219,10 @@ describe('what others say', () => {
     rig.records(C, item(B, 1));
     rig.from(C, { t: 'member.digest', reply: false, entries: [entry(B, 1, { state: 'left' })] });
     expect(rig.state(B)).toBe('alive');
-    rig.records(C, item(B, 1, { version: 2, state_claim: 'left' }, { state: 'left', age_ms: 5000 }));
+    rig.records(
+      C,
+      item(B, 1, { version: 2, state_claim: 'left' }, { state: 'left', age_ms: 5000 }),
+    );
     expect(rig.state(B)).toBe('left');
     expect(rig.core.member(B)?.sinceMs).toBe(rig.nowMs - 5000);
     rig.records(C, item(B, 1, { version: 3 }));
@@ -257,17 +273,23 @@ describe('records', () => {
   });
 
   test('waiting for their check are bounded, one signature once', () => {
-    const ids = Array.from({ length: 200 }, (_, i) => `${i}`.padStart(52, 'a').replaceAll(/[0189]/g, 'z'));
+    const ids = Array.from({ length: 200 }, (_, i) =>
+      `${i}`.padStart(52, 'a').replaceAll(/[0189]/g, 'z'),
+    );
     const rig = new Rig([B, ...ids.map((id) => id as typeof B)]);
     rig.link(B);
     rig.answers.verify = false;
     rig.records(B, item(C, 1), item(C, 1));
-    for (const [i, id] of ids.entries()) rig.records(B, { ...item(id as typeof B, 1), sig: `s${i}` });
+    for (const [i, id] of ids.entries())
+      rig.records(B, { ...item(id as typeof B, 1), sig: `s${i}` });
     expect(rig.kinds('verify').length).toBe(VERIFICATIONS_PER_PEER_MAX);
   });
 
   test('the table is bounded: the oldest tombstone makes room for the living, nothing for the dead', () => {
-    const ids = Array.from({ length: MEMBERS_MAX + 1 }, (_, i) => `${i.toString(4)}`.padStart(52, 'b') as typeof B);
+    const ids = Array.from(
+      { length: MEMBERS_MAX + 1 },
+      (_, i) => `${i.toString(4)}`.padStart(52, 'b') as typeof B,
+    );
     const rig = new Rig([B, ...ids]);
     rig.link(B);
     for (const [i, id] of ids.slice(0, MEMBERS_MAX - 1).entries()) {
@@ -288,10 +310,18 @@ describe('records', () => {
   test('facts too large for others to take are refused, and nothing is announced', () => {
     const { rig } = linkedRig();
     const gpus = Array.from({ length: 16 }, () => '\u0001'.repeat(128));
-    const labels = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`l${i}`, '\u0001'.repeat(128)]));
-    const tools = Object.fromEntries(Array.from({ length: 256 }, (_, i) => [`t${i}`, '\u0001'.repeat(64)]));
+    const labels = Object.fromEntries(
+      Array.from({ length: 64 }, (_, i) => [`l${i}`, '\u0001'.repeat(128)]),
+    );
+    const tools = Object.fromEntries(
+      Array.from({ length: 256 }, (_, i) => [`t${i}`, '\u0001'.repeat(64)]),
+    );
     const change = () =>
-      rig.step({ kind: 'local_changed', facts: { ...facts('x'), gpus, labels, tools }, addresses: [] });
+      rig.step({
+        kind: 'local_changed',
+        facts: { ...facts('x'), gpus, labels, tools },
+        addresses: [],
+      });
     expect(change).toThrow(MeshError);
     expect(rig.core.selfRecord()?.record.version).toBe(1);
   });
@@ -304,7 +334,9 @@ describe('anti-entropy', () => {
     expect(rig.sent('member.digest', C)[0]?.entries.map(({ id }) => id)).toEqual([A, B]);
     rig.take();
     rig.from(C, { t: 'member.digest', reply: false, entries: [entry(A, 1)] });
-    expect(rig.sent('member.records', C).flatMap(({ items }) => items.map(({ record }) => record.id))).toEqual([B]);
+    expect(
+      rig.sent('member.records', C).flatMap(({ items }) => items.map(({ record }) => record.id)),
+    ).toEqual([B]);
   });
 
   test('every 10 s with one linked peer, which answers with its own digest', () => {
@@ -340,7 +372,9 @@ describe('trust', () => {
   test('whoever loses it loses the link and the row, and is not read again', () => {
     const { rig } = linkedRig();
     rig.step({ kind: 'trust_changed', trusted: new Set([C]) });
-    expect(rig.kinds('close_link')).toEqual([{ kind: 'close_link', peer: B, reason: 'no longer trusted' }]);
+    expect(rig.kinds('close_link')).toEqual([
+      { kind: 'close_link', peer: B, reason: 'no longer trusted' },
+    ]);
     expect(rig.kinds('dial_unwanted')).toHaveLength(1);
     expect(rig.state(B)).toBe('unknown');
     rig.take();

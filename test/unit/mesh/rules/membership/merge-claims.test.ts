@@ -144,9 +144,12 @@ describe.each(Object.entries(HEARSAY))('a member that is %s', (state, row) => {
   });
 });
 
-test.each(Object.entries(FIRST_HAND_ALIVE))('alive and heard just now: %s -> %s', (event, expected) => {
-  expect(cell(mergeClaim(viewOf('alive'), EVENTS[event as Event], true))).toBe(expected);
-});
+test.each(Object.entries(FIRST_HAND_ALIVE))(
+  'alive and heard just now: %s -> %s',
+  (event, expected) => {
+    expect(cell(mergeClaim(viewOf('alive'), EVENTS[event as Event], true))).toBe(expected);
+  },
+);
 
 const honest = (one: { incarnation: number; version: number; state: MemberState }): Claim =>
   // Leaving is the last thing that an incarnation says.

@@ -6,15 +6,22 @@ import {
   recordFits,
   utf8Bytes,
 } from '../../../../../src/mesh/rules/membership/record.ts';
-import { memberRecordSchema, MEMBER_MESSAGE_BYTES_MAX } from '../../../../../src/protocol/membership.ts';
+import {
+  memberRecordSchema,
+  MEMBER_MESSAGE_BYTES_MAX,
+} from '../../../../../src/protocol/membership.ts';
 import { B, facts, item, nodeId, record } from './fixtures.ts';
 
 test('what is signed does not depend on the order of keys, and survives the wire', () => {
-  const one = record(B, 3, { facts: { ...facts('x'), tools: { b: '1', a: '2' }, labels: { é: 'ü' } } });
+  const one = record(B, 3, {
+    facts: { ...facts('x'), tools: { b: '1', a: '2' }, labels: { é: 'ü' } },
+  });
   const { facts: own, version, ...rest } = one;
   const other = { facts: { ...own, tools: { a: '2', b: '1' } }, ...rest, version };
   expect(recordText(other)).toBe(recordText(one));
-  const ascii = record(B, 3, { facts: { ...facts('x'), cores: 0.5, labels: { gpu: 'a "b" \n ü 😀' } } });
+  const ascii = record(B, 3, {
+    facts: { ...facts('x'), cores: 0.5, labels: { gpu: 'a "b" \n ü 😀' } },
+  });
   const arrived = memberRecordSchema.parse(JSON.parse(JSON.stringify(ascii)));
   expect(recordText(arrived)).toBe(recordText(ascii));
 });

@@ -9,7 +9,8 @@ import {
 import { INVITE_TTL_MS_MAX } from '../../../../../src/protocol/limits.ts';
 import type { Grant } from '../../../../../src/protocol/trust.ts';
 
-const inviteId = (n: number): InviteId => base32(new Uint8Array([n >>> 8, n, 0, 0, 0, 0, 0, 1])) as InviteId;
+const inviteId = (n: number): InviteId =>
+  base32(new Uint8Array([n >>> 8, n, 0, 0, 0, 0, 0, 1])) as InviteId;
 const nodeId = (n: number): NodeId => base32(new Uint8Array(32).fill(n)) as NodeId;
 const SECRET = new Uint8Array(16).fill(9);
 const TTL_MS = 10 * 60_000;
@@ -17,13 +18,17 @@ const TTL_MS = 10 * 60_000;
 function bookWith(count = 1, ttlMs = TTL_MS): InviteTable {
   const book = new InviteTable();
   for (let n = 0; n < count; n++) {
-    const made = book.create({ id: inviteId(n), secret: SECRET, roles: ['submit', 'run'], ttlMs }, 0);
+    const made = book.create(
+      { id: inviteId(n), secret: SECRET, roles: ['submit', 'run'], ttlMs },
+      0,
+    );
     expect(made.ok).toBe(true);
   }
   return book;
 }
 
-const codeOf = (result: ReturnType<InviteTable['redeem']>): string => (result.ok ? 'ok' : result.error.code);
+const codeOf = (result: ReturnType<InviteTable['redeem']>): string =>
+  result.ok ? 'ok' : result.error.code;
 
 describe('an invitation', () => {
   it('binds to the first right proof; that node may repeat it and gets the same grant, others are refused', () => {
@@ -83,7 +88,10 @@ describe('an invitation', () => {
 
   it('lasts a bounded time', () => {
     for (const ttlMs of [0, -1, 999, INVITE_TTL_MS_MAX + 1, Number.NaN]) {
-      const made = new InviteTable().create({ id: inviteId(0), secret: SECRET, roles: ['submit'], ttlMs }, 0);
+      const made = new InviteTable().create(
+        { id: inviteId(0), secret: SECRET, roles: ['submit'], ttlMs },
+        0,
+      );
       expect(made).toMatchObject({ ok: false, error: { code: 'bad_argument' } });
     }
   });
@@ -102,7 +110,9 @@ describe('the book of invitations', () => {
   it('forgets the oldest closed ones beyond its bound, never an open one', () => {
     const book = new InviteTable();
     const create = (n: number): void => {
-      expect(book.create({ id: inviteId(n), secret: SECRET, roles: ['submit'], ttlMs: TTL_MS }, 0).ok).toBe(true);
+      expect(
+        book.create({ id: inviteId(n), secret: SECRET, roles: ['submit'], ttlMs: TTL_MS }, 0).ok,
+      ).toBe(true);
     };
     create(0);
     for (let n = 1; n <= INVITES_CLOSED_MAX + 2; n++) {
@@ -111,7 +121,9 @@ describe('the book of invitations', () => {
     }
     create(1000);
     expect(codeOf(book.redeem(inviteId(1), nodeId(2), true, 1))).toBe('bad_token');
-    expect(codeOf(book.redeem(inviteId(INVITES_CLOSED_MAX), nodeId(2), true, 1))).toBe('token_used');
+    expect(codeOf(book.redeem(inviteId(INVITES_CLOSED_MAX), nodeId(2), true, 1))).toBe(
+      'token_used',
+    );
     expect(codeOf(book.redeem(inviteId(0), nodeId(2), true, 1))).toBe('ok');
   });
 });

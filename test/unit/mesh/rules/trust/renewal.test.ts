@@ -29,7 +29,13 @@ describe('an admin', () => {
     const atMs = TERM_MS / 2 + 5;
     const [grant, ...more] = machine.renewalsDue([A, B], atMs);
     expect(more).toEqual([]);
-    expect(grant).toMatchObject({ node: A, by: G, name: 'laptop', roles: ['submit', 'run'], expires: atMs + TERM_MS });
+    expect(grant).toMatchObject({
+      node: A,
+      by: G,
+      name: 'laptop',
+      roles: ['submit', 'run'],
+      expires: atMs + TERM_MS,
+    });
     if (grant === undefined) throw new Error('nothing is due');
     machine.step({ kind: 'add', entry: signed(grant) }, { nowMs: 0, wallMs: atMs });
     expect(machine.trust.members.get(A)?.expiresWallMs).toBe(atMs + TERM_MS);
@@ -37,13 +43,21 @@ describe('an admin', () => {
   });
 
   it('renews nothing of members without an end, of revoked ones and of those that are away', () => {
-    const machine = machineOf(G, forTerm(A), makeGrant(mesh, G, B), forTerm(C), makeRevoke(mesh, G, C));
+    const machine = machineOf(
+      G,
+      forTerm(A),
+      makeGrant(mesh, G, B),
+      forTerm(C),
+      makeRevoke(mesh, G, C),
+    );
     expect(machine.renewalsDue([B, C], TERM_MS)).toEqual([]);
   });
 
   it('is who signs: other members renew nothing', () => {
     expect(machineOf(B, forTerm(A), makeGrant(mesh, G, B)).renewalsDue([A], TERM_MS)).toEqual([]);
-    expect(machineOf(B, forTerm(A), makeGrant(mesh, G, B, ADMIN)).renewalsDue([A], TERM_MS)).toHaveLength(1);
+    expect(
+      machineOf(B, forTerm(A), makeGrant(mesh, G, B, ADMIN)).renewalsDue([A], TERM_MS),
+    ).toHaveLength(1);
   });
 });
 

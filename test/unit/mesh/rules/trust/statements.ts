@@ -19,9 +19,11 @@ export function verified<S extends Statement>(statement: S): VerifiedStatement<S
 }
 
 /** Nodes sort by their number: `nodeAt(1)` has a smaller id than `nodeAt(2)`. */
-export const nodeAt = (n: number): NodeId => base32(Buffer.concat([Buffer.from([n]), Buffer.alloc(31)])) as NodeId;
+export const nodeAt = (n: number): NodeId =>
+  base32(Buffer.concat([Buffer.from([n]), Buffer.alloc(31)])) as NodeId;
 const spkiOf = (node: NodeId): string => `MCowBQYDK2VwAyEA${digest(node).toString('base64')}`;
-const signatureOf = (text: string): string => Buffer.concat([digest(text), digest(`${text}2`)]).toString('base64');
+const signatureOf = (text: string): string =>
+  Buffer.concat([digest(text), digest(`${text}2`)]).toString('base64');
 
 export interface GrantOptions {
   readonly roles?: readonly Role[];
@@ -50,7 +52,10 @@ export function makeGrant(
   return verified({ ...fields, sig: signatureOf(JSON.stringify(fields)) });
 }
 
-export function makeGenesis(node: NodeId): { readonly mesh: MeshId; readonly genesis: VerifiedStatement<Grant> } {
+export function makeGenesis(node: NodeId): {
+  readonly mesh: MeshId;
+  readonly genesis: VerifiedStatement<Grant>;
+} {
   const genesis = makeGrant('', node, node, { roles: ROLES });
   return { mesh: genesis.hash as MeshId, genesis };
 }
@@ -61,6 +66,13 @@ export function makeRevoke(
   node: NodeId,
   kept?: readonly StatementHash[],
 ): VerifiedStatement<Revoke> {
-  const fields = { kind: 'revoke' as const, mesh, node, by, at: 0, ...(kept === undefined ? {} : { kept: [...kept] }) };
+  const fields = {
+    kind: 'revoke' as const,
+    mesh,
+    node,
+    by,
+    at: 0,
+    ...(kept === undefined ? {} : { kept: [...kept] }),
+  };
   return verified({ ...fields, sig: signatureOf(JSON.stringify(fields)) });
 }

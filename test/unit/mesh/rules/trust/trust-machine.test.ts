@@ -15,7 +15,12 @@ import {
   type TrustInput,
 } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
 import { EXPIRY_TOLERANCE_MS } from '../../../../../src/mesh/rules/trust/trust-set.ts';
-import { KEPT_MAX, trustMessageSchema, type Statement, type TrustMessage } from '../../../../../src/protocol/trust.ts';
+import {
+  KEPT_MAX,
+  trustMessageSchema,
+  type Statement,
+  type TrustMessage,
+} from '../../../../../src/protocol/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, verified } from './statements.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 
@@ -63,9 +68,14 @@ describe('a link', () => {
     const machine = machineOf(G, toA, toB);
     const [first] = ofKind(machine.step({ kind: 'link_up', peer: A }, CLOCK), 'send');
     expect(first).toMatchObject({ peer: A, message: { t: 'trust.digest', mesh, exchange: false } });
-    const sent = ofKind(machine.step({ kind: 'message', peer: A, message: digest(genesis, toA) }, CLOCK), 'send');
+    const sent = ofKind(
+      machine.step({ kind: 'message', peer: A, message: digest(genesis, toA) }, CLOCK),
+      'send',
+    );
     expect(sent).toEqual([{ kind: 'send', peer: A, message: page(toB) }]);
-    expect(machine.step({ kind: 'message', peer: A, message: digest(genesis, toA, toB) }, CLOCK)).toEqual([]);
+    expect(
+      machine.step({ kind: 'message', peer: A, message: digest(genesis, toA, toB) }, CLOCK),
+    ).toEqual([]);
   });
 
   it('of a digest that lists more asks for it, once', () => {
@@ -73,7 +83,9 @@ describe('a link', () => {
     machine.step({ kind: 'link_up', peer: G }, CLOCK);
     const asked = { ...digest(genesis, toA, toB), exchange: true } as TrustMessage;
     const sent = ofKind(machine.step({ kind: 'message', peer: G, message: asked }, CLOCK), 'send');
-    expect(sent.map(({ message }) => message)).toMatchObject([{ t: 'trust.digest', exchange: false }]);
+    expect(sent.map(({ message }) => message)).toMatchObject([
+      { t: 'trust.digest', exchange: false },
+    ]);
     const notAsked = digest(genesis, toA, toB);
     expect(machine.step({ kind: 'message', peer: G, message: notAsked }, CLOCK)).toEqual([]);
   });
@@ -83,7 +95,9 @@ describe('a link', () => {
     expect(machine.step({ kind: 'message', peer: A, message: page(toA) }, CLOCK)).toEqual([]);
     expect(machine.step({ kind: 'sync', peer: A }, CLOCK)).toEqual([]);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
-    expect(machine.step({ kind: 'sync', peer: A }, CLOCK)).toMatchObject([{ message: { exchange: true } }]);
+    expect(machine.step({ kind: 'sync', peer: A }, CLOCK)).toMatchObject([
+      { message: { exchange: true } },
+    ]);
     machine.step({ kind: 'link_down', peer: A }, CLOCK);
     expect(machine.step({ kind: 'message', peer: A, message: page(toA) }, CLOCK)).toEqual([]);
   });
@@ -96,7 +110,9 @@ describe('a statement', () => {
     const effects = machine.step({ kind: 'add', entry: toB }, CLOCK);
     expect(effects.map(({ kind }) => kind)).toEqual(['changed', 'persist']);
     expect(machine.trust.members.has(B)).toBe(true);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([{ kind: 'send', peer: A, message: page(toB) }]);
+    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([
+      { kind: 'send', peer: A, message: page(toB) },
+    ]);
     expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([]);
   });
 
@@ -105,11 +121,15 @@ describe('a statement', () => {
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     machine.step({ kind: 'add', entry: toB }, CLOCK);
     const toC = makeGrant(mesh, G, C, { at: 3 });
-    expect(machine.step({ kind: 'add', entry: toC }, CLOCK).map(({ kind }) => kind)).toEqual(['changed']);
+    expect(machine.step({ kind: 'add', entry: toC }, CLOCK).map(({ kind }) => kind)).toEqual([
+      'changed',
+    ]);
     const effects = machine.step({ kind: 'persisted' }, CLOCK);
     expect(effects.map(({ kind }) => kind)).toEqual(['send', 'persist']);
     expect(ofKind(effects, 'persist')[0]?.statements).toHaveLength(4);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([{ kind: 'send', peer: A, message: page(toC) }]);
+    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([
+      { kind: 'send', peer: A, message: page(toC) },
+    ]);
   });
 
   it('of a peer is checked, then passed on to all but that peer', () => {
@@ -118,12 +138,18 @@ describe('a statement', () => {
     const toC = makeGrant(mesh, A, C);
     const effects = machine.step({ kind: 'message', peer: A, message: page(toC) }, CLOCK);
     expect(effects).toEqual([
-      { kind: 'verify', peer: A, items: [{ statement: toC.statement, signerSpki: toA.statement.spki }] },
+      {
+        kind: 'verify',
+        peer: A,
+        items: [{ statement: toC.statement, signerSpki: toA.statement.spki }],
+      },
     ]);
     expect(machine.trust.members.has(C)).toBe(false);
     const stored = machine.step({ kind: 'verified', peer: A, genuine: [toC], forged: 0 }, CLOCK);
     expect(stored.map(({ kind }) => kind)).toEqual(['changed', 'persist']);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([{ kind: 'send', peer: G, message: page(toC) }]);
+    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([
+      { kind: 'send', peer: G, message: page(toC) },
+    ]);
     expect(machine.step({ kind: 'message', peer: G, message: page(toC) }, CLOCK)).toEqual([]);
   });
 
@@ -139,7 +165,9 @@ describe('a statement', () => {
     const machine = machineOf(G, toA, toB);
     machine.step({ kind: 'link_up', peer: B }, CLOCK);
     const before = machine.statementCount;
-    expect(settle(machine, { kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) })).toEqual([]);
+    expect(
+      settle(machine, { kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) }),
+    ).toEqual([]);
     const byMember = settle(machine, {
       kind: 'message',
       peer: B,
@@ -154,14 +182,18 @@ describe('a statement', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const effects = machine.step({ kind: 'verified', peer: A, genuine: [], forged: 2 }, CLOCK);
-    expect(effects).toMatchObject([{ kind: 'misbehaved', peer: A, what: expect.stringContaining('wrong signature') }]);
+    expect(effects).toMatchObject([
+      { kind: 'misbehaved', peer: A, what: expect.stringContaining('wrong signature') },
+    ]);
   });
 
   it('of another mesh is reported', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const message = { ...page(toB), mesh: 'a'.repeat(52) as MeshId } as TrustMessage;
-    expect(machine.step({ kind: 'message', peer: A, message }, CLOCK)).toMatchObject([{ kind: 'misbehaved' }]);
+    expect(machine.step({ kind: 'message', peer: A, message }, CLOCK)).toMatchObject([
+      { kind: 'misbehaved' },
+    ]);
   });
 });
 
@@ -169,7 +201,10 @@ describe('a revocation', () => {
   it('says who lost membership, those whose grants are void included', () => {
     const toC = makeGrant(mesh, A, C);
     const machine = machineOf(G, toA, toB, toC);
-    const [changed] = ofKind(machine.step({ kind: 'add', entry: makeRevoke(mesh, G, A) }, CLOCK), 'changed');
+    const [changed] = ofKind(
+      machine.step({ kind: 'add', entry: makeRevoke(mesh, G, A) }, CLOCK),
+      'changed',
+    );
     expect(changed?.removed.toSorted()).toEqual([A, C].toSorted());
     expect(changed?.trust).toBe(machine.trust);
   });
@@ -190,7 +225,10 @@ describe('time', () => {
     const dueMs = machine.trust.nextExpiryWallMs ?? 0;
     expect(dueMs).toBe(ends + EXPIRY_TOLERANCE_MS);
     expect(machine.step({ kind: 'tick' }, { nowMs: 0, wallMs: dueMs - 1 })).toEqual([]);
-    const [changed] = ofKind(machine.step({ kind: 'tick' }, { nowMs: 0, wallMs: dueMs }), 'changed');
+    const [changed] = ofKind(
+      machine.step({ kind: 'tick' }, { nowMs: 0, wallMs: dueMs }),
+      'changed',
+    );
     expect(changed?.removed).toEqual([A]);
     expect(machine.trust.nextExpiryWallMs).toBeNull();
   });
@@ -201,7 +239,10 @@ describe('bounds', () => {
     const machine = machineOf(G, toA, toB);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const answers = (nowMs: number): number =>
-      ofKind(machine.step({ kind: 'message', peer: A, message: digest() }, { nowMs, wallMs: 0 }), 'send').length;
+      ofKind(
+        machine.step({ kind: 'message', peer: A, message: digest() }, { nowMs, wallMs: 0 }),
+        'send',
+      ).length;
     let answered = 0;
     for (let n = 0; n < DIGEST_BURST_MAX * 3; n++) answered += answers(0);
     expect(answered).toBe(DIGEST_BURST_MAX);
@@ -214,7 +255,9 @@ describe('bounds', () => {
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     let checking = 0;
     for (let n = 0; n < 5; n++) {
-      const many = Array.from({ length: PAGE_STATEMENTS_MAX }, (_, i) => makeGrant(mesh, G, B, { at: n * 1000 + i }));
+      const many = Array.from({ length: PAGE_STATEMENTS_MAX }, (_, i) =>
+        makeGrant(mesh, G, B, { at: n * 1000 + i }),
+      );
       const effects = machine.step({ kind: 'message', peer: A, message: page(...many) }, CLOCK);
       checking += ofKind(effects, 'verify').flatMap(({ items }) => items).length;
     }
@@ -224,26 +267,37 @@ describe('bounds', () => {
   it('an admin cannot fill the store, and revocations still get in', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
-    const flood = Array.from({ length: GRANTS_PER_ISSUER_MAX + 50 }, (_, n) => makeGrant(mesh, A, B, { at: n }));
+    const flood = Array.from({ length: GRANTS_PER_ISSUER_MAX + 50 }, (_, n) =>
+      makeGrant(mesh, A, B, { at: n }),
+    );
     const effects = machine.step({ kind: 'verified', peer: A, genuine: flood, forged: 0 }, CLOCK);
-    expect(ofKind(effects, 'misbehaved')).toMatchObject([{ what: 'sent 50 statements more than are kept' }]);
+    expect(ofKind(effects, 'misbehaved')).toMatchObject([
+      { what: 'sent 50 statements more than are kept' },
+    ]);
     expect(machine.statementCount).toBe(GRANTS_PER_ISSUER_MAX + 2);
     machine.step({ kind: 'add', entry: makeRevoke(mesh, G, A) }, CLOCK);
     expect([...machine.trust.members.keys()]).toEqual([G]);
   });
 
   it('pages hold what the wire takes, and one page holds what a newcomer needs', () => {
-    const crowd = Array.from({ length: 700 }, (_, n) => makeGrant(mesh, G, B, { at: n, name: 'n'.repeat(63) }));
+    const crowd = Array.from({ length: 700 }, (_, n) =>
+      makeGrant(mesh, G, B, { at: n, name: 'n'.repeat(63) }),
+    );
     const toC = makeGrant(mesh, A, C);
     const kept = Array.from({ length: KEPT_MAX }, (_, n) => makeGrant(mesh, G, Z, { at: n }).hash);
     const machine = machineOf(G, ...crowd, makeRevoke(mesh, G, B, kept), toA, toC);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
-    const sent = ofKind(machine.step({ kind: 'message', peer: A, message: digest() }, CLOCK), 'send');
+    const sent = ofKind(
+      machine.step({ kind: 'message', peer: A, message: digest() }, CLOCK),
+      'send',
+    );
     for (const { message } of sent) {
       expect(JSON.stringify(message).length).toBeLessThanOrEqual(PAGE_BYTES_MAX);
       expect(trustMessageSchema.safeParse(message).success).toBe(true);
     }
-    const count = sent.flatMap(({ message }) => (message.t === 'trust.statements' ? message.statements : [])).length;
+    const count = sent.flatMap(({ message }) =>
+      message.t === 'trust.statements' ? message.statements : [],
+    ).length;
     expect(count).toBe(machine.statementCount);
 
     const first = machine.statementsFor([G, C]);
@@ -265,18 +319,21 @@ describe.runIf(thorough)('a network of machines', () => {
   function converge(seed: number): TrustMachine[] {
     const random = seededRandom(seed);
     const machines = new Map(NODES.map((node) => [node, machineOf(node)]));
-    const flying: { readonly to: NodeId; readonly from: NodeId; readonly message: TrustMessage }[] = [];
+    const flying: { readonly to: NodeId; readonly from: NodeId; readonly message: TrustMessage }[] =
+      [];
     let nowMs = 0;
     const step = (node: NodeId, input: TrustInput): void => {
       const machine = machines.get(node);
       if (machine === undefined) return;
       for (const effect of settle(machine, input, { nowMs, wallMs: 0 })) {
-        if (effect.kind === 'send') flying.push({ to: effect.peer, from: node, message: effect.message });
+        if (effect.kind === 'send')
+          flying.push({ to: effect.peer, from: node, message: effect.message });
       }
     };
     const deliver = (lossy: boolean): void => {
       const at = Math.floor(random.next() * flying.length);
-      const [packet] = lossy && random.next() < 0.2 ? flying.slice(at, at + 1) : flying.splice(at, 1);
+      const [packet] =
+        lossy && random.next() < 0.2 ? flying.slice(at, at + 1) : flying.splice(at, 1);
       if (packet === undefined || (lossy && random.next() < 0.3)) return;
       step(packet.to, { kind: 'message', peer: packet.from, message: packet.message });
     };

@@ -19,7 +19,8 @@ import { thorough } from '../../../../fixtures/soak.ts';
 const ADMIN: GrantOptions = { roles: ['submit', 'run', 'admin'] };
 const [G, A, B, C, D, Z] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3), nodeAt(4), nodeAt(99)];
 const { mesh, genesis } = makeGenesis(G);
-const grant = (by: NodeId, node: NodeId, options: GrantOptions = {}) => makeGrant(mesh, by, node, options);
+const grant = (by: NodeId, node: NodeId, options: GrantOptions = {}) =>
+  makeGrant(mesh, by, node, options);
 const revoke = (by: NodeId, node: NodeId, ...kept: VerifiedStatement[]) =>
   makeRevoke(mesh, by, node, kept.length === 0 ? undefined : kept.map(({ hash }) => hash));
 
@@ -165,17 +166,31 @@ describe('two admins that revoke each other', () => {
 describe('keptGrants', () => {
   it('lists what would be lost with an issuer', () => {
     const [toB, toC, toD] = [grant(A, B), grant(A, C), grant(A, D)];
-    const rulings = evaluateStatements([genesis, grant(G, A, ADMIN), toB, toC, toD, revoke(G, C)], mesh);
+    const rulings = evaluateStatements(
+      [genesis, grant(G, A, ADMIN), toB, toC, toD, revoke(G, C)],
+      mesh,
+    );
     const kept = rulings === null ? [] : keptGrants(rulings, A);
     expect(kept).toEqual([toB.hash, toD.hash].toSorted());
-    expectMembers([grant(G, A, ADMIN), toB, toC, toD, revoke(G, C), makeRevoke(mesh, G, A, kept)], G, B, D);
+    expectMembers(
+      [grant(G, A, ADMIN), toB, toC, toD, revoke(G, C), makeRevoke(mesh, G, A, kept)],
+      G,
+      B,
+      D,
+    );
   });
 });
 
 const NODES = [G, A, B, C, D, Z];
 const node = fc.constantFrom(...NODES);
 const draft = fc.oneof(
-  fc.record({ kind: fc.constant('grant' as const), by: node, node, admin: fc.boolean(), at: fc.nat(3) }),
+  fc.record({
+    kind: fc.constant('grant' as const),
+    by: node,
+    node,
+    admin: fc.boolean(),
+    at: fc.nat(3),
+  }),
   fc.record({ kind: fc.constant('revoke' as const), by: node, node, keep: fc.nat(7) }),
 );
 
@@ -189,7 +204,9 @@ const statements = fc.array(draft, { maxLength: 14 }).map((drafts) => {
         revoke(
           d.by,
           d.node,
-          ...made.filter(({ statement }, n) => statement.by === d.node && ((d.keep >> (n % 3)) & 1) === 1),
+          ...made.filter(
+            ({ statement }, n) => statement.by === d.node && ((d.keep >> (n % 3)) & 1) === 1,
+          ),
         ),
       );
   }
@@ -240,7 +257,8 @@ describe('for any set of statements', () => {
         const trust = evaluated(list);
         for (const id of trust.members.keys()) expect(trust.revoked.has(id)).toBe(false);
         const after = evaluated([...list, grant(by, about, { at: 77 })]);
-        for (const id of trust.revoked) expect(after.members.has(id) && !after.revoked.has(id)).toBe(false);
+        for (const id of trust.revoked)
+          expect(after.members.has(id) && !after.revoked.has(id)).toBe(false);
       }),
       { numRuns: 500 },
     );
@@ -268,7 +286,9 @@ describe('for any set of statements', () => {
         if (rulings === null) return;
         for (const member of evaluated(list).members.keys()) {
           const chain = chainsOf(rulings, [member]);
-          const alone = relevantOf(list).filter(({ hash, statement }) => chain.has(hash) && statement.kind === 'grant');
+          const alone = relevantOf(list).filter(
+            ({ hash, statement }) => chain.has(hash) && statement.kind === 'grant',
+          );
           expect(evaluated(alone).members.has(member)).toBe(true);
         }
       }),

@@ -16,15 +16,27 @@ import { thorough } from '../../../../fixtures/soak.ts';
 
 type Tree = Readonly<Record<string, MaybeEntry>>;
 
-const file = (hash: string, timeUs = 1, mode = 0o644): FileEntry => ({ kind: 'file', size: 1, mode, timeUs, hash });
+const file = (hash: string, timeUs = 1, mode = 0o644): FileEntry => ({
+  kind: 'file',
+  size: 1,
+  mode,
+  timeUs,
+  hash,
+});
 const mapOf = (tree: Tree) =>
   new Map(Object.entries(tree).filter((pair): pair is [string, Entry] => pair[1] !== undefined));
 
 /** All below `build` is an ignored build folder. */
-function decide(agreedTree: Tree, hereTree: Tree, thereTree: Tree, more: Partial<ReconcileRules> = {}) {
+function decide(
+  agreedTree: Tree,
+  hereTree: Tree,
+  thereTree: Tree,
+  more: Partial<ReconcileRules> = {},
+) {
   const [agreed, here, there] = [mapOf(agreedTree), mapOf(hereTree), mapOf(thereTree)];
   const paths = new Set([...agreed.keys(), ...here.keys(), ...there.keys()]);
-  const differs = (path: string) => [here, there].some((side) => !isSame(side.get(path), agreed.get(path)));
+  const differs = (path: string) =>
+    [here, there].some((side) => !isSame(side.get(path), agreed.get(path)));
   const ignoredRootOf = (path: string) => (path.startsWith('build') ? 'build' : null);
   const states: States = {
     agreed,
@@ -35,17 +47,34 @@ function decide(agreedTree: Tree, hereTree: Tree, thereTree: Tree, more: Partial
     builds: new Set(['build']),
   };
   const units = atomicUnitsOf(states);
-  const rules: ReconcileRules = { units, waits: new Set(), winnerAt: () => 'here', merged: new Map(), ...more };
+  const rules: ReconcileRules = {
+    units,
+    waits: new Set(),
+    winnerAt: () => 'here',
+    merged: new Map(),
+    ...more,
+  };
   const { plan, losers } = reconcile(states, rules);
   const result = mapOf({ ...agreedTree, ...Object.fromEntries(plan) });
-  return { result: Object.fromEntries(result), lost: losers.map(({ path, side }) => `${path} ${side}`), losers };
+  return {
+    result: Object.fromEntries(result),
+    lost: losers.map(({ path, side }) => `${path} ${side}`),
+    losers,
+  };
 }
 
 describe('the table', () => {
-  const [old, mine, theirs, both] = [file('old'), file('mine', 2), file('theirs', 3), file('both', 3)];
+  const [old, mine, theirs, both] = [
+    file('old'),
+    file('mine', 2),
+    file('theirs', 3),
+    file('both', 3),
+  ];
   const ofNodes = { winnerAt: () => null };
 
-  it.each<[string, MaybeEntry, MaybeEntry, MaybeEntry, Partial<ReconcileRules>, MaybeEntry, string[]]>([
+  it.each<
+    [string, MaybeEntry, MaybeEntry, MaybeEntry, Partial<ReconcileRules>, MaybeEntry, string[]]
+  >([
     ['a change that waits', old, old, theirs, { waits: new Set(['a']) }, old, []],
     ['the same content', old, file('new', 2), file('new', 3), {}, file('new', 3), []],
     ['a touch there', old, old, file('old', 5), {}, file('old', 5), []],
@@ -60,7 +89,15 @@ describe('the table', () => {
     ['texts that merge', old, mine, theirs, { merged: new Map([['a', both]]) }, both, []],
     ["a person's edit", old, mine, theirs, {}, mine, ['a there']],
     ['the later of two nodes', old, mine, theirs, ofNodes, theirs, ['a here']],
-    ['a mode here and a content there', old, file('old', 1, 0o755), theirs, {}, file('theirs', 3, 0o755), []],
+    [
+      'a mode here and a content there',
+      old,
+      file('old', 1, 0o755),
+      theirs,
+      {},
+      file('theirs', 3, 0o755),
+      [],
+    ],
   ])('%s', (_, agreed, here, there, rules, result, lost) => {
     const decided = decide({ a: agreed }, { a: here }, { a: there }, rules);
     expect([decided.result['a'], decided.lost]).toEqual([result, lost]);
@@ -78,14 +115,40 @@ describe('the table', () => {
 
   it.each<[string, Tree, Tree, 'joined' | 'whole']>([
     ['different files', { 'build/a': mine }, { 'build/b': theirs }, 'joined'],
-    ['one file alike', { 'build/a': both, 'build/c': mine }, { 'build/a': both, 'build/d': theirs }, 'joined'],
+    [
+      'one file alike',
+      { 'build/a': both, 'build/c': mine },
+      { 'build/a': both, 'build/d': theirs },
+      'joined',
+    ],
     ['a deletion and another file', { 'build/a': undefined }, { 'build/c': theirs }, 'joined'],
     ['a state on one side', { 'build/c': mine }, { 'build/.ninja_log': theirs }, 'joined'],
-    ['states of two trees', { 'build/x/.ninja_log': mine }, { 'build/y/.ninja_log': theirs }, 'joined'],
-    ['states of one tree', { 'build/CMakeCache.txt': mine }, { 'build/x/.ninja_log': theirs }, 'whole'],
-    ['a file and its deletion', { 'build/a': mine }, { 'build/a': undefined, 'build/b': undefined }, 'whole'],
+    [
+      'states of two trees',
+      { 'build/x/.ninja_log': mine },
+      { 'build/y/.ninja_log': theirs },
+      'joined',
+    ],
+    [
+      'states of one tree',
+      { 'build/CMakeCache.txt': mine },
+      { 'build/x/.ninja_log': theirs },
+      'whole',
+    ],
+    [
+      'a file and its deletion',
+      { 'build/a': mine },
+      { 'build/a': undefined, 'build/b': undefined },
+      'whole',
+    ],
   ])('in a build folder: %s', (_, ofHere, ofThere, outcome) => {
-    const agreed = { build: FOLDER, 'build/x': FOLDER, 'build/y': FOLDER, 'build/a': old, 'build/b': old };
+    const agreed = {
+      build: FOLDER,
+      'build/x': FOLDER,
+      'build/y': FOLDER,
+      'build/a': old,
+      'build/b': old,
+    };
     const { result } = decide(agreed, { ...agreed, ...ofHere }, { ...agreed, ...ofThere });
     expect(result).toEqual({ ...agreed, ...ofHere, ...(outcome === 'joined' ? ofThere : {}) });
   });
@@ -93,7 +156,9 @@ describe('the table', () => {
   it('keeps a change that waits out of a unit that wins', () => {
     const agreed = { build: FOLDER, 'build/a': old };
     const there = { ...agreed, 'build/a': theirs, 'build/waits': theirs };
-    const { result } = decide(agreed, { build: FOLDER }, there, { waits: new Set(['build/waits']) });
+    const { result } = decide(agreed, { build: FOLDER }, there, {
+      waits: new Set(['build/waits']),
+    });
     expect(result).toEqual({ ...agreed, 'build/a': theirs });
   });
 
@@ -104,7 +169,10 @@ describe('the table', () => {
 
   it('keeps a folder that was deleted there for a file that is new in it here', () => {
     const agreed = { d: FOLDER, 'd/old': old };
-    expect(decide(agreed, { ...agreed, 'd/new': mine }, {}).result).toEqual({ d: FOLDER, 'd/new': mine });
+    expect(decide(agreed, { ...agreed, 'd/new': mine }, {}).result).toEqual({
+      d: FOLDER,
+      'd/new': mine,
+    });
   });
 });
 
@@ -115,7 +183,8 @@ describe('any three states', () => {
     fc.tuple(fc.constantFrom('1', '2', '3'), fc.nat(2)).map(([hash, timeUs]) => file(hash, timeUs)),
   );
   const anyChange = fc.dictionary(fc.constantFrom(...PATHS), anyAt, { noNullPrototype: true });
-  const liesInFolders = (tree: Tree, path: string) => foldersAbove(path).every((one) => tree[one]?.kind === 'folder');
+  const liesInFolders = (tree: Tree, path: string) =>
+    foldersAbove(path).every((one) => tree[one]?.kind === 'folder');
   const sound = (tree: Tree): Tree =>
     Object.fromEntries([...mapOf(tree)].filter(([path]) => liesInFolders(tree, path)));
   const anyStates = fc.tuple(anyChange, anyChange, anyChange).map(([first, mine, theirs]) => {
@@ -125,15 +194,22 @@ describe('any three states', () => {
 
   it.runIf(thorough)('give a tree in which every new content is, or is among the losers', () => {
     fc.assert(
-      fc.property(anyStates, fc.constantFrom('here' as const, null), ([agreed, here, there], winner) => {
-        const { result, losers } = decide(agreed, here, there, { winnerAt: () => winner });
-        expect(result).toEqual(sound(result));
-        for (const [path, entry] of [...Object.entries(here), ...Object.entries(there)]) {
-          if (!isFileOrLink(entry) || hasSameContent(entry, agreed[path])) continue;
-          const kept = [result[path], ...losers.filter((one) => one.path === path).map((one) => one.entry)];
-          expect(kept.some((one) => hasSameContent(one, entry))).toBe(true);
-        }
-      }),
+      fc.property(
+        anyStates,
+        fc.constantFrom('here' as const, null),
+        ([agreed, here, there], winner) => {
+          const { result, losers } = decide(agreed, here, there, { winnerAt: () => winner });
+          expect(result).toEqual(sound(result));
+          for (const [path, entry] of [...Object.entries(here), ...Object.entries(there)]) {
+            if (!isFileOrLink(entry) || hasSameContent(entry, agreed[path])) continue;
+            const kept = [
+              result[path],
+              ...losers.filter((one) => one.path === path).map((one) => one.entry),
+            ];
+            expect(kept.some((one) => hasSameContent(one, entry))).toBe(true);
+          }
+        },
+      ),
       { numRuns: 3000 },
     );
   });
