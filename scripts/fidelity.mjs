@@ -81,7 +81,8 @@ const differences = (here, there) =>
 
 /** Shows the first line in which two outputs differ. */
 function shortDifference(here, there) {
-  const [a, b] = [here.split('\n'), there.split('\n')];
+  const a = here.split('\n');
+  const b = there.split('\n');
   const at = a.findIndex((line, index) => line !== b[index]);
   return `line ${at + 1}: here ${JSON.stringify(a[at]?.slice(0, 120))}, there ${JSON.stringify(b[at]?.slice(0, 120))}`;
 }
@@ -161,10 +162,8 @@ async function compare(project, mesh, sources) {
       0,
       run.cwd.length - (project.folder === undefined ? 0 : project.folder.length + 1),
     );
-    const [out, outThere] = [
-      masked(here.stdout, [root('here')]),
-      masked(run.stdout, [inside, root('there')]),
-    ];
+    const out = masked(here.stdout, [root('here')]);
+    const outThere = masked(run.stdout, [inside, root('there')]);
     if (out !== outThere)
       problems.push(`${where}: stdout differs at ${shortDifference(out, outThere)}`);
     const { conflicts, held_back: heldBack } = run.changes;

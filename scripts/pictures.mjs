@@ -12,7 +12,9 @@ import { buildJob, testsProject } from './demo-project.mjs';
 import { CLI_PATH, leaveCleanly, LoopbackMesh, runProgram } from './loopback-mesh.mjs';
 
 const COLUMNS = 104;
-const [CELL_WIDTH_PX, LINE_PX, MARGIN_PX] = [8.43, 19, 14];
+const CELL_WIDTH_PX = 8.43;
+const LINE_PX = 19;
+const MARGIN_PX = 14;
 const LINE_MS_MAX = 180_000;
 const PAUSE_MS = 25_000;
 const COLOURS = {
@@ -30,7 +32,8 @@ const folder = resolve(given);
 const mesh = new LoopbackMesh('meshwork-pictures-');
 leaveCleanly(() => mesh.remove());
 
-const [home, bin] = [join(mesh.folder, 'home'), join(mesh.folder, 'bin')];
+const home = join(mesh.folder, 'home');
+const bin = join(mesh.folder, 'bin');
 /** Without this shell's other variables, of which notices would tell. */
 const env = {
   PATH: `${bin}:${process.env.PATH}`,
@@ -111,10 +114,8 @@ function svgOf(screen) {
       .map((text) => `<tspan${style}>${Anser.escapeForHtml(text)}</tspan>`);
     rows.push(rows.pop() + first, ...more);
   }
-  const [width, height] = [
-    Math.ceil(COLUMNS * CELL_WIDTH_PX) + 2 * MARGIN_PX,
-    rows.length * LINE_PX + 2 * MARGIN_PX,
-  ];
+  const width = Math.ceil(COLUMNS * CELL_WIDTH_PX) + 2 * MARGIN_PX;
+  const height = rows.length * LINE_PX + 2 * MARGIN_PX;
   const texts = rows.map(
     (row, at) =>
       `<text x="${MARGIN_PX}" y="${MARGIN_PX + 14 + at * LINE_PX}" xml:space="preserve">${row}</text>`,

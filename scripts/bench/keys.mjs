@@ -14,7 +14,8 @@ export async function echoTimes({ here, path }, count) {
     Object.entries(here.env).filter(([, value]) => value !== undefined),
   );
   const terminal = spawn(file, args, { cols: 200, cwd: path(), env });
-  let [shown, shownAtMs] = ['', 0];
+  let shown = '';
+  let shownAtMs = 0;
   terminal.onData((text) => ([shown, shownAtMs] = [shown + text, performance.now()]));
   const type = async (keys, expected) => {
     shown = '';

@@ -104,11 +104,9 @@ function historyOf(files, commits) {
 }
 
 export const unchanged = partOf(async (bed, scale) => {
-  const [files, commits, root] = [
-    scaled(75_000, scale),
-    scaled(20_000, scale),
-    bed.path('project'),
-  ];
+  const files = scaled(75_000, scale);
+  const commits = scaled(20_000, scale);
+  const root = bed.path('project');
   const options = { cwd: root, env: GIT_ENVIRONMENT };
   await bed.programs.run(git('init', '-q', '-b', 'main', root), { env: GIT_ENVIRONMENT });
   await bed.programs.run(git('fast-import', '--quiet'), {

@@ -23,7 +23,10 @@ async function write(stream, count) {
 
 /** Reads into one buffer, so that the reader takes little of the core that it shares with a node. */
 async function read(open) {
-  let [bytes, firstMs, lastMs, from] = [0, null, 0, null];
+  let bytes = 0;
+  let firstMs = null;
+  let lastMs = 0;
+  let from = null;
   const callback = (count) => {
     lastMs = performance.now();
     firstMs ??= lastMs;

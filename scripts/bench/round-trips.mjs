@@ -87,7 +87,8 @@ function workOf(bed, ours, theirs) {
 }
 
 async function timeWork(bed, rounds) {
-  const [ours, theirs] = [await makeProject(bed, 'ours'), await makeProject(bed, 'theirs')];
+  const ours = await makeProject(bed, 'ours');
+  const theirs = await makeProject(bed, 'theirs');
   for (const line of ['make', 'true']) await byMeshwork(bed, ours, line);
   await bySsh(bed, theirs, 'make');
   const rows = [];
@@ -114,7 +115,8 @@ export const roundTrips = {
       withTestbed({ roundTripMs, mbits: 1000, slots: 2 }, (bed) =>
         timeWork(bed, scaled(ROUNDS, scale)),
       );
-    const [near, far] = [await timesAt(DELAYS_MS[0]), await timesAt(DELAYS_MS[1])];
+    const near = await timesAt(DELAYS_MS[0]);
+    const far = await timesAt(DELAYS_MS[1]);
     return near.map(({ title, target, times }, row) => {
       const [ours, theirs] = times.map(
         (ms, at) => (far[row].times[at] - ms) / (DELAYS_MS[1] - DELAYS_MS[0]),

@@ -34,7 +34,8 @@ function forward(from, to, wire) {
   to.on('drain', regulate);
 }
 
-const [forth, back] = [{ freeMs: 0 }, { freeMs: 0 }];
+const forth = { freeMs: 0 };
+const back = { freeMs: 0 };
 const options = { noDelay: true, allowHalfOpen: true };
 const server = createServer(options, (near) => {
   const far = connect({ port, host: '127.0.0.1', ...options });

@@ -106,7 +106,8 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
  */
 export async function withTestbed(settings, use) {
   check(!isAbandoned, 'the benchmark is ending');
-  const [mesh, programs] = [new LoopbackMesh('mw-bench-'), new Programs()];
+  const mesh = new LoopbackMesh('mw-bench-');
+  const programs = new Programs();
   let removal;
   const remove = () => (removal ??= programs.end().then(() => mesh.remove()));
   removals.add(remove);

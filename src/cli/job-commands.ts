@@ -86,7 +86,8 @@ export async function waitCommand({ connect, json }: CliContext, job: string): P
 
 async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
   if (result.attempts === 0) return result;
-  const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
+  const stdout = new JsonOutput();
+  const stderr = new JsonOutput();
   let dropped = false;
   const onGap = (): void => void (dropped = true);
   const read = (stream: 'stdout' | 'stderr', output: JsonOutput) =>

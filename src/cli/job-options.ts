@@ -2,8 +2,8 @@
 import { isAbsolute, resolve } from 'node:path';
 import { homedir } from 'node:os';
 import { type Command as Program, Option } from 'commander';
-import type { Result } from '../util/index.ts';
 import {
+  type Result,
   ARCH_ALIASES,
   MeshError,
   MIB,

@@ -15,8 +15,14 @@ import { pause } from '../platform/pause.ts';
 import type { ApiHello, ApiParams, ApiResults } from '../protocol/control-socket.ts';
 import type { JobSpec } from '../protocol/job-spec.ts';
 import type { Home } from '../settings/home-paths.ts';
-import type { ApiConnection, DaemonLink, PlainMethod } from './connection.ts';
-import { connectionLost, olderDaemonError, openConnection } from './connection.ts';
+import {
+  type ApiConnection,
+  type DaemonLink,
+  type PlainMethod,
+  connectionLost,
+  olderDaemonError,
+  openConnection,
+} from './connection.ts';
 import { JobSession, type JobHandle, type JobIo, NO_IO } from './job-session.ts';
 import { readLogs, type LogsIo, type LogsRequest } from './logs.ts';
 

@@ -1,8 +1,9 @@
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
-import type { ErrorCode, Result } from '../util/index.ts';
 import {
+  type ErrorCode,
+  type Result,
   err,
   KIB,
   MeshError,

@@ -2,8 +2,8 @@
 import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import type { ErrorCode } from '../util/index.ts';
 import {
+  type ErrorCode,
   isTable,
   MeshError,
   messageOf,

@@ -170,7 +170,8 @@ export class SystemService {
 
   /** @returns a function that restores an installed service as it is now, after changes by `write` */
   snapshot(): () => Promise<void> {
-    const [text, record] = [this.#fileText(), this.#record];
+    const text = this.#fileText();
+    const record = this.#record;
     return async () => {
       if (text !== null && record !== null) await this.#writeAndLoad(text, record);
     };

@@ -2,8 +2,8 @@
 // their ports can be "led back": tunnelled from the executor's localhost to this machine.
 import { relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
-import type { NamedPort } from './rules/environment/local-ports.ts';
 import {
+  type NamedPort,
   localPortsInFile,
   localPortsInWords,
   localPortsNamedBy,

@@ -15,8 +15,9 @@ import { captureLoginEnvironment, resolveExecUser } from '../platform/machine/lo
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
 import { loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
-import type { LeaseId, Logger } from '../util/index.ts';
 import {
+  type LeaseId,
+  type Logger,
   base32,
   errorCodeOf,
   hasCode,

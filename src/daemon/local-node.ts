@@ -292,7 +292,8 @@ const program = programHash();
 /** What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means no problem. */
 function doctorReportOf(parts: NodeParts): DoctorReport {
   const { name: ownName, config, login, audit, views, executorJobs } = parts;
-  const [mesh, self] = [parts.mesh(), parts.self()];
+  const mesh = parts.mesh();
+  const self = parts.self();
   const { discovery, trust, diagnostics } = mesh;
   const admins = [...trust.members.values()].filter(({ roles }) => roles.includes('admin'));
   const nameOf = (id: NodeId): string => mesh.nameOf(id);

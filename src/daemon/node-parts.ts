@@ -8,8 +8,16 @@ import {
   stackOf,
   VERSION,
 } from '../util/index.ts';
-import type { ChainedLog, LoadedIdentity, MeshOptions, MeshSeed, ThisNode } from '../mesh/index.ts';
-import { Discovery, JoinAndLeave, Mesh } from '../mesh/index.ts';
+import {
+  type ChainedLog,
+  type LoadedIdentity,
+  type MeshOptions,
+  type MeshSeed,
+  type ThisNode,
+  Discovery,
+  JoinAndLeave,
+  Mesh,
+} from '../mesh/index.ts';
 import { PathViews } from '../processes/index.ts';
 import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
 import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-versions.ts';

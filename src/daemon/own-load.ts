@@ -164,7 +164,8 @@ export class OwnLoad {
   /** Reports this node's load, a sleep and new addresses to the mesh. Keeps the machine awake for others' jobs. */
   #reportState(): void {
     const { mesh, executor, config } = this.#options;
-    const [wallMs, monotonicMs] = [Date.now(), nowMs()];
+    const wallMs = Date.now();
+    const monotonicMs = nowMs();
     // The monotonic clock of some systems stands still during sleep, that of others does not: a gap in either counts.
     const gapMs = Math.max(wallMs - this.#wallMs, monotonicMs - this.#monotonicMs) - SAMPLE_MS;
     this.#wallMs = wallMs;

@@ -1,6 +1,7 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import type { ErrorCode, JobId } from '../util/index.ts';
 import {
+  type ErrorCode,
+  type JobId,
   bytesOfText,
   escapeControls,
   hasCode,
@@ -17,15 +18,16 @@ import {
   looksSecret,
 } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
-import type {
-  ExecutorFiles,
-  Project,
-  ProjectFiles,
-  ShelvedJob,
-  Unshelved,
-  UndoRequest,
+import {
+  type ExecutorFiles,
+  type Project,
+  type ProjectFiles,
+  type ShelvedJob,
+  type Unshelved,
+  type UndoRequest,
+  settingsOf,
+  variableKey,
 } from '../sync/index.ts';
-import { settingsOf, variableKey } from '../sync/index.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';

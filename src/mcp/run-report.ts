@@ -123,7 +123,8 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
 function nextStep(outcome: JobOutcome, waitS: number): string | null {
   const { job_id, state } = outcome.run;
   if (state === 'finished' || job_id === null) return null;
-  const [stdout, stderr] = [outcome.stdout.totalBytes, outcome.stderr.totalBytes];
+  const stdout = outcome.stdout.totalBytes;
+  const stderr = outcome.stderr.totalBytes;
   const from =
     stdout + stderr === 0
       ? 'offset 0'

@@ -63,7 +63,8 @@ export class SmallFileReader {
   }
 
   async #stat(path: string): ReturnType<typeof stampOf> {
-    const [folder, name] = [dirname(path), basename(path)];
+    const folder = dirname(path);
+    const name = basename(path);
     const asked = this.#folders.get(folder) ?? missingIn(folder);
     this.#folders.set(folder, asked);
     const absent = await asked;

@@ -1,5 +1,8 @@
-import type { AttemptKey, JobId, Logger, NodeId } from '../util/index.ts';
 import {
+  type AttemptKey,
+  type JobId,
+  type Logger,
+  type NodeId,
   attemptKey,
   KeyedQueue,
   MeshError,

@@ -75,7 +75,8 @@ export class Tunnel {
     readonly back: number;
     readonly received: number | null;
   } {
-    const [forth, back] = [mux.nextId(), mux.nextId()];
+    const forth = mux.nextId();
+    const back = mux.nextId();
     this.#open(mux, forth, back);
     return { forth, back, received: this.#wasAnswered ? this.#receivedBytes : null };
   }

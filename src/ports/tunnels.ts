@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { JobId, Logger, NodeId } from '../util/index.ts';
 import { STREAMS_MAX } from '../protocol/stream-mux.ts';
-import type { TunnelMessageOf } from '../protocol/ports.ts';
 import {
+  type TunnelMessageOf,
   TUNNEL_WINDOW_BYTES,
   TUNNELS_PROTOCOL,
   WIDE_TUNNEL_WINDOW_BYTES,
@@ -62,7 +62,8 @@ export class Tunnels {
   /** Forwards a connection that was accepted here to another node. Without a link, the connection waits for one. */
   forward(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
-    const [id, link] = [randomUUID(), this.linkTo(node)];
+    const id = randomUUID();
+    const link = this.linkTo(node);
     const wide =
       link !== null &&
       !isBeforeProtocol4(link) &&

@@ -1,7 +1,14 @@
 import { dirname } from 'node:path';
 import type { Socket } from 'node:net';
-import type { AttemptKey, JobId, Logger } from '../util/index.ts';
-import { attemptKey, attemptName, messageOf, parseJson } from '../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  type Logger,
+  attemptKey,
+  attemptName,
+  messageOf,
+  parseJson,
+} from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
 import {

@@ -53,7 +53,8 @@ export class FrameReader<Head> {
       at += part.length;
       this.#filled += part.length;
       if (this.#filled < into.length) return null;
-      [this.#open, this.#filled] = [null, 0];
+      this.#open = null;
+      this.#filled = 0;
       if (open !== null) {
         onFrame(open.head, open.body);
         continue;
@@ -72,7 +73,8 @@ export const SOCKET_FRAMES: FrameFormat<{ readonly channel: Channel }> = {
   headBytes: FRAME_PREFIX_BYTES,
   mayShareChunk: true,
   readHead(head) {
-    const [length, channel] = [head.getUint32(0), head.getUint8(4)];
+    const length = head.getUint32(0);
+    const channel = head.getUint8(4);
     if (length < 1 || length > FRAME_BYTES_MAX) return `a frame of ${length} bytes`;
     if (channel !== CHANNEL_CONTROL && channel !== CHANNEL_DATA)
       return `a frame on channel ${channel}`;

@@ -22,7 +22,8 @@ export const groupLimits = (
 });
 
 /** Where an id holds the item's index: right after the ULID's time, so that a short prefix tells items apart. */
-const [INDEX_AT, INDEX_END] = [10, 12];
+const INDEX_AT = 10;
+const INDEX_END = 12;
 const GROUP_MARKER = 'ZZ';
 
 const withIndex = (job: JobId, place: string): JobId =>

@@ -1,7 +1,14 @@
 // The schema of a job's record: what nodes store and report about a job.
 import { z } from 'zod';
-import type { ResultField, ResultFields, ResultName } from './result-fields.ts';
-import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS } from './result-fields.ts';
+import {
+  type ResultField,
+  type ResultFields,
+  type ResultName,
+  JOB_REASONS,
+  JOB_STATES,
+  mapFields,
+  RESULT_FIELDS,
+} from './result-fields.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { changesSchema } from './sync/changes.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';

@@ -1,7 +1,18 @@
 // The invitation token, and the messages by which a new node joins a mesh with it.
 import { z } from 'zod';
-import type { InviteId, MeshId, NodeId, Result } from '../util/index.ts';
-import { assert, base32, err, isInviteId, isMeshId, isNodeId, ok } from '../util/index.ts';
+import {
+  type InviteId,
+  type MeshId,
+  type NodeId,
+  type Result,
+  assert,
+  base32,
+  err,
+  isInviteId,
+  isMeshId,
+  isNodeId,
+  ok,
+} from '../util/index.ts';
 import { nodeIdSchema, ROLES, statementSchema, type Role } from './trust.ts';
 import type { MemberAddress } from './membership.ts';
 

@@ -14,8 +14,15 @@ import {
   type Setting,
   SETTINGS,
 } from './config-schema.ts';
-import type { KnownSettings, Table } from './toml-file.ts';
-import { didYouMean, describeFault, readSettingsFile, tableOf, valueAt } from './toml-file.ts';
+import {
+  type KnownSettings,
+  type Table,
+  didYouMean,
+  describeFault,
+  readSettingsFile,
+  tableOf,
+  valueAt,
+} from './toml-file.ts';
 
 /** Variables with the prefix `MESHWORK_` that are not settings. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set([

@@ -48,7 +48,8 @@ export function normalisedText(bytes: string): string {
 function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
   let text = '';
   for (let at = 0; at + 1 < bytes.length; at += 2) {
-    const [first, second] = [bytes.charCodeAt(at), bytes.charCodeAt(at + 1)];
+    const first = bytes.charCodeAt(at);
+    const second = bytes.charCodeAt(at + 1);
     text += String.fromCharCode(isLittleEndian ? first | (second << 8) : (first << 8) | second);
   }
   return text;

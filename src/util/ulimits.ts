@@ -73,9 +73,11 @@ export function fitLimits(
   wanted: Readonly<CarriedLimits>,
   node: Limits,
 ): Record<'lines' | 'unmet', string[]> {
-  const [lines, unmet]: [string[], string[]] = [[], []];
+  const lines: string[] = [];
+  const unmet: string[] = [];
   for (const [option, { name, unit }] of Object.entries(ULIMITS)) {
-    const [limit, own] = [wanted[option], node[option]];
+    const limit = wanted[option];
+    const own = node[option];
     if (limit === undefined || own === undefined) continue;
     const text = (amount: number, per = unit): string =>
       amount >= UNLIMITED ? 'unlimited' : String(Math.floor(amount / per));

@@ -135,7 +135,8 @@ export class PageServer {
     if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie)))
       return refuse(403, ACCESS_DENIED);
     this.#anonymous.delete(request.socket);
-    const [file, answer] = [this.#files.get(path), this.#answers.get(path)];
+    const file = this.#files.get(path);
+    const answer = this.#answers.get(path);
     if (method === 'GET' && path === '/')
       return send(200, 'text/html; charset=utf-8', pageWith(''));
     if (method === 'GET' && file !== undefined) return send(200, file.type, file.bytes);

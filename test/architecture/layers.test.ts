@@ -24,7 +24,8 @@ const FOR_INTERFACES = [
 ];
 
 function mayImport(from: string, target: string): boolean {
-  const [own, other] = [subjectOf(from), subjectOf(target)];
+  const own = subjectOf(from);
+  const other = subjectOf(target);
   if (own === other || own === 'main.ts') return true;
   if (own === 'cli.ts') return under(target, 'platform', 'main.ts', 'cli/first-word.ts');
   if (INTERFACES.includes(own) || own === 'agents')
@@ -45,7 +46,8 @@ const TAKES_SINGLE_FILES = [
 ];
 
 function bypassesIndex(from: string, target: string): boolean {
-  const [own, other] = [subjectOf(from), subjectOf(target)];
+  const own = subjectOf(from);
+  const other = subjectOf(target);
   if (
     own === other ||
     !WITH_INDEX.includes(other) ||

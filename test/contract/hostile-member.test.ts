@@ -1,10 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { signGrant, signRevoke } from '../../src/mesh/identity/signatures.ts';
+import { signGrant, signRevoke, type Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MeshId } from '../../src/util/ids.ts';
 import { recordText } from '../../src/mesh/rules/membership/record.ts';
-import type { Identity } from '../../src/mesh/identity/signatures.ts';
 import type { MemberRecord, RecordItem } from '../../src/protocol/membership.ts';
 import { decodeToken } from '../../src/protocol/pairing.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';
@@ -152,7 +151,10 @@ describe('what is not a message ends the link, and nothing else', () => {
 describe('jobs', () => {
   it('start without a lease, twice, with another command or cwd, with streams in use: never more than was granted', async () => {
     const link = await open();
-    const [noLease, twice, other, clash] = [newJob(), newJob(), newJob(), newJob()];
+    const noLease = newJob();
+    const twice = newJob();
+    const other = newJob();
+    const clash = newJob();
     link.send(start(noLease, 'a'.repeat(26), line(`touch ${marker('nolease')}`)));
     expect(await link.next('job.not_started')).toMatchObject({ job: noLease });
 

@@ -24,7 +24,8 @@ it('reaches no other server of the node, and is told of no job of another', asyn
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   const link = await hostile.open(3);
-  const [own, other] = [await runningJob(link), newJob()];
+  const own = await runningJob(link);
+  const other = newJob();
 
   link.send({
     t: 'port.ask',

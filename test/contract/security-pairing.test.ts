@@ -23,7 +23,8 @@ describe('a token in hostile hands', () => {
     const [inviter, friend] = await set.mesh(['inviter', 'friend']);
     if (inviter === undefined || friend === undefined) throw new Error('two nodes');
     const port = await portOf(inviter);
-    const [plain, curve] = [await makeTestIdentity(), await makeTestIdentity('p256')];
+    const plain = await makeTestIdentity();
+    const curve = await makeTestIdentity('p256');
     const noRole = await pairRaw(port, plain, plain, await tokenOf(inviter), { wants: ['admin'] });
     expect(noRole.reply).toMatchObject({ t: 'pair.refused', code: 'not_permitted' });
     const noKey = await pairRaw(port, curve, curve, await tokenOf(inviter));

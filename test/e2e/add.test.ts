@@ -274,7 +274,8 @@ describe.skipIf(!thorough || lacks('sshd', 'network namespaces'))(
     /** From then on an agent alone has the key. */
     async function giveKeyToAgent(box: SshMachine): Promise<void> {
       const { folder } = box;
-      const [socket, key] = [join(folder, 'agent'), join(folder, 'user_key')];
+      const socket = join(folder, 'agent');
+      const key = join(folder, 'user_key');
       agent = spawn('ssh-agent', ['-D', '-a', socket], { stdio: 'ignore' });
       await until('the agent is there', () => existsSync(socket));
       const added = await startProgram('ssh-add', [key], { env: { SSH_AUTH_SOCK: socket } }).done;

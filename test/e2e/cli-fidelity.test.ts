@@ -493,7 +493,8 @@ describe.runIf(thorough)('much output', () => {
     const [found] = await until('yes runs', () => nonEmpty(processesNamed(yes).filter(isYes)));
     const ticks = (): string => processorTicks(found?.pid ?? 0);
     // Buffers fill, then its processor time stands still: the same reading many times in a row.
-    let [last, same] = ['', 0];
+    let last = '';
+    let same = 0;
     await until('yes is held back', () => {
       const now = ticks();
       same = now === last ? same + 1 : 0;

@@ -194,7 +194,8 @@ describe.runIf(thorough)('logs', () => {
   });
 
   it('an offset past the end, and the beginning of several ids, are told', async () => {
-    const [first, second] = [await background('echo x'), await background('echo y')];
+    const first = await background('echo x');
+    const second = await background('echo y');
     await cli('origin', ['wait', first]);
     const past = await cli('third', ['logs', '--since-offset', '99', first]);
     expect(past.stderr.toString()).toMatch(/99.*past the end.*\[offset_out_of_range\]/);

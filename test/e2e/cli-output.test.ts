@@ -1,8 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RUN_KEYS } from '../fixtures/job-record.ts';
-import { CLI, processesNamed, run, sleepWords } from '../fixtures/nodes.ts';
-import { startProgram, TestMesh, TREE_GONE_MS_MAX, until } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  processesNamed,
+  run,
+  sleepWords,
+  startProgram,
+  TestMesh,
+  TREE_GONE_MS_MAX,
+  until,
+} from '../fixtures/nodes.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /** What the commands print: the JSON shapes of docs/cli.md, what a person reads, and map's order. */

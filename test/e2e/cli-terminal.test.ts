@@ -206,7 +206,8 @@ it.runIf(thorough)(
   async () => {
     const ran = await ranAtTerminal(meshwork('run', '--on', 'peer', '--', 'exit 3'));
     expect(ran.code).toBe(3);
-    const [dim, reset] = ['\u001B[2m', '\u001B[0m'];
+    const dim = '\u001B[2m';
+    const reset = '\u001B[0m';
     expect(ran.stdout.toString().replace(dim, '<').replace(reset, '>')).toMatch(
       /^<exit 3 on peer in \d.*s>\r\n$/,
     );

@@ -162,7 +162,8 @@ describe('run --on all', () => {
   });
 
   it.runIf(thorough)('ends on all nodes with Ctrl-C', async () => {
-    const [marks, sleep] = [mesh.folder('marks'), sleepWords()];
+    const marks = mesh.folder('marks');
+    const sleep = sleepWords();
     const running = desk.start(['run', '--on', 'all', '--', `touch ${NODE}; ${sleep}`], {
       cwd: marks,
     });

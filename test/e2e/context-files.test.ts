@@ -113,7 +113,8 @@ it.runIf(thorough).each(['nothing', 'a folder'])(
     const root = machines.project({
       'go.sh': 'cd "$HOME/$1" && cat README ~/beside && echo new > made\n',
     });
-    const [name, home] = [basename(root), machines.homes.tower];
+    const name = basename(root);
+    const home = machines.homes.tower;
     writeTree(home, {
       beside: 'of the tower\n',
       ...(what === 'nothing' ? {} : { [`${name}/README`]: 'Another one.\n' }),

@@ -95,7 +95,8 @@ describe.runIf(thorough)('a wrapper of the compiler that only this machine has',
 describe.runIf(thorough)('a hook of git that calls meshwork', () => {
   /** Says where it runs, by the zone, and fails if the word BAD is staged. */
   const CHECK = 'cat /etc/timezone; ! git diff --cached | grep BAD';
-  const [HERE, THERE] = ['Europe/Berlin', 'Asia/Tokyo'];
+  const HERE = 'Europe/Berlin';
+  const THERE = 'Asia/Tokyo';
   const hooked = (call: string, hook = 'pre-commit'): string => {
     const root = machines.project({ 'a.txt': 'good\n' });
     writeScript(join(root, '.git/hooks', hook), `exec meshwork ${call}`);

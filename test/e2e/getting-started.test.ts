@@ -12,7 +12,8 @@ import { SshMachine } from '../fixtures/ssh-machine.ts';
 const BLOCKS = [
   ...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^```sh\n(.*?)^```/gms),
 ].map(([, block = '']) => block);
-const [BY_SSH, ON_THIS_MACHINE] = ['meshwork add', '--home ~/tower'];
+const BY_SSH = 'meshwork add';
+const ON_THIS_MACHINE = '--home ~/tower';
 /** The nodes keep to loopback. Other tests may overload the machine, and `status` then says so of both. */
 const SETTINGS = {
   MESHWORK_LISTEN: '127.0.0.1:0',

@@ -43,7 +43,8 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
   /** Each item notes that it has run. The odd one then waits until `gate` exists. */
   function mapWithSlow() {
     const folder = mesh.folder(`marks-${projects}`);
-    const [gate, log] = [join(folder, 'gate'), join(folder, 'log')];
+    const gate = join(folder, 'gate');
+    const log = join(folder, 'log');
     const wait = `echo $MESHWORK_JOB_ID > ${folder}/id; until [ -e ${gate} ]; do sleep 0.05; done`;
     const running = map(
       `n={}; echo $n >> ${log}; echo out $n; : > $n.made; if [ $n = ${ODD} ]; then ${wait}; fi`,

@@ -186,7 +186,8 @@ it.skipIf(!thorough || lacks('root'))(
     await harden('');
     chmodSync(mesh.root, 0o711);
     const cwd = project({ '.gitignore': 'build\n', 'src/a': '' });
-    const [cached, linked] = [join(tower.home, 'cached'), join(tower.home, 'linked')];
+    const cached = join(tower.home, 'cached');
+    const linked = join(tower.home, 'linked');
     writeFileSync(cached, '');
     writeFileSync(linked, '');
     const made = 'mkdir -m 700 build; : > build/log; ln build/log build/same';

@@ -38,7 +38,8 @@ describe('other disks', () => {
   it.skipIf(!thorough || lacks('FUSE', 'bindfs'))(
     'see what another machine wrote, although lstat is stale',
     async () => {
-      const [server, disk] = [mesh.folder('server'), mesh.folder('disk')];
+      const server = mesh.folder('server');
+      const disk = mesh.folder('disk');
       const driver = startProgram('bindfs', ['-f', '-o', 'attr_timeout=600', server, disk]);
       onTestFinished(async () => {
         spawnSync('umount', ['--lazy', disk]);
@@ -65,7 +66,8 @@ describe('other disks', () => {
   it.skipIf(lacks('a loop device', 'mkfs.ext2'))(
     'serve a project whose listings have no file types',
     async () => {
-      const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
+      const image = join(mesh.folder('image'), 'ext2');
+      const disk = mesh.folder('untyped');
       writeFileSync(image, '');
       truncateSync(image, 16 * MIB);
       execFileSync('mkfs.ext2', ['-q', '-O', '^filetype', image]);

@@ -187,7 +187,8 @@ describe('a tree on a node of the same kind', () => {
 
   it('outlives its git work tree, says how to fetch its results, and goes when it is named', async () => {
     const root = nodes.project(LEAVES_OUT_LOGS);
-    const [kept, spare] = [`${root}-kept`, `${root}-spare`];
+    const kept = `${root}-kept`;
+    const spare = `${root}-spare`;
     shell(root, `git worktree add -q ${kept}; git worktree add -q ${spare}`);
     await nodes.run(kept, WRITES_LOG);
     await nodes.run(spare, 'echo two > source');
@@ -206,7 +207,8 @@ describe('a tree on a node of the same kind', () => {
   });
 
   it('is not overwritten for the next --clean while it has results, unlike one of --no-return', async () => {
-    const [wanted, unwanted] = [nodes.project(LEAVES_OUT_LOGS), nodes.project(LEAVES_OUT_LOGS)];
+    const wanted = nodes.project(LEAVES_OUT_LOGS);
+    const unwanted = nodes.project(LEAVES_OUT_LOGS);
     await nodes.run(wanted, WRITES_LOG, '--clean');
     for (const line of ['echo two > source', 'true']) await nodes.run(wanted, line, '--clean');
     expect(existsSync(`${nodes.treeOf(wanted, '2')}/logs/run.txt`)).toBe(true);
@@ -235,7 +237,8 @@ describe('a tree on a node of the same kind', () => {
   });
 
   it('is judged with its origin switched off, after a restart, and with a damaged record', async () => {
-    const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
+    const kept = nodes.project(LEAVES_OUT_LOGS);
+    const spare = nodes.project();
     await nodes.run(kept, WRITES_LOG);
     await nodes.run(spare, 'echo two > source');
     await nodes.there.must(['workspaces']);
@@ -274,10 +277,8 @@ it('a quota removes trees with builds of another platform, and refuses a command
     writeFileSync(join(root, 'data'), randomBytes(kib * KIB));
     return root;
   };
-  const [kept, spare] = [
-    projectOf(350, LEAVES_OUT_LOGS),
-    projectOf(350, 'echo build > .gitignore'),
-  ];
+  const kept = projectOf(350, LEAVES_OUT_LOGS);
+  const spare = projectOf(350, 'echo build > .gitignore');
   await nodes.run(kept, WRITES_LOG);
   await nodes.run(
     spare,
@@ -293,7 +294,8 @@ it('a quota removes trees with builds of another platform, and refuses a command
 
 it('uninstall and leave --purge refuse on both nodes while results lie in a tree, and --force gives them up', async () => {
   const nodes = await TwoNodes.forThisTest();
-  const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
+  const kept = nodes.project(LEAVES_OUT_LOGS);
+  const spare = nodes.project();
   await nodes.run(kept, WRITES_LOG);
   await nodes.run(spare, 'echo two > source');
   for (const node of [nodes.here, nodes.there]) {
@@ -339,7 +341,8 @@ it.runIf(thorough)(
   'a node keeps the results of an origin that leaves by force, and removes its other trees',
   async () => {
     const nodes = await TwoNodes.forThisTest();
-    const [kept, spare] = [nodes.project(LEAVES_OUT_LOGS), nodes.project()];
+    const kept = nodes.project(LEAVES_OUT_LOGS);
+    const spare = nodes.project();
     await nodes.run(kept, WRITES_LOG);
     await nodes.run(spare, 'echo two > source');
     expect(await nodes.here.must(['leave', '--purge', '--force'])).toContain(

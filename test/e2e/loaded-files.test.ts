@@ -75,7 +75,8 @@ vm.Script = class extends vm.Script {
 
   /** Makes a cache by a first start. `start` tells what became of the cache at a further one. */
   function filled(): { folder: string; file: string; start: () => string | undefined } {
-    const [folder, script] = [join(temporary(), 'cache'), join(temporary(), 'preload.cjs')];
+    const folder = join(temporary(), 'cache');
+    const script = join(temporary(), 'preload.cjs');
     writeFileSync(script, preload(folder));
     const start = (): string | undefined =>
       /^(\w+)\n.*\d\.\d/.exec(

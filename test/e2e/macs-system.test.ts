@@ -35,7 +35,8 @@ function block(mac: ImitatedMac): () => void {
 /** The variables with which a daemon and its runner obey `block`. */
 function blockable(mac: ImitatedMac, library: string): Record<string, string> {
   // The runner gets none of the daemon's variables. So it is started through a script that sets them.
-  const [node, preload] = [join(mac.folder, 'node'), join(mac.folder, 'as-script.cjs')];
+  const node = join(mac.folder, 'node');
+  const preload = join(mac.folder, 'as-script.cjs');
   writeScript(
     node,
     `LD_PRELOAD='${library}' BLOCKED_WHILE='${flagOf(mac)}' exec '${process.execPath}' "$@"`,
@@ -111,7 +112,8 @@ describe.skipIf(!thorough || lacks('cc'))(
     });
 
     it('leaves no terminal open after a typed command, for which the runner starts no ps', async () => {
-      const [desk, laptop] = [machines.mesh.node('desk'), machines.mesh.node('laptop')];
+      const desk = machines.mesh.node('desk');
+      const laptop = machines.mesh.node('laptop');
       machines.macs.laptop.takeCalls();
       // No tool of MCP has a terminal.
       const line = `'${process.execPath}' '${CLI}' --home '${desk.home}' run --on laptop -- sh -c 'sleep 1; tty'`;
@@ -202,7 +204,8 @@ describe.skipIf(!thorough || lacks('cc'))(
     });
 
     it('is told which entry to allow if macOS keeps the daemon off the local network', async () => {
-      const [desk, builder] = [machines.mesh.node('desk'), machines.mesh.node('builder')];
+      const desk = machines.mesh.node('desk');
+      const builder = machines.mesh.node('builder');
       machines.macs.desk.set({ local_network: 'denied' });
       await builder.crash();
       const entry = /Local Network, allow "node"/;
@@ -238,7 +241,8 @@ describe.skipIf(!thorough || lacks('cc'))(
 
     it('has a desk that goes down although a folder does not answer', async () => {
       const desk = machines.mesh.node('desk');
-      const [cwd, pid] = [machines.mesh.folder('blocked/last'), desk.pid ?? 0];
+      const cwd = machines.mesh.folder('blocked/last');
+      const pid = desk.pid ?? 0;
       block(machines.macs.desk);
       const waiting = start(desk.home, ['run', '--on', 'desk', '--', 'true'], { cwd });
       await desk.sees('that it waits', ({ notices }) => notices.join().includes('/blocked/last'));

@@ -115,7 +115,8 @@ describe("GNU parallel's replacement strings", () => {
   it.runIf(thorough)(
     'give jobs that run at once different slots, and such a batch can be resumed',
     async () => {
-      const [joblog, locks] = [`${mesh.folder('log')}/joblog`, mesh.folder('locks')];
+      const joblog = `${mesh.folder('log')}/joblog`;
+      const locks = mesh.folder('locks');
       const line = `mkdir ${locks}/{%} && echo {%} > part{#} && rmdir ${locks}/{%} && cat part{#}`;
       const words = ['-j', '2', '--joblog', joblog, '--resume-failed', '--', line];
       const { code, stdout, made } = await map(words, 'x\n'.repeat(12));

@@ -63,7 +63,8 @@ it.runIf(thorough).each(someOf(Object.keys(STOPS), 1))(
 it.runIf(thorough)(
   'a restart in the middle of a batch costs no item, and runs none twice',
   async () => {
-    const [cwd, log] = [project(), join(mesh.folder('restart'), 'log')];
+    const cwd = project();
+    const log = join(mesh.folder('restart'), 'log');
     const input = numbers(1, 40).join('\n');
     const running = desk().start(['map', '--on', 'peer', '--', `echo {} >> ${log}; : > {}.made`], {
       cwd,
@@ -82,13 +83,15 @@ it.runIf(thorough)(
 it.runIf(thorough)(
   'items that have ended before `down` come home whole, also to an origin that is slow',
   async () => {
-    const [cwd, folder] = [project(), mesh.folder('down')];
+    const cwd = project();
+    const folder = mesh.folder('down');
     const line = `echo {} >> ${folder}/log; until [ -e ${folder}/gate ]; do sleep 0.05; done; echo {}; : > {}.made`;
     const running = desk().start(['map', '--on', 'peer', '--', line, ':::', '1', '2'], { cwd });
     await until('both run', () => linesOf(`${folder}/log`).length === 2);
     const ends = (): number =>
       linesOf(join(peer().home, 'audit.log')).filter((one) => one.includes('"end"')).length;
-    const [endsBefore, origin] = [ends(), desk().pid ?? Number.NaN];
+    const endsBefore = ends();
+    const origin = desk().pid ?? Number.NaN;
     process.kill(origin, 'SIGSTOP');
     let down: Promise<string>;
     try {
@@ -115,7 +118,8 @@ it.each(
     1,
   ),
 )('%s --retry runs a job again after `down` on its node', async (_, words) => {
-  const [cwd, mark] = [project(), join(mesh.folder(`retry-${count}`), 'mark')];
+  const cwd = project();
+  const mark = join(mesh.folder(`retry-${count}`), 'mark');
   const line = `if [ ! -e ${mark} ]; then : > ${mark}; sleep 600; fi; echo again > made # {}`;
   const running = desk().start([...words, line], { cwd, input: words[0] === 'map' ? 'x' : '' });
   await until('it runs', () => existsSync(mark));
@@ -132,7 +136,8 @@ it.each(
 it.runIf(thorough)(
   'with a full spool, later items that hold all slots let the first one run',
   async () => {
-    const [cwd, bytes] = [project(), 20_000_000];
+    const cwd = project();
+    const bytes = 20_000_000;
     const line = `[ {} = 1 ] || { sleep 1; head -c ${bytes} /dev/zero; }; echo {}`;
     const words = ['map', '--on', 'peer', '--', line, ':::', '1', '2', '3'];
     // From this run the history knows that the later items take longest, so they are started first.

@@ -246,7 +246,8 @@ describe('parallel_execute', () => {
   );
 
   it.runIf(thorough)('runs more commands in one call than a result can show', async () => {
-    const [commandCount, failed] = [sized(1000, 240), [59, 119, 179, 239]];
+    const commandCount = sized(1000, 240);
+    const failed = [59, 119, 179, 239];
     const commands = Array.from({ length: commandCount }, (_, at) =>
       failed.includes(at) ? `echo bad ${at} >&2; exit 1` : `echo ${at}`,
     );

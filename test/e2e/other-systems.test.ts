@@ -91,7 +91,8 @@ it.runIf(thorough).each(SHELLS)(
       (
         await startProgram(join(toolFolder(shell) ?? '', shell), ['-c', line], { env }).done
       ).stderr.toString();
-    const [mac, loader] = [new ImitatedMac().env, { DYLD_LIBRARY_PATH: '/lib' }];
+    const mac = new ImitatedMac().env;
+    const loader = { DYLD_LIBRARY_PATH: '/lib' };
     expect(await said({ ...mac, ...loader })).toContain('DYLD_*');
     expect([await said(mac), await said(loader)]).toEqual(['', '']);
   },

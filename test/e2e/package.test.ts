@@ -143,7 +143,8 @@ describe.each(
 
   it.runIf(ARM_NODE !== undefined)('then runs on another processor, in qemu', async () => {
     // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script is its program.
-    const [node, preload] = [join(folder, 'arm-node'), join(folder, 'arm-node.cjs')];
+    const node = join(folder, 'arm-node');
+    const preload = join(folder, 'arm-node.cjs');
     writeFileSync(preload, `process.execPath = '${node}';`);
     const emulated = `qemu-aarch64 -L /usr/aarch64-linux-gnu '${ARM_NODE}' -r '${preload}'`;
     writeFileSync(node, `#!/bin/sh\nexec ${emulated} "$@"\n`, { mode: 0o755 });

@@ -489,7 +489,8 @@ describe('the shelf', () => {
     'holds nothing of a cancelled job that shared its tree with another one, or was live',
     async () => {
       const p = await mesh.project(LETTERS);
-      const [cancelled, other] = [await p.start('n1'), await p.start('n1')];
+      const cancelled = await p.start('n1');
+      const other = await p.start('n1');
       await cancelled.line('echo 2 > a');
       await other.line('echo 2 > b');
       expect((await cancelled.cancel()).notices).not.toEqual([]);

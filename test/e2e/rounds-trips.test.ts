@@ -8,7 +8,8 @@ import { until } from '../fixtures/nodes.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 import { type Counted, VirtualLink } from '../fixtures/virtual-link.ts';
 
-const [FOLDERS, FILES_PER_FOLDER] = [6, 100];
+const FOLDERS = 6;
+const FILES_PER_FOLDER = 100;
 const MAKEFILE = 'build/all.txt: src/0/0.txt\n\t@mkdir -p build && cp $< $@\n';
 
 let link: VirtualLink;

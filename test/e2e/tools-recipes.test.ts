@@ -10,7 +10,9 @@ import { soak, thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** Nodes of another platform make dependencies anew. What they get is what is installed here, or the user is told. */
-const [uv, pnpm, npm12] = [toolFolder('uv'), toolFolder('pnpm'), toolFolder('npm-12')];
+const uv = toolFolder('uv');
+const pnpm = toolFolder('pnpm');
+const npm12 = toolFolder('npm-12');
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'mwr-')));
 const PATH = [barePath, uv, pnpm].filter((folder) => folder !== null).join(':');
 const WITH_NPM_12 = { PATH: `${npm12}:${PATH}` };

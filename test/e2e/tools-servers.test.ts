@@ -16,7 +16,8 @@ type Files = Readonly<Record<string, string>>;
 
 const sccache = toolFolder('sccache');
 const home = folderOfRun('owner-');
-const [bin, checkouts] = [join(home, 'bin'), join(home, 'checkouts')];
+const bin = join(home, 'bin');
+const checkouts = join(home, 'checkouts');
 const PATH = [bin, barePath, sccache].filter((one) => typeof one === 'string').join(':');
 /** The owner's servers lie in this home, so no client finds one of the machine that runs the tests. */
 const OWNER = [
@@ -238,7 +239,8 @@ describe.runIf(thorough)('a container', () => {
   });
 
   it('sees a project that was entered through a link, and no folder that only begins like it', async () => {
-    const [root, link] = [project({}), join(mesh.folder('links'), 'way')];
+    const root = project({});
+    const link = join(mesh.folder('links'), 'way');
     symlinkSync(root, link);
     mkdirSync(`${root}-more`);
     expect(await said(link, 'docker run -v "$PWD/in.txt":/in alpine cat /in')).toBe('mine\n');

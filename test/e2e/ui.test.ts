@@ -368,7 +368,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   );
 
   it.runIf(thorough)('shows a conflict with its difference', async () => {
-    const [gate, line] = [join(mesh.root, 'gate-conflict'), 'echo theirs > a.txt'];
+    const gate = join(mesh.root, 'gate-conflict');
+    const line = 'echo theirs > a.txt';
     const id = await begin(
       'laptop',
       `${line}; echo begun; until [ -e ${gate} ]; do sleep 0.1; done`,
@@ -401,7 +402,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   it.runIf(thorough)(
     'has only real failures in its banner, until they succeed or are dismissed',
     async () => {
-      const [banner, mended] = [page.locator('.failures'), 'test -e mended'];
+      const banner = page.locator('.failures');
+      const mended = 'test -e mended';
       await banner.getByRole('button', { name: 'Dismiss' }).click();
       await run('laptop', mended);
       await Promise.all([

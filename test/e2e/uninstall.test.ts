@@ -64,7 +64,8 @@ describe('meshwork uninstall', () => {
   const before = new Map<User, string[]>();
   const SETTINGS = '{ "model": "mine" }\n';
   const gate = join(root, 'gate');
-  let [held, running] = ['', ''];
+  let held = '';
+  let running = '';
 
   beforeAll(async () => {
     execFileSync('chmod', ['755', root]);

@@ -129,7 +129,9 @@ describe('upgrade', () => {
       const node = (await mesh.node('tower').status()).local_node as NodeId;
       const send = async (step: UpgradeStep) =>
         desk.ask((api) => api.call('upgrade', { node, step }));
-      const [first, second, before] = [randomUUID(), randomUUID(), buildHashOf(packageOf('tower'))];
+      const first = randomUUID();
+      const second = randomUUID();
+      const before = buildHashOf(packageOf('tower'));
       for (const id of [first, second])
         await send({ step: 'offer', id, version: VERSION, build: sha256Of('') });
       expect((await send({ step: 'part', id: first, bytes: 'AAAA' })).message).toContain(
@@ -161,7 +163,8 @@ describe('upgrade', () => {
   });
 
   it('keeps the jobs of two nodes, of which one goes back since the new daemon fails after it took them over', async () => {
-    const [tower, laptop] = [mesh.node('tower'), mesh.node('laptop')];
+    const tower = mesh.node('tower');
+    const laptop = mesh.node('laptop');
     const old = buildHashOf(packageOf('laptop'));
     const usedPort = desk.upFlags[desk.upFlags.indexOf('--listen') + 1];
     writeFileSync(join(laptop.home, 'fault'), `process.argv.push('--listen', '${usedPort}')`);
@@ -226,7 +229,8 @@ describe('upgrade', () => {
   it.runIf(thorough)(
     'is mended by the line in the docs after a crash between its two renames',
     async () => {
-      const [laptop, cli] = [mesh.node('laptop'), join(packageOf('laptop'), 'dist/cli.js')];
+      const laptop = mesh.node('laptop');
+      const cli = join(packageOf('laptop'), 'dist/cli.js');
       for (const name of ['fault', 'config.toml']) rmSync(join(laptop.home, name), { force: true });
       await laptop.down();
       await laptop.up();
@@ -268,7 +272,8 @@ describe('upgrade', () => {
       const account = await makeAccount();
       if (account === null) return skip();
       const name = `served-${await ownPort()}`;
-      const [cli, home] = [install(name, true), join(account.home, 'node')];
+      const cli = install(name, true);
+      const home = join(account.home, 'node');
       const there = async (...words: string[]): Promise<string> => {
         const { code, stdout, stderr } = await account.run([
           process.execPath,

@@ -53,7 +53,9 @@ afterAll(() => set.close());
 
 describe.runIf(thorough)('a node that dies', () => {
   it('is suspect, then dead, gets no job meanwhile, and is back soon after its start', async () => {
-    const [a, b, c] = [node(0), node(1), node(2)];
+    const a = node(0);
+    const b = node(1);
+    const c = node(2);
     await c.kill();
     // One that looks away for long may miss the one and see the other.
     const isSuspect = (of: TestNode) => async () =>
@@ -78,7 +80,9 @@ describe.runIf(thorough)('a node that dies', () => {
 
 describe.runIf(thorough)('a member that was silent since this node started', () => {
   it('is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
-    const [a, b, c] = [node(0), node(1), node(2)];
+    const a = node(0);
+    const b = node(1);
+    const c = node(2);
     await c.kill();
     // Both forget what they held of it, so that nobody tells them.
     await Promise.all([a, b].map((of) => of.kill()));
@@ -95,7 +99,8 @@ describe.runIf(thorough)('a member that was silent since this node started', () 
 
 describe.runIf(thorough)('a node that froze', () => {
   it('accuses nobody when it wakes, and is alive again for the others', async () => {
-    const [a, c] = [node(0), node(2)];
+    const a = node(0);
+    const c = node(2);
     const frozen = performance.now();
     c.signal('SIGSTOP');
     let linesBefore = 0;
@@ -124,10 +129,12 @@ describe.runIf(thorough)('a node that froze', () => {
 
 describe.runIf(thorough)('what runs when something dies', () => {
   it("the executor's daemon: exit 125, and the daemon that comes back ends the command", async () => {
-    const [a, b] = [node(0), node(1)];
+    const a = node(0);
+    const b = node(1);
     const { mark, command } = tree();
     const cli = a.spawnCli('run', '--on', 'b', '--', command);
-    let [out, err] = ['', ''];
+    let out = '';
+    let err = '';
     cli.stdout?.on('data', (data: Buffer) => (out += data.toString()));
     cli.stderr?.on('data', (data: Buffer) => (err += data.toString()));
     const ended = new Promise<number | null>((resolve) => cli.once('close', resolve));
@@ -141,7 +148,8 @@ describe.runIf(thorough)('what runs when something dies', () => {
   it.runIf(soak)(
     "the executor's daemon, asked in JSON: reason unknown, nothing claimed",
     async () => {
-      const [a, b] = [node(0), node(1)];
+      const a = node(0);
+      const b = node(1);
       const { mark, command } = tree();
       const job = await a.submit(command, { on: 'b' });
       await runs(mark, job.out);
@@ -159,7 +167,8 @@ describe.runIf(thorough)('what runs when something dies', () => {
   );
 
   it("the origin's daemon, and with it the client: the executor ends the tree, after a while", async () => {
-    const [a, b] = [node(0), node(1)];
+    const a = node(0);
+    const b = node(1);
     const { mark, command } = tree();
     const job = await a.submit(command, { on: 'b' });
     const lost = expect(job.ended).rejects.toThrow(/lost/);
@@ -176,7 +185,8 @@ describe.runIf(thorough)('what runs when something dies', () => {
   });
 
   it('the runner: outcome unknown, the trees gone, and another runner takes the next job', async () => {
-    const [a, b] = [node(0), node(1)];
+    const a = node(0);
+    const b = node(1);
     const { mark, command } = tree();
     const job = await a.submit(command, { on: 'b' });
     await runs(mark, job.out);

@@ -59,7 +59,8 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
   it.each(someOf(['a', 'b'], 1))(
     'on %s: it goes on; started again it tells status, output and exit code',
     async (where) => {
-      const [a, c] = [node(0), node(2)];
+      const a = node(0);
+      const c = node(2);
       const command = new GatedCommand(set.folder);
       const job = await background(a, jobSpec(command.line(7), where));
       await command.started();
@@ -78,7 +79,8 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
   );
 
   it('that ends after the restart: the same', async () => {
-    const [a, b] = [node(0), node(1)];
+    const a = node(0);
+    const b = node(1);
     const command = new GatedCommand(set.folder);
     const job = await background(a, jobSpec(command.line(3), 'b'));
     await command.started();
@@ -98,7 +100,9 @@ describe.runIf(thorough)("the origin's daemon is killed during a background job"
 
 describe.runIf(thorough)("the executor's daemon is killed", () => {
   it('during a background job: the command goes on, its end and output are there after the restart', async () => {
-    const [a, b, c] = [node(0), node(1), node(2)];
+    const a = node(0);
+    const b = node(1);
+    const c = node(2);
     const command = new GatedCommand(set.folder);
     const job = await background(a, jobSpec(command.line(9), 'b'));
     await command.started();
@@ -113,7 +117,8 @@ describe.runIf(thorough)("the executor's daemon is killed", () => {
   });
 
   it('during a foreground job: its reader gets every byte once, and the exit code', async () => {
-    const [a, b] = [node(0), node(1)];
+    const a = node(0);
+    const b = node(1);
     const command = new GatedCommand(set.folder);
     const job = await foreground(a, jobSpec(command.line(4), 'b'));
     await until('the first line', END_MS_MAX, () => job.text() === 'one\n');
@@ -134,7 +139,8 @@ describe("the executor's daemon and runner are killed", () => {
   it.runIf(soak)(
     'the outcome is unknown while it is away, and nothing is left once they are started again',
     async () => {
-      const [a, b] = [node(0), node(1)];
+      const a = node(0);
+      const b = node(1);
       const command = new GatedCommand(set.folder);
       const job = await background(a, jobSpec(command.line(0), 'b'));
       await command.started();
@@ -151,7 +157,8 @@ describe("the executor's daemon and runner are killed", () => {
   );
 
   it('with --retry 1 it runs once more elsewhere', async () => {
-    const [a, b] = [node(0), node(1)];
+    const a = node(0);
+    const b = node(1);
     const command = new GatedCommand(set.folder);
     const spec = jobSpec(command.line(0), 'b', {
       retries: 1,

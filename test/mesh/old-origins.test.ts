@@ -157,7 +157,8 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
   it.runIf(bringsProducts)(
     'has its submodules and stashes there, and a folder that `--sync` names',
     async () => {
-      const [project, library] = [new Project(mesh, 'outer'), new Project(mesh, 'library')];
+      const project = new Project(mesh, 'outer');
+      const library = new Project(mesh, 'library');
       project.shell(
         `git -c protocol.file.allow=always submodule -q add ../library lib; git ${AS_SOMEBODY} commit -qm lib`,
       );
@@ -336,7 +337,8 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
   afterAll(() => mesh.stop());
 
   it('brings the changes of running jobs and stored packs home, also once the origin is upgraded too', async () => {
-    const [project, other] = [new Project(mesh, 'running'), new Project(mesh, 'both')];
+    const project = new Project(mesh, 'running');
+    const other = new Project(mesh, 'both');
     const held = await project.cancelled('echo half > half');
     const first = await project.begin('echo one > one; rm b.txt', 'echo changed > a.txt');
     const second = await project.begin('echo two > two', 'echo late > late');

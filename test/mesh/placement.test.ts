@@ -24,7 +24,8 @@ function concurrencyMax(spans: readonly (readonly [startNs: bigint, endNs: bigin
     { at: end, by: -1 },
   ]);
   edges.sort((x, y) => (x.at === y.at ? x.by - y.by : x.at < y.at ? -1 : 1));
-  let [now, max] = [0, 0];
+  let now = 0;
+  let max = 0;
   for (const { by } of edges) {
     now += by;
     max = Math.max(max, now);

@@ -49,7 +49,8 @@ describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the thi
     ['the executor is updated first', 'tower', true],
     ['the origin is updated last', 'desk', true],
   ])('%s: held changes, edits, renames and a commit arrive once', async (_, name, isUpdate) => {
-    const [last, step] = [steps, ++steps];
+    const last = steps;
+    const step = ++steps;
     const gate = join(mesh.root, `gate-${step}`);
     const isDue = `[ -e '${gate}' -a -e ours${step}/a ] && grep -qx here${step} lines`;
     const line = `echo there${step} >> lines; until ${isDue}; do sleep 0.05; done

@@ -125,7 +125,8 @@ describe.runIf(thorough && hasCommit(RELEASED))('a node of the released version'
   });
 
   it('is not drained from another node, and learns of a drained one by its refusal', async () => {
-    const [fresh, old] = [mesh.node('fresh'), mesh.node('old')];
+    const fresh = mesh.node('fresh');
+    const old = mesh.node('old');
     const ran = await fresh.run(['drain', 'old']);
     expect([ran.code, ran.stderr.toString()]).toEqual([
       125,

@@ -183,7 +183,8 @@ describe.runIf(thorough)('changes', () => {
 
   it('of two jobs at once in one project are in one folder, as they would be here', async () => {
     const root = project({ 'a.txt': 'one\n' });
-    const [first, second] = [gate(), gate()];
+    const first = gate();
+    const second = gate();
     const waiting = await node('a').submit(`echo first > mine; ${first.wait}; cat mine`, onB(root));
     await first.reached();
     const later = await node('a').submit(

@@ -91,7 +91,8 @@ it.runIf(thorough)(
     writeTree(peer.homes.tower, { '.bashrc': "PS1='there$ '\n" });
     const root = newProject();
     const open = () => Tmux.open((line) => peer.type('desk', root, line));
-    const [editor, server] = [await open(), await open()];
+    const editor = await open();
+    const server = await open();
     server.enter(`meshwork run --on tower --live -- ${soak ? 'npx vite' : 'node server.js'}`);
     const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
     await expect.poll(ports, POLL).toMatchObject([{ port: 5173 }]);

@@ -151,7 +151,8 @@ describe('discovery between network namespaces', () => {
     'two nodes with two interfaces each announce on each its own address alone',
     async () => {
       lan = createLan(2);
-      const [a, b] = [lan.host(0), lan.host(1)];
+      const a = lan.host(0);
+      const b = lan.host(1);
       for (const host of [a, b]) {
         // Stands for a container bridge: up, with an address that every machine has, and no other node on it.
         await lan.execOk(host, [
@@ -191,7 +192,9 @@ describe('discovery between network namespaces', () => {
     'a node with a literal address announces that one; with loopback nothing, and still finds others',
     async () => {
       lan = createLan(3);
-      const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
+      const a = lan.host(0);
+      const b = lan.host(1);
+      const c = lan.host(2);
       await lan.execOk(a, ['ip', 'addr', 'add', '10.77.0.200/24', 'dev', 'eth0']);
       const literal = new Probe(a, '10.77.0.200');
       const loopback = new Probe(b, '127.0.0.1');
@@ -207,7 +210,8 @@ describe('discovery between network namespaces', () => {
     'an exclusive holder of port 5353: the state says so, the process lives and recovers',
     async () => {
       lan = createLan(2);
-      const [a, b] = [lan.host(0), lan.host(1)];
+      const a = lan.host(0);
+      const b = lan.host(1);
       const holder = lan.spawn(a, [
         process.execPath,
         '-e',
@@ -250,7 +254,8 @@ describe('discovery between network namespaces', () => {
     'a firewall that drops multicast, and a machine with no network: the state says so, and heals',
     async (context) => {
       lan = createLan(2);
-      const [a, b] = [lan.host(0), lan.host(1)];
+      const a = lan.host(0);
+      const b = lan.host(1);
       lan.setCable(b, false);
       const unplugged = new Probe(b);
       await until(() => expect(unplugged.state?.message).toMatch(/no network interface/));
@@ -271,7 +276,8 @@ describe('discovery between network namespaces', () => {
 
   it.runIf(thorough)('a changed address is announced and noticed', async () => {
     lan = createLan(2);
-    const [a, b] = [lan.host(0), lan.host(1)];
+    const a = lan.host(0);
+    const b = lan.host(1);
     const probe = new Probe(a);
     const other = new Probe(b);
     await until(() => expect(probe.hints).toEqual([hintOf(b)]));
@@ -285,7 +291,9 @@ describe('discovery between network namespaces', () => {
     `${FORGED_NAMES} forged names: the event loop stays responsive, hints stay few, true nodes are found`,
     async () => {
       lan = createLan(3);
-      const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
+      const a = lan.host(0);
+      const b = lan.host(1);
+      const c = lan.host(2);
       const probe = new Probe(a);
       await until(() => expect(probe.state?.kind).toBe('running'));
       probe.clear();
@@ -312,7 +320,9 @@ describe('discovery between network namespaces', () => {
 
   it('malformed and odd packets do no harm', async () => {
     lan = createLan(3);
-    const [a, b, c] = [lan.host(0), lan.host(1), lan.host(2)];
+    const a = lan.host(0);
+    const b = lan.host(1);
+    const c = lan.host(2);
     const probe = new Probe(a);
     await until(() => expect(probe.state?.kind).toBe('running'));
     for (const seed of ['1', '2', '3']) {

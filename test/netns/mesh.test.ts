@@ -149,7 +149,8 @@ describe.runIf(thorough)('three machines on one LAN', () => {
     async () => {
       lan = createLan(2);
       set = new NodeSet();
-      const [hostA, hostB] = [lan.host(0), lan.host(1)];
+      const hostA = lan.host(0);
+      const hostB = lan.host(1);
       const taker = lan.spawn(hostA, [
         process.execPath,
         '-e',
@@ -176,7 +177,8 @@ describe.runIf(thorough)('three machines on one LAN', () => {
   it.runIf(soak)('a literal --listen is the only address advertised', async () => {
     lan = createLan(2);
     set = new NodeSet();
-    const [hostA, hostB] = [lan.host(0), lan.host(1)];
+    const hostA = lan.host(0);
+    const hostB = lan.host(1);
     await lan.execOk(hostA, ['ip', 'addr', 'add', '10.77.0.101/24', 'dev', 'eth0']);
     const only = '10.77.0.101:5001';
     const a = await set.start({ name: 'a', host: hostA, flags: ['--listen', only] });

@@ -27,9 +27,11 @@ const POSTGRES = existsSync('/usr/lib/postgresql')
   : null;
 
 /** How much a daemon may grow for all connections through ports, and how much of that may stay: see docs/measurements.md. */
-const [PORTS_MIB_MAX, KEPT_MIB_MAX] = [400, 150];
+const PORTS_MIB_MAX = 400;
+const KEPT_MIB_MAX = 150;
 /** Megabytes through one connection, and the number of downloads of 10 MB each. */
-const [LONG_MB, DOWNLOADS] = [sized(500, 10), sized(100, 5)];
+const LONG_MB = sized(500, 10);
+const DOWNLOADS = sized(100, 5);
 /** Megabytes of a connection whose reader stops after the second one. */
 const STALLED_MB = 30;
 const LOAD_MS_MAX = 150_000;
@@ -153,7 +155,8 @@ describe.runIf(thorough)('ports', () => {
     await keep('meshwork run --on tower -- node p.mjs files 5015 127.0.0.1 10', {
       timeoutMs: 2 * LOAD_MS_MAX,
     }).says('localhost:5015 leads to tower');
-    const [desk, tower] = [mibOf('desk'), mibOf('tower')];
+    const desk = mibOf('desk');
+    const tower = mibOf('tower');
     const grownMib = (): number => Math.max(mibOf('desk') - desk, mibOf('tower') - tower);
     let peakMib = 0;
     const watch = setInterval(() => (peakMib = Math.max(peakMib, grownMib())), 100);

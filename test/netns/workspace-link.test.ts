@@ -157,7 +157,8 @@ describe.runIf(thorough)('cut at ten random points', () => {
         void (event.kind === 'state' && event.state !== states.at(-1) && states.push(event.state)),
     });
     const isUnderWay = (): boolean => !existsSync(runs);
-    const [sender, receiver] = [pair.lan.host(0), pair.lan.host(1)];
+    const sender = pair.lan.host(0);
+    const receiver = pair.lan.host(1);
     const crossed = await cutTenTimes({ sender, receiver, bytes, random, isUnderWay });
     expect(await job.ended).toMatchObject({
       reason: 'exited',
@@ -185,7 +186,8 @@ describe.runIf(thorough)('cut at ten random points', () => {
     const job = await pair.a.submit(line, { on: 'b', cwd: root, sync: SHIPPED });
     const over = (): void => void (isOver = true);
     job.ended.then(over, over);
-    const [receiver, sender] = [pair.lan.host(0), pair.lan.host(1)];
+    const receiver = pair.lan.host(0);
+    const sender = pair.lan.host(1);
     const isUnderWay = (): boolean => !isOver;
     const crossed = await cutTenTimes({
       sender,

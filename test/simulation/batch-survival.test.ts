@@ -59,7 +59,8 @@ function setupOf(random: Random): BatchWorldSetup {
 /** Most items are short. One writes much and, if two may run at once, two neighbours wait for each other. */
 function itemsOf(random: Random, width: number): Item[] {
   const length = 50 + below(random, 50);
-  const [wordy, meeting] = [below(random, 2 * length), width > 1 ? below(random, length - 1) : -2];
+  const wordy = below(random, 2 * length);
+  const meeting = width > 1 ? below(random, length - 1) : -2;
   return Array.from({ length }, (_, index) => {
     const partner = index === meeting ? index + 1 : index === meeting + 1 ? meeting : null;
     const usual: ItemKind = random.next() < 0.08 ? oneOf(random, ODD_KINDS) : 'short';
@@ -195,7 +196,8 @@ async function playSeeds(
 ): Promise<void> {
   const seeds = shareOfSeeds(share);
   for (const [at, seed] of seeds.entries()) {
-    const [clock, random] = [new VirtualClock(), seededRandom(seed)];
+    const clock = new VirtualClock();
+    const random = seededRandom(seed);
     try {
       const ledger = await withVirtualTimers(clock, () =>
         play(clock, random, plotOf(random, seed)),

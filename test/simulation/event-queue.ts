@@ -49,7 +49,8 @@ export class EventQueue {
 
   #swapIfEarlier(lower: number, upper: number): boolean {
     if (!this.#earlier(lower, upper)) return false;
-    const [a, b] = [this.#heap[lower], this.#heap[upper]];
+    const a = this.#heap[lower];
+    const b = this.#heap[upper];
     if (a === undefined || b === undefined) return false;
     this.#heap[lower] = b;
     this.#heap[upper] = a;
@@ -57,7 +58,8 @@ export class EventQueue {
   }
 
   #earlier(one: number, other: number): boolean {
-    const [a, b] = [this.#heap[one], this.#heap[other]];
+    const a = this.#heap[one];
+    const b = this.#heap[other];
     if (a === undefined || b === undefined) return false;
     return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
   }

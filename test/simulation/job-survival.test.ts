@@ -69,7 +69,8 @@ describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => 
       sometimes(10, () => anyJob((job) => world.clientGoes(job)));
       sometimes(8, () => anyJob((job) => world.detach(job)));
       sometimes(10, () => {
-        const [a, b] = [any(), any()];
+        const a = any();
+        const b = any();
         world.cut(a, b);
         clock.after(
           random.next() < 0.2 ? 40_000 + random.next() * 40_000 : random.next() * 8000,
@@ -301,7 +302,8 @@ describe('a background job whose outcome was called unknown', () => {
       const resumed = () => new Set(world.machine(0).daemon?.origin.machine.resumedJobs);
       clock.run(5000);
       const setup = { durationMs: 400_000, durable: true, retries: 0, cpus: null };
-      const [kept, cancelled] = [world.submit(0, setup), world.submit(0, setup)];
+      const kept = world.submit(0, setup);
+      const cancelled = world.submit(0, setup);
       if (kept === null || cancelled === null) throw new Error('no daemon');
       clock.run(10_000);
       world.cut(0, 1);

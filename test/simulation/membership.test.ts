@@ -169,7 +169,8 @@ test('a node that forgot its incarnation (a restored disk) learns it from its ow
 
 test('two nodes that only third ones can reach keep out of each other, and out of no one else’s view', () => {
   const world = formedMesh(13, 6);
-  const [a, b] = [world.node(1), world.node(2)];
+  const a = world.node(1);
+  const b = world.node(2);
   world.cuts.add(`${a.id} ${b.id}`).add(`${b.id} ${a.id}`);
   world.runFor(60_000);
   expect(world.member(a, b)?.state).toBe('dead');

@@ -137,7 +137,8 @@ export class SchedulingSimulator {
   }
 
   cutLink(a: number, b: number): void {
-    const [one, two] = [this.node(a), this.node(b)];
+    const one = this.node(a);
+    const two = this.node(b);
     const key = linkKey(one, two);
     if (a === b || this.#down.has(key)) return;
     this.#down.add(key);
@@ -153,7 +154,8 @@ export class SchedulingSimulator {
   }
 
   healLink(a: number, b: number): void {
-    const [one, two] = [this.node(a), this.node(b)];
+    const one = this.node(a);
+    const two = this.node(b);
     if (!one.up || !two.up || !this.#down.delete(linkKey(one, two))) return;
     this.#hear(one, two);
     this.#hear(two, one);

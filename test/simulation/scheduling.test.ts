@@ -183,7 +183,8 @@ describe.runIf(thorough)('faults', () => {
           const job = jobs[Math.floor(random.next() * jobs.length)];
           if (job !== undefined && simulator.submittedBy.has(job)) simulator.cancel(job);
         });
-        const [a, b] = [any(), any()];
+        const a = any();
+        const b = any();
         const fromMs = random.next() * 8000;
         simulator.at(fromMs, () => simulator.cutLink(a, b));
         simulator.at(fromMs + random.next() * 3000, () => simulator.healLink(a, b));

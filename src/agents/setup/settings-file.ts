@@ -77,7 +77,8 @@ export function fileChange(
 /** The exact text of the file before setup changed it. Null if somebody has changed the file since. */
 function originalOf(file: string, text: string, { add, remove }: Entry): string | null {
   const original = [textOf(backupOf(file)), ''].find((earlier) => {
-    const [added, bare] = [add(earlier), remove(earlier)];
+    const added = add(earlier);
+    const bare = remove(earlier);
     return (
       earlier !== text && added.ok && added.value === text && bare.ok && bare.value === earlier
     );

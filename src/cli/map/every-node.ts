@@ -147,7 +147,8 @@ function endOf(run: RunReport): string {
 
 /** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
 async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
-  const [spool, reach] = [new Spool(), new LinkReporter(printDimError)];
+  const spool = new Spool();
+  const reach = new LinkReporter(printDimError);
   const runs: NodeRun[] = [];
   let endedBy: string | null = null;
   // SIGPIPE means that the reader of the output has gone, as in `run --on all … | head`.
@@ -183,7 +184,8 @@ async function withJsonOutput({
   output,
   ended,
 }: BatchJob<NodeReport, SpooledJob>): Promise<RunReport> {
-  const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
+  const stdout = new JsonOutput();
+  const stderr = new JsonOutput();
   await output.stdout.drain((bytes) => stdout.push(bytes));
   await output.stderr.drain((bytes) => stderr.push(bytes));
   return withOutput(await ended, stdout, stderr);

@@ -348,7 +348,8 @@ export class MapBatch {
   }
 
   #jsonSink(arg: string): Sink {
-    const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
+    const stdout = new JsonOutput();
+    const stderr = new JsonOutput();
     return {
       stdout: (bytes) => stdout.push(bytes),
       stderr: (bytes) => stderr.push(bytes),

@@ -22,8 +22,16 @@ import {
   waitForExit,
   stopService,
 } from '../../client/daemon-control.ts';
-import type { CliCommand, CliContext, CliParts } from '../command-context.ts';
-import { askDaemon, nullIfDown, collect, withApi, withDaemon } from '../command-context.ts';
+import {
+  type CliCommand,
+  type CliContext,
+  type CliParts,
+  askDaemon,
+  nullIfDown,
+  collect,
+  withApi,
+  withDaemon,
+} from '../command-context.ts';
 import { nameAndId, printAnswer, printError, printReport } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import {

@@ -17,8 +17,12 @@ import {
 } from '../../util/index.ts';
 import { pause, pollFor, waitUpTo } from '../../platform/pause.ts';
 import type { NodeReport } from '../../protocol/control-socket.ts';
-import type { UpgradeResult, UpgradeStep } from '../../protocol/upgrade.ts';
-import { UPGRADE_MESSAGE_CHARS_MAX, UPGRADE_PART_BYTES_MAX } from '../../protocol/upgrade.ts';
+import {
+  type UpgradeResult,
+  type UpgradeStep,
+  UPGRADE_MESSAGE_CHARS_MAX,
+  UPGRADE_PART_BYTES_MAX,
+} from '../../protocol/upgrade.ts';
 import { connectDaemon } from '../../client/api-client.ts';
 import { requireNode } from '../../client/nodes.ts';
 import {

@@ -120,7 +120,8 @@ export async function withLiveNotices<T>(
   awaited: Promise<T>,
   only?: 'reach' | 'notices',
 ): Promise<T> {
-  const [line, stop] = [new LinkReporter(), new AbortController()];
+  const line = new LinkReporter();
+  const stop = new AbortController();
   const poll = async (): Promise<T> => {
     let id = job;
     for (

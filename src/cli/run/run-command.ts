@@ -185,7 +185,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
   const planned = await planJob(api, spec, call, terminal !== null).catch(closing(api));
-  const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
+  const stdout = new JsonOutput();
+  const stderr = new JsonOutput();
   const waitLine = new WaitLine(process.stderr, printError);
   // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes still come back.
   const output = outputWriters(waitLine, terminal, (name) => {

@@ -123,11 +123,9 @@ async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done']
   const last = from.path.split('/').findLast((part) => part !== '') ?? '.';
   // As with `cp -r folder/. target`, a folder without a name of its own is merged into the target.
   const name = last === '..' ? '.' : last;
-  const [token, archive, serves] = [
-    randomUUID(),
-    new PassThrough(),
-    `cp ${from.typed} ${to.typed}`,
-  ];
+  const token = randomUUID();
+  const archive = new PassThrough();
+  const serves = `cp ${from.typed} ${to.typed}`;
   const write = (bytes: Uint8Array): Promise<void> =>
     new Promise((resolve) =>
       archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve()),

@@ -111,7 +111,8 @@ const isPackage = (folder: string): boolean =>
  * package, such as a git checkout, stays.
  */
 export function programTraces(packageFolder: string): Trace[] {
-  const [lib, bin] = [addedPackage(), join(homedir(), '.local/bin/meshwork')];
+  const lib = addedPackage();
+  const bin = join(homedir(), '.local/bin/meshwork');
   const upgrades = [lib, packageFolder].map((folder) =>
     join(dirname(folder), `.${basename(folder)}.upgrade`),
   );

@@ -76,10 +76,8 @@ export class GroupFollower<M extends GroupMember> {
     this.#members = [...members];
     this.#giveBack = giveBack;
     const endComplete = (): void => this.#endComplete();
-    const [stdout, stderr] = [
-      members.map(({ io }) => io.onStdout),
-      members.map(({ io }) => io.onStderr),
-    ];
+    const stdout = members.map(({ io }) => io.onStdout);
+    const stderr = members.map(({ io }) => io.onStderr);
     this.#splitters = [
       new OutputSplitter(stdout, endComplete),
       new OutputSplitter(stderr, endComplete),

@@ -28,7 +28,8 @@ export class WaitingItems<T> {
   }
 
   get ahead(): { readonly aheadKnownMs: number; readonly aheadUnknown: number } {
-    let [aheadKnownMs, aheadUnknown] = [0, 0];
+    let aheadKnownMs = 0;
+    let aheadUnknown = 0;
     for (const { estimateS } of this.#inOrder.values()) {
       if (estimateS === null) aheadUnknown += 1;
       else aheadKnownMs += estimateS * MS_PER_SECOND;

@@ -17,8 +17,14 @@ import {
 } from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
-import type { Command, JobContext, JobSpec } from '../../protocol/job-spec.ts';
-import { ENV_NAMES_MAX, FUNCTIONS_CHARS_MAX, TERMINAL_TYPE } from '../../protocol/job-spec.ts';
+import {
+  type Command,
+  type JobContext,
+  type JobSpec,
+  ENV_NAMES_MAX,
+  FUNCTIONS_CHARS_MAX,
+  TERMINAL_TYPE,
+} from '../../protocol/job-spec.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { type IdentityFiles, identityOf } from './git-identity.ts';

@@ -2,15 +2,15 @@
 // follows wrappers, functions, `bash -c` and package scripts.
 import { quoteWord } from '../../util/index.ts';
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import type {
-  Assignment,
-  Command as SimpleCommand,
-  ParsedScript,
-  RedirectOperator,
-  SyntaxNode,
-  Word,
+import {
+  type Assignment,
+  type Command as SimpleCommand,
+  type ParsedScript,
+  type RedirectOperator,
+  type SyntaxNode,
+  type Word,
+  forEachChild,
 } from 'unbash';
-import { forEachChild } from 'unbash';
 import type { Command } from '../../protocol/job-spec.ts';
 import { classOfScriptName, type ScriptCall, scriptCallOf } from './package-runner.ts';
 import {

@@ -1,8 +1,8 @@
 import { err, ok, type Result } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 import type { Reason } from '../../protocol/jobs.ts';
-import type { CommandPattern } from '../../settings/rules/command-pattern.ts';
 import {
+  type CommandPattern,
   canonicalName,
   operandsOf,
   parsePattern,

@@ -232,7 +232,8 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
   const takesValue = (option: string): boolean =>
     roleOfOption(option, entry, isUtility) !== undefined;
   const options: { readonly option: string; readonly value: CommandArg | undefined }[] = [];
-  const [operands, assignments]: [CommandArg[], CommandArg[]] = [[], []];
+  const operands: CommandArg[] = [];
+  const assignments: CommandArg[] = [];
   const waiting = args.toReversed();
   for (let word = waiting.pop(); word !== undefined; word = waiting.pop()) {
     const { text } = word;

@@ -1,6 +1,13 @@
 // Parses shell lines with the library `unbash`, and guards against its slow cases and the errors that it overlooks.
-import type { Assignment, ParsedScript, SyntaxNode, Word, WordPart } from 'unbash';
-import { forEachChild, parse } from 'unbash';
+import {
+  type Assignment,
+  type ParsedScript,
+  type SyntaxNode,
+  type Word,
+  type WordPart,
+  forEachChild,
+  parse,
+} from 'unbash';
 import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 
 /**

@@ -2,8 +2,15 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { escapeControls, familyOf, isAtOrBelow, namesOf } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
-import type { Files, Manifest, Search, ToolReads } from '../rules/tools/tool-reads.ts';
-import { pathsIn, readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
+import {
+  type Files,
+  type Manifest,
+  type Search,
+  type ToolReads,
+  pathsIn,
+  readsOf,
+  SSH_ADDRESS,
+} from '../rules/tools/tool-reads.ts';
 import type { PlacementRequest, StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
@@ -144,7 +151,8 @@ async function foundAbove(
     files: Files,
   ): Promise<{ path: string; text: string }[]> => {
     const read = Object.entries(files).map(async ([name, mark]) => {
-      const [path, text] = [join(folder, name), await reader.text(join(folder, name))];
+      const path = join(folder, name);
+      const text = await reader.text(join(folder, name));
       return text !== null && mark.test(text) ? [{ path, text }] : [];
     });
     return (await Promise.all(read)).flat();

@@ -80,7 +80,8 @@ async function packagesAbove(
   const stores = folders
     .filter((_, at) => present[at])
     .map((folder) => join(folder, 'node_modules'));
-  const [own, above] = [stores.filter(isInProject), stores.filter((store) => !isInProject(store))];
+  const own = stores.filter(isInProject);
+  const above = stores.filter((store) => !isInProject(store));
   if (above.length === 0) return null;
   const manifests = await Promise.all(
     folders.filter(isInProject).map((one) => reader.text(join(one, 'package.json'))),

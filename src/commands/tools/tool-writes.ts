@@ -137,7 +137,8 @@ export async function programsChosen(
   { named, login }: Readonly<Record<'named' | 'login', Variables>>,
 ): Promise<Programs> {
   const roots = [root];
-  const [everywhere, ofPlatform] = [new Set<string>(), new Set<string>()];
+  const everywhere = new Set<string>();
+  const ofPlatform = new Set<string>();
   for (const call of calls) {
     const choices = [
       ...readsOf(call.program, call.operands[0]).flatMap(({ programs = [] }) => programs),
@@ -211,7 +212,8 @@ async function inFiles(
   const { reader, env, roots } = context;
   const { files = '', fileOption, user, finds, inherits, members } = choice;
   if (finds === undefined) return [];
-  const [names, words] = [files.match(/\S+/g) ?? [], all.join(' ')];
+  const names = files.match(/\S+/g) ?? [];
+  const words = all.join(' ');
   const seen = new Set<string>();
   /** Reads the files as one text. @returns null if none of them exists, or if they were read already */
   const read = async (paths: readonly string[], from: string): Promise<Chosen[] | null> => {

@@ -1,7 +1,14 @@
 import { closeSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AttemptKey, Logger, NodeId } from '../../util/index.ts';
-import { attemptName, DAY_MS, messageOf, systemCodeOf } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  type Logger,
+  type NodeId,
+  attemptName,
+  DAY_MS,
+  messageOf,
+  systemCodeOf,
+} from '../../util/index.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import {
   STREAM_CREDIT_BYTES_MAX,
@@ -90,7 +97,8 @@ export class ChangePacks {
   /** Reads from the file as the stream drains, so that at most one window and one block are in memory. */
   #send(descriptor: number, fetch: TreeMessageOf<'ws.fetch'>, mux: StreamMux): void {
     const { offset, stream, window_bytes: creditBytes } = fetch;
-    let [at, isClosed] = [offset, false];
+    let at = offset;
+    let isClosed = false;
     const close = (): void => {
       if (isClosed) return;
       isClosed = true;

@@ -237,7 +237,9 @@ function pathReader(
   reader: ByteReader,
   rules: EntryRules,
 ): () => { path: TreePath; shared: number } {
-  let [previous, bytes, folders] = ['', 0, 0];
+  let previous = '';
+  let bytes = 0;
+  let folders = 0;
   return () => {
     const shared = reader.varint(previous.length);
     const rest = reader.byteString(reader.varint(TREE_PATH_BYTES_MAX - shared));

@@ -53,11 +53,9 @@ export function decodePack(pack: Uint8Array): Result<PackedObject[], string> {
     const reader = new ByteReader(pack);
     const objects: PackedObject[] = [];
     for (let packBytes = 0; reader.left > 0;) {
-      const [method, count, bodyBytes] = [
-        reader.byte(),
-        reader.raw(4).readUInt32LE(),
-        reader.raw(4).readUInt32LE(),
-      ];
+      const method = reader.byte();
+      const count = reader.raw(4).readUInt32LE();
+      const bodyBytes = reader.raw(4).readUInt32LE();
       if (method !== STORED && method !== BROTLI)
         throw new Malformed(`a block has the unknown method ${method}`);
       if (count * OBJECT_HEAD_BYTES > reader.left) throw new Malformed('it ends too early');

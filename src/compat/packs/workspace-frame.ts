@@ -26,7 +26,8 @@ export function fileFrameReader(
   return new FrameReader({
     headBytes: FRAME_HEAD_BYTES,
     readHead(head) {
-      const [kind, bodyBytes] = [KINDS[head.getUint8(0) - 1], head.getUint32(1)];
+      const kind = KINDS[head.getUint8(0) - 1];
+      const bodyBytes = head.getUint32(1);
       if (kind === undefined) return `an unknown frame kind ${head.getUint8(0)}`;
       if (last === 'end' || (kind === 'manifest') !== (last === null))
         return `a frame '${kind}' out of turn`;

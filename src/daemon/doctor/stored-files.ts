@@ -139,7 +139,8 @@ export function limitsFinding(pid: number): Finding {
     const soft = new RegExp(`^${name} +(\\S+)`, 'm').exec(text)?.[1];
     return soft === undefined || soft === 'unlimited' ? Infinity : Number(soft);
   };
-  const [files, processes] = [limitOf('Max open files'), limitOf('Max processes')];
+  const files = limitOf('Max open files');
+  const processes = limitOf('Max processes');
   const restart = cliCommand('restart');
   if (files < OPEN_FILES_MIN) {
     const found = `let the daemon open ${files} files, ${OPEN_FILES_MIN} are needed for links and commands`;

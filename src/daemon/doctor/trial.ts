@@ -247,7 +247,9 @@ const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSp
 function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec) {
   const input = new PassThrough();
   if (stdin !== undefined) input.end(stdin);
-  let [stdout, stderr, hasStarted] = [Buffer.alloc(0), Buffer.alloc(0), false];
+  let stdout = Buffer.alloc(0);
+  let stderr = Buffer.alloc(0);
+  let hasStarted = false;
   const job: JobHandle = api.submit(spec, {
     stdin: spec.stdin ? input : null,
     onStdout: (bytes) => {

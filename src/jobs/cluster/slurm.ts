@@ -1,8 +1,15 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import type { AttemptKey, Logger } from '../../util/index.ts';
-import { attemptKey, attemptName, formatSize, messageOf, RecentMap } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  type Logger,
+  attemptKey,
+  attemptName,
+  formatSize,
+  messageOf,
+  RecentMap,
+} from '../../util/index.ts';
 import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { whenThere } from '../../platform/if-there.ts';
@@ -114,7 +121,8 @@ export class Slurm implements Launcher {
   }
 
   load(own: Load): Load {
-    const [taken, idle] = [this.#sum('taken'), this.#sum('idle')];
+    const taken = this.#sum('taken');
+    const idle = this.#sum('idle');
     const problem = this.#problem();
     const note =
       problem ??
@@ -281,7 +289,8 @@ export class Slurm implements Launcher {
     const isRejected =
       !answer.ok && nowMs() - startMs < ACCEPTED_AFTER_MS && !WITHDRAWN.test(answer.error);
     this.#rejection = isRejected ? `${answer.error}: see exec.launcher_options` : null;
-    [this.#probedMs, this.#probing] = [nowMs(), null];
+    this.#probedMs = nowMs();
+    this.#probing = null;
     if (!answer.ok)
       return this.#options.log.info('the look at the cluster has not run yet', {
         why: answer.error,

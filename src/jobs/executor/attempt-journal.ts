@@ -5,8 +5,12 @@
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type RetentionLimits } from '../rules/executor/attempt-records.ts';
-import type { AttemptEntry, GapEntry } from '../../protocol/journal-entries.ts';
-import { attemptEntrySchema, gapEntrySchema } from '../../protocol/journal-entries.ts';
+import {
+  type AttemptEntry,
+  type GapEntry,
+  attemptEntrySchema,
+  gapEntrySchema,
+} from '../../protocol/journal-entries.ts';
 import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 

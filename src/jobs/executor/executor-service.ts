@@ -10,8 +10,12 @@ import {
   type RunHandlers,
   type Runner,
 } from '../../processes/index.ts';
-import type { AttemptKey, JobId, MeshId, NodeId, Result } from '../../util/index.ts';
 import {
+  type AttemptKey,
+  type JobId,
+  type MeshId,
+  type NodeId,
+  type Result,
   attemptKey,
   attemptName,
   err,

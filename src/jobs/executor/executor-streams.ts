@@ -5,8 +5,14 @@ import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../uti
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
 import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
-import type { IncomingStream, JoinSink, JoinSource, StreamMux } from '../../protocol/stream-mux.ts';
-import { joinStreams, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  type JoinSink,
+  type JoinSource,
+  type StreamMux,
+  joinStreams,
+  STREAM_WINDOW_BYTES,
+} from '../../protocol/stream-mux.ts';
 import { AuditedRefusals, type ThisNode } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 

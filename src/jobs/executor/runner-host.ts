@@ -40,7 +40,8 @@ export class RunnerHost {
   /** Connects to a runner or starts one, and another if it dies. Null if this host was stopped meanwhile. */
   async #connect(): Promise<Runner | null> {
     const { log, home, runnerPath, config, timings: patience } = this.#options;
-    const [logBytesMax, contain] = [config.jobs.output_max_bytes, config.exec.contain === 'auto'];
+    const logBytesMax = config.jobs.output_max_bytes;
+    const contain = config.exec.contain === 'auto';
     const startedMs = performance.now();
     const paths = { runnerPath, socketPath: home.runnerSocket, logPath: home.runnerLog };
     const runner = await startRunner({ ...paths, log, logBytesMax, contain, patience });

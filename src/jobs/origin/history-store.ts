@@ -236,7 +236,8 @@ function readHistory(path: string, log: Logger): KeptHistory {
 function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeId[]): Sample[] {
   const samples: Sample[] = [];
   for (let at = 0; at + 1 < nodeIndexesAndSeconds.length; at += 2) {
-    const [node, seconds] = [ids[nodeIndexesAndSeconds[at] ?? -1], nodeIndexesAndSeconds[at + 1]];
+    const node = ids[nodeIndexesAndSeconds[at] ?? -1];
+    const seconds = nodeIndexesAndSeconds[at + 1];
     if (node !== undefined && seconds !== undefined) samples.push({ node, seconds });
   }
   return samples;

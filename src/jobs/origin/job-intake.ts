@@ -56,7 +56,8 @@ export async function schedule(parts: IntakeParts, active: ActiveJob): Promise<v
     if (parts.jobs.get(job) !== active) return;
     active.notices = [...active.notices, ...notices];
     active.silentPorts = silentPorts;
-    const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
+    const staysHere = whatKeepsHere(submission.placement);
+    const context = submission.context;
     active.stage = {
       at: 'scheduled',
       staysHere,

@@ -23,12 +23,13 @@ import { isChange } from '../../commands/rules/line-needs.ts';
 import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
 import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
 import type { Submission } from '../rules/scheduling/origin-job.ts';
-import type {
-  MustLeave,
-  PlacementRequest,
-  StaysHere,
+import {
+  type MustLeave,
+  type PlacementRequest,
+  type StaysHere,
+  hasRequirements,
+  isUserPlaced,
 } from '../../commands/rules/placement-request.ts';
-import { hasRequirements, isUserPlaced } from '../../commands/rules/placement-request.ts';
 import { requirementReasons } from '../rules/scheduling/requirements.ts';
 import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
@@ -144,7 +145,8 @@ export async function prepareJob(
   environment: ClientEnvironment | null = null,
 ): Promise<PreparedJob> {
   checkCommand(spec);
-  const [{ command, requires, target }, reader] = [spec, readerFor(spec)];
+  const { command, requires, target } = spec;
+  const reader = readerFor(spec);
   const variables =
     environment !== null && Object.keys(spec.env).length === 0
       ? environment

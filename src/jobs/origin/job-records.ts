@@ -1,8 +1,16 @@
 // Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result. A `durable` job
 // runs in the background. `serves` names the meshwork command, such as `cp`, for which a job works.
 import { homedir } from 'node:os';
-import type { ErrorCode, JobId, MeshId, NodeId } from '../../util/index.ts';
-import { bounded, countOf, escapeControls, isAtOrBelow } from '../../util/index.ts';
+import {
+  type ErrorCode,
+  type JobId,
+  type MeshId,
+  type NodeId,
+  bounded,
+  countOf,
+  escapeControls,
+  isAtOrBelow,
+} from '../../util/index.ts';
 import { staysBecause } from '../rules/scheduling/route-text.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
@@ -319,7 +327,8 @@ function endOf(
     return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
   // Exit code 130 would wrongly say that the user ended it.
-  const [{ name }, awayMs] = [result.place, result.ended.origin_away_ms];
+  const { name } = result.place;
+  const awayMs = result.ended.origin_away_ms;
   return lost(
     awayMs === undefined
       ? executorDownText(name)

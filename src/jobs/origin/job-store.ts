@@ -1,12 +1,31 @@
 import { dirname, join } from 'node:path';
-import type { JobId, Logger, MeshId } from '../../util/index.ts';
-import { countOf, DAY_MS, MeshError, messageOf, MIB, tryOrWarn } from '../../util/index.ts';
+import {
+  type JobId,
+  type Logger,
+  type MeshId,
+  countOf,
+  DAY_MS,
+  MeshError,
+  messageOf,
+  MIB,
+  tryOrWarn,
+} from '../../util/index.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import type { DroppedEntry, OpenEntry, OriginEntry } from '../../protocol/journal-entries.ts';
-import { originEntrySchema } from '../../protocol/journal-entries.ts';
+import {
+  type DroppedEntry,
+  type OpenEntry,
+  type OriginEntry,
+  originEntrySchema,
+} from '../../protocol/journal-entries.ts';
 import { JobStoreState, type UnresolvedEntry } from './job-store-state.ts';
-import type { JobVariables, SplitEntry, VariableStore } from './variable-files.ts';
-import { splitOffVariables, VariableFiles, withVariables } from './variable-files.ts';
+import {
+  type JobVariables,
+  type SplitEntry,
+  type VariableStore,
+  splitOffVariables,
+  VariableFiles,
+  withVariables,
+} from './variable-files.ts';
 import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 

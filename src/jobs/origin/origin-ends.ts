@@ -21,8 +21,8 @@ import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
 import { endedByShutdown, lateText } from '../rules/node-away-text.ts';
 import { hasSucceeded, runObjectOf } from '../rules/run-object.ts';
-import type { EndedResult } from './groups.ts';
 import {
+  type EndedResult,
   begunEvent,
   begunItems,
   itemOf,
@@ -284,7 +284,8 @@ export class OriginEnds {
   #markNotices(spec: JobSpec, record: JobRecord, result: JobResult): string[] {
     const { marks, self } = this.#options;
     if (marks === undefined || result.kind !== 'ended') return [];
-    const [isHere, hasPassed] = [result.place.node === self(), record.return_code === 0];
+    const isHere = result.place.node === self();
+    const hasPassed = record.return_code === 0;
     if (!isHere && spec.keeps_leftovers === true && result.ended.left_running > 0)
       return marks.onLeftRunning(spec, result.place.name);
     return isHere || hasPassed ? marks.onEnded(spec, isHere && hasPassed) : [];

@@ -25,8 +25,17 @@ import { OriginEffects } from './origin-effects.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import { StepTimes } from './job-trace.ts';
-import type { ActiveJob, OnEvent, OriginServiceOptions, ParentJob } from './active-job.ts';
-import { activeJobOf, markToEnd, NOT_PLACED, openEntryOf, attemptOf } from './active-job.ts';
+import {
+  type ActiveJob,
+  type OnEvent,
+  type OriginServiceOptions,
+  type ParentJob,
+  activeJobOf,
+  markToEnd,
+  NOT_PLACED,
+  openEntryOf,
+  attemptOf,
+} from './active-job.ts';
 import { OriginRestore } from './restore-jobs.ts';
 import {
   type ClientStreams,
@@ -297,7 +306,8 @@ export class OriginService {
 
   /** Newest first. @param isWanted by default, groups that have ended are left out */
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
-    const [atMs, resumed] = [nowMs(), this.#parts.origin.resumedJobs];
+    const atMs = nowMs();
+    const resumed = this.#parts.origin.resumedJobs;
     const active = [...this.#jobs.values()].map((one) => recordOfActive(this.#parts, one, atMs));
     const waiting = this.#restore.waiting.flatMap((job) => this.#restore.record(job) ?? []);
     const finished = [...this.#parts.store.finished.values()].map((record) =>

@@ -1,5 +1,9 @@
-import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  type OutgoingStream,
+  type StreamMux,
+  STREAM_WINDOW_BYTES,
+} from '../../protocol/stream-mux.ts';
 import { StdinBuffer } from './stdin-buffer.ts';
 
 /** The client's streams of a job on the control socket. The client opened them when it submitted the job. */

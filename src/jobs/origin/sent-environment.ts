@@ -1,8 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { type JobId, MeshError, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
-import type { PassedOn, Submitter } from '../../commands/rules/environment/sent-variables.ts';
 import {
+  type PassedOn,
+  type Submitter,
   noticesOf,
   filterEnv,
   variablesThere,

@@ -1,6 +1,10 @@
 import { assert } from '../../util/index.ts';
-import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  type OutgoingStream,
+  type StreamMux,
+  STREAM_WINDOW_BYTES,
+} from '../../protocol/stream-mux.ts';
 
 /** How much sent stdin is kept for resending: each of the two hops to the process may lose one flow-control window. */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;

@@ -1,6 +1,14 @@
 import { setMaxListeners } from 'node:events';
-import type { JobId, NodeId } from '../../util/index.ts';
-import { isJobId, MeshError, nullOn, cliCommand, RecentMap, shortened } from '../../util/index.ts';
+import {
+  type JobId,
+  type NodeId,
+  isJobId,
+  MeshError,
+  nullOn,
+  cliCommand,
+  RecentMap,
+  shortened,
+} from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
 import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';

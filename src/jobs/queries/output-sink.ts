@@ -1,5 +1,9 @@
-import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
-import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  type OutgoingStream,
+  type StreamMux,
+  STREAM_WINDOW_BYTES,
+} from '../../protocol/stream-mux.ts';
 
 /** `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's reader left. */
 type SourceEnd = 'ended' | 'lost' | 'gone';

@@ -1,12 +1,12 @@
 import { type AttemptKey, type JobId, type MeshId, type NodeId } from '../../util/index.ts';
 import type { Runner } from '../../processes/index.ts';
-import type {
-  JobAnswer,
-  LoadHistoryReport,
-  LogStream,
-  PlainQuestion,
+import {
+  type JobAnswer,
+  type LoadHistoryReport,
+  type LogStream,
+  type PlainQuestion,
+  sizeText,
 } from '../../protocol/job-query.ts';
-import { sizeText } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';

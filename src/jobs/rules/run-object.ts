@@ -2,8 +2,13 @@ import { cliCommand } from '../../util/index.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import type { ResultField, ResultName } from '../../protocol/result-fields.ts';
-import { mapFields, pickFields, RESULT_FIELDS } from '../../protocol/result-fields.ts';
+import {
+  type ResultField,
+  type ResultName,
+  mapFields,
+  pickFields,
+  RESULT_FIELDS,
+} from '../../protocol/result-fields.ts';
 
 /** Not imported from `protocol/sync/changes.ts`: the command line would load zod with it. */
 const NO_CHANGES: Changes = {

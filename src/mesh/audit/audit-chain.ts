@@ -136,7 +136,8 @@ function checkChain(segments: readonly Segment[], hasFirstLine: boolean, written
   let last: Line | undefined;
   let hasLastWritten = written === null;
   for (const line of parsedLines(segments)) {
-    [before, last] = [last, line];
+    before = last;
+    last = line;
     const { at, prev, state } = line;
     hasLastWritten ||= line.hash === written;
     if (line.gap !== undefined) gaps.push(line.gap);

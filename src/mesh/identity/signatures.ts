@@ -1,15 +1,17 @@
 // Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
 import { createHash, createPublicKey, verify } from 'node:crypto';
 import { assert, base32, isMeshId, type NodeId } from '../../util/index.ts';
-import type {
-  Grant,
-  Revoke,
-  Statement,
-  StatementHash,
-  UnsignedGrant,
-  UnsignedRevoke,
+import {
+  type Grant,
+  type Revoke,
+  type Statement,
+  type StatementHash,
+  type UnsignedGrant,
+  type UnsignedRevoke,
+  hashedText,
+  ROLES,
+  signedText,
 } from '../../protocol/trust.ts';
-import { hashedText, ROLES, signedText } from '../../protocol/trust.ts';
 import type { VerifiedStatement } from '../rules/trust/authority.ts';
 import type { VerifyItem } from '../rules/trust/trust-machine.ts';
 

@@ -1,5 +1,7 @@
-import type { ErrorCode, NodeId, Result } from '../../util/index.ts';
 import {
+  type ErrorCode,
+  type NodeId,
+  type Result,
   editDistance,
   err,
   ID_CHARS_SHOWN,

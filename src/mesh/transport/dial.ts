@@ -5,8 +5,16 @@ import { randomBytes } from 'node:crypto';
 import { WebSocket } from 'ws';
 import { spawn } from 'node:child_process';
 import { Duplex } from 'node:stream';
-import type { NodeId, Result } from '../../util/index.ts';
-import { base32, err, escapeControls, messageOf, ok, systemCodeOf } from '../../util/index.ts';
+import {
+  type NodeId,
+  type Result,
+  base32,
+  err,
+  escapeControls,
+  messageOf,
+  ok,
+  systemCodeOf,
+} from '../../util/index.ts';
 import { deadline, pause } from '../../platform/pause.ts';
 import type { Address, DialFailure, PeerLink } from './link-interface.ts';
 import {

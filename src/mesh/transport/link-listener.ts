@@ -34,8 +34,14 @@ import {
   protocolsOf,
   protocolsText,
 } from '../../protocol/version.ts';
-import type { AdmissionGate, RefusalKind, Ticket } from './admission-gate.ts';
-import { formatAddress, knockOf, KnockWaiters } from './admission-gate.ts';
+import {
+  type AdmissionGate,
+  type RefusalKind,
+  type Ticket,
+  formatAddress,
+  knockOf,
+  KnockWaiters,
+} from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
 import { servePairing } from './pairing.ts';

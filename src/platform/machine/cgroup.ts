@@ -22,7 +22,8 @@ const V1_UNLIMITED_BYTES = 2 ** 62;
 /** Reads the lowest limits of this process's cgroup (v1, v2) and its ancestors. @param root `/` except in tests */
 export function findCgroupLimits(root: string): CgroupLimits {
   const groupsOf = (controller: string): string[] => groupDirectories(root, controller);
-  const [v2, accounting] = [groupsOf(''), groupsOf('cpuacct')];
+  const v2 = groupsOf('');
+  const accounting = groupsOf('cpuacct');
   const cpuV1 = groupsOf('cpu').map((dir, depth) => cpuLimitV1(dir, accounting[depth]));
   const memory = [
     ...v2.map((dir) => memoryLimit(dir, 'memory.max', 'memory.current', 'inactive_file')),

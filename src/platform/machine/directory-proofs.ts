@@ -121,10 +121,8 @@ export class LocalDirectories {
     if (checkout.commit === null)
       return `"${candidate}" is no clean git checkout on that node: ${checkout.why}`;
     if (checkout.commit !== evidence.clean_commit) {
-      const [there, here] = [
-        (evidence.clean_commit ?? '').slice(0, 12),
-        checkout.commit.slice(0, 12),
-      ];
+      const there = (evidence.clean_commit ?? '').slice(0, 12);
+      const here = checkout.commit.slice(0, 12);
       return `"${candidate}" is at commit ${here} on that node and at ${there} at the origin`;
     }
     if (checkout.prefix !== evidence.git_prefix)

@@ -250,7 +250,8 @@ export function parsePasswd(text: string, name: string): AccountEntry | null {
   for (const line of text.split('\n')) {
     const fields = line.split(':');
     if (fields[0] !== name || fields.length < 7) continue;
-    const [uid, gid] = [Number(fields[2]), Number(fields[3])];
+    const uid = Number(fields[2]);
+    const gid = Number(fields[3]);
     if (!Number.isInteger(uid) || !Number.isInteger(gid)) continue;
     return { name, uid, gid, home: fields[5] || '/', shell: fields[6] || '/bin/sh' };
   }

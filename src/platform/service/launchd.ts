@@ -3,8 +3,15 @@ import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import { pause } from '../pause.ts';
-import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from './service-host.ts';
-import { runManager, mustSucceed, reasonOf } from './service-host.ts';
+import {
+  type ServiceCommand,
+  type ServiceHost,
+  type ServiceScope,
+  type ServiceState,
+  runManager,
+  mustSucceed,
+  reasonOf,
+} from './service-host.ts';
 
 /** `bootout` returns before the service has ended. A daemon takes up to 12 s for that. */
 const UNLOAD_MS_MAX = 30_000;

@@ -2,8 +2,15 @@ import { existsSync, rmSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
-import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from './service-host.ts';
-import { runManager, mustSucceed, reasonOf } from './service-host.ts';
+import {
+  type ServiceCommand,
+  type ServiceHost,
+  type ServiceScope,
+  type ServiceState,
+  runManager,
+  mustSucceed,
+  reasonOf,
+} from './service-host.ts';
 
 /** The place for units of administrators, or of the user (systemd.unit(5)). */
 function unitFile(name: string, scope: ServiceScope): string {

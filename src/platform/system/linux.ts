@@ -155,7 +155,8 @@ export class Linux implements System {
     );
     return listeningRows(owners.size === 0 ? '' : await tcpTables()).flatMap(
       ({ address, port, inode }) => {
-        const [pid, on] = [owners.get(inode), LOCAL_ADDRESSES.get(address)];
+        const pid = owners.get(inode);
+        const on = LOCAL_ADDRESSES.get(address);
         return pid === undefined || on === undefined ? [] : [{ pid, port, on }];
       },
     );

@@ -287,7 +287,8 @@ export const openPortsInNetstat = (table: string): number[] =>
 /** In the output of lsof(8) for programs, `p` begins a process, `t` is the type of a file and `n` its address. */
 export function listenersInLsof(text: string): Listener[] {
   const found: Listener[] = [];
-  let [pid, type] = [0, ''];
+  let pid = 0;
+  let type = '';
   for (const line of text.split('\n')) {
     if (line.startsWith('p')) pid = Number(line.slice(1));
     else if (line.startsWith('t')) type = line.slice(1);

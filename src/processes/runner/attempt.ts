@@ -134,7 +134,9 @@ export class Attempt {
     for (let next = items.next(); next !== null; next = items.next()) {
       this.#order = { ...this.#order, ...next };
       this.#pumps = this.#newPumps();
-      [this.#cause, this.#command, this.#ending] = [null, null, null];
+      this.#cause = null;
+      this.#command = null;
+      this.#ending = null;
       items.onItemEnded(await this.#runCommand());
     }
     return items.result;
@@ -418,7 +420,8 @@ export class Attempt {
       if (isWriting) wroteAtMs = performance.now();
       const mayCompute = performance.now() - wroteAtMs < LEFTOVER_COMPUTE_MS_MAX;
       const computes = ({ pid }: ProcessRow): boolean => {
-        const [reader, before] = [pipeReaderAt(pid), ticksBefore.get(pid)];
+        const reader = pipeReaderAt(pid);
+        const before = ticksBefore.get(pid);
         // A process that has just closed its pipe is about to write its result and exit.
         return reader === null
           ? before !== undefined

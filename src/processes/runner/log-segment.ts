@@ -61,7 +61,8 @@ export function readSegmentHeader(
   const header = closing(openSync(path, 'r'), (fd) => readAt(fd, 0, SEGMENT_HEADER_BYTES));
   if (header.length < SEGMENT_HEADER_BYTES || !header.subarray(0, MAGIC.byteLength).equals(MAGIC))
     return null;
-  const [stdout, stderr] = [Number(header.readBigUInt64BE(8)), Number(header.readBigUInt64BE(16))];
+  const stdout = Number(header.readBigUInt64BE(8));
+  const stderr = Number(header.readBigUInt64BE(16));
   if (!Number.isSafeInteger(stdout) || !Number.isSafeInteger(stderr)) return null;
   return { base: { stdout, stderr }, bytes: statSync(path).size };
 }
@@ -80,7 +81,8 @@ export function repairSegment(
   while (result === null) {
     if (ahead.length < RECORD_HEADER_BYTES) ahead = readAt(fd, at, Math.min(SCAN_BYTES, size - at));
     if (ahead.length < RECORD_HEADER_BYTES) break;
-    const [kind, length] = [ahead.readUInt8(0), ahead.readUInt32BE(1)];
+    const kind = ahead.readUInt8(0);
+    const length = ahead.readUInt32BE(1);
     if (!isRecordHeader(kind, length)) break;
     const available = Math.min(length, size - at - RECORD_HEADER_BYTES);
     if (available < length) {

@@ -134,7 +134,8 @@ export class OutputLog {
   trim(mayDrop: MayDrop = this.#mayDrop): void {
     const head = this.#headCount();
     while (this.#bytes > this.#bytesMax) {
-      const [next, after] = [this.segments[head], this.segments[head + 1]];
+      const next = this.segments[head];
+      const after = this.segments[head + 1];
       if (next === undefined || after === undefined || next.memory !== null || !mayDrop(after.base))
         return;
       const drop = (): boolean => ifThere(() => unlinkSync(next.path)) ?? true;
@@ -256,7 +257,8 @@ export class OutputLog {
   /** Called when the disk refused a record: cuts it off, and keeps later output in memory. */
   #fallBackToMemory(error: unknown, sizeBefore: number | null): void {
     this.isInMemory = true;
-    const [fd, folder] = [this.#fd, this.folder];
+    const fd = this.#fd;
+    const folder = this.folder;
     this.#log.warn('output is not kept: the disk does not take it', {
       folder,
       error: messageOf(error),

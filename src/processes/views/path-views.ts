@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
 import { isAtOrBelow, type Logger, messageOf } from '../../util/index.ts';
-import type { ServerPlaces } from '../../commands/rules/environment/server-tools.ts';
 import {
+  type ServerPlaces,
   serverFolderOf,
   VIEW_VARIABLE,
   withPlaces,

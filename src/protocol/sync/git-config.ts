@@ -80,7 +80,8 @@ export function writeGitConfig(settings: readonly GitSetting[]): string {
     kept.set('core.repositoryformatversion', ['0']);
   const sections = new Map<string, string>(FIRST_SECTIONS.map((section) => [section, '']));
   for (const key of [...kept.keys()].toSorted()) {
-    const [first, last] = [key.indexOf('.'), key.lastIndexOf('.')];
+    const first = key.indexOf('.');
+    const last = key.lastIndexOf('.');
     const section =
       key.slice(0, first) + (first === last ? '' : ` ${quoted(key.slice(first + 1, last))}`);
     const lines =

@@ -52,7 +52,8 @@ function isCompressible(frame: Buffer): boolean {
 export function decodeCallFrame(bytes: Uint8Array): CallFrame {
   try {
     const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    const [flags, jsonBytes] = [frame.readUInt8(0), frame.readUInt32BE(1)];
+    const flags = frame.readUInt8(0);
+    const jsonBytes = frame.readUInt32BE(1);
     const rest = frame.subarray(HEAD_BYTES);
     const plain =
       (flags & IS_COMPRESSED) === 0

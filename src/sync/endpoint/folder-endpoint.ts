@@ -20,15 +20,15 @@ import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
-import type {
-  Hashed,
-  Piece,
-  Placed,
-  Placing,
-  FileToHash,
-  TreeAnswer,
+import {
+  type Hashed,
+  type Piece,
+  type Placed,
+  type Placing,
+  type FileToHash,
+  type TreeAnswer,
+  BODY_BYTES_MAX,
 } from '../../protocol/sync/tree-calls.ts';
-import { BODY_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { Chunker } from '../files/chunker.ts';
 import { CLOCK_SKEW_MS_MAX, waitForDiskClock } from '../../platform/disk-clock.ts';
@@ -208,7 +208,8 @@ export class FolderEndpoint implements Endpoint {
     const known = memory.known(path, file.stat);
     const wasSeen =
       (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
-    const [sum, readMs] = [createHash('sha256'), Date.now()];
+    const sum = createHash('sha256');
+    const readMs = Date.now();
     let prefixHash = '';
     let done = 0;
     for (const end of [Math.min(prefixBytes, size), size]) {
@@ -270,7 +271,8 @@ export class FolderEndpoint implements Endpoint {
     return closingAsync(
       openSync(this.stagedPath(name), constants.O_WRONLY | constants.O_CREAT, 0o600),
       async (fd) => {
-        let [position, used] = [offset, 0];
+        let position = offset;
+        let used = 0;
         const isFirst = offset === 0 && parts.some((part) => typeof part !== 'number');
         const hashed = isFirst ? { sum: createHash('sha256'), size: 0 } : this.#sums.get(name);
         const isHashed = hashed?.size === offset && fstatSync(fd).size === offset;

@@ -60,8 +60,10 @@ export class InPlaceWriter {
     finish: (fd: number) => void,
   ): boolean {
     return withOpen((open) => {
-      const [fd, end] = [open(where, WRITE), open(where, WRITE | constants.O_APPEND)];
-      const [fresh, kept] = [open(files.fresh, 'r'), open(files.kept, 'w')];
+      const fd = open(where, WRITE);
+      const end = open(where, WRITE | constants.O_APPEND);
+      const fresh = open(files.fresh, 'r');
+      const kept = open(files.kept, 'w');
       const stat = fstatSync(fd);
       if (!isAsSeen(stat)) return false;
       const { offset } = files;
@@ -130,14 +132,17 @@ function overwrite(
     writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
   if (note.blocks.length === 0 || fstatSync(fd).size === size) return;
   // Another process has appended a line, maybe in the middle of the new content. Move it to the end.
-  const [own, tail] = [newAt(note.size), readAt(fd, note.size, 2 * BLOCK_BYTES)];
+  const own = newAt(note.size);
+  const tail = readAt(fd, note.size, 2 * BLOCK_BYTES);
   writeWhole(fd, Buffer.concat([own, tail.subarray(0, Math.max(0, tail.indexOf(own)))]), note.size);
 }
 
 /** Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has edited it since. */
 function rollBack(where: Buffer, note: JournalEntry): void {
   withOpen((open) => {
-    const [fd, fresh, kept] = [open(where, WRITE), open(note.fresh, 'r'), open(note.kept, 'r')];
+    const fd = open(where, WRITE);
+    const fresh = open(note.fresh, 'r');
+    const kept = open(note.kept, 'r');
     const { ino, size } = fstatSync(fd);
     const oldAt = (at: number): Buffer => readAt(kept, at, Math.min(BLOCK_BYTES, note.size - at));
     const isOurs = (at: number, end: number, old?: Buffer): boolean => {

@@ -346,10 +346,8 @@ export class Placer {
       if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash)
         this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
     };
-    const [isAsSeen, begin] = [
-      (now: Stats) => this.#isExpected(now, dest),
-      () => receipts.mark('doubt'),
-    ];
+    const isAsSeen = (now: Stats) => this.#isExpected(now, dest);
+    const begin = () => receipts.mark('doubt');
     return inPlaceWriter.write(dest, { fresh, offset, kept: staged() }, isAsSeen, begin, finish);
   }
 

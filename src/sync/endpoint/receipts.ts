@@ -70,7 +70,8 @@ export class Receipts {
   /** Runs the step that links or renames the staged file `ready` into the project. */
   witnessed(ready: string, step: () => void): void {
     if (this.#open === null) return step();
-    const [{ fd, count }, before] = [this.#open, stateOf(ready)];
+    const { fd, count } = this.#open;
+    const before = stateOf(ready);
     try {
       writeWhole(fd, Buffer.from(`${this.index} ${before} ${JSON.stringify(ready)}\n`), count + 1);
       step();

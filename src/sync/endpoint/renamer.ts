@@ -17,10 +17,8 @@ export function renameAll(
   // The file watcher may report late, and a scan that still showed the old names would make the round undo the renames.
   scanner.stopWatching();
   return renames.map((rename) => {
-    const [source, target] = [
-      new TreeFolders(root, owner, whose),
-      new TreeFolders(root, owner, whose),
-    ];
+    const source = new TreeFolders(root, owner, whose);
+    const target = new TreeFolders(root, owner, whose);
     try {
       return renameOne(source, target, rename);
     } finally {

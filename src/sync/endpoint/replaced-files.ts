@@ -1,5 +1,5 @@
-import type { Stats } from 'node:fs';
 import {
+  type Stats,
   appendFileSync,
   closeSync,
   constants,
@@ -184,10 +184,8 @@ export class ReplacedFiles {
     };
     const own = `${bytesOfText(this.#folder)}/${name}`;
     // The project's root is preferred: there the file keeps no subfolder from being removed.
-    const [top, near] = [
-      `${this.#root}/${name}`,
-      `${this.#root}/${childPath(folderOf(path), name)}`,
-    ];
+    const top = `${this.#root}/${name}`;
+    const near = `${this.#root}/${childPath(folderOf(path), name)}`;
     const aside =
       tryAt(own, bufferOf(own), [OTHER_DISK]) ?? tryAt(top, bufferOf(top), [OTHER_DISK, 'EACCES']);
     return aside ?? tryAt(near, beside(where, name), []) ?? near;

@@ -42,8 +42,8 @@ import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import { InstallReader } from './install-reader.ts';
 import type { ProjectPlace } from './project-path.ts';
 import { runPreparation } from './prepare-run.ts';
-import type { PrepareNote } from './prepare-stamps.ts';
 import {
+  type PrepareNote,
   ENTRIES_MAX,
   entryOf,
   keyOf,
@@ -124,7 +124,8 @@ export class DependencyInstaller {
     request.onProgress('');
     return this.#queue.run(request.openedTree.tree, async () => {
       const startedMs = performance.now();
-      const [running, reader] = [this.running, this.#reader];
+      const running = this.running;
+      const reader = this.#reader;
       const preparation = new Preparation({
         ...this.#options,
         ...request,
@@ -134,7 +135,8 @@ export class DependencyInstaller {
       });
       const notices = await preparation.runSteps();
       const changesSince = (): Promise<string | null> => preparation.changesSince();
-      const [ms, { hasRun }] = [performance.now() - startedMs, preparation];
+      const ms = performance.now() - startedMs;
+      const { hasRun } = preparation;
       return notices.ok ? ok({ notices: notices.value, ms, hasRun, changesSince }) : notices;
     });
   }
@@ -263,7 +265,8 @@ class Preparation {
    * another patch, or if a command has changed packages that must match.
    */
   async #isOutdated(step: PrepareStep, known: PrepareNote['entries'][number]): Promise<boolean> {
-    const [{ here }, there] = [step, await this.#readInstalled(step)];
+    const { here } = step;
+    const there = await this.#readInstalled(step);
     if (here === undefined) return false;
     if (known.print === here.print)
       return (
@@ -410,7 +413,8 @@ class Preparation {
   async #run(step: PrepareStep, line: string): Promise<Result<number, string>> {
     const { audit, login, runner, running, log, wish, user, signal, onProgress, by, place } =
       this.#context;
-    const [key, job] = [keyOf(step), makeJobId(Date.now(), randomBytes(16))];
+    const key = keyOf(step);
+    const job = makeJobId(Date.now(), randomBytes(16));
     const folder = textOfBytes(step.folder);
     const cwd = join(place.root, folder);
     // The step's output may be incomplete from now on, so its entry is removed until the step has succeeded. Entries of

@@ -18,8 +18,14 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { PlaceRequest, ProjectPlace } from './project-path.ts';
-import { cwdExpected, ensureFolder, placeOf, viewBlockerOf } from './project-path.ts';
+import {
+  type PlaceRequest,
+  type ProjectPlace,
+  cwdExpected,
+  ensureFolder,
+  placeOf,
+  viewBlockerOf,
+} from './project-path.ts';
 import { type DependencyInstaller, stepPathProblem } from './dependency-installer.ts';
 import { isWorthCompressing, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ThisNode } from '../../mesh/index.ts';
@@ -153,7 +159,8 @@ export class TreeSession {
   ): Promise<void> {
     if (this.#filled !== null || this.#isReady || this.#filler !== null) return;
     const { prepare = this.#wish.prepare, after_call: lastCall = 0, last_look: look } = filled;
-    [this.#filled, this.#wish] = [filled, { ...this.#wish, prepare }];
+    this.#filled = filled;
+    this.#wish = { ...this.#wish, prepare };
     if (filled.starts_in !== undefined) this.deferred = new Map();
     const leased = this.#leased;
     if (leased !== null && look !== undefined) {
@@ -185,7 +192,8 @@ export class TreeSession {
 
   /** @returns null if the tree is ready, or if the session was closed meanwhile */
   async #getReady(): Promise<TreeRefusal | null> {
-    const [wish, { files, preparer, user, log, post }] = [this.#wish, this.#options];
+    const wish = this.#wish;
+    const { files, preparer, user, log, post } = this.#options;
     const { project, label, root, repository, job, attempt, folder, typed, parts } = wish;
     const isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
     const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;

@@ -17,8 +17,14 @@ import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jo
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { stepPathProblem } from './dependency-installer.ts';
-import type { SessionNote, SessionOptions, LeasedTree, SessionRequest } from './tree-session.ts';
-import { releaseTree, TreeSession } from './tree-session.ts';
+import {
+  type SessionNote,
+  type SessionOptions,
+  type LeasedTree,
+  type SessionRequest,
+  releaseTree,
+  TreeSession,
+} from './tree-session.ts';
 import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 
 /** Slots already limit the running sessions. This limit also counts those that are still releasing their trees. */
@@ -233,7 +239,8 @@ export class TreeSessions {
   /** Serves a new session until its tree is ready, or refuses it. A `wasted` lease counts against the origin. */
   async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
     const { job, attempt, lease } = wish;
-    const [key, name] = [{ job, attempt, lease }, attemptName(wish)];
+    const key = { job, attempt, lease };
+    const name = attemptName(wish);
     const { holdsLease, post } = this.#options;
     const refuse = (
       code: 'refused' | 'busy' | 'expired',

@@ -30,7 +30,8 @@ export function unifiedDiff(path: string, before: Version | null, after: Version
   if (before !== null && after !== null && before.kind !== after.kind) {
     return unifiedDiff(path, before, null) + unifiedDiff(path, null, after);
   }
-  const [from, to] = [quoted(`a/${path}`), quoted(`b/${path}`)];
+  const from = quoted(`a/${path}`);
+  const to = quoted(`b/${path}`);
   const modes = modeLines(before, after);
   const body = bodyOf(
     before === null ? '/dev/null' : from,
@@ -63,7 +64,8 @@ function modeOf(version: Version): string {
 }
 
 function bodyOf(from: string, to: string, before: Version | null, after: Version | null): string {
-  const [old, now] = [bytesOf(before), bytesOf(after)];
+  const old = bytesOf(before);
+  const now = bytesOf(after);
   if (old !== null && now !== null && old.equals(now)) return '';
   const differ = `Binary files ${from} and ${to} differ\n`;
   if (!isText(old) || !isText(now)) return differ;
@@ -98,7 +100,8 @@ const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? []
 /** Makes a single hunk that replaces everything from the first differing line to the last one. */
 function oneHunk(old: readonly string[], now: readonly string[]): string {
   const shorter = Math.min(old.length, now.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < shorter && old[head] === now[head]) head += 1;
   while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail += 1;
   const marked = (mark: string, lines: readonly string[]): string =>

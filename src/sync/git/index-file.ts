@@ -185,7 +185,8 @@ export function trustedTrackedPaths(
   onRead: OnRead,
 ): string[] {
   onRead(nodeEntriesFile(places));
-  const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
+  const all = pathsInIndex(index);
+  const noted = new Set([...notedIn(places)].map(foldedPath));
   const doubted =
     noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
   if (doubted.length === 0) return all;

@@ -151,7 +151,8 @@ export async function wasRemoved(
 }
 
 async function isListed(root: string, repository: string): Promise<boolean> {
-  const [reader, records] = [new SmallFileReader(), join(repository, 'worktrees')];
+  const reader = new SmallFileReader();
+  const records = join(repository, 'worktrees');
   for (const name of await reader.names(records)) {
     const gitFile = await reader.text(join(records, name, 'gitdir'));
     if (gitFile === null || resolve(records, name, gitFile.trim(), '..') === root) return true;

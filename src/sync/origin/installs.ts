@@ -2,8 +2,16 @@
 // those here. So the origin adds its own list of packages to each install step, for the node to compare. A node whose
 // install differed or failed is avoided for a while, unless the job has to leave this machine (`mustGo`). With
 // `must_match`, a difference makes the node refuse the job. `print` is a hash of the packages and patches here.
-import type { NodeId, Result, Variables } from '../../util/index.ts';
-import { bytesOfText, MIB, namesOf, ok, RecentMap } from '../../util/index.ts';
+import {
+  type NodeId,
+  type Result,
+  type Variables,
+  bytesOfText,
+  MIB,
+  namesOf,
+  ok,
+  RecentMap,
+} from '../../util/index.ts';
 import {
   isAgentCredential,
   looksSecret,
@@ -227,7 +235,8 @@ export async function planDependencyInstall(
   const { run, inputs, makes } = settings.prepare;
   const files = scan.lockfiles.map(bytesOfText);
   const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
-  const [used, lists] = [await packageManagersOf(root, files), await installedLists(root, folders)];
+  const used = await packageManagersOf(root, files);
+  const lists = await installedLists(root, folders);
   const facts = { folders, files, used, lists };
   const steps = prepareSteps(facts, {
     run,

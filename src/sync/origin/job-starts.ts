@@ -22,17 +22,22 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
-import type {
-  RoundFault,
-  RoundOutcome,
-  RoundProgress,
-  TreeTerms,
+import {
+  type RoundFault,
+  type RoundOutcome,
+  type RoundProgress,
+  type TreeTerms,
+  wantedAhead,
 } from '../thread/origin-interface.ts';
-import { wantedAhead } from '../thread/origin-interface.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
-import type { PrepareStep, TreeRequest, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
-import { PREPARE_STEPS_MAX, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
+import {
+  type PrepareStep,
+  type TreeRequest,
+  type TreeMessageOf,
+  PREPARE_STEPS_MAX,
+  SHARED_TREE,
+} from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
@@ -246,7 +251,8 @@ export class JobStarts {
     const { old } = this.#options;
     if (old?.isOld(link) === true) return this.#sendToOld(start, scanned.value, old);
     start.stage = 'taken';
-    const [{ compiles, home }, view] = [scanned.value.survey, scanned.value.view];
+    const { compiles, home } = scanned.value.survey;
+    const view = scanned.value.view;
     const wish = this.#treeRequestOf(start, scanned.value);
     const interpreters = new Set(
       scanned.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []),
@@ -368,7 +374,8 @@ export class JobStarts {
     const isLeftOut = spec.shell === true && start.prepare.length === 0;
     if (isLeftOut && projects.installNotes(project, node, name, prepare.value).length > 0)
       announce(start.key.job, unpreparedNotice(name, prepare.value));
-    const [{ scan }, isOtherPlatform] = [project, !this.#options.hasThisPlatform(node)];
+    const { scan } = project;
+    const isOtherPlatform = !this.#options.hasThisPlatform(node);
     const isWithheld = isOtherPlatform && scan.ship.ignored.length > 0;
     if (isWithheld)
       start.notices = [

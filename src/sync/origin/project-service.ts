@@ -26,12 +26,10 @@ import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts'
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { TypedParts } from '../../commands/rules/command-walk.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
-import type {
-  PlacementRequest,
-  StaysHere,
-  WorkspaceTerms,
-} from '../../commands/rules/placement-request.ts';
 import {
+  type PlacementRequest,
+  type StaysHere,
+  type WorkspaceTerms,
   hasRequirements,
   isUserPlaced,
   SENT_ANYWHERE,
@@ -511,7 +509,8 @@ export class ProjectService {
   ): boolean {
     if (this.#options.mesh().trust.members.size <= 1) return false;
     if (mustLeave !== undefined) return true;
-    const [id, name] = [this.#options.self(), this.#options.name];
+    const id = this.#options.self();
+    const name = this.#options.name;
     switch (target.kind) {
       case 'local':
         return false;

@@ -371,7 +371,8 @@ export class RoundQueue {
 
   /** Tells running jobs the round's notices, and when rounds pause or resume. A server has no result to carry them. */
   #notifyRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
-    const [tree, why] = [treeIdOf(request), whyPaused(request, outcome)];
+    const tree = treeIdOf(request);
+    const why = whyPaused(request, outcome);
     const paused =
       why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
     const lines = paused === null || paused === this.#paused.get(tree) ? [] : [paused];

@@ -73,7 +73,8 @@ export class NodeModules {
   async read(folder: string, scope = ''): Promise<void> {
     const { root } = this.#context;
     for (const entry of listFolder(`${root}/${folder}`) ?? []) {
-      const [name, path] = [scope + entry.name, `${folder}/${entry.name}`];
+      const name = scope + entry.name;
+      const path = `${folder}/${entry.name}`;
       const isFolder = entry.kind === 'folder';
       if (this.#slice.isOver()) await this.#slice.pause();
       if (isFolder && STORES.has(name)) {
@@ -128,7 +129,8 @@ export class NodeModules {
     kind: FolderEntry['kind'],
   ): Promise<ScannedPackage> {
     const place = `${this.#context.root}/${path}`;
-    const [known, changedMs] = [this.#before.get(path), lstatOrNull(place)?.ctimeMs ?? 0];
+    const known = this.#before.get(path);
+    const changedMs = lstatOrNull(place)?.ctimeMs ?? 0;
     if (
       this.#checkedFiles > CHECKED_FILES_MAX &&
       known?.changedMs === changedMs &&

@@ -23,7 +23,8 @@ export async function readInstall(
   // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean =>
     !isTree || isAtOrBelow(root, resolveLinks(`${root}/${path}`) ?? '');
-  const [folders, inputs] = [step.makes.filter(isReadable), step.inputs.filter(isReadable)];
+  const folders = step.makes.filter(isReadable);
+  const inputs = step.inputs.filter(isReadable);
   const modules = new NodeModules(context, before, new TimeSlice());
   for (const folder of folders) if (nameOf(folder) === 'node_modules') await modules.read(folder);
   const found = [

@@ -173,7 +173,8 @@ export function ignoreChange(
   before: string,
   after: string,
 ): (path: string, isFolder: boolean) => number {
-  const [old, now] = [new RuleFile(folder, before), new RuleFile(folder, after)];
+  const old = new RuleFile(folder, before);
+  const now = new RuleFile(folder, after);
   return (path, isFolder) => {
     const strictness = (file: RuleFile): number => {
       const rule = file.lastMatch(path, nameOf(path), isFolder);

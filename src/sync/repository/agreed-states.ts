@@ -37,7 +37,8 @@ export class AgreedStates {
   stateOf(repository: string): GitState {
     const known = this.#states.get(repository);
     if (known !== undefined) return known;
-    const [state, start] = [new Map<string, string>(), `${repository}\0`];
+    const state = new Map<string, string>();
+    const start = `${repository}\0`;
     for (const [key, value] of this.#stored.all) {
       if (key.startsWith(start) && typeof value === 'string')
         state.set(key.slice(start.length), value);

@@ -295,7 +295,8 @@ export class Exchange {
         ? null
         : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
     if (known !== null && known.mark !== '' && known.mark === this.#fingerprints.there?.mark) {
-      [this.#there, this.#agreed] = [known, known.state];
+      this.#there = known;
+      this.#agreed = known.state;
       return false;
     }
     const there = await this.#node.read(known, mode === 'overwrite');
@@ -366,7 +367,8 @@ export class Exchange {
       throw new GitFailure('the one there names its objects by another hash function');
     if (this.isSettled) await this.#node.remove();
     agreed.set(this.folder, null);
-    [this.#there, this.#agreed] = [null, NO_STATE];
+    this.#there = null;
+    this.#agreed = NO_STATE;
     if (this.#here !== null) await this.#makeThere(this.#here);
   }
 
@@ -447,7 +449,8 @@ export class Exchange {
   }
 
   async #fetch(): Promise<void> {
-    const [here, states] = [this.#here, this.#states()];
+    const here = this.#here;
+    const states = this.#states();
     if (this.#hasObjects || here === null || states === null) return;
     this.#noteNewEntries(states);
     const ends = textOf(await this.#node.fetch(this.#repository, states));
@@ -547,7 +550,8 @@ export class Exchange {
 
   /** A stash holds edits that are about to be taken out of the files here, so it must be here before that. */
   async #bringNewStashes(here: Snapshot, there: NodeSnapshot): Promise<void> {
-    const [old, mine] = [this.#agreed.get('stash') ?? null, here.state.get('stash') ?? null];
+    const old = this.#agreed.get('stash') ?? null;
+    const mine = here.state.get('stash') ?? null;
     const withNew = mergedStashes(null, old, there.state.get('stash') ?? null);
     const joined = mergedStashes(old, mine, withNew);
     if (joined === mine || (await this.#moveHere(here, [['stash', joined]])) === null) return;

@@ -131,10 +131,8 @@ export class GitEndpoint {
   }
 
   async #serve(request: GitRequest, at: number, body: Uint8Array): Promise<Served> {
-    const [asked, answer] = [
-      this.repositories.scratchFile('asked'),
-      this.repositories.scratchFile('answer'),
-    ];
+    const asked = this.repositories.scratchFile('asked');
+    const answer = this.repositories.scratchFile('answer');
     if (request.kind === 'get') return answerFrom(answer, request.from);
     if (at > 0 && statSync(asked).size !== at)
       throw new GitFailure('a piece of the request is missing');

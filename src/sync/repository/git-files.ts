@@ -111,7 +111,8 @@ export class GitFiles {
    * @returns a function to call once the lock is gone, or null if the lock is taken already
    */
   lock(path: string, content: string): (() => void) | null {
-    const [lock, draft] = [`${path}.lock`, `${path}.meshwork-${randomUUID()}.lock`];
+    const lock = `${path}.lock`;
+    const draft = `${path}.meshwork-${randomUUID()}.lock`;
     const forget = noteLeftovers([
       { path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) },
       { path: draft },

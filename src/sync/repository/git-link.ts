@@ -2,8 +2,12 @@ import { randomUUID } from 'node:crypto';
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
 import { escapeControls, parseJson } from '../../util/index.ts';
-import type { gitCallSchema, GitRequest } from '../../protocol/sync/git-calls.ts';
-import { GIT_PIECE_BYTES, gitAnswerSchema } from '../../protocol/sync/git-calls.ts';
+import {
+  type gitCallSchema,
+  type GitRequest,
+  GIT_PIECE_BYTES,
+  gitAnswerSchema,
+} from '../../protocol/sync/git-calls.ts';
 import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 
@@ -74,7 +78,8 @@ export class GitLink {
         typeof body === 'number'
           ? readPiece(body, at, size)
           : new Uint8Array(body.subarray(at, at + GIT_PIECE_BYTES));
-      const [id, isLast] = [randomUUID(), size - at <= GIT_PIECE_BYTES];
+      const id = randomUUID();
+      const isLast = size - at <= GIT_PIECE_BYTES;
       const after = this.#unanswered.at(-1)?.id;
       const answer = this.#callOnce(
         { request: isLast ? request : { kind: 'put' }, at, id, after },

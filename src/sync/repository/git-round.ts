@@ -100,11 +100,9 @@ export class GitRound {
     ]);
     // A submodule comes before the repository around it.
     for (const folder of [...folders].toSorted().toReversed()) {
-      const [here, there, old] = [
-        fingerprintsHere.get(folder),
-        fingerprintsThere.get(folder),
-        agreed.all.get(folder),
-      ];
+      const here = fingerprintsHere.get(folder);
+      const there = fingerprintsThere.get(folder);
+      const old = agreed.all.get(folder);
       if (options.resting?.has(folder) === true) continue;
       const isClone = options.clones?.folders.has(folder) === true;
       const mode = isClone ? (options.clones?.mode ?? options.mode) : options.mode;

@@ -92,7 +92,8 @@ export async function prepareGitChange(
       change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES)) &&
       !change.head.includes(head)
     ) {
-      const [made, current] = [shortName(change.head[1]), shortName(head)];
+      const made = shortName(change.head[1]);
+      const current = shortName(head);
       return err(
         `these changes were made on ${made}, but ${name} is on ${current}: check out that one first`,
       );

@@ -159,7 +159,8 @@ export class NodeRepository {
     } as const;
     const answer = await this.#link.ask(request, delta, moveAnswerSchema);
     if (answer === null) return null;
-    const [asked, digits] = [new Set(delta.map(([key]) => key)), 2 * OBJECT_BYTES[there.format]];
+    const asked = new Set(delta.map(([key]) => key));
+    const digits = 2 * OBJECT_BYTES[there.format];
     const kept = answer.missed.filter(
       ([key, value]) => asked.has(key) && isAcceptable(key, value, digits),
     );

@@ -64,7 +64,8 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
     ? deltaOf(NO_STATE, gets)
     : delta.filter(([key, value]) => has.get(key) !== value);
   const known = new Set(isDeepened ? [] : tipsOf(has));
-  const [blobs, tips] = [new Set<string>(), new Set<string>()];
+  const blobs = new Set<string>();
+  const tips = new Set<string>();
   for (const [key, value] of all) {
     const old = isIndex(key) ? objectsOf(key, has.get(key)) : [];
     for (const id of objectsOf(key, value))
@@ -267,7 +268,8 @@ export async function pin(repository: Repository, values: GitDelta): Promise<voi
     await repository.run(['update-ref', '--create-reflog', '-m', 'shelf', '--stdin'], { input });
     return;
   }
-  const [zero, seconds] = ['0'.repeat(tree.length), Math.floor(Date.now() / 1000)];
+  const zero = '0'.repeat(tree.length);
+  const seconds = Math.floor(Date.now() / 1000);
   const added = ids.map(
     (id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`,
   );

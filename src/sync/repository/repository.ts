@@ -6,8 +6,8 @@ import { join, posix } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { bytesOfText, isUtf8, KeyedQueue, textOfBytes } from '../../util/index.ts';
-import type { GitSetting } from '../../protocol/sync/git-config.ts';
 import {
+  type GitSetting,
   allowedValues,
   isDiskSetting,
   parseGitConfigList,

@@ -211,7 +211,8 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const lacksAgreedState =
     request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
   if (lacksAgreedState) resetAgreedState(parts, scans);
-  const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
+  const isRestored = pair.facts.isRestored === true;
+  const doubted = new Set(pair.doubted.all.keys());
   const isInDoubt = (path: string): boolean =>
     request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
@@ -271,7 +272,8 @@ function changedByInstall(
   if (preparing.length === 0) return [];
   const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
   const isAlone = all.every((job) => preparing.includes(job));
-  const [made, pending] = [new Set(request.prepared), new Set(pair.pending.all.keys())];
+  const made = new Set(request.prepared);
+  const pending = new Set(pair.pending.all.keys());
   const { agreed, there, changed, ignoredRootOf } = scope;
   const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
   // `mayHoldMore`: the last full round trusted the file watcher, and may have missed changes of its jobs.
@@ -301,7 +303,8 @@ const endpointOf = (snapshot: ScanHere) => ({
 
 /** Starts an agreed state: the tree's files count as older versions from here, except those that jobs changed. */
 function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans): void {
-  const [isKept, begun] = [request.kind !== 'overwrite', `${here.identity} ${there.identity}`];
+  const isKept = request.kind !== 'overwrite';
+  const begun = `${here.identity} ${there.identity}`;
   // If a first round was interrupted, the paths that it had placed stay agreed.
   const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
   pair.clear();
@@ -367,7 +370,8 @@ function toHashThere(
   const mayBeOpen =
     kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
   return [...changed].filter((path) => {
-    const [entry, old] = [fileOf(there.get(path)), agreed.get(path)];
+    const entry = fileOf(there.get(path));
+    const old = agreed.get(path);
     if (entry === undefined) return false;
     if (entry.hash !== null) return (isLog(path) || mayBeOpen) && hasGrown(entry, old);
     if (entry === old) return entry.size === fileOf(here.get(path))?.size;
@@ -393,7 +397,8 @@ async function hashOn(
   });
   const hashed = asked.length === 0 ? [] : await endpoint.hash(asked);
   const known = new Map<string, Entry>();
-  const [unsteady, grew] = [new Set<string>(), new Set<string>()];
+  const unsteady = new Set<string>();
+  const grew = new Set<string>();
   for (const [at, { path, entry, old }] of files.entries()) {
     const found = hashed[at] ?? null;
     // Appending to a file of a package would also change it in the store that it is linked to.

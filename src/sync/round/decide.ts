@@ -38,8 +38,9 @@ import {
   raiseSources,
   type TimeRules,
 } from '../rules/round/file-times.ts';
-import type { HeldChanges, HoldRules } from '../rules/round/held-changes.ts';
 import {
+  type HeldChanges,
+  type HoldRules,
   changedThere,
   heldChanges,
   needsWarning,
@@ -204,7 +205,8 @@ export async function holdRulesOf(
   { states, jobs, verdict, isOnOtherBranch, scans: { here } }: Situation,
 ): Promise<HoldRules> {
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
-  const [root, sinceMs] = [bytesOfText(store.project.root), firstStartMs(jobs)];
+  const root = bytesOfText(store.project.root);
+  const sinceMs = firstStartMs(jobs);
   // A round that trusted the file watcher (`mayHoldMore`) may have missed an older change, such as one by `mmap`.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
@@ -394,11 +396,9 @@ function filesToFetch(
     plan,
     (planned, one) => planned?.kind === 'file' && there.has(one),
   )) {
-    const [planned, entry, mine] = [
-      plan.get(path),
-      fileOf(there.get(path)),
-      fileOf(here.get(path)),
-    ];
+    const planned = plan.get(path);
+    const entry = fileOf(there.get(path));
+    const mine = fileOf(here.get(path));
     if (entry === undefined || wanted.has(path) || !hasSameContent(planned, entry)) continue;
     if (hasSameContent(entry, mine) || comesAsHardLink(entry, plan, here)) continue;
     // A source is appended to in place only if its earlier content is kept, for `undo`.
@@ -471,7 +471,8 @@ async function checkContents(
 ): Promise<Pick<HoldRules, 'loosened' | 'readLikeSettings'>> {
   if (request.kind !== 'full') return {};
   const { here, there, agreed, ignoredRootOf } = states;
-  const [root, theirs] = [bytesOfText(store.project.root), changedThere(states)];
+  const root = bytesOfText(store.project.root);
+  const theirs = changedThere(states);
   const isUpTo = (bytes: number, path: string): boolean =>
     (fileOf(there.get(path))?.size ?? Infinity) <= bytes;
   const ruleFiles = theirs.filter(
@@ -498,9 +499,11 @@ async function checkContents(
   const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(scan, agreed), stays);
 
   const effectOf = (path: string): 'exposes' | 'may expose' | null => {
-    const [folder, name] = [folderOf(path), nameInAnyCase(path)];
+    const folder = folderOf(path);
+    const name = nameInAnyCase(path);
     const read = name === '.gitignore' ? String : normalisedText;
-    const [before, after] = [read(readIgnoreFile(`${root}/${path}`)), read(textThere(path))];
+    const before = read(readIgnoreFile(`${root}/${path}`));
+    const after = read(textThere(path));
     if (unread.has(path)) return 'exposes';
     if (name === '.meshwork.toml')
       return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;

@@ -32,7 +32,8 @@ export async function dropToolRecords(
     const dependencies = pathsWhere(scans[side].excluded, (why) => why === 'dependency');
     return outdatedRecords(states, decided.plan, side, dependencies);
   };
-  const [mine, theirs] = [outdatedOn('here'), outdatedOn('there')];
+  const mine = outdatedOn('here');
+  const theirs = outdatedOn('there');
   await clearOn(
     tree,
     [...(await notInUse(tree, theirs.files)), ...theirs.folders],

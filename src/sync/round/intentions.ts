@@ -48,7 +48,8 @@ export function intendedCall(
   holder: ProjectStore | Pair,
   purpose: Purpose,
 ): IntendedCall {
-  const [id, { resultOf, ...about }] = [randomUUID(), purpose];
+  const id = randomUUID();
+  const { resultOf, ...about } = purpose;
   const intentOf = (one: Placing): Intent => ({
     path: one.path,
     seen: one.seen,
@@ -80,7 +81,8 @@ function conclude(
 ): void {
   const { intents = [], pair: name, set } = holder.intentions.get(id) ?? {};
   const pair = 'agreed' in holder ? holder : name && store.pair(...name);
-  const [turned, doubted] = [new Array<ShelfFile>(), new Set<string>()];
+  const turned = new Array<ShelfFile>();
+  const doubted = new Set<string>();
   for (const { path, entry, agreed = entry ?? null, made, turns } of intents) {
     if (outcomes.get(path) === true) {
       pair?.agreed.set(path, agreed);

@@ -63,7 +63,8 @@ export function withoutUnsyncedDependencies(
 
 function listsWithout({ entries, excluded }: Lists, folders: readonly string[]): Lists {
   if (folders.length === 0) return { entries, excluded };
-  const [key, known] = [folders.join('\0'), filtered.get(entries)];
+  const key = folders.join('\0');
+  const known = filtered.get(entries);
   if (known?.of === excluded && known.key === key) return known.lists;
   const tops = new Set(folders);
   const isGone = (path: string): boolean => tops.has(entries.get(path)?.top ?? '');

@@ -72,7 +72,8 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   const { from, to, name, onBytes } = copy;
   const [runs, had] = await Promise.all([runsOf(copy), to.stagedBytes(name)]);
   const sum = had === 0 && runs.every(({ isReused }) => !isReused) ? createHash('sha256') : null;
-  const [reads, writes] = [new Pipeline(PIECES_AHEAD_MAX), new Pipeline(PIECES_AHEAD_MAX)];
+  const reads = new Pipeline(PIECES_AHEAD_MAX);
+  const writes = new Pipeline(PIECES_AHEAD_MAX);
   let isWhole = true;
   for (const { piece, isReused, at } of stepsOf(runs, had)) {
     await reads.add(
@@ -113,12 +114,11 @@ export async function sendLarge(
   had: readonly Chunk[],
   lists: ChunkLists | null,
 ): Promise<{ readonly hash: string } | null> {
-  const [sum, offsets, buffer] = [
-    createHash('sha256'),
-    offsetsOf(had),
-    Buffer.allocUnsafeSlow(PIECE_BYTES),
-  ];
-  const [writes, slice] = [new Pipeline(PIECES_AHEAD_MAX), new TimeSlice()];
+  const sum = createHash('sha256');
+  const offsets = offsetsOf(had);
+  const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES);
+  const writes = new Pipeline(PIECES_AHEAD_MAX);
+  const slice = new TimeSlice();
   const parts: (number | Piece)[] = [];
   const sent: Uint8Array[] = [];
   const add = (bytes: Uint8Array, offset?: number): void => {
@@ -130,7 +130,11 @@ export async function sendLarge(
   const isChunked = had.length > 0 || isListed;
   const addChunk = ({ hash }: Chunk, bytes: Uint8Array): void => add(bytes, offsets.get(hash));
   const cutter = new Chunker(had, had.length === 0 ? undefined : addChunk);
-  let [read, added, staged, carried, isWhole] = [0, 0, 0, 0, true];
+  let read = 0;
+  let added = 0;
+  let staged = 0;
+  let carried = 0;
+  let isWhole = true;
   while (read < size && isWhole) {
     const wanted = Math.min(size - read, pieceBytesAfter(carried));
     const bytes = readAt(fd, read, wanted, buffer);
@@ -147,7 +151,8 @@ export async function sendLarge(
     if (isDue || read === size) {
       const body = sent.length === 1 ? (sent.pop() ?? NO_BYTES) : Buffer.concat(sent.splice(0));
       const call = to.stage(name, staged, parts.splice(0), body);
-      [staged, carried] = [added, carried + body.length];
+      staged = added;
+      carried = carried + body.length;
       await writes.add(call, (isStaged) => {
         isWhole &&= isStaged;
         onBytes(body.length);
@@ -170,7 +175,9 @@ interface Run {
 
 /** Cuts the rest after the first `had` bytes into one piece for each call. `at` is its offset in the staged file. */
 function* stepsOf(runs: readonly Run[], had: number): Generator<Run & { readonly at: number }> {
-  let [at, end, carried] = [had, 0, 0];
+  let at = had;
+  let end = 0;
+  let carried = 0;
   for (const { piece, isReused } of runs) {
     const start = end;
     end += piece.size;
@@ -221,14 +228,16 @@ function piecesOf({ path, offset, size }: Piece, bytesMax: number): Piece[] {
 }
 
 export function* batchesOf<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
-  let [batch, bytes]: [T[], number] = [[], 0];
+  let batch: T[] = [];
+  let bytes: number = 0;
   for (const item of items) {
     if (
       batch.length >= PATHS_PER_CALL_MAX / 4 ||
       (batch.length > 0 && bytes + bytesOf(item) > BATCH_BYTES)
     ) {
       yield batch;
-      [batch, bytes] = [[], 0];
+      batch = [];
+      bytes = 0;
     }
     batch.push(item);
     bytes += bytesOf(item);

@@ -6,8 +6,8 @@ import { systemCodeOf } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
-import type { MaybeEntry } from '../rules/round/path-states.ts';
 import {
+  type MaybeEntry,
   fileOf,
   hasSameContent,
   isLog,
@@ -184,7 +184,8 @@ export class Sender {
             ? like !== null
             : copied.hash === null && offset === 0 && !isUnchanged(file)
         ) {
-          [name, isUnchecked] = [store.endpoint.newStagedName(), false];
+          name = store.endpoint.newStagedName();
+          isUnchecked = false;
           copied = await send([]);
         }
         const known = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);

@@ -81,7 +81,8 @@ export class ProjectStore {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const file = join(folder, PROJECT_FILE);
     // A project that was renamed keeps its store, which names the root that was there last.
-    const [stored, text] = [ifThere(() => readFileSync(file, 'utf8')), JSON.stringify(project)];
+    const stored = ifThere(() => readFileSync(file, 'utf8'));
+    const text = JSON.stringify(project);
     if (stored === null || (stored !== text && existsSync(root))) replaceFile(file, text);
     this.scanner = scannerHere({ root, memory: join(folder, 'look'), env });
     const ofUser = { side: 'here', owner: null, isQuiet: () => false } as const;
@@ -120,7 +121,8 @@ export class ProjectStore {
       this.#pairs.delete(name);
       rmSync(join(this.folder, 'agreed', name), { recursive: true });
     }
-    const [shelved, agreed] = [this.shelf.hashes(), this.agreedHashes()];
+    const shelved = this.shelf.hashes();
+    const agreed = this.agreedHashes();
     for (const [path, { hash }] of this.provenance.all)
       if (!agreed.has(hash)) this.provenance.set(path, null);
     this.provenance.flush();

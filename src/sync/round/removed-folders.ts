@@ -40,7 +40,8 @@ function leftovers(
       (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder',
     ),
   );
-  const [going, staying]: [string[], string[]] = [[], []];
+  const going: string[] = [];
+  const staying: string[] = [];
   if (removed.size === 0) return { going, staying };
   for (const [path, why] of excluded) {
     if (!isWithin(folderOf(path), removed)) continue;

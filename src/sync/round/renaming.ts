@@ -101,7 +101,8 @@ export async function renameFiles(
     !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
   const found = (on: EndpointName): Rename[] =>
     states.lacksAgreedState ? [] : renamedFiles(states, plan, on).filter(isNoSecret);
-  const [inward, outward] = [found('here'), canRenameThere(parts) ? found('there') : []];
+  const inward = found('here');
+  const outward = canRenameThere(parts) ? found('there') : [];
   const here = await renameOn(parts, 'here', inward);
   for (const { from, to } of here) {
     parts.report.notePlaced(from, states.here.get(from), undefined);
@@ -176,7 +177,8 @@ export function staysExcluded(
   const { from, to, value: why } = moved;
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
-  const [verdict, decided] = [classifySecret(to, false), new DecidedSecrets(secrets)];
+  const verdict = classifySecret(to, false);
+  const decided = new DecidedSecrets(secrets);
   const isSent = (decided.ofName(to) ?? decided.ofFolders(to)) === 'send';
   return verdict !== 'plain' && verdict === classifySecret(from, true) && !isSent;
 }

@@ -58,7 +58,8 @@ export class Report {
 
   get changes(): Changes {
     const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
-    const [returned, deleted] = [new Set(this.returned), new Set(this.deleted)];
+    const returned = new Set(this.returned);
+    const deleted = new Set(this.deleted);
     for (const [top, paths] of this.#placedByTop) {
       if (paths.size <= PATHS_PER_INSTALL_MAX || !hasDependencyName(top)) continue;
       const isGone = paths.has(top) && [...paths].every((path) => !returned.has(path));

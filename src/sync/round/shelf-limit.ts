@@ -46,7 +46,8 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const sets = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
   if (contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && sets.length <= SETS_MAX) return [];
   const isFull = contents.bytes > bytesMax;
-  const [report, kept] = [new Report(), new Set<string>()];
+  const report = new Report();
+  const kept = new Set<string>();
   let keptBytes = 0;
   const costOf = (hashes: Iterable<string>): number =>
     [...hashes].reduce((sum, hash) => sum + (kept.has(hash) ? 0 : contents.bytesOf(hash)), 0);
@@ -63,7 +64,8 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const mayEvict = (set: ShelfSet): boolean =>
     (isUndoOnly(set) && !isNewest(set)) || wasWarnedOf(set);
   const isValued = ([, set]: (typeof sets)[number]): boolean => isNewest(set) || !isUndoOnly(set);
-  const [evicted, named]: [ShelfSet[], ShelfSet[]] = [[], []];
+  const evicted: ShelfSet[] = [];
+  const named: ShelfSet[] = [];
   let count = 0;
   const decideOn = ([id, set]: (typeof sets)[number], bytesAllowed: number): void => {
     const hashes = hashesOf(set);

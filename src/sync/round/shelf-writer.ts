@@ -2,8 +2,8 @@
 // versions that lost), or a reason to hold them (kept for `apply`). A "unit" is a build folder or a database.
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import type { EndpointName } from '../rules/round/path-states.ts';
 import {
+  type EndpointName,
   hasSameContent,
   isFileOrLink,
   isNewFolderMode,
@@ -198,7 +198,8 @@ export class ShelfWriter {
     closing(folders, () => {
       for (const { path, after } of files) {
         const prefix = folders.make(folderOf(path), remove);
-        const [where, staged] = [pathIn(prefix, nameOf(path)), endpoint.stagedPath()];
+        const where = pathIn(prefix, nameOf(path));
+        const staged = endpoint.stagedPath();
         remove(prefix, nameOf(path));
         if (after?.kind === 'link') symlinkSync(bufferOf(after.target), where);
         if (after?.kind !== 'file' || !contents.copyTo(after.hash ?? '', staged)) continue;

@@ -61,7 +61,8 @@ export async function shelve(
     after: MaybeEntry,
     isApplied = false,
   ): ShelfFile => {
-    const [top, unit] = [states.ignoredRootOf(path) ?? undefined, units.get(path)];
+    const top = states.ignoredRootOf(path) ?? undefined;
+    const unit = units.get(path);
     const marked = { before: before && { ...before, top }, after: after && { ...after, top } };
     return { path, ...marked, isApplied, unit: unit && { name: unit.name, kind: unit.kind } };
   };
@@ -325,7 +326,8 @@ export async function writeHere(store: ProjectStore, report: Report, bringing: P
   const { plan, here, contentOf, areClocksApart, whyExpendable, purpose = {} } = bringing;
   const differing = new Map([...plan].filter(([path, entry]) => !isSame(entry, here.get(path))));
   const placings = inPlacingOrder(differing).map((path): Placing => {
-    const [entry, seen] = [plan.get(path), here.get(path)];
+    const entry = plan.get(path);
+    const seen = here.get(path);
     const needsContent = entry?.kind === 'file' && entry.hash !== fileOf(seen)?.hash;
     return { path, seen, entry, ...(needsContent ? contentOf(path) : {}) };
   });

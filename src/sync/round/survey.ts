@@ -10,8 +10,12 @@ import { posix } from 'node:path';
 import { bytesOfText, isAtOrBelow, KIB, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';
 import { pinsProject } from '../rules/newest-products.ts';
-import type { Budget, IgnoredFileSet } from '../rules/round/carried-products.ts';
-import { ignoredFileSetsOf, setsOverBudget } from '../rules/round/carried-products.ts';
+import {
+  type Budget,
+  type IgnoredFileSet,
+  ignoredFileSetsOf,
+  setsOverBudget,
+} from '../rules/round/carried-products.ts';
 import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import { type Installed, isVirtualEnv } from '../rules/sent-dependencies.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
@@ -68,11 +72,13 @@ export async function survey(
   const root = bytesOfText(scan.project.root);
   const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(snapshot, root);
   const costsOf = (agreed: Entries, revision: number, rests: string | null): SendCosts => {
-    const [inputs, known] = [JSON.stringify([budget, revision, rests]), last.get(agreed)];
+    const inputs = JSON.stringify([budget, revision, rests]);
+    const known = last.get(agreed);
     if (known?.inputs === inputs) return known.lacks;
     const installedBytes = new Map(installed.map(({ folder }) => [folder, 0]));
     const changed = pathsWhere(snapshot.entries, (entry, path) => {
-      const [old, top] = [agreed.get(path), entry.top ?? ''];
+      const old = agreed.get(path);
+      const top = entry.top ?? '';
       if (seemsTheSame(entry, old) || isSame(entry, old)) return false;
       const bytes = installedBytes.get(top);
       if (bytes !== undefined) installedBytes.set(top, bytes + sizeOf(entry) + FILE_COST_BYTES);
@@ -139,17 +145,13 @@ function summaryOf(snapshot: ScanHere, root: string): Summary {
   const { entries } = snapshot;
   const known = summaries.get(entries);
   if (known !== undefined) return known;
-  const [builds, ignoredFolders, read] = [
-    new Set<string>(),
-    new Array<string>(),
-    new Array<string>(),
-  ];
+  const builds = new Set<string>();
+  const ignoredFolders = new Array<string>();
+  const read = new Array<string>();
   let compiles = false;
   const folders = snapshot.facts.dependencies.map(({ folder }) => bytesOfText(folder));
-  const [tops, linked] = [
-    new Set(folders.filter((top) => snapshot.isInstalled(top))),
-    new Set<string>(),
-  ];
+  const tops = new Set(folders.filter((top) => snapshot.isInstalled(top)));
+  const linked = new Set<string>();
   entries.forEach((entry, path) => {
     const top = entry.top ?? path;
     compiles ||= !tops.has(top) && isCompiledSource(path);

@@ -59,7 +59,8 @@ export async function undoOrApply(
   request: UndoRequest,
 ): Promise<Result<Unshelved, ScanRefusal>> {
   const { job, paths, unwarnedSinceMs = Infinity } = request;
-  const [report, isUndo] = [new Report(), request.direction === 'undo'];
+  const report = new Report();
+  const isUndo = request.direction === 'undo';
   const taking = { ...request, store, report, isUndo };
   await recoverHere(store);
   const sets = store.shelf.of(job);
@@ -205,10 +206,12 @@ async function statesOf(
   const found = await store.endpoint.entriesAt(asked.filter((path) => !isMisspelled(path)));
   await fillInHashes(store.endpoint, found, found.keys());
   const here = new Map([...listed, ...found]);
-  const [agreed, there] = [new Map(here), new Map(here)];
+  const agreed = new Map(here);
+  const there = new Map(here);
   for (const path of journals) for (const half of [agreed, there]) half.delete(path);
   for (const { path, before, after } of files) {
-    const [mine, isRewritten] = [fileOf(here.get(path)), fileOf(after)?.isRewritten];
+    const mine = fileOf(here.get(path));
+    const isRewritten = fileOf(after)?.isRewritten;
     const put = (half: Map<string, Entry>, entry: MaybeEntry): void => {
       if (entry === undefined) half.delete(path);
       else if (entry.kind !== 'file') half.set(path, entry);
@@ -351,7 +354,8 @@ async function reconcileAndMerge(
   store.contents.flush();
   const reconciled = reconcile(states, rules);
   const unwanted = pathsWhere(reconciled.plan, (entry, path) => {
-    const [old, wanted] = [states.agreed.get(path), states.there.get(path)];
+    const old = states.agreed.get(path);
+    const wanted = states.there.get(path);
     const wasDeleted =
       isUndo && !states.here.has(path) && isFileOrLink(old) && wanted !== undefined;
     const isTaken =

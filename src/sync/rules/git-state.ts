@@ -165,7 +165,8 @@ export function isAcceptable(key: string, value: string | null, digits: number):
     return isWellMade && isInOrder && filePathProblem(key.slice(INDEX.length)) === null;
   }
   if (key.startsWith(CONFIG)) {
-    const [name, values] = [key.slice(CONFIG.length), value ?? 'x'];
+    const name = key.slice(CONFIG.length);
+    const values = value ?? 'x';
     const allowed = allowedValues(values.split('\0').map((one) => ({ key: name, value: one })));
     return !isDiskSetting(name) && allowed.get(name)?.join('\0') === values;
   }
@@ -331,7 +332,8 @@ async function decide(
   theirs: string | null,
   aside: Displaced,
 ): Promise<string | null> {
-  const [old, mine] = [given.agreed.get(key) ?? null, given.here.get(key) ?? null];
+  const old = given.agreed.get(key) ?? null;
+  const mine = given.here.get(key) ?? null;
   if (given.taken.has(key)) {
     if (theirs !== null) aside.push([key, theirs]);
     return mine;
@@ -381,7 +383,8 @@ export const stashIdsOf = (list: string | null | undefined): string[] =>
 
 /** Returns a test for paths that can't exist beside these, because one would be a folder of the other. */
 export function clashesWith(paths: readonly string[]): (path: string) => boolean {
-  const [files, folders] = [new Set(paths), new Set(paths.flatMap(foldersAbove))];
+  const files = new Set(paths);
+  const folders = new Set(paths.flatMap(foldersAbove));
   return (path) => folders.has(path) || foldersAbove(path).some((folder) => files.has(folder));
 }
 

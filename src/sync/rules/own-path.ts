@@ -90,7 +90,9 @@ export function withHomeExpanded(line: string, home: string, paths: readonly str
   const rests = NEEDS_NO_QUOTES.test(home)
     ? paths.flatMap((path) => belowHome(path, home) ?? [])
     : [];
-  let [spelled, done, quote] = ['', 0, ''];
+  let spelled = '';
+  let done = 0;
+  let quote = '';
   for (const { 0: part, index } of rests.length === 0 ? [] : line.matchAll(LINE_PARTS)) {
     const after = line.slice(index + part.length);
     if (part === quote) quote = '';

@@ -39,7 +39,8 @@ export function differencesOf(
   there: Packages,
   areSame = isRoughlySame,
 ): Difference[] {
-  const [ours, theirs] = [byKey(here), byKey(there)];
+  const ours = byKey(here);
+  const theirs = byKey(there);
   const onlyThere = new Map(
     there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]),
   );

@@ -112,7 +112,9 @@ export class HashCache {
 
   #dropOutdated(): void {
     const kept = [...this.#rowByPath.keys()].map((path) => [path, this.get(path)] as const);
-    [this.#numbers, this.#texts, this.#rowsInFile] = [[], [], 0];
+    this.#numbers = [];
+    this.#texts = [];
+    this.#rowsInFile = 0;
     for (const [path, one] of kept)
       if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
   }

@@ -216,7 +216,8 @@ export function scannerHere(
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
   const steadyRules = memoizeLast((rules: TreeRules) => rules, isDeepStrictEqual);
-  const [ofEntries, summary] = [memoizeLast(factsOfEntries), memoizeLast(summaryOf)];
+  const ofEntries = memoizeLast(factsOfEntries);
+  const summary = memoizeLast(summaryOf);
   const scanRulesOf = (request: ScanRequest): ScanRules =>
     scanRulesHere(root, request, readers, options.env);
   return new Scanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, scopeIn) => {

@@ -10,8 +10,8 @@ import { needsOwnPath } from '../rules/own-path.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import {
+  type TreeRules,
   charsOf,
   RULE_PATHS_CHARS_MAX,
   RULE_REPOSITORIES_MAX,

@@ -32,8 +32,13 @@ import { isSameStamp } from './disk-facts.ts';
 import { FileEntries, type ScannedPath } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
 import type { SecretFilter, FilterResult, Remark } from './secret-filter.ts';
-import type { FolderVerdict, PathClassifier, OwnRules, Verdict } from './path-classifier.ts';
-import { IGNORE_FILE } from './path-classifier.ts';
+import {
+  type FolderVerdict,
+  type PathClassifier,
+  type OwnRules,
+  type Verdict,
+  IGNORE_FILE,
+} from './path-classifier.ts';
 import { isShallowEqual, SnapshotMap } from './snapshot-map.ts';
 import { type Repository, type Scope, tracksBelow } from './path-set.ts';
 

@@ -18,7 +18,9 @@ export async function writeDifference(
   to: string,
 ): Promise<boolean> {
   const offsets = offsetsOf(base);
-  const [from, cutter, slice] = [openSync(whole, 'r'), new Chunker(base), new TimeSlice()];
+  const from = openSync(whole, 'r');
+  const cutter = new Chunker(base);
+  const slice = new TimeSlice();
   return closingAsync(from, async () => {
     await slice.runInSlices(hashSteps(from, cutter.add));
     const chunks = cutter.finish();
@@ -51,19 +53,15 @@ export async function applyDifference(
   baseFd: number,
   to: string,
 ): Promise<void> {
-  const [from, buffer, slice] = [
-    openSync(difference, 'r'),
-    Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX),
-    new TimeSlice(),
-  ];
+  const from = openSync(difference, 'r');
+  const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX);
+  const slice = new TimeSlice();
   const write = async (fd: number): Promise<void> => {
     for (let [read, written] = [0, 0]; ;) {
       const header = readAt(from, read, HEADER_BYTES);
       if (header.length < HEADER_BYTES) return;
-      const [size, offset] = [
-        Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX),
-        header.readDoubleLE(4),
-      ];
+      const size = Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX);
+      const offset = header.readDoubleLE(4);
       read += HEADER_BYTES;
       const bytes =
         offset === NOT_IN_BASE

@@ -1,5 +1,14 @@
-import type { AttemptKey, NodeId, Result } from '../../util/index.ts';
-import { attemptName, err, KeyedQueue, MeshError, messageOf, ok } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  type NodeId,
+  type Result,
+  attemptName,
+  err,
+  KeyedQueue,
+  MeshError,
+  messageOf,
+  ok,
+} from '../../util/index.ts';
 import type {
   TreeRemoval,
   TreeSummary,

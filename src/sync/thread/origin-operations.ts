@@ -191,7 +191,8 @@ export class OriginOperations {
     names: readonly string[] | null,
     conflicts: string,
   ): Promise<ApiResults['workspaces_rm']> {
-    const [removed, notices]: [string[], string[]] = [[], []];
+    const removed: string[] = [];
+    const notices: string[] = [];
     let bytes = 0;
     for (const project of this.#projects().filter(
       (one) => names?.includes(nameOf(one)) !== false,
@@ -205,7 +206,8 @@ export class OriginOperations {
         );
         for (const [id] of going) shelf.evict(id);
         for (const [, set] of going) removeConflictCopies(shelf, set, conflicts);
-        const [shelved, agreed] = [shelf.hashes(), names === null ? store.agreedHashes() : null];
+        const shelved = shelf.hashes();
+        const agreed = names === null ? store.agreedHashes() : null;
         contents.keepOnly(
           (hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)),
           0,

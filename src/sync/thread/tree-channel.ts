@@ -1,10 +1,23 @@
-import type { Logger, Result } from '../../util/index.ts';
+import {
+  type Logger,
+  type Result,
+  err,
+  formatDuration,
+  MeshError,
+  messageOf,
+  MIB,
+  ok,
+  RecentMap,
+} from '../../util/index.ts';
 import type { LinkSpeed } from '../../mesh/rules/link-meter.ts';
-import { err, formatDuration, MeshError, messageOf, MIB, ok, RecentMap } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
-import type { IncomingStream, OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
-import { STREAM_CREDIT_BYTES_MAX } from '../../protocol/stream-mux.ts';
+import {
+  type IncomingStream,
+  type OutgoingStream,
+  type StreamMux,
+  STREAM_CREDIT_BYTES_MAX,
+} from '../../protocol/stream-mux.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -98,7 +111,8 @@ export class TreeChannel {
     });
     this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
       onData: (chunk) => {
-        [this.#activeAtMs, this.#isSilent] = [nowMs(), false];
+        this.#activeAtMs = nowMs();
+        this.#isSilent = false;
         const malformed = reader.push(chunk, ({ number }, bytes) => this.#onAnswer(number, bytes));
         if (malformed === null) this.#down.consumed(chunk.length);
         else this.#close();
@@ -228,7 +242,8 @@ export function serveChannel(
     bytes: number,
     answering: Promise<Uint8Array>,
   ): Promise<void> => {
-    [open.calls, open.bytes] = [open.calls + 1, open.bytes + bytes];
+    open.calls = open.calls + 1;
+    open.bytes = open.bytes + bytes;
     if (open.calls === 1)
       keepAlive = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), KEEPALIVE_MS);
     try {
@@ -237,7 +252,8 @@ export function serveChannel(
       log.warn('a call about a tree was not answered', { error: messageOf(error) });
       close();
     }
-    [open.calls, open.bytes] = [open.calls - 1, open.bytes - bytes];
+    open.calls = open.calls - 1;
+    open.bytes = open.bytes - bytes;
     if (open.calls === 0) clearInterval(keepAlive);
     resumeReading();
   };

@@ -15,14 +15,12 @@ import {
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import type { Entries, Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
-import type {
-  FilesAhead,
-  TreeAnswer,
-  TreeCall,
-  TreeCallOf,
-  TreeFault,
-} from '../../protocol/sync/tree-calls.ts';
 import {
+  type FilesAhead,
+  type TreeAnswer,
+  type TreeCall,
+  type TreeCallOf,
+  type TreeFault,
   AHEAD_BYTES_MAX,
   AHEAD_FILE_BYTES_MAX,
   PATHS_PER_CALL_MAX,
@@ -197,7 +195,8 @@ export class TreeServer {
    * changes neither the file list that both nodes keep, nor the round counter, nor the receipts of placed files.
    */
   async scanAhead({ outputs, wanted }: FinalScan): Promise<Result<Served, TreeFault>> {
-    const [last, list] = [this.#lastScanCall, this.#sentList];
+    const last = this.#lastScanCall;
+    const list = this.#sentList;
     if (
       last?.counts === undefined ||
       list === null ||

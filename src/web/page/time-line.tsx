@@ -320,10 +320,8 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const view = { fromMs: toMs - ms, toMs, widthPx, nowMs };
   const { zoom, handlers } = usePanZoom(view, setSpan, axis);
   const zoomTo = (some: readonly Row[]): void => {
-    const [fromMs, endMs] = [
-      Math.min(...some.map(beginOf)),
-      Math.max(...some.map((row) => row.endMs ?? nowMs)),
-    ];
+    const fromMs = Math.min(...some.map(beginOf));
+    const endMs = Math.max(...some.map((row) => row.endMs ?? nowMs));
     const span = spanOf((endMs - fromMs) * 1.2, endMs + (endMs - fromMs) * 0.1, nowMs);
     // If zooming in would hardly separate the jobs, they are shown as a list.
     if (span.ms >= ms * 0.7) return list(some);

@@ -545,10 +545,8 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
 describe('what tools read besides the project', () => {
   it('counts no file of a folder that `--sync` sends along', async () => {
     const root = project(FLAGGED);
-    const [reader, command] = [
-      new SmallFileReader(),
-      { kind: 'line', line: 'cargo build' } as const,
-    ];
+    const reader = new SmallFileReader();
+    const command = { kind: 'line', line: 'cargo build' } as const;
     const calls = await callsOf(
       walkCommand(command, { scripts: () => null }).invocations,
       root,

@@ -10,7 +10,10 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const idOf = (letter: string): NodeId => letter.repeat(52) as NodeId;
-const [SELF, DESK, OLD, AWAY] = [idOf('a'), idOf('d'), idOf('o'), idOf('w')];
+const SELF = idOf('a');
+const DESK = idOf('d');
+const OLD = idOf('o');
+const AWAY = idOf('w');
 const NAMES = new Map([
   [SELF, 'here'],
   [DESK, 'desk'],

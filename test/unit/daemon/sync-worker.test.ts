@@ -29,7 +29,8 @@ beforeAll(async () => {
 afterAll(() => rmSync(BUNDLED, { recursive: true, force: true }));
 
 function started(): SyncThread {
-  const [folder, env] = [temporaryFolder(), { PATH: process.env['PATH'] ?? '' }];
+  const folder = temporaryFolder();
+  const env = { PATH: process.env['PATH'] ?? '' };
   const log = silentLogger;
   return new SyncThread({
     workerUrl: pathToFileURL(BUNDLE),
@@ -49,7 +50,8 @@ it.runIf(thorough)(
     writeTree(root, { '.meshwork.toml': '', 'a/b': 'content', c: 'c' });
     const large = Buffer.alloc(5_000_000, 'large ');
     writeFileSync(join(root, 'large'), large);
-    const [node, job] = ['a'.repeat(52) as NodeId, makeJobId(1, new Uint8Array(16))];
+    const node = 'a'.repeat(52) as NodeId;
+    const job = makeJobId(1, new Uint8Array(16));
     const thread = started();
     try {
       const found = await thread.files.findProject(root, root);

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { JobResources } from '../../../src/mcp/job-tools.ts';
-import { jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
+import { JobResources, jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
 

@@ -48,7 +48,8 @@ describe('the run object of a tool', () => {
   it('shares its room between two long streams', () => {
     const long = 'x'.repeat(60_000);
     const document = runDocument(outcomeOf({}, { stdout: long, stderr: long }));
-    const [out, err] = [String(document['stdout']).length, String(document['stderr']).length];
+    const out = String(document['stdout']).length;
+    const err = String(document['stderr']).length;
     expect(Math.abs(out - err)).toBeLessThan(100);
     expect(document['notices']).toHaveLength(2);
   });

@@ -143,7 +143,8 @@ describe('the link table', () => {
   ])(
     'keeps one and the same link on both ends where both dial: %s',
     async (_what, [first, second]) => {
-      const [a, b] = [newTable(A, never), newTable(B, never)];
+      const a = newTable(A, never);
+      const b = newTable(B, never);
       const byA = pairOfLinks(A, B);
       const byB = pairOfLinks(B, A);
       const orders = {
@@ -226,7 +227,8 @@ describe('the link table', () => {
         (spy) =>
           spy.mock.calls.filter(([type, listener]) => type === 'abort' && listener !== null).length,
       );
-    let [waiting, answer] = [0, (): void => undefined];
+    let waiting = 0;
+    let answer = (): void => undefined;
     const together = new Promise<void>((resolve) => (answer = resolve));
     const { table, dials } = newTable(A, async (_address, _expected, signal) => {
       const stop = (): void => undefined;
@@ -267,7 +269,9 @@ describe('the link table', () => {
   test('says that a linked node refuses once all ports at its last address do, and not where one is only silent', async () => {
     const silent: DialFailure = { kind: 'timeout', message: 'no answer' };
     const other: DialFailure = { kind: 'wrong_key', message: 'another node' };
-    const [before, now, elsewhere] = [AT_B, { ...AT_B, port: 3 }, AT_B_TOO];
+    const before = AT_B;
+    const now = { ...AT_B, port: 3 };
+    const elsewhere = AT_B_TOO;
     const known = (...each: readonly DialFailure[]) =>
       new Map(
         [before, now, elsewhere].map(({ host, port }, index) => [`${host}:${port}`, each[index]]),

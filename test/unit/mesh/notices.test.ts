@@ -49,7 +49,8 @@ test('says when the membership of this node ends, or has ended', () => {
 });
 
 test('an error names admins as they are called now, and a member leaves before it becomes one', () => {
-  const [self, admin] = ['self' as NodeId, 'admin' as NodeId];
+  const self = 'self' as NodeId;
+  const admin = 'admin' as NodeId;
   const members = new Map([
     [self, { node: self, name: 'laptop', roles: ['submit'] }],
     [admin, { node: admin, name: 'desk', roles: ['admin'] }],

@@ -3,9 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { loadOrCreateIdentity } from '../../../src/mesh/identity/identity.ts';
-import { createGenesis, signGrant } from '../../../src/mesh/identity/signatures.ts';
+import { createGenesis, signGrant, type Identity } from '../../../src/mesh/identity/signatures.ts';
 import { joinMesh } from '../../../src/mesh/pairing.ts';
-import type { Identity } from '../../../src/mesh/identity/signatures.ts';
 import type { InviteToken } from '../../../src/protocol/pairing.ts';
 import type { Role } from '../../../src/protocol/trust.ts';
 

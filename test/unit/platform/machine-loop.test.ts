@@ -43,7 +43,8 @@ describe('the core loop', () => {
   test('handles one input to its end before the next, across machines, and never re-enters one', () => {
     const { loop } = newLoop();
     const log: string[] = [];
-    const [a, b] = [new Recorder(), new Recorder()];
+    const a = new Recorder();
+    const b = new Recorder();
     a.onStep = (input) => {
       log.push(`a ${input}`);
       return input === 'go' ? ['to b', 'to a', 'last'] : [];
@@ -64,7 +65,8 @@ describe('the core loop', () => {
 
   test('has one timer, for the earliest deadline of all', () => {
     const { loop } = newLoop();
-    const [a, b] = [new Recorder(), new Recorder()];
+    const a = new Recorder();
+    const b = new Recorder();
     const posts = [a, b].map((machine) => loop.add(machine, 'timer', () => undefined));
     const startMs = performance.now();
     a.deadlineMs = startMs + 500;
@@ -170,7 +172,8 @@ describe('the core loop', () => {
 
   test('forgets what is removed, once, and all of it when stopped', () => {
     const { loop } = newLoop();
-    const [a, b] = [new Recorder(), new Recorder()];
+    const a = new Recorder();
+    const b = new Recorder();
     const [first, second] = [a, b].map((machine) => loop.add(machine, 'timer', () => undefined));
     first?.remove();
     first?.remove();

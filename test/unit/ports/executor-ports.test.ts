@@ -40,7 +40,9 @@ it('admits no connection to a port that the job has closed, even if its origin h
 });
 
 it('leads a connection back for a job that still runs once its account is known', async () => {
-  const [node, first, last] = ['origin' as NodeId, 'first' as JobId, 'last' as JobId];
+  const node = 'origin' as NodeId;
+  const first = 'first' as JobId;
+  const last = 'last' as JobId;
   const tunnels = new Tunnels({ log, link: () => null, admit: () => null });
   const lead = vi.spyOn(tunnels, 'forward').mockImplementation((socket) => void socket.destroy());
   const ports = new ExecutorPorts(

@@ -19,7 +19,8 @@ it.each([true, false])(
       ports.stop();
       server.close();
     });
-    const [node, job] = ['tower' as NodeId, 'job' as JobId];
+    const node = 'tower' as NodeId;
+    const job = 'job' as JobId;
     ports.watch({
       job,
       attempt: 1,
@@ -41,7 +42,9 @@ it.each([true, false])(
 it('admits a node to a port that leads back while any of its jobs has that port, whichever job it names', () => {
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
-  const [node, ended, running] = ['tower' as NodeId, 'ended' as JobId, 'running' as JobId];
+  const node = 'tower' as NodeId;
+  const ended = 'ended' as JobId;
+  const running = 'running' as JobId;
   for (const job of [running, ended])
     ports.watch({
       job,
@@ -64,7 +67,9 @@ it('admits a node to a port that leads back while any of its jobs has that port,
 it('takes no port below 1024 unasked, says how to free one, and says once which ones stay closed', async () => {
   const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
   onTestFinished(() => ports.stop());
-  const [node, job, lines] = ['tower' as NodeId, 'job' as JobId, [] as string[]];
+  const node = 'tower' as NodeId;
+  const job = 'job' as JobId;
+  const lines = [] as string[];
   ports.watch({
     job,
     attempt: 1,

@@ -17,7 +17,8 @@ import {
 } from '../../../src/protocol/ports.ts';
 import { messageFor } from '../../../src/protocol/version.ts';
 
-const [NODE, JOB] = ['peer' as NodeId, 'job' as JobId];
+const NODE = 'peer' as NodeId;
+const JOB = 'job' as JobId;
 
 async function listen(onSocket: (socket: Socket) => void): Promise<number> {
   const server = createServer({ allowHalfOpen: true }, onSocket).listen(0, '127.0.0.1');
@@ -177,7 +178,8 @@ it('new streams for a connection that is not read add nothing to what waits for 
     'second',
   );
   for (let links = 0; links < 10; links++) {
-    const [forth, back] = [theirs.nextId(), theirs.nextId()];
+    const forth = theirs.nextId();
+    const back = theirs.nextId();
     tunnel.answer(mux, back, forth, 0);
     theirs
       .openOutgoing(forth, TUNNEL_WINDOW_BYTES, { onAbort: () => undefined })

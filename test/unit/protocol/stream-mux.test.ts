@@ -287,7 +287,8 @@ describe('a mux', () => {
 describe('joined streams', () => {
   /** source → (left wire) → middle → (right wire) → reader. */
   function chain(windowBytes: number) {
-    const [left, right] = [new JoinedMuxes(), new JoinedMuxes()];
+    const left = new JoinedMuxes();
+    const right = new JoinedMuxes();
     const received: number[] = [];
     const ends: string[] = [];
     const reader = right.second.openIncoming(1, windowBytes, {

@@ -120,10 +120,8 @@ function tryCut(
       if (round.isRepeated === true) await round.round(project);
       await editBothSides(project, edit);
       const faults = await project.faults();
-      const [outcome, answers] = [
-        edit === null ? outcomeOf(project) : whole.outcome,
-        answersOf(project, round),
-      ];
+      const outcome = edit === null ? outcomeOf(project) : whole.outcome;
+      const answers = answersOf(project, round);
       for (const key of Object.keys({ ...outcome, ...whole.outcome })) {
         if (!isDeepStrictEqual(outcome[key], whole.outcome[key]))
           faults.push(

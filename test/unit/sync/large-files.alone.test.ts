@@ -30,7 +30,8 @@ const NEW = Buffer.concat([OLD.subarray(0, 4 * MIB), Buffer.from('x'), OLD.subar
 /** Sends OLD, restarts both nodes, and saves `edited`. `send` starts the next job, and checks the file in its tree. */
 async function afterEdit(edited: Buffer) {
   const folder = temporaryFolder();
-  const [root, home] = [join(folder, 'project'), join(folder, 'nodes')];
+  const root = join(folder, 'project');
+  const home = join(folder, 'nodes');
   mkdirSync(root);
   writeFileSync(join(root, '.meshwork.toml'), '');
   writeFileSync(join(root, 'image'), OLD);

@@ -259,10 +259,8 @@ const SPECIAL: readonly (readonly [string, BuildProject, Sequence])[] = [
       await other.end();
       await both(world, project);
       world.edit('b.c', 'b2\n');
-      const [again, between] = [
-        await world.begin('make -s b.o', ['b.o'], node),
-        await world.begin('make -s a.o', []),
-      ];
+      const again = await world.begin('make -s b.o', ['b.o'], node);
+      const between = await world.begin('make -s a.o', []);
       await between.end();
       await again.end();
       await world.there(`${project.build}; ${project.show}`, { node });

@@ -14,7 +14,8 @@ const asNobody = (command: string, cwd: string): { status: number | null; stdout
   spawnSync('/bin/sh', ['-c', command], { cwd, encoding: 'utf8', ...NOBODY });
 
 function setUp(homeMode = 0o711): { root: string; home: string; mesh: RoundTrips } {
-  const [root, home] = [temporaryFolder(), temporaryFolder()];
+  const root = temporaryFolder();
+  const home = temporaryFolder();
   chmodSync(home, homeMode);
   sh(
     root,

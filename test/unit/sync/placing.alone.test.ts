@@ -47,7 +47,8 @@ afterEach(() => void Object.assign(disk, { ino: 0, isDead: false }));
 const temporary = temporaryFolders();
 
 function folderWith(files: Record<string, string>) {
-  const [root, own] = [temporary(), temporary()];
+  const root = temporary();
+  const own = temporary();
   writeTree(root, files);
   const start = (): FolderEndpoint => {
     const memory = scannerThere({ root, memory: join(own, 'look') });
@@ -141,7 +142,8 @@ describe('a write in place', () => {
 
   it('keeps a line whole that somebody appends in the same instant', async () => {
     const { root, side, placingOf } = folderWith({ f: 'one\nthere\n' });
-    const [file, text] = [join(root, 'f'), 'one\nfrom here, longer\nthere\n'];
+    const file = join(root, 'f');
+    const text = 'one\nfrom here, longer\nthere\n';
     disk.ino = statSync(file).ino;
     disk.onChange = () => {
       disk.ino = 0;

@@ -25,7 +25,8 @@ function withoutNewFields(answer: Uint8Array): Uint8Array {
 }
 
 async function liveJob({ isOldNode = false } = {}) {
-  const [root, homes] = [temporaryFolder(), temporaryFolder()];
+  const root = temporaryFolder();
+  const homes = temporaryFolder();
   writeTree(root, { '.meshwork.toml': '', f: 'one\n' });
   const trips = new RoundTrips(homes);
   const link = { loses: '', isDelivered: true };

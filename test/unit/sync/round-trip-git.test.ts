@@ -17,7 +17,8 @@ const ask = (root: string, line: string): string => {
 describe.runIf(thorough)('a linked work tree', () => {
   it('is a work tree there, and a commit goes to where git has it', async () => {
     const folder = temporaryFolder();
-    const [main, root] = [join(folder, 'main'), join(folder, 'linked')];
+    const main = join(folder, 'main');
+    const root = join(folder, 'linked');
     mkdirSync(main);
     sh(main, `${REPOSITORY} && git worktree add -q -b topic ../linked`);
     writeFileSync(join(root, 'b'), 'b');
@@ -38,7 +39,8 @@ describe.runIf(thorough)('a linked work tree', () => {
 describe.runIf(thorough)('repositories within a repository', () => {
   it('travel as such: nested ones and submodules', async () => {
     const folder = temporaryFolder();
-    const [library, root] = [join(folder, 'library'), join(folder, 'project')];
+    const library = join(folder, 'library');
+    const root = join(folder, 'project');
     for (const path of [library, root]) mkdirSync(path);
     sh(library, REPOSITORY);
     sh(
@@ -199,7 +201,8 @@ describe('a stash', () => {
     ],
     ['whose ref is packed', `${EARLIER}; git pack-refs --all; ${EDITS}`, 'git stash'],
   ])('%s is here as if the command had run here', async (_, before, line) => {
-    const [here, there] = [temporaryFolder(), temporaryFolder()];
+    const here = temporaryFolder();
+    const there = temporaryFolder();
     for (const root of [here, there])
       sh(root, `mkdir d; touch d/1 d/2 d/3 d/4 d/5; ${REPOSITORY}; ${before}`);
     const local = sh(here, line);
@@ -305,7 +308,8 @@ describe('what would be held back', () => {
     ['echo edited > CLAUDE.md; git stash -q', 'git stash pop -q'],
     [`${MANY}; git add -A; git commit -qm many`, 'git checkout -q main'],
   ])('comes home if commits from here have it: %j, %j', async (before, line) => {
-    const [here, there] = [temporaryFolder(), temporaryFolder()];
+    const here = temporaryFolder();
+    const there = temporaryFolder();
     for (const root of [here, there]) sh(root, `${BRANCHES}\n${before}`);
     sh(here, line);
     const trip = await new RoundTrips(temporaryFolder()).run(there, line);

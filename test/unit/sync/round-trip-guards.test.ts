@@ -373,7 +373,8 @@ describe('what changes under a round', () => {
 describe.runIf(thorough)('a link that is cut in the middle of a large file', () => {
   /** Cuts the link after every few calls. @returns the bytes that have crossed it */
   function cutOften(mesh: RoundTrips): () => number {
-    let [calls, bytes] = [0, 0];
+    let calls = 0;
+    let bytes = 0;
     mesh.link = async (call, serve) => {
       if (opOf(call) === 'look') calls = 0;
       if (++calls > 12) throw new Error('the link is down');

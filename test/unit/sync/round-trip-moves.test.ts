@@ -61,8 +61,10 @@ describe('a command that moves ignored files there', () => {
   it.runIf(thorough)(
     'keeps what is over the budget there, also after this machine has forgotten the agreed state',
     async () => {
-      const [home, root] = [temporaryFolder(), temporaryFolder()];
-      const [mesh, ignored] = [new RoundTrips(home), { ...IGNORED, bytesMax: 1000 }];
+      const home = temporaryFolder();
+      const root = temporaryFolder();
+      const mesh = new RoundTrips(home);
+      const ignored = { ...IGNORED, bytesMax: 1000 };
       sh(root, SET_UP);
       await mesh.run(root, 'head -c 2000 /dev/zero > dist/large', { ignored });
       await mesh.run(root, 'true', { ignored });

@@ -23,7 +23,8 @@ function newProject(): string {
 it.runIf(thorough).each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf build'])(
   'a folder that a command deletes there by name is gone here, with dependencies and caches: %s',
   async (line) => {
-    const [here, there] = [newProject(), newProject()];
+    const here = newProject();
+    const there = newProject();
     sh(here, line);
     const { applied } = await new RoundTrips(temporaryFolder()).run(there, line, { ignored });
     expect(applied.notices).toEqual([]);

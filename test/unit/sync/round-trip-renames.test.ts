@@ -33,7 +33,9 @@ it.runIf(thorough).each([
   ['mv app App; touch App/a.txt App/b App/lib/c', 'App'],
   ['mkdir web; mv app/b web; rm app/a.txt app/lib/c; rmdir app/lib; rmdir app', 'app'],
 ])('after `%s` on either side, what only the other one has is in %s', async (line, folder) => {
-  const [alone, inward, outward] = [newProject(), newProject(UNSEEN), newProject()];
+  const alone = newProject();
+  const inward = newProject(UNSEEN);
+  const outward = newProject();
   sh(alone, line);
   const mesh = new RoundTrips(temporaryFolder());
   const withoutUnseen = (root: string) => (

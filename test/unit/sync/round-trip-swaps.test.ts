@@ -34,10 +34,8 @@ it.runIf(thorough)(
   async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
-    const [short, long] = [
-      await mesh.begin(root, { ignored }),
-      await mesh.begin(root, { ignored }),
-    ];
+    const short = await mesh.begin(root, { ignored });
+    const long = await mesh.begin(root, { ignored });
     sh(long.tree, MAKE_ALL);
     await short.end();
     expect(seenIn(root)).toEqual(seenIn(long.tree));
@@ -64,7 +62,8 @@ it.runIf(thorough)(
 it.runIf(thorough)('a command that begins leaves what another one replaced there', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
-  const [short, long] = [await mesh.begin(root, { ignored }), await mesh.begin(root, { ignored })];
+  const short = await mesh.begin(root, { ignored });
+  const long = await mesh.begin(root, { ignored });
   sh(long.tree, MAKE_ALL);
   await short.end();
   sh(long.tree, REPLACE_ALL);

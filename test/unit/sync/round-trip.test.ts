@@ -321,7 +321,8 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
   ])('leave the same trees as here, in %s', async (_, setUp, ignored) => {
     await fc.assert(
       fc.asyncProperty(fc.array(anyRound, { minLength: 1, maxLength: 4 }), async (rounds) => {
-        const [here, there] = [temporaryFolder(), temporaryFolder()];
+        const here = temporaryFolder();
+        const there = temporaryFolder();
         const mesh = new RoundTrips(temporaryFolder());
         for (const root of [here, there]) sh(root, setUp);
         for (const { edits, job, node } of rounds) {

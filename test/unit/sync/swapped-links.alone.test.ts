@@ -37,7 +37,8 @@ afterEach(() => {
 it.each(['symbolic', 'hard'])(
   'a new mode and time of a file go to that file alone, not through a %s link',
   async (kind) => {
-    const [root, home] = [temporaryFolder(), temporaryFolder()];
+    const root = temporaryFolder();
+    const home = temporaryFolder();
     const victim = join(home, 'victim');
     fs.writeFileSync(victim, 'v', { mode: 0o600 });
     fs.utimesSync(victim, 1, 1);

@@ -47,7 +47,8 @@ async function open(isPrivate: boolean): Promise<OpenedTree> {
 const origins = (): string[] => readdirSync(join(folder, 'for'));
 
 it('keeps a private tree for its round only if the command has started', async () => {
-  const [started, unused] = [await open(true), await open(true)];
+  const started = await open(true);
+  const unused = await open(true);
   for (const { id } of [started, unused]) await executor.begin(id, '{}', true);
   await executor.close(started.id);
   await executor.close(unused.id, true);

@@ -10,7 +10,9 @@ const temporary = temporaryFolders();
 const RECORD = 'a.dist-info/uv_cache.json';
 
 it('tells nothing of what links lead to: neither times, nor whether a file has a text', async () => {
-  const [root, own, outside] = [temporary(), temporary(), temporary()];
+  const root = temporary();
+  const own = temporary();
+  const outside = temporary();
   writeTree(outside, { 'app/pyproject.toml': '', guessed: 'guess' });
   writeTree(root, { 'app/pyproject.toml': '', 'a.dist-info/other': '' });
   symlinkSync(outside, join(root, 'out'));

@@ -58,7 +58,8 @@ describe('a job id', () => {
     );
     fc.assert(
       fc.property(times, ([a, b, random]) => {
-        const [one, other] = [makeJobId(a, random), makeJobId(b, random)];
+        const one = makeJobId(a, random);
+        const other = makeJobId(b, random);
         expect(isJobId(one)).toBe(true);
         expect(one < other).toBe(a < b);
       }),

@@ -148,10 +148,8 @@ it('joins short jobs to one bar, gives long ones tracks of their own, and parts 
 });
 
 it('adds up only what has run on other machines than its own', () => {
-  const [there, here] = [
-    { executed_on_id: 'b', project: '/p' },
-    { executed_on_id: 'a', project: '/p' },
-  ];
+  const there = { executed_on_id: 'b', project: '/p' };
+  const here = { executed_on_id: 'a', project: '/p' };
   const rows = [
     rowAt(1, 9000, 1000, there),
     rowAt(2, 9000, 2000, there),

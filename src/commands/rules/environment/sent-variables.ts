@@ -70,12 +70,10 @@ export function filterEnv(submitter: Submitter): PassedOn {
   const everywhere: Record<string, string> = { ...named };
   const inProject: Record<string, string> = {};
   const outside: { name: string; path: string }[] = [];
-  const [secrets, tooMuch, ofPlatform, ofMachine]: [string[], string[], string[], string[]] = [
-    [],
-    [],
-    [],
-    [],
-  ];
+  const secrets: string[] = [];
+  const tooMuch: string[] = [];
+  const ofPlatform: string[] = [];
+  const ofMachine: string[] = [];
   const hasOwnProxy = Object.entries({ ...variables, ...named }).some(
     ([name, value]) => isProxy(name) && login[name] !== value && !isProxyOnThisMachine(name, value),
   );
@@ -204,14 +202,10 @@ export function noticesOf(
   isMentioned: (name: string) => boolean = () => true,
 ): { readonly notices: readonly string[]; readonly onFailure: readonly string[] } {
   const { everywhere, inProject } = passed;
-  const [secrets, ofPlatform] = [
-    passed.secrets.filter(isMentioned),
-    passed.ofPlatform.filter(isMentioned),
-  ];
-  const [tooMuch, ofMachine] = [
-    passed.tooMuch.filter(isMentioned),
-    passed.ofMachine.filter(isMentioned),
-  ];
+  const secrets = passed.secrets.filter(isMentioned);
+  const ofPlatform = passed.ofPlatform.filter(isMentioned);
+  const tooMuch = passed.tooMuch.filter(isMentioned);
+  const ofMachine = passed.ofMachine.filter(isMentioned);
   const isSent = (name: string): boolean =>
     Object.hasOwn(everywhere, name) || Object.hasOwn(inProject, name);
   const outside = passed.outside.filter(({ name }) => isSent(name) || isMentioned(name));

@@ -4,7 +4,9 @@
 /** Every command in a view has this variable. It names a folder with a short path that only this view has. */
 export const VIEW_VARIABLE = 'MW_VIEW';
 /** Placeholders in the table: the view's private folder, a persistent folder beside the tree, and a port. */
-const [OWN, KEPT, PORT] = ['<own>', '<kept>', '<port>'];
+const OWN = '<own>';
+const KEPT = '<kept>';
+const PORT = '<port>';
 
 interface ServerTool {
   /** These variables override those of the node's account. A submitter's different value is sent only with `--env`. */

@@ -15,14 +15,14 @@ import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack, PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
-import type {
-  FetchedPack,
-  FilledMirror,
-  MirrorKey,
-  OnPack,
-  OnProgress,
+import {
+  type FetchedPack,
+  type FilledMirror,
+  type MirrorKey,
+  type OnPack,
+  type OnProgress,
+  SPARE_MIRROR,
 } from '../../thread-interface.ts';
-import { SPARE_MIRROR } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import {
   decodeWant,

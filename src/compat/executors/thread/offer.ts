@@ -9,8 +9,13 @@ import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/pa
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { encodeManifest, type ManifestEntry, sortEntries } from '../../packs/manifest-codec.ts';
-import type { ManifestHash, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
-import { MANIFEST_ENTRIES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
+import {
+  type ManifestHash,
+  type ObjectHash,
+  type TreePath,
+  MANIFEST_ENTRIES_MAX,
+  WHOLE_FILE_BYTES_MAX,
+} from '../../../protocol/sync/manifest.ts';
 import {
   childPath,
   folderOf,
@@ -23,8 +28,8 @@ import {
   treePathProblem,
 } from '../../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../../protocol/sync/tree-rules.ts';
-import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 import {
+  type IgnoreRules,
   IGNORED_APART_MAX,
   RULE_FILES_MAX,
   RULES_CHARS_MAX,
@@ -115,7 +120,8 @@ function unsentOf(
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
     for (const [path, { top }] of side.entries) {
-      const [mine, theirs] = [here.entries.get(path), there.entries.get(path)];
+      const mine = here.entries.get(path);
+      const theirs = there.entries.get(path);
       // Rounds do not copy the modes of folders to a mirror, so two folders always count as alike.
       if (mine?.kind === 'folder' && theirs?.kind === 'folder') continue;
       // A file that has only been modified since the round, such as a log, is sent in the mirror's version.
@@ -208,7 +214,8 @@ class ManifestBuilder {
       else {
         const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
         chunker?.add(state);
-        const [hash, chunks] = [gitStates.keep(state) as ObjectHash, chunker?.finish() ?? null];
+        const hash = gitStates.keep(state) as ObjectHash;
+        const chunks = chunker?.finish() ?? null;
         this.entries.push({
           kind,
           path,

@@ -197,10 +197,8 @@ export class PackApplier {
     const { list } = this.#pack;
     const skipped = new Set<string>(this.#terms.skipsIgnored ? list.ignored : []);
     const isDue = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
-    const [changed, deleted] = [
-      list.changed.filter(({ path }) => isDue(path)),
-      list.deleted.filter(isDue),
-    ];
+    const changed = list.changed.filter(({ path }) => isDue(path));
+    const deleted = list.deleted.filter(isDue);
     await closingAsync(this.#folders, async () => {
       this.#removeOldOutputs();
       const files = changed.filter(({ path }) => isProjectPath(path));
@@ -271,7 +269,8 @@ export class PackApplier {
 
   #resetAgreed(path: string): void {
     const { agreed } = this.#pair;
-    const [now, sent] = [agreed.get(path), this.#base.get(path)];
+    const now = agreed.get(path);
+    const sent = this.#base.get(path);
     const top = now?.top === undefined ? {} : { top: now.top };
     const old: Entry | null =
       sent !== undefined ? entryOf(sent) : this.#baseFolders.has(path) ? { kind: 'folder' } : null;
@@ -288,7 +287,8 @@ export class PackApplier {
    * may or may not have seen that version: the executor reverts it when it places an older manifest.
    */
   #reportedAt(path: string): AgreedFile | null {
-    const [now, sent] = [fileOf(this.#pair.agreed.get(path)), this.#base.get(path)];
+    const now = fileOf(this.#pair.agreed.get(path));
+    const sent = this.#base.get(path);
     const isReported =
       this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
     return isReported && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
@@ -379,7 +379,8 @@ export class PackApplier {
     const olds = [...new Set(paths)].flatMap((path) => {
       const now = this.#statAt(path)?.isFile() === true ? mirror.gitState(path) : null;
       const sent = this.#base.get(path);
-      const [hash, sentHash] = [now && hashOf(now), sent?.kind === 'file' ? sent.hash : null];
+      const hash = now && hashOf(now);
+      const sentHash = sent?.kind === 'file' ? sent.hash : null;
       if (hash === sentHash) return [];
       const content = sentHash === null ? null : gitStates.read(sentHash);
       // A ref without an agreed state counts as created on both sides, so both sides keep their commits.
@@ -439,7 +440,8 @@ export class PackApplier {
       return this.#write(path, [safeConfig(content)]);
     }
     this.#write(path, [content]);
-    const [log, id] = [`${dotGit}/${STASH_LOG}`, text.trim()];
+    const log = `${dotGit}/${STASH_LOG}`;
+    const id = text.trim();
     if (this.#hasStashLog(dotGit) || textOf(log).includes(` ${id} `)) return;
     const line = `${'0'.repeat(id.length)} ${id} meshwork <meshwork@localhost> ${Math.floor(Date.now() / 1000)} +0000\tWIP\n`;
     this.#write(log, [bufferOf(textOf(log) + line)]);

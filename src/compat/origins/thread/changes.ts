@@ -44,7 +44,10 @@ export class TreeChanges {
   readonly #unreadable = new Set<string>();
 
   constructor(ledger: Ledger, reader: TreeReader, job: OldJob, attempt: string) {
-    [this.#ledger, this.#reader, this.#job, this.#attempt] = [ledger, reader, job, attempt];
+    this.#ledger = ledger;
+    this.#reader = reader;
+    this.#job = job;
+    this.#attempt = attempt;
     this.#outputs = new OutputGlobs(job.outputs);
     this.#prepared = new Set(job.prepared);
   }

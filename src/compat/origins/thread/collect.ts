@@ -1,8 +1,8 @@
 // The ledger has a row for each path: the version that the old origin has, or gets `by` an attempt's change pack. Its
 // facts say if the tree may have changes that no pack has (`isBusy`), whose packs the origin may lack (`awaited`), and
 // the newest mtime of unsent products (`leftMs`). `job.bring` is the budget for ignored files, or null.
-import type { Stats } from 'node:fs';
 import {
+  type Stats,
   closeSync,
   fstatSync,
   fsyncSync,
@@ -32,8 +32,10 @@ import {
   MTIME_MS_MAX,
   sortEntries,
 } from '../../packs/manifest-codec.ts';
-import type { Chunk, ObjectHash, TreePath } from '../../../protocol/sync/manifest.ts';
 import {
+  type Chunk,
+  type ObjectHash,
+  type TreePath,
   CHUNK_BYTES_MAX,
   MANIFEST_ENTRIES_MAX,
   WHOLE_FILE_BYTES_MAX,
@@ -84,7 +86,9 @@ class Collector {
 
   constructor(collecting: CollectRequest, reader: TreeReader, writer: PackWriter) {
     const { ledger, job, attempt } = collecting;
-    [this.#collecting, this.#reader, this.#writer] = [collecting, reader, writer];
+    this.#collecting = collecting;
+    this.#reader = reader;
+    this.#writer = writer;
     this.#changes = new TreeChanges(ledger, reader, job, attempt);
     this.#isShared = ledger.tree.running.some((other) => other !== attempt);
   }
@@ -287,12 +291,14 @@ class PackWriter {
     const where = reader.folders.find(path);
     const open = where === null ? null : withReadable(where, stat.mode, () => openRegular(where));
     if (open === null) return null;
-    const [bytesBefore, added] = [this.#bytes, new Array<string>()];
+    const bytesBefore = this.#bytes;
+    const added = new Array<string>();
     let entry: FileEntry | null = null;
     try {
       const size = index?.length ?? stat.size;
       const step = size > WHOLE_FILE_BYTES_MAX ? CHUNK_BYTES_MAX : size;
-      const [sum, chunks] = [createHash('sha256'), new Array<Chunk>()];
+      const sum = createHash('sha256');
+      const chunks = new Array<Chunk>();
       for (let at = 0; at < size || chunks.length === 0; at += step) {
         const bytes =
           index?.subarray(at, at + step) ?? readAt(open.fd, at, Math.min(step, size - at));
@@ -323,7 +329,8 @@ class PackWriter {
     list: ChangeList,
   ): Promise<{ readonly pack_bytes: number; readonly pack_sha256: string }> {
     const head = encodeChangeList(list);
-    const [sum, turn] = [createHash('sha256').update(head), new TimeSlice()];
+    const sum = createHash('sha256').update(head);
+    const turn = new TimeSlice();
     const fd = openSync(`${this.#file}.tmp`, 'w', 0o600);
     try {
       writeWhole(fd, head);

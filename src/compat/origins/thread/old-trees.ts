@@ -1,8 +1,16 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
-import type { AttemptKey, NodeId, Result } from '../../../util/index.ts';
-import { attemptName, bytesOfText, err, KeyedQueue, messageOf } from '../../../util/index.ts';
+import {
+  type AttemptKey,
+  type NodeId,
+  type Result,
+  attemptName,
+  bytesOfText,
+  err,
+  KeyedQueue,
+  messageOf,
+} from '../../../util/index.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import {
@@ -73,7 +81,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   }
 
   async collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack> {
-    const [tree, attempt] = [this.treeOf(id), attemptOf(id)];
+    const tree = this.treeOf(id);
+    const attempt = attemptOf(id);
     const pack = packFileOf(this.#packsOf(tree), attempt);
     try {
       return await this.#withLedger(tree, async (ledger) => {

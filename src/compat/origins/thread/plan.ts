@@ -73,7 +73,9 @@ export async function planOf(planning: PlanContext): Promise<Plan> {
   for (const entry of manifest.entries) {
     if (reader.timeSlice.isOver()) await reader.timeSlice.pause();
     const { path } = entry;
-    const [row, was, content] = [ledger.rows.get(path), before.get(path), contentOf(entry)];
+    const row = ledger.rows.get(path);
+    const was = before.get(path);
+    const content = contentOf(entry);
     const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
     const isUnchanged =
       was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
@@ -99,7 +101,8 @@ function canKeepTime(
   stat: Stats | undefined,
   planning: PlanContext,
 ): boolean {
-  const [was, row] = [planning.before.get(path), planning.ledger.rows.get(path)];
+  const was = planning.before.get(path);
+  const row = planning.ledger.rows.get(path);
   if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
   if (planning.open.ignored === undefined && row?.by !== undefined) return true;
   return was?.kind === 'file' && was.hash === hash && was.mtimeMs === mtimeMs;

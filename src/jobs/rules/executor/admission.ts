@@ -63,7 +63,8 @@ export class Admission {
   }
 
   slotsFreeByOrigin(nowMs: number): (origin: NodeId) => number {
-    const [own, others] = [this.slotsFree, this.slotsFreeFor(null, nowMs)];
+    const own = this.slotsFree;
+    const others = this.slotsFreeFor(null, nowMs);
     const self = this.#options.self();
     return (origin) => (origin === self ? own : others);
   }

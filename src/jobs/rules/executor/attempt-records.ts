@@ -1,5 +1,12 @@
-import type { AttemptKey, JobId, MeshId } from '../../../util/index.ts';
-import { attemptKey, attemptName, RecentMap, unreachable } from '../../../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  type MeshId,
+  attemptKey,
+  attemptName,
+  RecentMap,
+  unreachable,
+} from '../../../util/index.ts';
 import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
 import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
 import type { AttemptResult, GivenAttempt, RestoredAttempt, RunState } from './executor-state.ts';
@@ -132,7 +139,8 @@ export class AttemptRecords {
   /** Ended attempts that must be dropped now, the oldest first. */
   expired(nowWallMs: number): AttemptFacts[] {
     const due: AttemptFacts[] = [];
-    let [bytes, count] = [this.#keptBytes, this.#ended.size];
+    let bytes = this.#keptBytes;
+    let count = this.#ended.size;
     for (const attempt of this.#ended.values()) {
       const isOld = nowWallMs - (attempt.end?.atMs ?? nowWallMs) > this.#bounds.ageMsMax;
       if (!isOld && bytes <= this.#bounds.bytesMax && count <= this.#bounds.attemptsMax) break;

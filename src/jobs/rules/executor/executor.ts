@@ -1,5 +1,12 @@
-import type { AttemptKey, JobId, LeaseId, NodeId } from '../../../util/index.ts';
-import { attemptKey, attemptName, unreachable } from '../../../util/index.ts';
+import {
+  type AttemptKey,
+  type JobId,
+  type LeaseId,
+  type NodeId,
+  attemptKey,
+  attemptName,
+  unreachable,
+} from '../../../util/index.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import {
   type Attempt,
@@ -16,8 +23,13 @@ import { Locks } from './locks.ts';
 import { WaitingOrigins } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
-import type { JobMessage, JobMessageOf, Reason, StopSignal } from '../../../protocol/jobs.ts';
-import { emptyResult } from '../../../protocol/jobs.ts';
+import {
+  type JobMessage,
+  type JobMessageOf,
+  type Reason,
+  type StopSignal,
+  emptyResult,
+} from '../../../protocol/jobs.ts';
 import type { Load } from '../../../protocol/facts.ts';
 
 /** How often free slots are recounted while the machine's owner is busy, since no event reports the end of that. */

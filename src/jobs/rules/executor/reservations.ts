@@ -95,7 +95,8 @@ export class Reservations {
     }
     const extraBytes = Math.max(0, (memoryBytes ?? 0) - cover.memoryBytes);
     if (extraBytes > 0 && reserved.memoryBytes + extraBytes > facts.memory_bytes) {
-      const [all, taken] = [formatSize(facts.memory_bytes), formatSize(reserved.memoryBytes)];
+      const all = formatSize(facts.memory_bytes);
+      const taken = formatSize(reserved.memoryBytes);
       return `has ${all} of memory, of which ${taken} are reserved for other jobs; ${formatSize(memoryBytes ?? 0)} are required`;
     }
     return null;

@@ -50,7 +50,8 @@ function normalised(command: Command, root: string): string {
 
 /** Makes 64 bits in hexadecimal from two FNV-1a hashes (draft-eastlake-fnv), the second one mixed with the first. */
 function fingerprint(text: string): string {
-  let [a, b] = [0x811c9dc5, 0x2f0b4c47];
+  let a = 0x811c9dc5;
+  let b = 0x2f0b4c47;
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at);
     a = Math.imul(a ^ unit, 0x01000193);
@@ -191,7 +192,8 @@ export function dropOldest<K>(map: Map<K, unknown>, sizeMax: number): K[] {
 export function spreadOf(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const quarter = Math.floor((sorted.length - 1) / 4);
-  const [low, high] = [sorted[quarter], sorted[sorted.length - 1 - quarter]];
+  const low = sorted[quarter];
+  const high = sorted[sorted.length - 1 - quarter];
   assert(low !== undefined && high !== undefined, 'nothing has a spread');
   return high / Math.max(low, Number.MIN_VALUE);
 }

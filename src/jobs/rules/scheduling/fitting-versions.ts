@@ -30,11 +30,13 @@ export function fitVersions(
 ): FittedVersions {
   const called = [...request.tools, ...(request.innerTools ?? [])];
   const families = new Set<string>();
-  const [installed, differs]: [string[], string[]] = [[], []];
+  const installed: string[] = [];
+  const differs: string[] = [];
   let { tools } = there;
   // A pin counts also for a tool that the command does not name, since any script may call it.
   for (const tool of [...called, ...Object.keys(request.pins)]) {
-    const [family, isCalled] = [familyOf(tool), called.includes(tool)];
+    const family = familyOf(tool);
+    const isCalled = called.includes(tool);
     if (families.has(family)) continue;
     families.add(family);
     const ours = isCalled ? versionHere(request, here, tool) : '';

@@ -5,12 +5,10 @@ import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import type { Backlog } from './ranking.ts';
-import type {
-  JobHistory,
-  PlacementRequest,
-  ToolRules,
-} from '../../../commands/rules/placement-request.ts';
 import {
+  type JobHistory,
+  type PlacementRequest,
+  type ToolRules,
   isUserPlaced,
   optionalTools,
   whatKeepsHere,

@@ -2,8 +2,14 @@
 // the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
 // is the sentence that tells the user why a node was chosen (`routes.ts`). `hard` reasons always exclude a node, `tools`
 // are programs that it lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
-import type { ErrorCode, NodeId } from '../../../util/index.ts';
-import { assert, formatDuration, ID_CHARS_SHOWN, MS_PER_SECOND } from '../../../util/index.ts';
+import {
+  type ErrorCode,
+  type NodeId,
+  assert,
+  formatDuration,
+  ID_CHARS_SHOWN,
+  MS_PER_SECOND,
+} from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
 import { chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
@@ -14,8 +20,11 @@ import {
   reasonsOf,
 } from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
-import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { NO_HISTORY, optionalTools } from '../../../commands/rules/placement-request.ts';
+import {
+  type PlacementRequest,
+  NO_HISTORY,
+  optionalTools,
+} from '../../../commands/rules/placement-request.ts';
 import { findPassedOver, type PassedOver, rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';

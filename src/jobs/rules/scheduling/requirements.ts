@@ -96,7 +96,8 @@ export function platformReasons(
     reasons.push(reasonOf('arch', `is ${there.arch} instead of ${here.arch}`));
   }
   for (const tool of [...request.tools, ...(request.innerTools ?? [])]) {
-    const [ours, theirs] = [versionHere(request, here, tool), versionOf(there, tool)];
+    const ours = versionHere(request, here, tool);
+    const theirs = versionOf(there, tool);
     if (theirs === '') continue;
     const pin = Object.hasOwn(request.pins, tool) ? request.pins[tool] : undefined;
     if (ours !== '' && !rules.compatible(tool, ours, theirs)) {

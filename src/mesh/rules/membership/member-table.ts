@@ -1,7 +1,12 @@
 import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import { SUSPICION_MS, MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
-import type { DigestEntry, MemberState, RecordItem } from '../../../protocol/membership.ts';
-import { MEMBERS_MAX, TOMBSTONE_MS } from '../../../protocol/membership.ts';
+import {
+  type DigestEntry,
+  type MemberState,
+  type RecordItem,
+  MEMBERS_MAX,
+  TOMBSTONE_MS,
+} from '../../../protocol/membership.ts';
 import type { Contacts } from './contacts.ts';
 import type { ChangeCause, Member, MembershipEffect } from './membership-types.ts';
 import { mergeClaim, type VersionedState } from './merge-claims.ts';

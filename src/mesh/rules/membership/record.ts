@@ -1,11 +1,9 @@
 // The signed text of a member record, and the size limits for sending records.
-import type {
-  DigestEntry,
-  MemberRecord,
-  MemberState,
-  RecordItem,
-} from '../../../protocol/membership.ts';
 import {
+  type DigestEntry,
+  type MemberRecord,
+  type MemberState,
+  type RecordItem,
   MEMBER_MESSAGE_BYTES_MAX,
   RECORD_BYTES_MAX,
   RECORDS_PER_MESSAGE_MAX,

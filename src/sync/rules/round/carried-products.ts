@@ -219,7 +219,8 @@ function differingPaths(
   const paths: string[] = [];
   // An unportable folder may be large and always differs, so it is skipped at once.
   const isUnportable = ({ top }: Entry): boolean => top !== undefined && unportable.has(top);
-  let [foundHere, foundThere] = [0, 0];
+  let foundHere = 0;
+  let foundThere = 0;
   for (const [path, old] of agreed) {
     const mine = here.get(path);
     const theirs = there.get(path);
@@ -245,7 +246,9 @@ export function ignoredFileSetsOf(
   for (const path of changed) {
     const top = ignoredRootOf(path);
     if (top === null) continue;
-    const [old, mine, theirs] = [agreed.get(path), here.get(path), there.get(path)];
+    const old = agreed.get(path);
+    const mine = here.get(path);
+    const theirs = there.get(path);
     const name = top === path && (mine ?? theirs ?? old)?.kind !== 'folder' ? '' : top;
     const fileSet = fileSets.get(name) ?? { name, paths: [], bytes: 0 };
     fileSets.set(name, fileSet);

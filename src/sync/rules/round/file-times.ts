@@ -5,8 +5,10 @@
 import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { append } from '../../../util/index.ts';
-import type { MaybeEntry, EndpointName, States } from './path-states.ts';
 import {
+  type MaybeEntry,
+  type EndpointName,
+  type States,
   fileOf,
   foldersAbove,
   hasSameContent,
@@ -224,11 +226,9 @@ function incomingFiles(
   for (const [path, entry] of plan) {
     const role = entry?.kind === 'file' ? roleOf(states, path) : 'log';
     if (role === 'log') continue;
-    const [old, mine, theirs] = [
-      states.agreed.get(path),
-      states.here.get(path),
-      states.there.get(path),
-    ];
+    const old = states.agreed.get(path);
+    const mine = states.here.get(path);
+    const theirs = states.there.get(path);
     const isAs = (one: MaybeEntry): boolean =>
       hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
     if (isAs(old) || (isAs(mine) && isAs(theirs))) continue;

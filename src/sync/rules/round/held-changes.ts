@@ -15,8 +15,10 @@ import {
 } from '../../../protocol/sync/tree-path.ts';
 import { isPortableTarget } from '../own-path.ts';
 import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
-import type { MaybeEntry, States, AtomicUnits } from './path-states.ts';
 import {
+  type MaybeEntry,
+  type States,
+  type AtomicUnits,
   foldersAbove,
   isFileOrLink,
   isEquivalent,

@@ -6,8 +6,17 @@
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import type { Reconciled } from './reconcile.ts';
-import type { AtomicUnit, AtomicUnits, EndpointName, States } from './path-states.ts';
-import { DATABASE_SUFFIXES, foldersAbove, isLog, isSame, roleOf } from './path-states.ts';
+import {
+  type AtomicUnit,
+  type AtomicUnits,
+  type EndpointName,
+  type States,
+  DATABASE_SUFFIXES,
+  foldersAbove,
+  isLog,
+  isSame,
+  roleOf,
+} from './path-states.ts';
 
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;

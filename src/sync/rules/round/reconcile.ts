@@ -126,7 +126,8 @@ function decide(path: string, versions: Versions, rules: ReconcileRules): Decisi
         ? there[key]
         : entry[key];
   };
-  const [mode, twin] = [pick('mode'), pick('twin')];
+  const mode = pick('mode');
+  const twin = pick('twin');
   return mode === entry.mode && twin === entry.twin
     ? decision
     : { ...decision, entry: { ...entry, mode, twin } };
@@ -183,7 +184,8 @@ function winnerOfUnit(
       (path) =>
         states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)),
     );
-  const [mine, theirs] = [changedOn('here'), changedOn('there')];
+  const mine = changedOn('here');
+  const theirs = changedOn('there');
   if (mine.length === 0 || theirs.length === 0) return null;
   if (kind === 'build' && !buildsClash(states, mine, theirs)) return null;
   const written = mine.filter((path) => isFileOrLink(states.here.get(path)));

@@ -3,8 +3,15 @@
 // other paths: `top`, its topmost ignored folder, and `twin`, another path of the same hard-linked file.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import type { MaybeEntry, EndpointName, States } from './path-states.ts';
-import { fileOf, foldersAbove, isSame, pathsWhere } from './path-states.ts';
+import {
+  type MaybeEntry,
+  type EndpointName,
+  type States,
+  fileOf,
+  foldersAbove,
+  isSame,
+  pathsWhere,
+} from './path-states.ts';
 import { append } from '../../../util/index.ts';
 
 export interface Rename {
@@ -106,7 +113,8 @@ export function renamedFolders(
   fingerprintOf = stampOf,
 ): Rename[] {
   const { agreed, changed } = states;
-  const [own, other] = [states[side], states[otherEndpoint(side)]];
+  const own = states[side];
+  const other = states[otherEndpoint(side)];
   const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
   const isNew = (path: string): boolean => own.has(path) && !agreed.has(path);
   const gone = new Set(
@@ -171,7 +179,8 @@ export function renamedFiles(
   on: EndpointName,
 ): Rename[] {
   const { agreed } = states;
-  const [own, other] = [states[on], states[otherEndpoint(on)]];
+  const own = states[on];
+  const other = states[otherEndpoint(on)];
   const isPlain = (entry: MaybeEntry): boolean =>
     entry?.kind === 'file' && entry.twin === undefined;
   const gone = pathsWhere(

@@ -156,7 +156,8 @@ it('a link to nothing leads to nothing again once the entry is gone', () => {
   const home = folder();
   mkdirSync(join(home, 'real/codex'), { recursive: true });
   symlinkSync('real/codex', join(home, 'codex'));
-  const [link, target] = [join(home, 'codex/hooks.json'), join(home, 'real/hooks.json')];
+  const link = join(home, 'codex/hooks.json');
+  const target = join(home, 'real/hooks.json');
   symlinkSync('../hooks.json', link);
   change(link, HOOK);
   expect(read(target)).toContain('ours');

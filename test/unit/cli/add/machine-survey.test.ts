@@ -69,7 +69,8 @@ describe('the look at a machine', () => {
   it('hears a profile that prints, and finds the mesh of a node and where it lives', () => {
     const home = folder();
     mkdirSync(join(home, "a node's"));
-    const [old, now] = [1, Date.now() + 60_000];
+    const old = 1;
+    const now = Date.now() + 60_000;
     const statements = [
       ...['a', 'b', 'a', 'c'].map((node) => ({ kind: 'grant', node })),
       { kind: 'grant', node: 'd', expires: old },

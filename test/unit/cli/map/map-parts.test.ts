@@ -124,7 +124,8 @@ describe('the spool', () => {
 
   test('holds pushes back while it is full, and keeps their order', async () => {
     const spool = new Spool({ memoryBytesMax: 0, fileBytesMax: 64 * KIB });
-    const [first, second] = [new SpooledOutput(spool), new SpooledOutput(spool)];
+    const first = new SpooledOutput(spool);
+    const second = new SpooledOutput(spool);
     expect(first.push(Buffer.alloc(128 * KIB, 'a'))).toBeUndefined();
     const waits = [Buffer.alloc(100 * KIB, 'b'), Buffer.from('c'), Buffer.from('d')].map((bytes) =>
       second.push(bytes),

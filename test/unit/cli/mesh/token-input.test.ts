@@ -12,7 +12,8 @@ const TOKEN = encodeToken({
   secret: bytes(16),
   addresses: [{ host: '192.168.1.20', port: 47_470 }],
 });
-const [HEAD, REST] = [TOKEN.slice(0, 80), TOKEN.slice(80)];
+const HEAD = TOKEN.slice(0, 80);
+const REST = TOKEN.slice(80);
 
 const given = (...chunks: readonly string[]) => tokenOf(undefined, () => Readable.from(chunks));
 const kept = (open: Readable, text: string, isTTY = false) => {

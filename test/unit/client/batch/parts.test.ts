@@ -27,7 +27,8 @@ describe('the line-up', () => {
   });
 
   test('gives them as given where nobody knows, and what is not known among those of the mean length', () => {
-    const [none, some] = [of(null, null, null), of(1, 2, null, 3)];
+    const none = of(null, null, null);
+    const some = of(1, 2, null, 3);
     expect(drain(() => none.takeLongest())).toEqual([1, 2, 3]);
     expect(drain(() => some.takeLongest())).toEqual([4, 2, 3, 1]);
   });

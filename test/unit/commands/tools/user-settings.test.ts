@@ -41,7 +41,8 @@ it('names each property of Maven, whatever the order and the secrets beside it',
 });
 
 it('takes settings that are too large to be read whole for different, on either side', async () => {
-  const [large, small] = [temporary(), temporary()];
+  const large = temporary();
+  const small = temporary();
   writeTree(large, { '.npmrc': `${'# a remark\n'.repeat(100_000)}script-shell=zsh\n` });
   const settings = readsOf('npm').flatMap((reads) => reads.settings ?? []);
   const of = (HOME: string) =>
@@ -122,7 +123,8 @@ it.each([
 ])(
   'a node of protocol 3 is judged by the settings of %s that it compares',
   async (tool, file, text, known) => {
-    const [home, empty] = [temporary(), temporary()];
+    const home = temporary();
+    const empty = temporary();
     writeTree(home, { [file]: text });
     const settings = readsOf(tool).flatMap((reads) => reads.settings ?? []);
     const of = (HOME: string) =>

@@ -247,7 +247,8 @@ describe('a submitted job', () => {
 
   test('delivers its bytes, its events, and then its result', async () => {
     const api = await client();
-    const [stdout, stderr] = [collect(), collect()];
+    const stdout = collect();
+    const stderr = collect();
     const events: JobEvent[] = [];
     const stdin = new PassThrough();
     const spec = { ...SPEC, stdin: true };

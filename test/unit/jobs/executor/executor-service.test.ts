@@ -34,7 +34,8 @@ import { fakeNode } from '../../../fixtures/this-node.ts';
 const folder = temporaryFolders();
 const nodeId = (number: number): NodeId =>
   base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
-const [SELF, ORIGIN] = [nodeId(1), nodeId(2)];
+const SELF = nodeId(1);
+const ORIGIN = nodeId(2);
 const JOB: JobId = makeJobId(1, new Uint8Array(16));
 const key = { job: JOB, attempt: 1 };
 const command = { kind: 'line', line: 'make all' } as const;

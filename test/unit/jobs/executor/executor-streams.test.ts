@@ -53,7 +53,9 @@ function sinkAt(muxes: JoinedMuxes['first'], id: number, windowBytes: number): S
 
 /** A front, an origin, an executor and a runner, with a wire between each two of them. */
 function rig(windowBytes = STREAM_WINDOW_BYTES) {
-  const [control, link, runnerWire] = [new JoinedMuxes(), new JoinedMuxes(), new JoinedMuxes()];
+  const control = new JoinedMuxes();
+  const link = new JoinedMuxes();
+  const runnerWire = new JoinedMuxes();
   const wires = [control, link, runnerWire];
   const ids = { stdin: 1, stdout: 3, stderr: 5 };
   const front = {

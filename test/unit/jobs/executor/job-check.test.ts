@@ -5,7 +5,8 @@ import { checkJob, type JobCheckContext } from '../../../../src/jobs/executor/jo
 import type { Role } from '../../../../src/protocol/trust.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
-const [SELF, OTHER] = ['a'.repeat(52) as NodeId, 'b'.repeat(52) as NodeId];
+const SELF = 'a'.repeat(52) as NodeId;
+const OTHER = 'b'.repeat(52) as NodeId;
 
 function rig(
   roles: { readonly self: Role[]; readonly other: Role[] },

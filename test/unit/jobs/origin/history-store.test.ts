@@ -9,7 +9,8 @@ import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-const [SELF, OTHER] = ['a'.repeat(52) as NodeId, 'b'.repeat(52) as NodeId];
+const SELF = 'a'.repeat(52) as NodeId;
+const OTHER = 'b'.repeat(52) as NodeId;
 const line = (text: string): Command => ({ kind: 'line', line: text });
 
 function logTo(lines: string[]) {

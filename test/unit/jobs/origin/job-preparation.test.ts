@@ -152,7 +152,8 @@ test('without a project, only a stated requirement lets a container command run 
 });
 
 describe('the executor', () => {
-  const [SELF, OTHER] = ['a'.repeat(52) as NodeId, 'b'.repeat(52) as NodeId];
+  const SELF = 'a'.repeat(52) as NodeId;
+  const OTHER = 'b'.repeat(52) as NodeId;
   const reserve = (command: Command, tools: string[]): JobMessageOf<'job.reserve'> => ({
     t: 'job.reserve',
     job: JOB,

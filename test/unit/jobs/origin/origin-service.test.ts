@@ -402,7 +402,8 @@ describe('a durable job', () => {
     expect(next.service.record(job)).toMatchObject(running);
     expect(next.service.records()).toMatchObject([running]);
     expect(next.service.openJobs).toEqual([job]);
-    const [ended, idle] = [next.service.wait(job, 60_000), next.service.whenIdle()];
+    const ended = next.service.wait(job, 60_000);
+    const idle = next.service.whenIdle();
     next.end(job);
     expect(await ended).toMatchObject({
       state: 'finished',

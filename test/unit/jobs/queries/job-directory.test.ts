@@ -277,7 +277,9 @@ const PLAIN = { job: J1, attempt: null, stream: 'stdout', offset: 0, follow: fal
 describe('jobs of the mesh', () => {
   test('are those of every node, unfinished first and newest first, each once', async () => {
     const net = new Net('abc');
-    const [old, newer, done] = [jobId('B1'), jobId('B2'), jobId('B9')];
+    const old = jobId('B1');
+    const newer = jobId('B2');
+    const done = jobId('B9');
     net.node('b').asOrigin = [
       jobRecord({ job: old, ...ofOrigin('b'), ...runsOn('c') }),
       jobRecord({ job: done, ...ofOrigin('b'), ...ended }),
@@ -414,11 +416,9 @@ describe('one job', () => {
       const held: (() => void)[] = [];
       net.held.set(idOf('b'), held);
       const { directory } = net.node('a');
-      const [list, found, cancelled] = [
-        directory.jobs(false, LIVE),
-        directory.find(J1, LIVE),
-        directory.cancel(J1.slice(0, 20), LIVE),
-      ];
+      const list = directory.jobs(false, LIVE);
+      const found = directory.find(J1, LIVE);
+      const cancelled = directory.cancel(J1.slice(0, 20), LIVE);
       await vi.advanceTimersByTimeAsync(5000);
       expect((await list).notices.join()).toMatch(/b did not answer within 2 s/);
       net.held.delete(idOf('b'));
@@ -511,7 +511,8 @@ describe('a member that lies', () => {
 describe('a member that floods', () => {
   test('has so many lists and so many reads, and keeps nobody waiting here', async () => {
     const net = new Net('ab');
-    const [a, b] = [net.node('a'), net.node('b')];
+    const a = net.node('a');
+    const b = net.node('b');
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
     const lists = await Promise.all(
       Array.from({ length: 100 }, () =>
@@ -767,7 +768,8 @@ describe('output', () => {
 });
 
 describe('a link that is replaced by another', () => {
-  const [A, B] = [idOf('a'), idOf('b')];
+  const A = idOf('a');
+  const B = idOf('b');
 
   test('loses no question: it is asked again', async () => {
     const net = new Net('ab');
@@ -816,7 +818,8 @@ describe('a link that is replaced by another', () => {
 });
 
 describe('a member that is not linked yet when this node starts', () => {
-  const [A, B] = [idOf('a'), idOf('b')];
+  const A = idOf('a');
+  const B = idOf('b');
 
   test('is asked once it is', async () => {
     const net = new Net('ab');

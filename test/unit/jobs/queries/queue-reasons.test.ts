@@ -4,7 +4,9 @@ import { withWaits } from '../../../../src/jobs/queries/merge-lists.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 
 const idOf = (name: string): NodeId => name.repeat(52) as NodeId;
-const [A, B, C] = [idOf('a'), idOf('b'), idOf('c')];
+const A = idOf('a');
+const B = idOf('b');
+const C = idOf('c');
 const job = (id: string, facts: Parameters<typeof jobRecord>[0]) =>
   jobRecord({ job: id as JobId, ...facts });
 const queued = (id: string, position: number, facts: Parameters<typeof jobRecord>[0] = {}) =>

@@ -1,7 +1,6 @@
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { base32, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
-import type { LogFields, Logger } from '../../../../src/util/log.ts';
-import { silentLogger } from '../../../../src/util/log.ts';
+import { type LogFields, type Logger, silentLogger } from '../../../../src/util/log.ts';
 import type { KeepaliveTimes } from '../../../../src/mesh/transport/peer-socket-link.ts';
 import { WebSocketTransport } from '../../../../src/mesh/transport/peer-transport.ts';
 import type {

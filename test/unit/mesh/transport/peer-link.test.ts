@@ -154,10 +154,8 @@ describe('a link', () => {
     'carries 50 MiB each way under credit-based flow, equal by hash',
     async () => {
       const { ours, theirs } = await linkedPair();
-      const [here, there] = [
-        new StreamMux(ours.sendBulk.bind(ours), 'first'),
-        new StreamMux(theirs.sendBulk.bind(theirs), 'second'),
-      ];
+      const here = new StreamMux(ours.sendBulk.bind(ours), 'first');
+      const there = new StreamMux(theirs.sendBulk.bind(theirs), 'second');
       const faults: string[] = [];
       for (const [link, mux] of [
         [ours, here],
@@ -397,7 +395,8 @@ async function transfer(
   id: number,
   bytes: number,
 ): Promise<{ sent: string; received: string }> {
-  const [sent, received] = [createHash('sha256'), createHash('sha256')];
+  const sent = createHash('sha256');
+  const received = createHash('sha256');
   const block = randomBytes(256 * 1024);
   await new Promise<void>((resolve, reject) => {
     const incoming = to.openIncoming(id, STREAM_WINDOW_BYTES, {

@@ -296,7 +296,8 @@ describe('automatic routing', () => {
   });
 
   it('takes clean checkouts of one commit, at the same path or in the same place of the home', async () => {
-    const [here, there] = [folder(), folder()];
+    const here = folder();
+    const there = folder();
     const commit = repository(join(here, 'repo'));
     git(there, 'clone', '-q', join(here, 'repo'), join(there, 'repo'));
     const evidence = await machine(here, 'boot 1').evidence(join(here, 'repo/src'));
@@ -337,7 +338,8 @@ describe('automatic routing', () => {
 
 describe('an explicit target', () => {
   it('maps below the home, else keeps the path', async () => {
-    const [here, there] = [folder(), folder()];
+    const here = folder();
+    const there = folder();
     mkdirSync(join(here, 'p'));
     mkdirSync(join(there, 'p'));
     const evidence = await machine(here, 'boot').evidence(join(here, 'p'));
@@ -366,7 +368,8 @@ describe('an explicit target', () => {
   });
 
   it('is refused where the directory is missing, naming both paths, or would leave the home', async () => {
-    const [here, there] = [folder(), folder()];
+    const here = folder();
+    const there = folder();
     mkdirSync(join(here, 'p'));
     const evidence = await machine(here, 'boot').evidence(join(here, 'p'));
     expect(await machine(there, 'boot').resolve(evidence, true)).toEqual({

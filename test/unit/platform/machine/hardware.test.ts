@@ -37,7 +37,8 @@ describe('GPUs', () => {
     async () => {
       const root = folder();
       writeTree(root, { 'dev/dri/renderD128': '' });
-      const [asked, go] = [join(root, 'asked'), join(root, 'go')];
+      const asked = join(root, 'asked');
+      const go = join(root, 'go');
       writeScript(
         join(root, 'dmidecode'),
         `touch ${asked}; until [ -e ${go} ]; do sleep 0.05; done`,

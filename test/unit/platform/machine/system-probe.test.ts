@@ -64,7 +64,9 @@ describe('the probe of this machine', () => {
   });
 
   it("finds the tools of a caller's PATH, and speaks for its own", async () => {
-    const [bin, theirs, path] = [folder(), folder(), join(folder(), 'facts.json')];
+    const bin = folder();
+    const theirs = folder();
+    const path = join(folder(), 'facts.json');
     writeScript(join(bin, 'git'), 'echo git version 2.1.0');
     writeScript(join(bin, 'make'), 'echo GNU Make 4.3');
     writeScript(join(theirs, 'make'), 'echo GNU Make 3.8');

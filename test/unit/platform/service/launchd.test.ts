@@ -12,7 +12,8 @@ afterEach(() => {
 /** A `launchctl` that knows one service: a file says that it is loaded, its content is the pid. */
 function macWith(...lines: readonly string[]) {
   const home = folder();
-  const [calls, loaded] = [join(home, 'calls'), join(home, 'loaded')];
+  const calls = join(home, 'calls');
+  const loaded = join(home, 'loaded');
   writeFileSync(calls, '');
   writeScript(
     join(home, 'bin/launchctl'),

@@ -52,7 +52,8 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
   });
 
   it.runIf(thorough)('is ended when the command is cancelled, and by a time limit', async () => {
-    const [one, two] = [escape(), escape()];
+    const one = escape();
+    const two = escape();
     const cancelled = run(rig.runner, `${one.line}; sleep 98765`);
     // Long enough that it has escaped by then, also where the machine stands still for a while.
     const limited = run(rig.runner, `${two.line}; sleep 98765`, { timeout_ms: 10_000 });
@@ -64,7 +65,8 @@ describe.skipIf('why' in trial)('what clears its environment and leaves its sess
   });
 
   it('is ended on a terminal, and as the child of one that made a group of its own', async () => {
-    const [one, two] = [escape(), escape()];
+    const one = escape();
+    const two = escape();
     const terminal = { columns: 80, rows: 24 };
     await run(rig.runner, one.line, { terminal }).result;
     const nested = `own=$(sed -n 's/^0:://p' /proc/self/cgroup); at=$(find /sys/fs/cgroup -type d -path "*$own" | head -1); mkdir $at/inner && echo $$ > $at/inner/cgroup.procs || exit 9`;

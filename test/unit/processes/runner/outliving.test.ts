@@ -4,9 +4,12 @@ import { DEFAULT_TIMEOUTS } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { KeptAttempt, RunHandlers } from '../../../../src/processes/runner-client.ts';
+import type {
+  KeptAttempt,
+  RunHandlers,
+  RunnerClient,
+} from '../../../../src/processes/runner-client.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
-import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 

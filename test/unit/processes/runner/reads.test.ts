@@ -230,7 +230,9 @@ describe('a reader that loses its link', () => {
   it('is not told as gone; one that closes is, by SIGPIPE; and after detach neither', async () => {
     const start = (): ReturnType<typeof run> =>
       run(rig.runner, 'while :; do echo x || exit 9; sleep 0.01; done');
-    const [parked, closed, detached] = [start(), start(), start()];
+    const parked = start();
+    const closed = start();
+    const detached = start();
     await Promise.all([parked.started, closed.started, detached.started]);
     rig.runner.park({ job: parked.job, attempt: 1 });
     rig.runner.detach({ job: detached.job, attempt: 1 });
@@ -309,10 +311,8 @@ describe('the attempt mark', () => {
       ['', `MESHWORK_JOB_ID=${job}`, `MW_ATTEMPT=${job}.2`].sort(),
     );
     const sleep = 'setsid sleep 98765 & sleep 98765';
-    const [first, third] = [
-      run(rig.runner, sleep, { job, attempt: 3 }),
-      run(other.runner, sleep, { job, attempt: 4 }),
-    ];
+    const first = run(rig.runner, sleep, { job, attempt: 3 });
+    const third = run(other.runner, sleep, { job, attempt: 4 });
     await Promise.all([first.started, third.started]);
     await until('both trees stand', () => alive(job).length >= 4);
     rig.runner.cancel(job, 3);

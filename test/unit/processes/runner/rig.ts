@@ -8,13 +8,13 @@ import { buildSync } from 'esbuild';
 import { makeJobId, type JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { enterGroup, baseGroupName, ownGroup } from '../../../../src/processes/control-groups.ts';
-import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
-import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
 import type {
+  RunnerClient,
   ReadRequest,
   RunHandlers,
   RunRequest,
 } from '../../../../src/processes/runner-client.ts';
+import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
 import type { ReadEnd } from '../../../../src/protocol/runner.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';

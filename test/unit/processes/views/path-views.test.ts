@@ -88,12 +88,10 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     'shows an ordinary user the tree in the home, too, unless no folder can be there',
     async () => {
       const views = await madeFor(NOBODY);
-      const [tree, own, home, closed] = [
-        temporaryTree(),
-        temporaryTree(),
-        temporaryTree(),
-        temporaryTree(),
-      ];
+      const tree = temporaryTree();
+      const own = temporaryTree();
+      const home = temporaryTree();
+      const closed = temporaryTree();
       for (const folder of [tree, own, home, closed]) chmodSync(folder, 0o755);
       chownSync(home, NOBODY.uid, NOBODY.gid);
       mkdirSync(join(tree, 'src'));
@@ -121,7 +119,8 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
 
   it('is one for commands that begin in a tree at once', async () => {
     const views = await madeFor(null);
-    const [tree, path] = [temporaryTree(), temporaryFolder()];
+    const tree = temporaryTree();
+    const path = temporaryFolder();
     const [one, other] = await Promise.all(
       [1, 2].map(() => views.open(tree, [{ folder: '', path }])),
     );
@@ -157,7 +156,9 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
 
   it('runs a command whose PATH has nothing of the system', async () => {
     const views = await madeFor(null);
-    const [tree, path, tools] = [temporaryTree(), temporaryFolder(), temporaryFolder()];
+    const tree = temporaryTree();
+    const path = temporaryFolder();
+    const tools = temporaryFolder();
     writeScript(join(tools, 'tool'), 'echo "it runs"');
     const view = await views.open(tree, [{ folder: '', path }]);
     expect(saidIn(view, line('tool; pwd'), path, tools)).toBe(`it runs\n${path}\n`);
@@ -201,7 +202,8 @@ describe.skipIf(isSkipped)(
         log: silentLogger,
       });
       await views.probe();
-      const [tree, path] = [temporaryTree(), "/Users/it's me/app"];
+      const tree = temporaryTree();
+      const path = "/Users/it's me/app";
       chmodSync(tree, 0o755);
       mkdirSync(join(tree, 'src'));
       const view = await views.open(tree, [{ folder: '', path }]);
@@ -252,7 +254,8 @@ describe.skipIf(isSkipped)(
       ['that is closed to it', 0o700, 'new\n'],
       ['that it may enter but not list, and so could not show whole', 0o711, null],
     ])('is tried below a folder of another account %s', async (_, mode, listed) => {
-      const [folder, tree] = [temporaryFolder(), temporaryTree()];
+      const folder = temporaryFolder();
+      const tree = temporaryTree();
       mkdirSync(join(folder, 'beside'));
       chmodSync(folder, mode);
       chmodSync(tree, 0o755);

@@ -300,7 +300,8 @@ describe('another work tree of the repository', () => {
     await run([step]);
     put('node_modules/bin/tool', 'x');
     siblings = [{ tree: sibling, note, isInUse: false }];
-    [tree, note] = [folder(), null];
+    tree = folder();
+    note = null;
     put('package-lock.json', 'first');
     return sibling;
   }

@@ -40,7 +40,9 @@ it("makes a job's directory, never through a link", () => {
 });
 
 it('translates the words that lead through the home to the project, where no view can be made', async () => {
-  const [home, tree, accountHome] = [temporary(), temporary(), temporary()];
+  const home = temporary();
+  const tree = temporary();
+  const accountHome = temporary();
   const root = join(home, 'app');
   mkdirSync(root);
   const views = new PathViews({ user: null, madeList: '/dev/null', log: silentLogger });

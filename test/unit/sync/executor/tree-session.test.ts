@@ -8,7 +8,8 @@ const temporary = temporaryFolders();
 it('tells an origin whose commands are restricted of no path but the Python of the system', async () => {
   const folder = temporary();
   writeTree(folder, { 'bin/python3': '', notes: '' });
-  const [own, system] = [join(folder, 'bin/python3'), '/usr/bin/python3'];
+  const own = join(folder, 'bin/python3');
+  const system = '/usr/bin/python3';
   const asked = [own, system, folder, join(folder, 'notes'), `/usr/bin/../..${own}`];
   const free = { exec: { mode: 'shell' }, user: null } as const;
   expect(await programsOf([own], free)).toEqual({ [own]: 'python3' });

@@ -20,7 +20,8 @@ it.each([
   (_, parts) => {
     const content = Buffer.concat(parts);
     for (const step of [content.length, 70_001]) {
-      const [file, copy] = [join(temporary(), 'file'), join(temporary(), 'copy')];
+      const file = join(temporary(), 'file');
+      const copy = join(temporary(), 'copy');
       const fd = openSync(file, 'w');
       const starts = Array.from(
         { length: Math.ceil(content.length / step) },

@@ -25,7 +25,9 @@ import { fakeNode } from '../../../fixtures/this-node.ts';
 const folder = temporaryFolders();
 const nodeId = (number: number): NodeId =>
   base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
-const [SELF, WARM, COLD] = [nodeId(1), nodeId(2), nodeId(3)];
+const SELF = nodeId(1);
+const WARM = nodeId(2);
+const COLD = nodeId(3);
 const JOB = makeJobId(1, new Uint8Array(16));
 
 afterEach(() => vi.useRealTimers());

@@ -48,7 +48,8 @@ test.runIf(thorough)(
   async () => {
     const rig = newRig();
     rig.batch = jobId(5000);
-    const [waiting, slots] = [numbersTo(1000), new KeyedQueue()];
+    const waiting = numbersTo(1000);
+    const slots = new KeyedQueue();
     const line = async (): Promise<void> => {
       for (let number = waiting.shift(); number !== undefined; number = waiting.shift()) {
         const before = rig.requests.length;
@@ -85,7 +86,8 @@ test.each([
   async ({ isItem, waitsMs, outcome, starts }) => {
     const rig = newRig();
     rig.batch = isItem ? jobId(5000) : undefined;
-    const [first, second] = [await rig.submit(1), await rig.submit(2)];
+    const first = await rig.submit(1);
+    const second = await rig.submit(2);
     await vi.advanceTimersByTimeAsync(1);
     await awaited(first());
     await vi.advanceTimersByTimeAsync(waitsMs);
@@ -105,7 +107,8 @@ test.each([
   'with $queued items behind it, one that exits with $code waits $waitsMs ms for their ends',
   async ({ code, queued, waitsMs }) => {
     const rig = newRig();
-    [rig.batch, rig.roundMs] = [jobId(5000), 1];
+    rig.batch = jobId(5000);
+    rig.roundMs = 1;
     for (const number of numbersTo(queued)) await rig.submit(number + 1);
     await rig.start(1);
     const endedMs = Date.now();

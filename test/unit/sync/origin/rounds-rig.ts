@@ -154,7 +154,8 @@ export class RoundsRig {
       },
       projects,
     });
-    [this.jobs, this.#service] = [jobs, projects];
+    this.jobs = jobs;
+    this.#service = projects;
     this.ticker = new LiveRounds({ rounds, jobs, isOpen: (job) => this.open.has(job) });
     this.ends = new JobEnds(rounds, jobs);
     this.starts = new JobStarts({

@@ -9,7 +9,8 @@ import { START, TwoFolders } from './two-folders.ts';
 test('a call that has not waited for the one before is not carried out if that one has failed', async () => {
   const folders = new TwoFolders();
   folders.there(`${START}; seq 100 > no-pack`);
-  const [there, queue] = [join(folders.top, 'there'), new KeyedQueue()];
+  const there = join(folders.top, 'there');
+  const queue = new KeyedQueue();
   const serve = (args: unknown, body = new Uint8Array(0) as Uint8Array) =>
     queue.run('', () => folders.sides.there.serve(args, body));
   const link = new GitLink(serve, 'node', 0, true);

@@ -212,7 +212,8 @@ test('a root that is missing is refused, and another one has another identity', 
 });
 
 test('whether a disk folds names is found in an empty folder too, and nothing is left there', () => {
-  const [empty, filled] = [temporary(), temporary()];
+  const empty = temporary();
+  const filled = temporary();
   for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
   const folds = readdirSync(filled).length === 1;
   expect([ignoresCaseIn(empty), ignoresCaseIn(filled), readdirSync(empty)]).toEqual([

@@ -110,7 +110,8 @@ test('tracked files are sources on both sides whatever ignores them, also those 
 
 test('packages keep their keys, unless the user skips them, and a login in one stays here', async () => {
   const made = committed();
-  const [login, plain] = ['//example.test/:_authToken=abc', 'fund=false'];
+  const login = '//example.test/:_authToken=abc';
+  const plain = 'fund=false';
   made.write({
     'node_modules/x/.npmrc': login,
     'node_modules/x/.netrc': '',

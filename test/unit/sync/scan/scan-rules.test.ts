@@ -398,7 +398,8 @@ test('the limits count sources only, and a refusal names the largest folders', a
 });
 
 test('patterns that a regular expression would try for years', async () => {
-  const [evil, name] = [`${'*a'.repeat(60)}b`, 'a'.repeat(250)];
+  const evil = `${'*a'.repeat(60)}b`;
+  const name = 'a'.repeat(250);
   const made = project({ [name]: '', [`${name}b`]: '', '.meshworkignore': evil });
   expect(
     sourcesOf(await scanBoth(made, { ship: { exclude: [`x${evil}`], ignored: [`${evil}x`] } })),

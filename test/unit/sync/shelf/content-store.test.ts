@@ -6,7 +6,8 @@ import { ContentStore } from '../../../../src/sync/shelf/content-store.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
-const [needed, spare] = [Buffer.from('needed'), Buffer.alloc(100)];
+const needed = Buffer.from('needed');
+const spare = Buffer.alloc(100);
 
 function withBoth(): { folder: string; contents: ContentStore } {
   const folder = temporaryFolder();

@@ -26,7 +26,9 @@ import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 
 const nodeId = (number: number): NodeId =>
   base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
-const [SELF, A, B] = [nodeId(1), nodeId(2), nodeId(3)];
+const SELF = nodeId(1);
+const A = nodeId(2);
+const B = nodeId(3);
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
 const GIB = 2 ** 30;
 const command = { kind: 'line', line: 'make' } as const;

@@ -24,7 +24,10 @@ const nodeId = (number: number): NodeId =>
     0,
     52,
   ) as NodeId;
-const [A, B, C, SELF] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4)];
+const A = nodeId(1);
+const B = nodeId(2);
+const C = nodeId(3);
+const SELF = nodeId(4);
 
 class World {
   nowMs = 0;
@@ -34,7 +37,9 @@ class World {
   constructor(slots: number, reconnectMs = 0) {
     const newLeaseId = (): LeaseId =>
       base32(Uint8Array.of(++this.#leases, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
-    const [facts, load, instance] = [() => FACTS, () => LOAD, () => 'runner'];
+    const facts = () => FACTS;
+    const load = () => LOAD;
+    const instance = () => 'runner';
     const share = { onBattery: false, yieldToOwner: true };
     const self = (): NodeId => SELF;
     this.executor = new Executor({

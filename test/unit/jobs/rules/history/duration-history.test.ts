@@ -74,7 +74,8 @@ describe('the key of a command', () => {
 });
 
 const node = (name: string): NodeId => name as NodeId;
-const [A, B] = [node('a'), node('b')];
+const A = node('a');
+const B = node('b');
 const key = (exact: string, general = exact): CommandKey => ({ exact, general: `~${general}` });
 
 describe('an estimate', () => {

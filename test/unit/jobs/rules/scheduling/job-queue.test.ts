@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
 import { makeJobId } from '../../../../../src/util/ids.ts';
-import { JobQueue, type QueueEntry } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
-import { AGING_MS, NEWCOMER_TURNS } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
+import {
+  JobQueue,
+  type QueueEntry,
+  AGING_MS,
+  NEWCOMER_TURNS,
+} from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
 
 let sequence = 0;
 function waiting(submitter: string, more: Partial<QueueEntry> = {}): QueueEntry {

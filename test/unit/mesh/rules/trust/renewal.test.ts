@@ -7,7 +7,10 @@ import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
 const DAY_MS = 86_400_000;
 const TERM_MS = 90 * DAY_MS;
-const [G, A, B, C] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3)];
+const G = nodeAt(50);
+const A = nodeAt(1);
+const B = nodeAt(2);
+const C = nodeAt(3);
 const { mesh, genesis } = makeGenesis(G);
 const ADMIN = { roles: ['submit', 'run', 'admin'] as const };
 const forTerm = (node: NodeId): VerifiedStatement<Grant> =>

@@ -24,7 +24,11 @@ import {
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, verified } from './statements.ts';
 import { thorough } from '../../../../fixtures/soak.ts';
 
-const [G, A, B, C, Z] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3), nodeAt(99)];
+const G = nodeAt(50);
+const A = nodeAt(1);
+const B = nodeAt(2);
+const C = nodeAt(3);
+const Z = nodeAt(99);
 const ADMIN = { roles: ['submit', 'run', 'admin'] as const };
 const { mesh, genesis } = makeGenesis(G);
 const toA = makeGrant(mesh, G, A, { ...ADMIN, at: 1 });

@@ -17,7 +17,12 @@ import { makeGenesis, makeGrant, makeRevoke, nodeAt, type GrantOptions } from '.
 import { thorough } from '../../../../fixtures/soak.ts';
 
 const ADMIN: GrantOptions = { roles: ['submit', 'run', 'admin'] };
-const [G, A, B, C, D, Z] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3), nodeAt(4), nodeAt(99)];
+const G = nodeAt(50);
+const A = nodeAt(1);
+const B = nodeAt(2);
+const C = nodeAt(3);
+const D = nodeAt(4);
+const Z = nodeAt(99);
 const { mesh, genesis } = makeGenesis(G);
 const grant = (by: NodeId, node: NodeId, options: GrantOptions = {}) =>
   makeGrant(mesh, by, node, options);
@@ -100,26 +105,30 @@ describe('revocations', () => {
   });
 
   it('of an admin keep the grants that they list and void the others', () => {
-    const [toB, toC] = [grant(A, B), grant(A, C)];
+    const toB = grant(A, B);
+    const toC = grant(A, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A, toB)], G, B);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A, toB, toC)], G, B, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A)], G);
   });
 
   it('of an admin by several keep what all of them keep', () => {
-    const [toB, toC] = [grant(A, B), grant(A, C)];
+    const toB = grant(A, B);
+    const toC = grant(A, C);
     const admins = [grant(G, A, ADMIN), grant(G, D, ADMIN), toB, toC];
     expectMembers([...admins, revoke(G, A, toB, toC), revoke(D, A, toC)], G, D, C);
   });
 
   it("by others overrule the leaver's own list", () => {
-    const [toB, toC] = [grant(A, B), grant(A, C)];
+    const toB = grant(A, B);
+    const toC = grant(A, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A), revoke(G, A, toB)], G, B);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(A, A, toB, toC), revoke(G, A, toB)], G, B);
   });
 
   it('void a whole branch; a kept grant under a void one is void too', () => {
-    const [toB, toC] = [grant(A, B, ADMIN), grant(B, C)];
+    const toB = grant(A, B, ADMIN);
+    const toC = grant(B, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A)], G);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A, toB)], G, B, C);
     expectMembers([grant(G, A, ADMIN), toB, toC, revoke(G, A), revoke(G, B, toC)], G);
@@ -142,7 +151,8 @@ describe('revocations', () => {
 
 describe('two admins that revoke each other', () => {
   it('the shorter chain to the genesis wins', () => {
-    const [toB, toA] = [grant(G, B, ADMIN), grant(B, A, ADMIN)];
+    const toB = grant(G, B, ADMIN);
+    const toA = grant(B, A, ADMIN);
     expectMembers([toB, toA, revoke(A, B, toA), revoke(B, A)], G, B);
     expectMembers([grant(G, A, ADMIN), revoke(A, G), revoke(G, A)], G);
   });
@@ -165,7 +175,9 @@ describe('two admins that revoke each other', () => {
 
 describe('keptGrants', () => {
   it('lists what would be lost with an issuer', () => {
-    const [toB, toC, toD] = [grant(A, B), grant(A, C), grant(A, D)];
+    const toB = grant(A, B);
+    const toC = grant(A, C);
+    const toD = grant(A, D);
     const rulings = evaluateStatements(
       [genesis, grant(G, A, ADMIN), toB, toC, toD, revoke(G, C)],
       mesh,

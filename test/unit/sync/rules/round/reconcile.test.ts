@@ -33,7 +33,9 @@ function decide(
   thereTree: Tree,
   more: Partial<ReconcileRules> = {},
 ) {
-  const [agreed, here, there] = [mapOf(agreedTree), mapOf(hereTree), mapOf(thereTree)];
+  const agreed = mapOf(agreedTree);
+  const here = mapOf(hereTree);
+  const there = mapOf(thereTree);
   const paths = new Set([...agreed.keys(), ...here.keys(), ...there.keys()]);
   const differs = (path: string) =>
     [here, there].some((side) => !isSame(side.get(path), agreed.get(path)));
@@ -64,12 +66,10 @@ function decide(
 }
 
 describe('the table', () => {
-  const [old, mine, theirs, both] = [
-    file('old'),
-    file('mine', 2),
-    file('theirs', 3),
-    file('both', 3),
-  ];
+  const old = file('old');
+  const mine = file('mine', 2);
+  const theirs = file('theirs', 3);
+  const both = file('both', 3);
   const ofNodes = { winnerAt: () => null };
 
   it.each<
@@ -105,10 +105,8 @@ describe('the table', () => {
 
   it('gives a build folder to one side as a whole', () => {
     const agreed = { build: FOLDER, 'build/a': old, 'build/b': old };
-    const [here, there] = [
-      { ...agreed, 'build/a': mine },
-      { ...agreed, 'build/a': theirs, 'build/b': theirs },
-    ];
+    const here = { ...agreed, 'build/a': mine };
+    const there = { ...agreed, 'build/a': theirs, 'build/b': theirs };
     expect(decide(agreed, here, there).result).toEqual(here);
     expect(decide(agreed, here, there, ofNodes).result).toEqual(there);
   });
