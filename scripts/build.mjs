@@ -1,18 +1,24 @@
-// Bundles our code and the packages that it uses into dist/: one CommonJS file for each kind of process or thread.
-// The package has no dependencies of its own, so it installs without a registry.
+// Bundles our code and the packages that it uses into dist/: one CommonJS file for each kind of
+// process or thread. The package has no dependencies of its own, so it installs without a registry.
 import { build } from 'esbuild';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmod, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** Where the two libraries that can't be a part of a bundle lie in dist/. See src/platform/libraries.ts. */
+/**
+ * Where the two libraries that can't be a part of a bundle lie in dist/. See
+ * src/platform/libraries.ts.
+ */
 const LIBRARIES = {
   'node-pty': './terminals/lib/index.js',
   systeminformation: './systeminformation.cjs',
 };
 
-/** Bundles Zod without its texts in other languages. That takes 6 instead of 18 MiB in each daemon and thread. */
+/**
+ * Bundles Zod without its texts in other languages. That takes 6 instead of 18 MiB in each daemon
+ * and thread.
+ */
 const loadsLittle = {
   name: 'loads-little',
   setup({ onResolve, onLoad }) {
@@ -25,9 +31,15 @@ const loadsLittle = {
   },
 };
 
-/** Modules of Node.js that take milliseconds to load, and that most commands never call a function of. */
+/**
+ * Modules of Node.js that take milliseconds to load, and that most commands never call a function
+ * of.
+ */
 const SLOW_BUILTINS = /^node:(child_process|crypto)$/;
-/** Loads each of SLOW_BUILTINS when one of its functions is first called. Its classes and constants are not offered. */
+/**
+ * Loads each of SLOW_BUILTINS when one of its functions is first called. Its classes and constants
+ * are not offered.
+ */
 const loadsLate = {
   name: 'loads-late',
   setup({ onResolve, onLoad }) {
@@ -46,8 +58,8 @@ const loadsLate = {
   },
 };
 /**
- * Leaves out each of our files that is loaded by `import()`, except for program.ts and those for which `isKept(path,
- * importer)` is true. Code that reaches such an import fails when it runs.
+ * Leaves out each of our files that is loaded by `import()`, except for program.ts and those for
+ * which `isKept(path, importer)` is true. Code that reaches such an import fails when it runs.
  */
 const keeps = (isKept) => ({
   name: 'keeps',
@@ -60,9 +72,13 @@ const keeps = (isKept) => ({
   },
 });
 
-/** The commit of these sources, for `--version`. A repository around them, or one that GIT_DIR names, is not theirs. */
+/**
+ * The commit of these sources, for `--version`. A repository around them, or one that GIT_DIR
+ * names, is not theirs.
+ */
 async function commit() {
-  // `git archive` writes it into this file (.gitattributes). npm fetches such an archive for a URL at GitHub or GitLab.
+  // `git archive` writes it into this file (.gitattributes). npm fetches such an archive for a URL
+  // at GitHub or GitLab.
   const archived = await readFile('scripts/commit.txt', 'utf8');
   const { stdout } = spawnSync('git', ['--git-dir=.git', 'rev-parse', 'HEAD'], {
     encoding: 'utf8',
@@ -74,7 +90,8 @@ await rm('dist', { recursive: true, force: true });
 const OPTIONS = {
   outdir: 'dist',
   bundle: true,
-  // ES modules can't be loaded with a cache of their code, and Node.js takes 10 ms to start their loader.
+  // ES modules can't be loaded with a cache of their code, and Node.js takes 10 ms to start their
+  // loader.
   format: 'cjs',
   supported: { 'dynamic-import': false },
   platform: 'node',
@@ -89,14 +106,17 @@ const OPTIONS = {
   },
   banner: { js: '"use strict";' },
   metafile: true,
-  // Without comments and white space there is half as much to read. Names stay, and lines stay short, so that a stack
-  // trace can be read.
+  // Without comments and white space there is half as much to read. Names stay, and lines stay
+  // short, so that a stack trace can be read.
   minifyWhitespace: true,
   minifySyntax: true,
   lineLimit: 120,
   logLevel: 'warning',
 };
-/** Runs a module of the sources. @returns what it exports */
+/**
+ * Runs a module of the sources.
+ * @returns what it exports
+ */
 async function exportsOf(path) {
   const { outputFiles } = await build({
     entryPoints: [path],
@@ -108,7 +128,10 @@ async function exportsOf(path) {
   new Function('module', outputFiles[0].text)(file);
   return file.exports;
 }
-/** Puts the finished lists of the command classes into the bundle, since computing them takes milliseconds. */
+/**
+ * Puts the finished lists of the command classes into the bundle, since computing them takes
+ * milliseconds.
+ */
 const hasLists = {
   name: 'has-lists',
   setup({ onLoad }) {
@@ -119,7 +142,10 @@ const hasLists = {
   },
 };
 const builds = [];
-/** Builds one file. @returns its name, which has a hash of its content: the cache of its code goes by that name */
+/**
+ * Builds one file.
+ * @returns its name, which has a hash of its content: the cache of its code goes by that name
+ */
 async function bundled(name, entryPoint, plugins = [], more = {}) {
   const built = await build({
     ...OPTIONS,
@@ -133,7 +159,10 @@ async function bundled(name, entryPoint, plugins = [], more = {}) {
   const [path = ''] = Object.keys(built.metafile.outputs);
   return basename(path);
 }
-/** Does what `bundled` does, and adds dist/NAME.js, which Node.js can start and which only loads that file. */
+/**
+ * Does what `bundled` does, and adds dist/NAME.js, which Node.js can start and which only loads
+ * that file.
+ */
 async function started(name, entryPoint) {
   const file = await bundled(name, entryPoint);
   const contents = `import { loadBundle } from './src/platform/code-cache.ts'; loadBundle('${file}');`;
@@ -149,8 +178,9 @@ const DAEMON = /\/(daemon\/daemon|up-flags|other-commands)\.ts$/;
 const MCP = /\/(mcp\/server|version|other-commands)\.ts$/;
 const HOOKS = /\/(hooks|other-commands)\.ts$/;
 /**
- * Keeps the late imports that `part` matches. Other late imports of main.ts and front/cli belong to other commands and
- * are left out. Those of all other files are kept, since any command may reach them.
+ * Keeps the late imports that `part` matches. Other late imports of main.ts and front/cli belong to
+ * other commands and are left out. Those of all other files are kept, since any command may reach
+ * them.
  */
 const partWith = (part) => (path, importer) =>
   part.test(path) || !/\/src\/(main\.ts|cli\/.*)$/.test(importer);
@@ -196,7 +226,8 @@ builds.push(
     ...OPTIONS,
     entryPoints: { systeminformation: fileURLToPath(import.meta.resolve('systeminformation')) },
     outExtension: { '.js': '.cjs' },
-    // The library uses these where they are installed, for temperatures, which meshwork does not read.
+    // The library uses these where they are installed, for temperatures, which meshwork does not
+    // read.
     external: ['osx-temperature-sensor', 'macos-temperature-sensor'],
   }),
   await build({

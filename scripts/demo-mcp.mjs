@@ -10,7 +10,10 @@ const CALL_TIMEOUT_MS = 280_000;
 export class McpSession {
   #client = null;
 
-  /** @param project the agent's folder @returns {Promise<string[]>} the names of the tools */
+  /**
+   * @param project the agent's folder
+   * @returns {Promise<string[]>} the names of the tools
+   */
   async connect(env, project) {
     const client = new Client({ name: 'meshwork-demo', version: '1' });
     this.#client = client;
@@ -26,7 +29,10 @@ export class McpSession {
     return tools.map(({ name }) => name);
   }
 
-  /** Calls a tool. @returns its structuredContent; throws where meshwork failed or refused */
+  /**
+   * Calls a tool.
+   * @returns its structuredContent; throws where meshwork failed or refused
+   */
   async call(name, args) {
     const result = await this.#client.callTool({ name, arguments: args }, undefined, {
       timeout: SILENCE_TIMEOUT_MS,

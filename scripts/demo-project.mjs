@@ -1,5 +1,5 @@
-// The demo's two projects: a program in C that counts primes, and tests in JavaScript that need a package. In one project,
-// all tests would go to the node that has the build's object files.
+// The demo's two projects: a program in C that counts primes, and tests in JavaScript that need a
+// package. In one project, all tests would go to the node that has the build's object files.
 import { access, constants, cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { CHECKOUT } from './loopback-mesh.mjs';
@@ -119,8 +119,10 @@ export async function testsProject(folder) {
 }
 
 /**
- * Writes the project in C into a new folder within `folder`. Without a C compiler, one of `tests` takes its place.
- * @returns `edit` changes one source file, and `product` runs what was built. Both are null where nothing is built
+ * Writes the project in C into a new folder within `folder`. Without a C compiler, one of `tests`
+ * takes its place.
+ * @returns `edit` changes one source file, and `product` runs what was built. Both are null where
+ *   nothing is built
  */
 export async function buildJob(folder, tests) {
   if (!(await hasTool('cc')) || !(await hasTool('make'))) {

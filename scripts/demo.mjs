@@ -1,5 +1,5 @@
-// The demo's story; `scripts/demo` installs and builds first. Ends with 0 only if every step did what it should and
-// nothing was left behind.
+// The demo's story; `scripts/demo` installs and builds first. Ends with 0 only if every step did
+// what it should and nothing was left behind.
 import { join } from 'node:path';
 import { LoopbackMesh, leaveCleanly, processesOf } from './loopback-mesh.mjs';
 import { McpSession } from './demo-mcp.mjs';
@@ -160,7 +160,10 @@ function printTable() {
   for (const name of Object.keys(NODES)) check(count(name) > 0, `nothing ran on ${name}`);
 }
 
-/** Ends everything and looks for what should not be there. @returns {Promise<string[]>} problems */
+/**
+ * Ends everything and looks for what should not be there.
+ * @returns {Promise<string[]>} problems
+ */
 async function cleanUp(mesh, mcp) {
   heading('Cleaning up');
   await mcp.close();

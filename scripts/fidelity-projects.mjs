@@ -1,4 +1,5 @@
-// The projects of the fidelity check: what they are, what they are made of, and the commands that are run here and there.
+// The projects of the fidelity check: what they are, what they are made of, and the commands that
+// are run here and there.
 import { rmSync, writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runOrFail } from './fidelity-sources.mjs';
@@ -31,8 +32,8 @@ function ignore(folder, ...lines) {
 }
 
 /**
- * `commands` are run one after another in the same tree, as a user would. `git`: false for a plain folder. `needs`: programs
- * without which the project is left out, with a line that says so.
+ * `commands` are run one after another in the same tree, as a user would. `git`: false for a plain
+ * folder. `needs`: programs without which the project is left out, with a line that says so.
  */
 export const PROJECTS = [
   {

@@ -1,5 +1,5 @@
-// Where the fidelity check's projects come from: Debian source packages and npm tarballs, by their ordinary clients. The
-// machine's own package lists stay as they are.
+// Where the fidelity check's projects come from: Debian source packages and npm tarballs, by their
+// ordinary clients. The machine's own package lists stay as they are.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { plainEnvironment, runProgram } from './loopback-mesh.mjs';
@@ -18,7 +18,10 @@ export async function runOrFail(file, args, options = {}) {
   return result.stdout;
 }
 
-/** This machine's own archives, with sources. @returns text for apt's sources folder, null where this is no Debian */
+/**
+ * This machine's own archives, with sources.
+ * @returns text for apt's sources folder, null where this is no Debian
+ */
 function sourceArchives() {
   const texts = [];
   if (existsSync(SOURCES_FOLDER)) {
@@ -59,7 +62,10 @@ export class Sources {
     await runOrFail('tar', ['-xf', join(cwd, tarball), '--strip-components=1', '-C', into]);
   }
 
-  /** Unpacks an npm package's tarball into `into`, which is made. @param spec name@version */
+  /**
+   * Unpacks an npm package's tarball into `into`, which is made.
+   * @param spec name@version
+   */
   async npm(spec, into) {
     const cwd = join(this.#folder, `npm-${spec.replace(/[^\w.-]/g, '_')}`);
     mkdirSync(cwd, { recursive: true });

@@ -1,5 +1,6 @@
-// Runs the same commands of real projects here and on a peer, and compares: exit code, stdout, and the tree afterwards.
-// `node scripts/fidelity.mjs [NAME…]`, after a build. Ends with 0 only if every comparison holds.
+// Runs the same commands of real projects here and on a peer, and compares: exit code, stdout, and
+// the tree afterwards. `node scripts/fidelity.mjs [NAME…]`, after a build. Ends with 0 only if
+// every comparison holds.
 import { createHash } from 'node:crypto';
 import {
   cpSync,

@@ -3,7 +3,10 @@ import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { CHECKOUT } from './loopback-mesh.mjs';
 
-/** Bundles sources of this checkout. @returns all that they export */
+/**
+ * Bundles sources of this checkout.
+ * @returns all that they export
+ */
 export async function loadSources(...paths) {
   const contents = paths.map((path) => `export * from './${path}';`).join('\n');
   const { outputFiles } = await build({
@@ -13,7 +16,8 @@ export async function loadSources(...paths) {
     format: 'esm',
     platform: 'node',
     target: 'node20.19',
-    // The bundle has no file of its own. What the first source reads beside itself is still to be found.
+    // The bundle has no file of its own. What the first source reads beside itself is still to be
+    // found.
     define: { 'import.meta.dirname': JSON.stringify(dirname(join(CHECKOUT, paths[0]))) },
     logLevel: 'warning',
   });

@@ -1,5 +1,6 @@
-// Several nodes on this machine, each with a MESHWORK_HOME of its own below one temporary folder, linked over loopback.
-// Used by the demo and the bench. Whatever happens, `remove` ends every process that belongs to the folder, by pid.
+// Several nodes on this machine, each with a MESHWORK_HOME of its own below one temporary folder,
+// linked over loopback. Used by the demo and the bench. Whatever happens, `remove` ends every
+// process that belongs to the folder, by pid.
 import { execFile } from 'node:child_process';
 import {
   existsSync,
@@ -34,7 +35,10 @@ export function plainEnvironment() {
   );
 }
 
-/** Runs a program to its end. @returns {Promise<{code: number, stdout: string, stderr: string}>} */
+/**
+ * Runs a program to its end.
+ * @returns {Promise<{code: number, stdout: string, stderr: string}>}
+ */
 export function runProgram(file, args, options = {}) {
   return new Promise((resolve, reject) => {
     const limits = { timeout: COMMAND_TIMEOUT_MS, maxBuffer: COMMAND_OUTPUT_BYTES_MAX };
@@ -50,7 +54,8 @@ const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 };
 const READER_GONE_EXIT_CODE = 141;
 
 /**
- * Cleans up and exits when a signal comes, or when the reader of the output goes away (`scripts/demo | head`).
+ * Cleans up and exits when a signal comes, or when the reader of the output goes away
+ * (`scripts/demo | head`).
  *
  * @param cleanUp returns what went wrong
  * @returns a function that says whether that is under way: then nothing else should be said or done
@@ -157,7 +162,10 @@ export class LoopbackMesh {
     return result.stdout.trim();
   }
 
-  /** Pairs `newcomer` with the mesh of `inviter` by a one-use token. @returns what `join` said */
+  /**
+   * Pairs `newcomer` with the mesh of `inviter` by a one-use token.
+   * @returns what `join` said
+   */
   async pair(inviter, newcomer) {
     const token = (await this.cliOrFail(inviter, 'invite')).trim();
     return (await this.cliOrFail(newcomer, 'join', token)).trim();
@@ -190,7 +198,8 @@ export class LoopbackMesh {
   /**
    * Ends the daemons and removes the folder.
    *
-   * @returns {Promise<string[]>} what had to be ended by force or could not be removed: empty when all went well
+   * @returns {Promise<string[]>} what had to be ended by force or could not be removed: empty when
+   *   all went well
    */
   async remove() {
     this.#removing = true;
@@ -223,7 +232,10 @@ export class LoopbackMesh {
     return problems;
   }
 
-  /** An interrupted start leaves a daemon that does not listen yet: SIGTERM ends it in good order too. */
+  /**
+   * An interrupted start leaves a daemon that does not listen yet: SIGTERM ends it in good order
+   * too.
+   */
   async #endHalfStarted(name) {
     for (const { pid } of await processesOf(this.homes.get(name))) signal(pid, 'SIGTERM');
   }
@@ -248,7 +260,10 @@ export function signal(pid, name) {
   }
 }
 
-/** Processes other than this one whose arguments, environment or directory name that text, such as a folder or a job id. */
+/**
+ * Processes other than this one whose arguments, environment or directory name that text, such as a
+ * folder or a job id.
+ */
 export async function processesOf(text) {
   if (process.platform !== 'linux') {
     const { stdout } = await runProgram('ps', ['-axww', '-o', 'pid=,command=']);

@@ -1,6 +1,7 @@
-// Makes the pictures of the manual, ui.png and terminal.svg: `node scripts/pictures.mjs docs [MINUTES]`. It needs Linux
-// with two cores, a build, a C compiler, tmux and Chromium. Two nodes get a core each and run real builds and tests.
-// Their curves show the last hour, so that is how long they work, unless MINUTES says otherwise.
+// Makes the pictures of the manual, ui.png and terminal.svg:
+// `node scripts/pictures.mjs docs [MINUTES]`. It needs Linux with two cores, a build, a C compiler,
+// tmux and Chromium. Two nodes get a core each and run real builds and tests. Their curves show the
+// last hour, so that is how long they work, unless MINUTES says otherwise.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
@@ -59,7 +60,10 @@ async function startMesh() {
   await mesh.linked();
 }
 
-/** Types lines into a shell in tmux, each once the one before has ended. @returns the screen, with its colour codes */
+/**
+ * Types lines into a shell in tmux, each once the one before has ended.
+ * @returns the screen, with its colour codes
+ */
 async function screenAfter(lines) {
   const tmux = (...words) =>
     execFileSync('tmux', ['-S', join(mesh.folder, 'tmux'), '-f', '/dev/null', ...words], {

@@ -1,4 +1,5 @@
-// npm runs this after it has installed a checkout's packages, before it packs, and when it installs from a git URL.
+// npm runs this after it has installed a checkout's packages, before it packs, and when it installs
+// from a git URL.
 import { execFileSync } from 'node:child_process';
 import { lstatSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,8 +10,9 @@ const {
   _PACOTE_NO_PREPARE_: gitUrl,
 } = process.env;
 
-// For a git URL, npm makes a temporary clone and runs `npm install` in it. With `-g`, that inherits the option: it
-// installs no package for the build, and puts a link to the clone where the real package is about to be unpacked.
+// For a git URL, npm makes a temporary clone and runs `npm install` in it. With `-g`, that inherits
+// the option: it installs no package for the build, and puts a link to the clone where the real
+// package is about to be unpacked.
 if (isGlobal === 'true' && gitUrl !== undefined) {
   const words =
     'ci --global=false --location=project --prefix=. --include=dev --ignore-scripts --no-audit --no-fund';

@@ -1,6 +1,8 @@
-// Runs a range of the random sequences of test/e2e/rounds-random.test.ts, and prints those that fail with their steps:
+// Runs a range of the random sequences of test/e2e/rounds-random.test.ts, and prints those that
+// fail with their steps:
 //   node scripts/sequences.mjs FIRST COUNT [MESHES]
-// A sequence mostly waits for rounds, so several meshes run at once. They can't share one: a sequence kills its daemons.
+// A sequence mostly waits for rounds, so several meshes run at once. They can't share one: a
+// sequence kills its daemons.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
@@ -45,7 +47,10 @@ function onLine(line) {
   if (mark !== undefined && (passed + failed.length) % PROGRESS_EVERY === 0) printProgress();
 }
 
-/** Runs the seeds from `from` up to, but without, `to` on one mesh. @returns whether vitest found all well */
+/**
+ * Runs the seeds from `from` up to, but without, `to` on one mesh.
+ * @returns whether vitest found all well
+ */
 async function runSeeds(from, to) {
   if (from === to) return true;
   const seeds = {

@@ -1,4 +1,5 @@
-// `npm version` runs this after it has changed package.json: it gives the plugin and the install lines that version, too.
+// `npm version` runs this after it has changed package.json: it gives the plugin and the install
+// lines that version, too.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
@@ -25,7 +26,8 @@ const changed = [
   ),
   ...pages.flatMap((page) => rewrite(page, /meshwork-\d[\w.+-]*\.tgz/g, `meshwork-${version}.tgz`)),
 ];
-// npm commits what is staged. For `--no-git-tag-version` it makes this variable empty, and commits nothing.
+// npm commits what is staged. For `--no-git-tag-version` it makes this variable empty, and commits
+// nothing.
 const commits =
   existsSync('.git') && !['', 'false'].includes(process.env.npm_config_git_tag_version);
 if (commits && changed.length > 0) execFileSync('git', ['add', '--', ...changed]);

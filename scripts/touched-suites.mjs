@@ -1,4 +1,5 @@
-// Chooses tests of the built product for changed files. Vitest can't, because these tests import nothing of src.
+// Chooses tests of the built product for changed files. Vitest can't, because these tests import
+// nothing of src.
 const FILES = [
   'test/mesh/workspace',
   'test/e2e/cli-workspaces',

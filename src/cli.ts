@@ -3,9 +3,13 @@ import { firstWord, QUICK, runsDaemon } from './cli/first-word.ts';
 import { loadBundle } from './platform/code-cache.ts';
 import type { main } from './main.ts';
 
-// This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of src/main.ts to load.
+// This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of
+// src/main.ts to load.
 
-/** These are the file names of the builds of src/main.ts. scripts/build.mjs says which parts each build has. */
+/**
+ * These are the file names of the builds of src/main.ts. scripts/build.mjs says which parts each
+ * build has.
+ */
 declare const FILES: Readonly<
   Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>
 >;
@@ -21,7 +25,8 @@ function fileFor(words: readonly string[]): string {
 }
 
 const words = process.argv.slice(2);
-// The exit code if `main` never settles. Node.js uses the same one for a top-level `await` that never settles.
+// The exit code if `main` never settles. Node.js uses the same one for a top-level `await` that
+// never settles.
 process.exitCode = 13;
 // An explicit exit is faster than the teardown that Node.js does after its event loop has ended.
 process.once('beforeExit', () => process.exit());

@@ -8,7 +8,10 @@ import { keepFlagsOfSharedStreams } from './platform/shared-streams.ts';
 const answerHook: CliParts['answerHook'] = async (agent) =>
   (await import('./agents/hooks.ts')).answerHook(agent);
 
-/** The composition root: the only place that knows every part. Parts that a command does not need are not loaded. */
+/**
+ * The composition root: the only place that knows every part. Parts that a command does not need
+ * are not loaded.
+ */
 function partsOf(realPath: string): CliParts {
   const cliPath = lastingProgramPath(realPath, process.argv[1] ?? realPath);
   // A process loads the files of its own build, also once `cliPath` leads to a later one.
@@ -47,10 +50,15 @@ function partsOf(realPath: string): CliParts {
   };
 }
 
-/** Runs the command that the words name. @param cliPath the path of dist/cli.js @returns the exit code */
+/**
+ * Runs the command that the words name.
+ * @param cliPath the path of dist/cli.js
+ * @returns the exit code
+ */
 export async function main(words: readonly string[], cliPath: string): Promise<number> {
   keepFlagsOfSharedStreams(!runsDaemon(words));
-  // A coding agent waits for its hook at every tool call, so the usual hook commands skip loading the argument parser.
+  // A coding agent waits for its hook at every tool call, so the usual hook commands skip loading
+  // the argument parser.
   const [command = '', agent = '', ...others] = words;
   if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex'))
     return answerHook(agent);

@@ -60,7 +60,10 @@ function filesOf(count) {
   ];
 }
 
-/** @returns the environment of distcc. With two jobs there, that core does not wait for the preprocessor here. */
+/**
+ * @returns the environment of distcc. With two jobs there, that core does not wait for the
+ *   preprocessor here.
+ */
 async function startDistcc({ here, there, path, portTo }) {
   const port = await freePort();
   const where = ['--listen', there.address, '--port', String(port), '--allow', here.address];

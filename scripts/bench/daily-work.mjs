@@ -1,4 +1,5 @@
-// An edit and a build in a project of 600 files, by meshwork and by ssh with rsync. These are contenders for `inTurns`.
+// An edit and a build in a project of 600 files, by meshwork and by ssh with rsync. These are
+// contenders for `inTurns`.
 import { join } from 'node:path';
 import { check } from './programs.mjs';
 import { makeRepository, sourceFiles, writeFiles } from './projects.mjs';

@@ -1,4 +1,5 @@
-// How well `explain` foretells a command's time on an idle and on a busy node, from runs under either load.
+// How well `explain` foretells a command's time on an idle and on a busy node, from runs under
+// either load.
 import { setTimeout as delay } from 'node:timers/promises';
 import { signal } from '../loopback-mesh.mjs';
 import { LINKS } from './network.mjs';
@@ -8,9 +9,14 @@ import { meshwork, withTestbed } from './testbed.mjs';
 
 const LEARNING_RUNS = 3;
 const BUSY_LOOPS = 2;
-/** A node measures its load once a second, so the last command's own use of the processor shows this long. */
+/**
+ * A node measures its load once a second, so the last command's own use of the processor shows this
+ * long.
+ */
 const SETTLE_MS = 2200;
-/** Estimates are to be within this factor of the outcome, if the load is that of the earlier runs. */
+/**
+ * Estimates are to be within this factor of the outcome, if the load is that of the earlier runs.
+ */
 const ERROR_FACTOR_MAX = 1.5;
 
 const WORK = {
@@ -18,7 +24,10 @@ const WORK = {
   waits: (scale) => `sleep ${1.5 * scale}`,
 };
 
-/** Commands that do the same work, and have a history of their own for each load under which they first run. */
+/**
+ * Commands that do the same work, and have a history of their own for each load under which they
+ * first run.
+ */
 const commandsOf = (learnt, scale) =>
   Object.entries(WORK).map(([work, lineOf]) => ({
     work,

@@ -1,4 +1,5 @@
-// Halves the speed of a node's jobs by stopping them in turns. A busy loop would slow the machine's other core, too.
+// Halves the speed of a node's jobs by stopping them in turns. A busy loop would slow the machine's
+// other core, too.
 import { readdirSync, readFileSync } from 'node:fs';
 import { check } from './programs.mjs';
 
@@ -23,7 +24,10 @@ function runnerOf(home) {
   return runner;
 }
 
-/** @param host of a testbed @returns a function that gives the node its full speed again */
+/**
+ * @param host of a testbed
+ * @returns a function that gives the node its full speed again
+ */
 export function halveSpeed(host) {
   const runner = runnerOf(host.env.MESHWORK_HOME);
   // Each command is a child of the runner, and leads a process group.

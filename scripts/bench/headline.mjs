@@ -1,5 +1,5 @@
-// How people and agents work: an edit and a short command in a project with node_modules, and minutes of thought between
-// two commands. The project is a copy of this checkout.
+// How people and agents work: an edit and a short command in a project with node_modules, and
+// minutes of thought between two commands. The project is a copy of this checkout.
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../loopback-mesh.mjs';
@@ -33,7 +33,10 @@ async function copyCheckout({ here, path }, name) {
   return root;
 }
 
-/** What a user of ssh does for the same result: send the project, run the command, and fetch what that has changed. */
+/**
+ * What a user of ssh does for the same result: send the project, run the command, and fetch what
+ * that has changed.
+ */
 async function bySsh({ here, ssh }, cwd, line) {
   const copy = `${cwd}.copy`;
   await here.run(ssh.rsync('./', `there:${copy}/`), { cwd });
@@ -44,7 +47,10 @@ async function bySsh({ here, ssh }, cwd, line) {
 
 let edits = 0;
 
-/** The two contenders for `inTurns`. @param rootOf gives the project of a round */
+/**
+ * The two contenders for `inTurns`.
+ * @param rootOf gives the project of a round
+ */
 function editAndRun(bed, rootOf) {
   return [byMeshwork, bySsh].map((by) => ({
     prepare: (round) => appendFileSync(join(rootOf(round), EDITED), `edit ${++edits}\n`),
@@ -54,7 +60,9 @@ function editAndRun(bed, rootOf) {
   }));
 }
 
-/** The two contenders for a build that has nothing to do: through automatic routing, and plainly. */
+/**
+ * The two contenders for a build that has nothing to do: through automatic routing, and plainly.
+ */
 function idleBuild({ here }, cwd) {
   return [meshwork('run', '--auto', '--', 'make'), ['make']].map((words) => ({
     run: () => here.run(words, { cwd }),
@@ -108,7 +116,10 @@ class Desk {
   }
 }
 
-/** Both desks share each pause. @returns what a daemon on Linux took of the machine during the long one */
+/**
+ * Both desks share each pause.
+ * @returns what a daemon on Linux took of the machine during the long one
+ */
 async function workWithPauses(linux, mac, scale) {
   const rounds = scaled(ROUNDS, scale);
   for (let round = 0; round < rounds; round++) {

@@ -20,8 +20,8 @@ const PAUSE_MS = 130_000;
 const NO_GIT = ['.meshwork.toml', ''];
 
 /**
- * Times a short command by meshwork, beside rsync alone. That command, `proof`, must print the same there as here. So must
- * `line`, which checks the whole tree after the last round and is not timed.
+ * Times a short command by meshwork, beside rsync alone. That command, `proof`, must print the same
+ * there as here. So must `line`, which checks the whole tree after the last round and is not timed.
  */
 async function besideRsync(bed, turns, { rootOf, prepare, proof, line }) {
   const { here, ssh } = bed;
@@ -93,7 +93,9 @@ export const insert = partOf(async (bed, scale) => {
   return [`one byte inserted into ${mib} MiB`, 'rsync', ...comparison(...times, 1.2)];
 });
 
-/** The input of `git fast-import`: a commit with all files, and then commits that change one each. */
+/**
+ * The input of `git fast-import`: a commit with all files, and then commits that change one each.
+ */
 function historyOf(files, commits) {
   const data = (text) => `data ${text.length}\n${text}\n`;
   const commit = (at, changes) =>

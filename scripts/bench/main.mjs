@@ -1,12 +1,13 @@
-// Measures meshwork over links with delay, beside ssh, rsync, GNU parallel and distcc, and prints Markdown tables.
+// Measures meshwork over links with delay, beside ssh, rsync, GNU parallel and distcc, and prints
+// Markdown tables.
 //
 //     npm run bench                                        everything
 //     npm run bench -- --skip headline --skip split        all but the longest parts
 //     npm run bench -- --only streams --link far           one part, on one link
 //     npm run bench -- --only first-sync --scale 0.02      a trial with small trees, short pauses and few repeats
 //
-// It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or a command did not do
-// its work. Its files lie below TMPDIR, and take up to 6 GiB.
+// It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or
+// a command did not do its work. Its files lie below TMPDIR, and take up to 6 GiB.
 import { spawnSync } from 'node:child_process';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -25,7 +26,9 @@ import { split } from './split.mjs';
 import { streams } from './streams.mjs';
 import { abandonTestbeds } from './testbed.mjs';
 
-/** Each part names its table and the programs that it needs. `measure(options)` returns its rows. */
+/**
+ * Each part names its table and the programs that it needs. `measure(options)` returns its rows.
+ */
 const PARTS = {
   headline,
   streams,

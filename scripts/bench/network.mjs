@@ -102,7 +102,8 @@ const TCP = {
 
 let kind;
 /**
- * The best kind of link that this machine allows. Its `build(programs, link, folder)` returns the hosts, each with the
- * `prefix` of a command that runs on it, and `portTo(port)`: the port by which `here` reaches that port of `there`.
+ * The best kind of link that this machine allows. Its `build(programs, link, folder)` returns the
+ * hosts, each with the `prefix` of a command that runs on it, and `portTo(port)`: the port by which
+ * `here` reaches that port of `there`.
  */
 export const linkKind = () => (kind ??= [NETEM, TUN, TCP].find(({ works }) => works()));

@@ -13,7 +13,10 @@ const STARTS = 15;
 const ITEMS = 1000;
 const SLOTS = 2;
 
-/** A contender for `inTurns` that runs `true` for each item. `wordsOf` gets the option that asks for a log of the jobs. */
+/**
+ * A contender for `inTurns` that runs `true` for each item. `wordsOf` gets the option that asks for
+ * a log of the jobs.
+ */
 function batchOf({ here, path }, count, cwd, wordsOf) {
   const items = Array.from({ length: count }, (_, at) => String(at));
   return {

@@ -10,7 +10,10 @@ import { connect, createServer, Socket } from 'node:net';
 import { median, MIB } from './report.mjs';
 
 const PINGS = 9;
-/** TCP finds the rate of a link in this time, and V8 compiles the code that carries the bytes. It is not counted. */
+/**
+ * TCP finds the rate of a link in this time, and V8 compiles the code that carries the bytes. It is
+ * not counted.
+ */
 const RAMP_MS = 1000;
 
 /** The bytes are random, so that compression does not help. */
@@ -21,7 +24,9 @@ async function write(stream, count) {
   }
 }
 
-/** Reads into one buffer, so that the reader takes little of the core that it shares with a node. */
+/**
+ * Reads into one buffer, so that the reader takes little of the core that it shares with a node.
+ */
 async function read(open) {
   let bytes = 0;
   let firstMs = null;

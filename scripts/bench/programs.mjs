@@ -47,8 +47,9 @@ export async function until(what, isReady) {
 }
 
 /**
- * Times the contenders in turns, so that whatever else the machine does meets all of them. Of a contender
- * `{ prepare, run, verify }` only `run` is timed; each gets the number of the round, and `verify` also what `run` returned.
+ * Times the contenders in turns, so that whatever else the machine does meets all of them. Of a
+ * contender `{ prepare, run, verify }` only `run` is timed; each gets the number of the round, and
+ * `verify` also what `run` returned.
  *
  * @returns the median milliseconds of each
  */
@@ -66,7 +67,10 @@ export async function inTurns({ rounds, warmUps = 0 }, contenders) {
   return times.map(median);
 }
 
-/** Programs that end together. Each has a process group of its own, so Ctrl-C reaches only the benchmark. */
+/**
+ * Programs that end together. Each has a process group of its own, so Ctrl-C reaches only the
+ * benchmark.
+ */
 export class Programs {
   #running = new Set();
   #isEnding = false;
@@ -94,7 +98,10 @@ export class Programs {
     return program;
   }
 
-  /** Runs a program that must succeed. @returns its stdout */
+  /**
+   * Runs a program that must succeed.
+   * @returns its stdout
+   */
   async run(words, options) {
     const program = this.start(words, options);
     const code = await program.ended;
@@ -105,7 +112,10 @@ export class Programs {
     return program.stdout;
   }
 
-  /** Starts a server, and waits until it writes something that matches `ready`. @returns its pid and the match */
+  /**
+   * Starts a server, and waits until it writes something that matches `ready`.
+   * @returns its pid and the match
+   */
   async serve(words, ready, options) {
     const program = this.start(words, options);
     const match = () => ready.exec(program.stdout + program.stderr);

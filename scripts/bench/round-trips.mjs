@@ -1,4 +1,5 @@
-// How many round trips a user waits for: the same work at two delays differs by that many times their difference.
+// How many round trips a user waits for: the same work at two delays differs by that many times
+// their difference.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -52,7 +53,10 @@ function formatter(bed, root) {
   };
 }
 
-/** @returns for each kind of work its title, its target, and the contenders: meshwork, and perhaps ssh */
+/**
+ * @returns for each kind of work its title, its target, and the contenders: meshwork, and perhaps
+ *   ssh
+ */
 function workOf(bed, ours, theirs) {
   const { here, ssh } = bed;
   return [

@@ -1,4 +1,5 @@
-// An edit, a build there and the product here, in a project so small that only the link and the start of programs count.
+// An edit, a build there and the product here, in a project so small that only the link and the
+// start of programs count.
 import {
   byMeshwork,
   bySsh,

@@ -8,7 +8,10 @@ import { check, until } from './programs.mjs';
 import { seconds, verdict } from './report.mjs';
 import { meshwork, runThere, withTestbed } from './testbed.mjs';
 
-/** The targets hold for suites of this length. On a fast machine, the files are copied until it is reached. */
+/**
+ * The targets hold for suites of this length. On a fast machine, the files are copied until it is
+ * reached.
+ */
 const SUITE_MS_MIN = 60_000;
 const COPIES_MAX = 4;
 const CALM_PERCENT = 15;
@@ -44,7 +47,10 @@ async function installSuite(programs, cwd, scale) {
     );
   const files = all.toSorted().filter((_, at) => at % Math.round(1 / scale) === 0);
   const chosen = [];
-  /** Adds the files to the suite, from the second call on as copies. @returns what the suite is then */
+  /**
+   * Adds the files to the suite, from the second call on as copies.
+   * @returns what the suite is then
+   */
   return () => {
     const copy = chosen.length / files.length;
     for (const file of files) {

@@ -1,4 +1,5 @@
-// What meshwork is compared with: an sshd with throw-away keys at `there`, and an open connection to it from `here`.
+// What meshwork is compared with: an sshd with throw-away keys at `there`, and an open connection
+// to it from `here`.
 import { once } from 'node:events';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -27,7 +28,8 @@ export async function startSsh(bed) {
     'StrictModes no',
     'UsePAM no',
     'PasswordAuthentication no',
-    // bash under sshd reads ~/.bashrc only at level 1. The user's start files are not what is measured.
+    // bash under sshd reads ~/.bashrc only at level 1. The user's start files are not what is
+    // measured.
     'SetEnv SHLVL=5',
   ];
   writeFileSync(path('sshd_config'), `${server.join('\n')}\n`);

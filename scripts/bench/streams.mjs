@@ -1,4 +1,5 @@
-// What each link itself does, how much of it output and a forwarded port fill, and how soon a key in `shell` echoes.
+// What each link itself does, how much of it output and a forwarded port fill, and how soon a key
+// in `shell` echoes.
 import { echoTimes } from './keys.mjs';
 import { LINKS, titleOf } from './network.mjs';
 import { check } from './programs.mjs';

@@ -1,4 +1,5 @@
-// Leads connections to a port on loopback with a delay and a rate: node tcp-relay.mjs PORT DELAY_MS MBITS
+// Leads connections to a port on loopback with a delay and a rate: node tcp-relay.mjs PORT DELAY_MS
+// MBITS
 import { connect, createServer } from 'node:net';
 
 /** A sender is paused while its bytes would wait longer than this for the wire. */

@@ -1,4 +1,5 @@
-// What each measurement starts from: two new nodes and an sshd, on two hosts with a link between them.
+// What each measurement starts from: two new nodes and an sshd, on two hosts with a link between
+// them.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadSources } from '../load-sources.mjs';
@@ -15,14 +16,20 @@ export const probe = (...words) => [process.execPath, helper('probe.mjs'), ...wo
 const removals = new Set();
 let isAbandoned = false;
 
-/** Removes the testbeds that are in use, and allows no further one. @returns what went wrong */
+/**
+ * Removes the testbeds that are in use, and allows no further one.
+ * @returns what went wrong
+ */
 export async function abandonTestbeds() {
   isAbandoned = true;
   const problems = await Promise.all([...removals].map((remove) => remove()));
   return problems.flat();
 }
 
-/** @returns the variables with which a program of Node.js sees a Mac, whose own files lie in this new folder */
+/**
+ * @returns the variables with which a program of Node.js sees a Mac, whose own files lie in this
+ *   new folder
+ */
 async function imitateMac(folder) {
   const { ImitatedMac } = await loadSources('test/fixtures/imitated-mac.ts');
   mkdirSync(folder);
@@ -47,8 +54,8 @@ function hostOf(programs, { address, prefix }, defaults) {
 }
 
 /**
- * On loopback the nodes find each other directly, so one is told to link anew through the relay. It is the one with the
- * smaller id, since its link is kept if both dial.
+ * On loopback the nodes find each other directly, so one is told to link anew through the relay. It
+ * is the one with the smaller id, since its link is kept if both dial.
  */
 async function linkThroughRelay(mesh, portTo, { roundTripMs }) {
   const [from, to] = (await mesh.status('here')).nodes.toSorted((a, b) => (a.id < b.id ? -1 : 1));
@@ -102,7 +109,8 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
 /**
  * Calls `use` with a new testbed, and removes it afterwards.
  *
- * @param settings a link, and perhaps the `slots` of each node, whether it uses `mdns`, and whether it `isMac`
+ * @param settings a link, and perhaps the `slots` of each node, whether it uses `mdns`, and whether
+ *   it `isMac`
  */
 export async function withTestbed(settings, use) {
   check(!isAbandoned, 'the benchmark is ending');

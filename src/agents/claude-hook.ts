@@ -13,7 +13,10 @@ import { type PlainCommand, rewriteLine, type ShellCall } from './shell-call.ts'
 import { defaultClassPatterns } from '../commands/rules/default-class-patterns.ts';
 
 const SLOT_WAIT_MS_MAX = 300 * MS_PER_SECOND;
-/** Claude Code's default and maximum timeout for a Bash call, unless its environment variables set others. */
+/**
+ * Claude Code's default and maximum timeout for a Bash call, unless its environment variables set
+ * others.
+ */
 const BASH_DEFAULT_MS = 120 * MS_PER_SECOND;
 const BASH_MS_MAX = 600 * MS_PER_SECOND;
 
@@ -21,8 +24,9 @@ const BASH_MS_MAX = 600 * MS_PER_SECOND;
 const PERMISSION_OPTIONS = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting-sources)\b/i;
 
 /**
- * Answers Claude Code's `PreToolUse` hook for Bash. A heavy command that Claude Code would run without a permission
- * prompt is rewritten to `meshwork run --auto` and allowed this once. Returns '' to leave the command as typed.
+ * Answers Claude Code's `PreToolUse` hook for Bash. A heavy command that Claude Code would run
+ * without a permission prompt is rewritten to `meshwork run --auto` and allowed this once. Returns
+ * '' to leave the command as typed.
  */
 export function answerClaude(
   event: unknown,
@@ -49,7 +53,8 @@ export function answerClaude(
   const folder = realFolder(resolve(cwd, line.call.directory ?? '.'));
   const project = realFolder(places.project);
   if (folder === null || project === null) return '';
-  // Claude Code prompts the user before it leaves the project, and the hook must not skip that prompt.
+  // Claude Code prompts the user before it leaves the project, and the hook must not skip that
+  // prompt.
   if (mode !== 'bypassPermissions' && !isAtOrBelow(project, folder)) return '';
   const rules = readClaudeRules(places);
   const texts = [input.command, line.command];
@@ -86,9 +91,14 @@ function timeoutWithWait(givenMs: number | undefined, env: NodeJS.ProcessEnv): n
   );
 }
 
-/** In these permission modes, Claude Code runs a command without a prompt only if a rule allows it. */
+/**
+ * In these permission modes, Claude Code runs a command without a prompt only if a rule allows it.
+ */
 const RULE_BASED_MODES: readonly string[] = ['default', 'acceptEdits', 'dontAsk', 'auto'];
-/** Wildcard rules that Claude Code was seen to honour in auto mode. It ignores broad ones, such as `npm run *`. */
+/**
+ * Wildcard rules that Claude Code was seen to honour in auto mode. It ignores broad ones, such as
+ * `npm run *`.
+ */
 const KEPT_IN_AUTO =
   /^(?:(?:make|ninja|cargo|gradle|mvn|tsc|eslint|pytest|tox|just)\b|(?:go|npm|pnpm|yarn|bun) test\b|npm run \w)/;
 /** Permission rules for these tools also apply to the files that a shell command names. */
@@ -101,9 +111,15 @@ const FILE_TOOLS: readonly string[] = [
   'Glob',
   'Grep',
 ];
-/** `rm` of a home, a root or a path that the shell computes. Claude Code asks about that in every mode. */
+/**
+ * `rm` of a home, a root or a path that the shell computes. Claude Code asks about that in every
+ * mode.
+ */
 const RISKY_REMOVAL = /\brm(?:dir)?\s(?:[^;&|]*\s)?["']?(?:[/~$*]|\.)/;
-/** Programs that filter a pipe. With only these options, and at most `words` other arguments, they read no file. */
+/**
+ * Programs that filter a pipe. With only these options, and at most `words` other arguments, they
+ * read no file.
+ */
 const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: number }> = new Map([
   ['head', { options: /^-(?:[nc]?\d*)$/, words: 0 }],
   ['tail', { options: /^-(?:[nc]?\d*)$/, words: 0 }],
@@ -115,9 +131,10 @@ const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: n
 ]);
 
 /**
- * Whether Claude Code would run the original line without a permission prompt; false if that can't be known. The hook
- * has to check this, because Claude Code itself sees only the rewritten line.
- * `commands` is null unless the line has only plain commands. `rules.stop` holds the `deny` and `ask` rules.
+ * Whether Claude Code would run the original line without a permission prompt; false if that can't
+ * be known. The hook has to check this, because Claude Code itself sees only the rewritten line.
+ * `commands` is null unless the line has only plain commands. `rules.stop` holds the `deny` and
+ * `ask` rules.
  * @param texts the whole line as typed, and as rewritten: a rule may stop either
  */
 export function runsUnasked(
@@ -163,7 +180,10 @@ function isNarrowEnoughForAutoMode(rule: string): boolean {
   return !pattern.includes('*') || KEPT_IN_AUTO.test(pattern);
 }
 
-/** Tests whether a rule allows the command. `npm test:*` and `npm test *` allow it with and without more words. */
+/**
+ * Tests whether a rule allows the command. `npm test:*` and `npm test *` allow it with and without
+ * more words.
+ */
 function allowing({ text }: PlainCommand): (rule: string) => boolean {
   return (rule) => {
     const found = BASH_RULE.exec(rule);
@@ -183,7 +203,10 @@ const globRegExpSource = (glob: string): string =>
     )
     .join('.*');
 
-/** Whether a `deny` or `ask` rule could match any part of a line. A false match is the safe error here. */
+/**
+ * Whether a `deny` or `ask` rule could match any part of a line. A false match is the safe error
+ * here.
+ */
 function mayForbid(rule: string, line: string, cwd: string, isPlain: boolean): boolean {
   const [tool = '', ...rest] = rule.trim().split('(');
   const isFor = new RegExp(`^${globRegExpSource(tool)}$`);
@@ -195,7 +218,8 @@ function mayForbid(rule: string, line: string, cwd: string, isPlain: boolean): b
     return [line, unquoted].some((text) => new RegExp(start + source, 's').test(text));
   }
   if (!FILE_TOOLS.some((name) => isFor.test(name))) return false;
-  // For a rule such as `Read(./secrets/**)`, search the folder and the line for its longest name, `secrets`.
+  // For a rule such as `Read(./secrets/**)`, search the folder and the line for its longest name,
+  // `secrets`.
   const names = pattern.split(/[*/{},[\]?!~]+/).filter((name) => !/^\.{0,2}$/.test(name));
   const longest = names.toSorted((a, b) => b.length - a.length)[0];
   return !isPlain || longest === undefined || `${cwd}/ ${unquoted}`.includes(longest);

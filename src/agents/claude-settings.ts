@@ -1,4 +1,5 @@
-// Reads the permission rules from Claude Code's settings files, and the shell state that it has saved.
+// Reads the permission rules from Claude Code's settings files, and the shell state that it has
+// saved.
 import { readdirSync, readFileSync, realpathSync, statSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { withoutBom } from '../util/index.ts';
@@ -24,7 +25,9 @@ export function claudePaths(env: NodeJS.ProcessEnv, cwd: string) {
   };
 }
 
-/** Permission rules of Claude Code, such as `Bash(npm test *)`, from all of its settings that count. */
+/**
+ * Permission rules of Claude Code, such as `Bash(npm test *)`, from all of its settings that count.
+ */
 export interface ClaudeRules {
   readonly allow: readonly string[];
   /** The rules that deny a call, and those that make Claude Code ask the user. */
@@ -41,7 +44,10 @@ interface Settings {
   readonly allowManagedPermissionRulesOnly?: boolean;
 }
 
-/** A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies other rules. */
+/**
+ * A project's permission rules; null if they can't be known, as when Claude Code's sandbox applies
+ * other rules.
+ */
 export function readClaudeRules({
   config,
   state,
@@ -105,7 +111,10 @@ function trustsAnyOf(stateFile: string, folders: readonly string[]): boolean {
   return folders.some((folder) => projects?.[folder]?.hasTrustDialogAccepted === true);
 }
 
-/** The top of the repository's main work tree, also for a linked one; `folder` itself outside of a repository. */
+/**
+ * The top of the repository's main work tree, also for a linked one; `folder` itself outside of a
+ * repository.
+ */
 function mainCheckout(folder: string): string {
   const top = withParents(folder).find((one) => existsSync(join(one, '.git')));
   if (top === undefined) return folder;
@@ -115,7 +124,10 @@ function mainCheckout(folder: string): string {
   return linked === undefined ? top : resolve(top, linked);
 }
 
-/** Reads the newest shell state that an agent saved in `folder`. Without one, the user's `shell` tells if it is zsh. */
+/**
+ * Reads the newest shell state that an agent saved in `folder`. Without one, the user's `shell`
+ * tells if it is zsh.
+ */
 export function readSessionShell(folder: string, shell: string): SessionShell {
   const copies = (ifThere(() => readdirSync(folder)) ?? []).filter((name) => name.endsWith('.sh'));
   const newest = copies

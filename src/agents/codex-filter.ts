@@ -1,7 +1,10 @@
 import { CROSS_TOOLS, VERSIONED } from '../settings/rules/command-pattern.ts';
 import { heavyWords } from '../commands/rules/heavy-words.ts';
 
-/** Fills the lists of heavy programs into the `@name@` placeholders of `script`, the text of codex-hook.sh. */
+/**
+ * Fills the lists of heavy programs into the `@name@` placeholders of `script`, the text of
+ * codex-hook.sh.
+ */
 export function codexFilter(script: string): string {
   const { programs, tools, goals } = heavyWords();
   const lists: Readonly<Record<string, string>> = {

@@ -7,15 +7,19 @@ import { readSessionShell, textOrEmpty } from './claude-settings.ts';
 import { allowChanged, hookCommand } from './hook-command.ts';
 import { rewriteLine } from './shell-call.ts';
 
-/** A line that begins so bypasses meshwork, unless it has just failed on another node: see `hasFailedThere`. */
+/**
+ * A line that begins so bypasses meshwork, unless it has just failed on another node: see
+ * `hasFailedThere`.
+ */
 const OFF = 'MESHWORK=off ';
 
 export const codexHome = (env: NodeJS.ProcessEnv): string =>
   env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
 
 /**
- * Answers Codex's `PreToolUse` hook for shell commands. Commands are rewritten only if Codex has no sandbox: a
- * sandboxed command can't reach the daemon, and if it could, it would escape from the sandbox.
+ * Answers Codex's `PreToolUse` hook for shell commands. Commands are rewritten only if Codex has no
+ * sandbox: a sandboxed command can't reach the daemon, and if it could, it would escape from the
+ * sandbox.
  */
 export function answerCodex(
   event: unknown,
@@ -39,22 +43,31 @@ export function answerCodex(
   );
   const folders = [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))];
   if (line === null || hasUserRule(line.call.names, folders)) return '';
-  // Some sessions have no transcript file. Then it is unknown whether there is a sandbox, so nothing is rewritten.
+  // Some sessions have no transcript file. Then it is unknown whether there is a sandbox, so
+  // nothing is rewritten.
   if (typeof transcript !== 'string') return '';
   const isUnsandboxed = hasFullAccess(transcript);
   if (isUnsandboxed === null) onUnknown('transcript_path');
   return isUnsandboxed === true ? allowChanged({ command: off + line.command }) : '';
 }
 
-/** The entry point for codex-main.ts: `meshwork hook codex` without the rest of meshwork. @returns the exit code */
+/**
+ * The entry point for codex-main.ts: `meshwork hook codex` without the rest of meshwork.
+ * @returns the exit code
+ */
 export const answerCodexHook = (): Promise<number> => hookCommand('codex', answerCodex);
 
-/** Whether the daemon waits to learn if this line, which has failed on another node, passes here. */
+/**
+ * Whether the daemon waits to learn if this line, which has failed on another node, passes here.
+ */
 function hasFailedThere(line: string, env: NodeJS.ProcessEnv): boolean {
   return textOrEmpty(join(resolveHome(undefined, env).shims, 'failed')).includes(` ${line}\n`);
 }
 
-/** Whether the user has a Codex rule for one of these programs. The rule would not match a rewritten command. */
+/**
+ * Whether the user has a Codex rule for one of these programs. The rule would not match a rewritten
+ * command.
+ */
 function hasUserRule(names: readonly string[], folders: readonly string[]): boolean {
   const filesIn = (rules: string): string[] =>
     (ifThere(() => readdirSync(rules), NO_ACCESS) ?? []).map((name) => join(rules, name));
@@ -65,7 +78,10 @@ function hasUserRule(names: readonly string[], folders: readonly string[]): bool
 /** Codex describes its sandbox in two fields. These are their types if there is no sandbox. */
 const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: 'disabled' };
 
-/** Whether the session's transcript shows that its latest turn has no sandbox; null if it does not say. */
+/**
+ * Whether the session's transcript shows that its latest turn has no sandbox; null if it does not
+ * say.
+ */
 function hasFullAccess(recordFile: string): boolean | null {
   const bytes = ifThere(() => readFileSync(recordFile), NO_ACCESS) ?? Buffer.alloc(0);
   // Text of the conversation can't match this string, since its quotes are escaped in the JSON.

@@ -3,20 +3,29 @@ import { messageOf, KIB } from '../util/index.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { resolveHome } from '../client/home-paths.ts';
 
-/** With this exit code, agents show the hook's stderr and still run the command. Only 2 would block it. */
+/**
+ * With this exit code, agents show the hook's stderr and still run the command. Only 2 would block
+ * it.
+ */
 const EXIT_UNREADABLE = 125;
 
 export type HookedAgent = 'claude' | 'codex';
 const NAMES: Readonly<Record<HookedAgent, string>> = { claude: 'Claude Code', codex: 'Codex' };
 
-/** Returns a hook's answer; '' changes nothing. @param onUnknown gets the name of a field in an unknown format */
+/**
+ * Returns a hook's answer; '' changes nothing.
+ * @param onUnknown gets the name of a field in an unknown format
+ */
 type Answer = (
   event: unknown,
   env: NodeJS.ProcessEnv,
   onUnknown: (field: string) => void,
 ) => string;
 
-/** Answers a hook of an agent on stdin and stdout. @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON */
+/**
+ * Answers a hook of an agent on stdin and stdout.
+ * @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON
+ */
 export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise<number> {
   let event: unknown;
   try {
@@ -30,7 +39,8 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
   }
   const note = (field: string): void =>
     noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(field);
-  // Write to the descriptor directly, since Node.js takes some milliseconds to create `process.stdout`.
+  // Write to the descriptor directly, since Node.js takes some milliseconds to create
+  // `process.stdout`.
   writeSync(1, answerTo(event, process.env, note));
   return 0;
 }
@@ -38,7 +48,10 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
 const LOG_BYTES_MAX = 64 * KIB;
 const UNWRITABLE = [...NO_ACCESS, 'EROFS', 'ENOSPC', 'EDQUOT'];
 
-/** Makes a function that logs to `file`, once per field, that an agent sent a field in an unknown format. */
+/**
+ * Makes a function that logs to `file`, once per field, that an agent sent a field in an unknown
+ * format.
+ */
 export const noteUnknown =
   (agent: string, file: string) =>
   (field: string): void => {
@@ -52,7 +65,10 @@ export const noteUnknown =
     ifThere(note, UNWRITABLE);
   };
 
-/** The answer by which a `PreToolUse` hook makes an agent run a call with changed input, and allows it once. */
+/**
+ * The answer by which a `PreToolUse` hook makes an agent run a call with changed input, and allows
+ * it once.
+ */
 export const allowChanged = (updatedInput: object): string =>
   JSON.stringify({
     hookSpecificOutput: { hookEventName: 'PreToolUse', permissionDecision: 'allow', updatedInput },

@@ -1,4 +1,5 @@
-// Implements the hooks that tell Claude Code when jobs have ended that its tool calls left running in the background.
+// Implements the hooks that tell Claude Code when jobs have ended that its tool calls left running
+// in the background.
 import { readFileSync } from 'node:fs';
 import {
   append,
@@ -19,21 +20,36 @@ import type { JobRecord } from '../client/types.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
 
-/** If a hook exits with this code, Claude Code passes the hook's stderr to the model, and lets the model go on. */
+/**
+ * If a hook exits with this code, Claude Code passes the hook's stderr to the model, and lets the
+ * model go on.
+ */
 const EXIT_WAKE = 2;
-/** The longest time that `claude -p` is kept from exiting. A job may be an undetected server, which never ends. */
+/**
+ * The longest time that `claude -p` is kept from exiting. A job may be an undetected server, which
+ * never ends.
+ */
 const STOP_WAIT_MS_MAX = 600_000;
-/** How long to wait for a tool call that may report the same end. Only a killed MCP server leaves its marker longer. */
+/**
+ * How long to wait for a tool call that may report the same end. Only a killed MCP server leaves
+ * its marker longer.
+ */
 const READING_MS_MAX = 30_000;
 const POLL_MS = 250;
 const JOBS_SHOWN_MAX = 5;
 const LINES_SHOWN_MAX = 10;
 const LINE_CHARS_MAX = 200;
 const TAIL_CHARS_MAX = 4000;
-/** Finds job ids. Each level of JSON quoting adds backslashes, so ids with extra ones are just a command's output. */
+/**
+ * Finds job ids. Each level of JSON quoting adds backslashes, so ids with extra ones are just a
+ * command's output.
+ */
 const JOB_ID = /job_id(\\*)": ?\\*"(\w+)/g;
 
-/** Waits for jobs of a `PostToolUse` or `Stop` event, and reports their ends on stderr. @returns the exit code */
+/**
+ * Waits for jobs of a `PostToolUse` or `Stop` event, and reports their ends on stderr.
+ * @returns the exit code
+ */
 export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
   const event = parseJson(readFileSync(0, 'utf8'));
   if (!isTable(event)) {
@@ -43,7 +59,8 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
     return 1;
   }
   const isStop = event['hook_event_name'] === 'Stop';
-  // `claude -p` blocks on PostToolUse hooks and exits after the model's turn, so only there the Stop hook waits.
+  // `claude -p` blocks on PostToolUse hooks and exits after the model's turn, so only there the
+  // Stop hook waits.
   if (isStop !== (env['CLAUDE_CODE_ENTRYPOINT'] === 'sdk-cli')) return 0;
   const found = [...JSON.stringify(event['tool_response'] ?? '').matchAll(JOB_ID)];
   const [fewest] = found.map(([, slashes]) => slashes).toSorted();
@@ -60,7 +77,8 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
         : named.some((id) => job.startsWith(id));
     const asked = new Set(jobs.filter(isOwn).map(callOf));
     const calls = new Map<string, JobRecord[]>();
-    // A group's own record names itself as `group`, and is left out. `seenBy` has the ends that a session knows.
+    // A group's own record names itself as `group`, and is left out. `seenBy` has the ends that a
+    // session knows.
     for (const record of jobs.filter(
       (one) => asked.has(callOf(one)) && one.background && one.group !== one.job,
     )) {
@@ -89,7 +107,10 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
   }
 }
 
-/** Identifies the tool call that started a job, so that the jobs of one `parallel_execute` are reported together. */
+/**
+ * Identifies the tool call that started a job, so that the jobs of one `parallel_execute` are
+ * reported together.
+ */
 const callOf = ({ batch, job }: JobRecord): string => batch ?? job;
 
 async function isServer(
@@ -106,15 +127,19 @@ async function isServer(
   });
   const spec = { ...template, command: { kind: 'line', line: command } } as const;
   const classified = await api.call('classify', { spec }).catch(nullOn('bad_config'));
-  // Besides known servers (`serves`), a job counts if a tunnel leads to a port that it listens on. A test suite may
-  // listen on a port, too, but it ends, so a heavy command does not count as a server.
+  // Besides known servers (`serves`), a job counts if a tunnel leads to a port that it listens on.
+  // A test suite may listen on a port, too, but it ends, so a heavy command does not count as a
+  // server.
   return (
     classified?.serves ??
     (classified?.class !== 'heavy' && ports.some(({ leads }) => leads === 'there'))
   );
 }
 
-/** Waits until all jobs of one call have ended. Gives up at `untilMs`, or when Claude Code has ended. */
+/**
+ * Waits until all jobs of one call have ended. Gives up at `untilMs`, or when Claude Code has
+ * ended.
+ */
 async function firstToEnd(
   api: ApiClient,
   calls: readonly JobRecord[][],
@@ -141,7 +166,10 @@ async function firstToEnd(
   return ended.filter(({ state }) => state === 'finished');
 }
 
-/** Escapes tags in a text: Claude Code wraps the hook's message in tags, which job output must not be able to close. */
+/**
+ * Escapes tags in a text: Claude Code wraps the hook's message in tags, which job output must not
+ * be able to close.
+ */
 const escapeTags = (text: string): string =>
   escapeControls(shortened(text, LINE_CHARS_MAX), '\t').replaceAll(/<(?=\s*\/|[a-z])/gi, '&lt;');
 
@@ -170,7 +198,8 @@ async function lastLines(api: ApiClient, job: string): Promise<string[]> {
   const onBytes = (bytes: Uint8Array): void => {
     text = (text + decoder.decode(bytes, { stream: true })).slice(-TAIL_CHARS_MAX);
   };
-  // The job's end is reported even if its output can't be read. The MCP tool job_output then gives the reason.
+  // The job's end is reported even if its output can't be read. The MCP tool job_output then gives
+  // the reason.
   await offsetOfTail(api, log, LINES_SHOWN_MAX)
     .then((offset) => api.logs({ ...log, offset, follow: false }, { onBytes }))
     .catch(nullIfRefused);

@@ -1,4 +1,5 @@
-// Parses the shell lines of coding agents, and rewrites heavy ones to `meshwork run --auto` if the effect is the same.
+// Parses the shell lines of coding agents, and rewrites heavy ones to `meshwork run --auto` if the
+// effect is the same.
 import { resolve } from 'node:path';
 import { nodesOf, parseShellLine, readWord, type LineNode } from '../commands/rules/shell-line.ts';
 import { quoted } from '../util/index.ts';
@@ -12,14 +13,23 @@ export interface PlainCommand {
   readonly text: string;
 }
 
-/** A line that a coding agent gives to its shell, and that `meshwork run --auto` can run with the same effect. */
+/**
+ * A line that a coding agent gives to its shell, and that `meshwork run --auto` can run with the
+ * same effect.
+ */
 export interface ShellCall {
-  /** The folder of a leading `cd DIR &&`. That `cd` is not wrapped, since it must affect the agent's later lines. */
+  /**
+   * The folder of a leading `cd DIR &&`. That `cd` is not wrapped, since it must affect the agent's
+   * later lines.
+   */
   readonly directory: string | null;
   /** The leading `cd DIR &&` as typed; '' if the line has none. */
   readonly lead: string;
   readonly line: string;
-  /** The line's simple commands; null if it has `{ … }` groups, loops, variables or redirections of files. */
+  /**
+   * The line's simple commands; null if it has `{ … }` groups, loops, variables or redirections of
+   * files.
+   */
   readonly commands: readonly PlainCommand[] | null;
   readonly names: readonly string[];
 }
@@ -28,16 +38,23 @@ type Script = NonNullable<ReturnType<typeof parseShellLine>>;
 type Part = Script['commands'][number]['command'];
 type Simple = Extract<Part, { type: 'Command' }>;
 
-/** Claude Code was seen to ignore these assignments when it searches for a rule that allows a command. */
+/**
+ * Claude Code was seen to ignore these assignments when it searches for a rule that allows a
+ * command.
+ */
 const HARMLESS_VARIABLE = /^(?:CI|NODE_ENV)=\w*$/;
 const CD_COMMANDS = new Set(['cd', 'pushd', 'popd']);
 const OWN_CALL = /(?:^|[\s;&|('"/])(?:meshwork|mw)(?=\s|$)|\bMESHWORK=/;
-/** Unquoted, these mean something else in zsh than in bash: zsh splits no variables, and its `**` is recursive. */
+/**
+ * Unquoted, these mean something else in zsh than in bash: zsh splits no variables, and its `**` is
+ * recursive.
+ */
 const DIFFERS_IN_ZSH = new Set(['SimpleExpansion', 'ParameterExpansion', 'Glob', 'ExtendedGlob']);
 
 /**
- * Parses a line for an agent's shell. Returns null if the line would behave differently in `meshwork run --auto`, which
- * uses bash. The caller has to check that none of the result's `names` is a function or alias.
+ * Parses a line for an agent's shell. Returns null if the line would behave differently in
+ * `meshwork run --auto`, which uses bash. The caller has to check that none of the result's `names`
+ * is a function or alias.
  */
 export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
   const script = parsed(text);
@@ -95,7 +112,10 @@ function leadingFolder(first: Part): { readonly directory: string; readonly end:
     : { directory: word.text, end: next.pos };
 }
 
-/** Whether a syntax node changes the directory, runs in the background or is a here-document (of any content). */
+/**
+ * Whether a syntax node changes the directory, runs in the background or is a here-document (of any
+ * content).
+ */
 function needsAgentShell({ node, isInSubshell }: LineNode): boolean {
   if (node.type === 'Statement') return node.background === true;
   if (node.type === 'Command') return !isInSubshell && CD_COMMANDS.has(node.name?.value ?? '');
@@ -105,7 +125,9 @@ function needsAgentShell({ node, isInSubshell }: LineNode): boolean {
 const differsInZsh = ({ node }: LineNode): boolean =>
   node.type === 'Word' && node.parts?.some(({ type }) => DIFFERS_IN_ZSH.has(type)) === true;
 
-/** The commands that begin at position `from` or later; null if one of them is not a `PlainCommand`. */
+/**
+ * The commands that begin at position `from` or later; null if one of them is not a `PlainCommand`.
+ */
 function plainCommands(script: Script, from: number): PlainCommand[] | null {
   const plain: PlainCommand[] = [];
   for (const part of script.commands.flatMap(({ command }) => partsOf(command))) {
@@ -122,7 +144,10 @@ function partsOf(part: Part): Part[] {
   return isList ? part.commands.flatMap(partsOf) : [part];
 }
 
-/** Null if the command sets variables (except CI, NODE_ENV), redirects a file (except /dev/null) or needs expansion. */
+/**
+ * Null if the command sets variables (except CI, NODE_ENV), redirects a file (except /dev/null) or
+ * needs expansion.
+ */
 function plainCommand({ name, args, prefix, redirects }: Simple): PlainCommand | null {
   if (
     name === undefined ||
@@ -146,13 +171,17 @@ function plainCommand({ name, args, prefix, redirects }: Simple): PlainCommand |
 
 export interface SessionShell {
   readonly isZsh: boolean;
-  /** Whether a name is a function or an alias in the agent's shell, which `meshwork run` would not know. */
+  /**
+   * Whether a name is a function or an alias in the agent's shell, which `meshwork run` would not
+   * know.
+   */
   readonly defines: (name: string) => boolean;
 }
 
 /**
- * Rewrites an agent's shell line to use `meshwork run --auto`; null if it is not heavy and takes no lock, or would not
- * do the same. A leading `cd DIR &&` stays outside, since the agent's shell keeps that directory.
+ * Rewrites an agent's shell line to use `meshwork run --auto`; null if it is not heavy and takes no
+ * lock, or would not do the same. A leading `cd DIR &&` stays outside, since the agent's shell
+ * keeps that directory.
  */
 export function rewriteLine(text: string, cwd: string, sessionShell: () => SessionShell) {
   if (!isHeavy(text) && !takesLock(text, folderOf(text, cwd))) return null;
@@ -166,6 +195,9 @@ export function rewriteLine(text: string, cwd: string, sessionShell: () => Sessi
 const folderOf = (text: string, cwd: string): string =>
   resolve(cwd, readShellCall(text, false)?.directory ?? '.');
 
-/** Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto` reads them later. */
+/**
+ * Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto`
+ * reads them later.
+ */
 const isHeavy = (line: string): boolean =>
   classOf({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null }) === 'heavy';

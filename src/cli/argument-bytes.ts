@@ -6,8 +6,9 @@ import { ifThere } from '../platform/if-there.ts';
 export { quote };
 
 /**
- * Restores bytes that are not UTF-8 in the last arguments of this process, which Node.js replaces. Each becomes a lone
- * surrogate, see `losslessText`. Throws MeshError `bad_argument` if the system does not show these bytes.
+ * Restores bytes that are not UTF-8 in the last arguments of this process, which Node.js replaces.
+ * Each becomes a lone surrogate, see `losslessText`. Throws MeshError `bad_argument` if the system
+ * does not show these bytes.
  */
 export function wordsAsTyped(words: readonly string[]): readonly string[] {
   const unclear = words.find((word) => word.includes('\uFFFD'));
@@ -32,7 +33,10 @@ export const isUtf8 = (text: string): boolean => !SURROGATE.test(text);
 /** Replaces bytes that are not UTF-8 by U+FFFD, for people and for JSON. */
 export const wellFormed = (text: string): string => text.replaceAll(SURROGATES, '\uFFFD');
 
-/** The bytes of an argument as typed. Lone surrogates in the text stand for those that are not UTF-8. */
+/**
+ * The bytes of an argument as typed. Lone surrogates in the text stand for those that are not
+ * UTF-8.
+ */
 export const bytesOfArgument = (text: string): Buffer =>
   Buffer.concat(
     text
@@ -42,7 +46,10 @@ export const bytesOfArgument = (text: string): Buffer =>
       ),
   );
 
-/** The words of a job as one line for a shell: several are quoted, a single one stays as it is if it is UTF-8. */
+/**
+ * The words of a job as one line for a shell: several are quoted, a single one stays as it is if it
+ * is UTF-8.
+ */
 export function commandText(words: readonly string[]): string {
   const [line, ...rest] = words;
   if (line === undefined || rest.length > 0) return words.map(quote).join(' ');

@@ -1,4 +1,5 @@
-// How a command of the command line is declared, what all of them share, and how they reach or start the daemon.
+// How a command of the command line is declared, what all of them share, and how they reach or
+// start the daemon.
 import { Command, type CommandOptions } from 'commander';
 import { hasCode, MeshError, nullOn, cliCommand } from '../util/index.ts';
 import { bringDown, ensureDaemon, type Home, stopService } from '../client/daemon-control.ts';
@@ -16,10 +17,16 @@ export type StartUi = (
   close(): void;
 }>;
 
-/** Runs the checks of `doctor`. If `trial` is given, also runs a tiny project on each node until it is aborted. */
+/**
+ * Runs the checks of `doctor`. If `trial` is given, also runs a tiny project on each node until it
+ * is aborted.
+ */
 export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
 
-/** What src/main.ts gives to the command line, so that this folder needs no code of the daemon or the MCP server. */
+/**
+ * What src/main.ts gives to the command line, so that this folder needs no code of the daemon or
+ * the MCP server.
+ */
 export interface CliParts {
   /** The path of dist/cli.js, which is run again to start the daemon. */
   readonly cliPath: string;
@@ -37,10 +44,16 @@ export interface Invocation {
   exitCode: number;
 }
 
-/** Gets the command's arguments, then its options. The exit code is 0 unless it returns another or throws. */
+/**
+ * Gets the command's arguments, then its options. The exit code is 0 unless it returns another or
+ * throws.
+ */
 type Action = (context: CliContext, ...args: never[]) => Promise<number | void>;
 
-/** A command of commander that has examples, and whose action gets the context and decides the exit code. */
+/**
+ * A command of commander that has examples, and whose action gets the context and decides the exit
+ * code.
+ */
 export class CliCommand extends Command {
   readonly invocation: Invocation;
   examples: readonly string[] = [];
@@ -81,7 +94,10 @@ export const collect = (
   previous: readonly string[] | undefined,
 ): readonly string[] => [...(previous ?? []), value];
 
-/** Checks a job id from the command line. An empty one, as from an unset variable in a script, is refused. */
+/**
+ * Checks a job id from the command line. An empty one, as from an unset variable in a script, is
+ * refused.
+ */
 export function givenJobId(text: string): string {
   if (text !== '') return text;
   throw new MeshError(
@@ -145,7 +161,8 @@ export async function withDaemon<T>(
     }
     return await use(api);
   } catch (error) {
-    // After a time-out, the daemon may still be at work, such as linking to the mesh that it joined.
+    // After a time-out, the daemon may still be at work, such as linking to the mesh that it
+    // joined.
     if (started && !staysUp && !api.closed && (isPassing || !hasCode(error, 'timeout'))) {
       await bringDown(api, false);
       await stopService(context.home);

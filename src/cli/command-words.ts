@@ -5,7 +5,10 @@ const TAKES_COMMAND: ReadonlySet<string> = new Set(['run', 'map', 'explain']);
 /** Whether this command of meshwork is followed by a command of the user. */
 export const takesCommand = (command: Command | undefined): boolean =>
   command !== undefined && TAKES_COMMAND.has(command.name());
-/** Further values of `--need` look like this. Any other word after its first value begins the user's command. */
+/**
+ * Further values of `--need` look like this. Any other word after its first value begins the user's
+ * command.
+ */
 export const CAPABILITY = /^(?:gpu$|tool:|label:)/;
 
 export interface SplitCommand {
@@ -14,14 +17,17 @@ export interface SplitCommand {
   readonly own: readonly string[];
   /** The user's command. None of its words is an option of meshwork, even if it looks like one. */
   readonly words: readonly string[];
-  /** Whether `--` stood before the user's command, so that all of its words are certainly meant for it. */
+  /**
+   * Whether `--` stood before the user's command, so that all of its words are certainly meant for
+   * it.
+   */
   readonly isMarked?: boolean;
 }
 
 /**
- * Splits off the user's command. It begins after the first `--`, or, as with ssh(1) and docker run, at the first word
- * of `run`, `map` and `explain` that is neither an option nor its value. So `run git checkout -- file` keeps its `--`,
- * and `run npm test --json` its option.
+ * Splits off the user's command. It begins after the first `--`, or, as with ssh(1) and docker run,
+ * at the first word of `run`, `map` and `explain` that is neither an option nor its value. So
+ * `run git checkout -- file` keeps its `--`, and `run npm test --json` its option.
  */
 export function splitAtCommand(program: Command, argv: readonly string[]): SplitCommand {
   const own: string[] = [];
@@ -30,7 +36,8 @@ export function splitAtCommand(program: Command, argv: readonly string[]): Split
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at] ?? '';
     const takesArguments = command !== undefined && !takesCommand(command);
-    // For such commands, the words after `--` are arguments, such as a file name that begins with a dash.
+    // For such commands, the words after `--` are arguments, such as a file name that begins with a
+    // dash.
     if (word === '--' && takesArguments)
       return { command, own: [...own, ...argv.slice(at)], words: [] };
     if (word === '--') return { command, own, words: argv.slice(at + 1), isMarked: true };
@@ -56,7 +63,10 @@ export function splitAtCommand(program: Command, argv: readonly string[]): Split
 
 const isOption = (word: string): boolean => word.startsWith('-') && word !== '-';
 
-/** The option whose value is the next word. Undefined if the word contains its value, takes none, or is unknown. */
+/**
+ * The option whose value is the next word. Undefined if the word contains its value, takes none, or
+ * is unknown.
+ */
 export function optionOf(
   program: Command,
   command: Command | undefined,
@@ -77,10 +87,16 @@ function valuesOf(option: Option, rest: readonly string[]): readonly string[] {
   return rest.slice(0, end < 0 ? rest.length : end);
 }
 
-/** Options of meshwork that hardly any other program has. `--trace` is not listed: pytest and others have it. */
+/**
+ * Options of meshwork that hardly any other program has. `--trace` is not listed: pytest and others
+ * have it.
+ */
 const DISTINCTIVE_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--no-sync']);
 
-/** A hint for a command that failed with an option that was probably meant for meshwork; null if there is none. */
+/**
+ * A hint for a command that failed with an option that was probably meant for meshwork; null if
+ * there is none.
+ */
 export function misplacedOption({ command, words, isMarked }: SplitCommand): string | null {
   const [program = ''] = words;
   const option = words.slice(1).find((word) => DISTINCTIVE_OPTIONS.has(word.split('=')[0] ?? ''));

@@ -1,6 +1,10 @@
-// Follows what is written to a terminal far enough to tell whether the row of its cursor is free for another line.
+// Follows what is written to a terminal far enough to tell whether the row of its cursor is free
+// for another line.
 const ESC = '\u001B';
-/** A control sequence with its parameters and final letter, a title or link, another escape sequence, or plain text. */
+/**
+ * A control sequence with its parameters and final letter, a title or link, another escape
+ * sequence, or plain text.
+ */
 const TOKEN = new RegExp(
   `${ESC}\\[([0-?]*)[ -/]*([@-~])|${ESC}\\][^\u0007${ESC}]*(?:\u0007|${ESC}\\\\)|${ESC}[ -/]*[0-~]|[\r\n]|[ -\u00FF]+`,
   'g',
@@ -13,7 +17,10 @@ const ROWS_MAX = 200;
 const OTHER_SCREEN = /^\?(?:47|1047|1049)$/;
 
 interface Position {
-  /** What the cursor's row holds. It is `unknown` if another process may have written to the terminal. */
+  /**
+   * What the cursor's row holds. It is `unknown` if another process may have written to the
+   * terminal.
+   */
   readonly row: 'nothing' | 'text' | 'unknown';
   readonly isInFirstColumn: boolean;
   /** How many rows of output lie below the cursor, because a program has moved it up. */
@@ -23,7 +30,10 @@ interface Position {
 const UNKNOWN: Position = { row: 'unknown', isInFirstColumn: false, rowsBelow: 0 };
 const FREE: Position = { row: 'nothing', isInFirstColumn: true, rowsBelow: 0 };
 
-/** Where it can't tell what a sequence does to the row, it assumes text there. That costs an empty line at most. */
+/**
+ * Where it can't tell what a sequence does to the row, it assumes text there. That costs an empty
+ * line at most.
+ */
 export class CursorRow {
   /** In raw mode, a line feed does not return to the first column. */
   isRaw = false;
@@ -53,7 +63,8 @@ export class CursorRow {
   }
 
   /**
-   * What takes the cursor to the start of an empty row below all output. The caller has to write it.
+   * What takes the cursor to the start of an empty row below all output. The caller has to write
+   * it.
    * @param columns the terminal's width, or null if that is not known
    */
   moveToFreeRow(columns: number | null): string {
@@ -63,8 +74,9 @@ export class CursorRow {
     this.#at = FREE;
     if (hasText) return newRow.repeat(rowsBelow + 1);
     if (row === 'nothing') return isInFirstColumn ? '' : '\r';
-    // Blanks of a whole row wrap into the next one only if the cursor was not in the first column. Zsh and fish begin
-    // their prompts so. Asking the terminal instead would take keys from stdin that are meant for others.
+    // Blanks of a whole row wrap into the next one only if the cursor was not in the first column.
+    // Zsh and fish begin their prompts so. Asking the terminal instead would take keys from stdin
+    // that are meant for others.
     return columns === null ? newRow : `${' '.repeat(columns)}\r${ESC}[K`;
   }
 

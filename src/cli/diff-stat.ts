@@ -1,4 +1,5 @@
-// `meshwork diff --stat`: sums up a job's patches with a line for each file, as `git diff --stat` does.
+// `meshwork diff --stat`: sums up a job's patches with a line for each file, as `git diff --stat`
+// does.
 import { countOf, escapeControls } from '../util/index.ts';
 import type { DiffFile } from '../client/types.ts';
 import { cutCell, displayWidth, type Paint } from './text-table.ts';

@@ -42,7 +42,8 @@ export async function explainCommand(
 
 /** One sentence: where the command would run, and why. */
 function verdictOf({ error, route, would_run_on: node }: ExplainReport): string {
-  // Keep only an error's first line, since its reasons are listed below. From a route, drop the leading place name.
+  // Keep only an error's first line, since its reasons are listed below. From a route, drop the
+  // leading place name.
   const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [sentenceOf(route)];
   return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
 }
@@ -82,7 +83,8 @@ export function explainView(report: ExplainReport): string {
       candidate.slowness_source === 'history' && round(candidate.slowness) !== '1'
         ? `  (takes ${round(candidate.slowness)} × as long as here)`
         : '';
-    // `memory_room_bytes` is present only if the command would have to wait for memory on that node.
+    // `memory_room_bytes` is present only if the command would have to wait for memory on that
+    // node.
     const { sync_bytes: bytes, memory_room_bytes: usableBytes } = candidate;
     const memory =
       usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;

@@ -1,8 +1,9 @@
 // This file is part of dist/cli.js, which Node.js compiles at each start, so it imports nothing.
 
 /**
- * These commands must start quickly. They must not `import()` our own files, since their bundle leaves such files out.
- * The exceptions are `map` and the job of `run --split`, which get other bundles that include the shell parser.
+ * These commands must start quickly. They must not `import()` our own files, since their bundle
+ * leaves such files out. The exceptions are `map` and the job of `run --split`, which get other
+ * bundles that include the shell parser.
  */
 export const QUICK = [
   'run',
@@ -21,7 +22,10 @@ export const QUICK = [
 export const runsDaemon = (words: readonly string[]): boolean =>
   firstWord(words) === 'up' && words.includes('--foreground');
 
-/** Finds the command's name, which may follow `--home DIR` and `--json`. `--version` is one only as the last word. */
+/**
+ * Finds the command's name, which may follow `--home DIR` and `--json`. `--version` is one only as
+ * the last word.
+ */
 export function firstWord([word = '', ...rest]: readonly string[]): string {
   if (word === '--home') return firstWord(rest.slice(1));
   if (word === '--json' || word.startsWith('--home=')) return firstWord(rest);

@@ -36,7 +36,10 @@ interface JobsOptions {
   readonly on?: string;
 }
 
-/** `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are stored. */
+/**
+ * `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are
+ * stored.
+ */
 export async function jobsCommand(
   { connect, json }: CliContext,
   { all = false, on }: JobsOptions,
@@ -49,7 +52,10 @@ export async function jobsCommand(
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
 }
 
-/** Lists the jobs that run, ran or wait on a node. Fetches all jobs, since the short list may lack its ended ones. */
+/**
+ * Lists the jobs that run, ran or wait on a node. Fetches all jobs, since the short list may lack
+ * its ended ones.
+ */
 async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
   const { id } = requireNode(typed, await api.call('status', {}));
   const report = await api.call('jobs', { all: true });
@@ -66,7 +72,10 @@ async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<Jobs
   };
 }
 
-/** `wait`: waits until the job has ended, and exits as `run` would have. Ctrl-C leaves the job alone. */
+/**
+ * `wait`: waits until the job has ended, and exits as `run` would have. Ctrl-C leaves the job
+ * alone.
+ */
 export async function waitCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
@@ -107,7 +116,10 @@ async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
   }
 }
 
-/** `cancel`: waits until the job's process tree is gone. @returns 0, unless the job was lost or its end is unknown */
+/**
+ * `cancel`: waits until the job's process tree is gone.
+ * @returns 0, unless the job was lost or its end is unknown
+ */
 export async function cancelCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const { job: whole } = await api.call('cancel', { job });
@@ -136,7 +148,10 @@ export interface LogsOptions {
   readonly tail?: string;
 }
 
-/** `logs`: a job's output from an offset on, byte for byte, or as JSON Lines. Ctrl-C leaves the job alone. */
+/**
+ * `logs`: a job's output from an offset on, byte for byte, or as JSON Lines. Ctrl-C leaves the job
+ * alone.
+ */
 export async function logsCommand(
   { connect, json }: CliContext,
   typed: string | undefined,
@@ -173,7 +188,9 @@ async function printWaitReason(api: ApiClient, job: string): Promise<void> {
   );
 }
 
-/** The id of the last job that was submitted on this node. At a terminal, says which one that is. */
+/**
+ * The id of the last job that was submitted on this node. At a terminal, says which one that is.
+ */
 async function lastJob(api: ApiClient): Promise<string> {
   const [{ local_node: self }, { jobs }] = await Promise.all([
     api.call('status', {}),
@@ -202,7 +219,10 @@ function plainOutput(stream: LogStream): LogsIo {
   };
 }
 
-/** Prints JSON Lines: `{offset, bytes, text}`, `{gap}`, `{attempt}`, and last `{job_id, next_offset, ended}`. */
+/**
+ * Prints JSON Lines: `{offset, bytes, text}`, `{gap}`, `{attempt}`, and last
+ * `{job_id, next_offset, ended}`.
+ */
 function jsonLines(stream: LogStream, from: number) {
   let offset = from;
   /** The first bytes of a UTF-8 character whose other bytes have not arrived yet. */
@@ -272,7 +292,10 @@ function tailOf({ tail, sinceOffset }: LogsOptions): number | null {
 
 const CHAR_BYTES_MAX = 4;
 
-/** Counts the bytes of whole UTF-8 characters. Up to three bytes at the end may only begin a character (RFC 3629). */
+/**
+ * Counts the bytes of whole UTF-8 characters. Up to three bytes at the end may only begin a
+ * character (RFC 3629).
+ */
 export function wholeCharsBytes(bytes: Uint8Array): number {
   const { byteLength } = bytes;
   for (let back = 1; back < CHAR_BYTES_MAX && back <= byteLength; back++) {

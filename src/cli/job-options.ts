@@ -1,4 +1,5 @@
-// Declares the options of `run`, `map` and `explain`, checks them, and turns them into a job's specification.
+// Declares the options of `run`, `map` and `explain`, checks them, and turns them into a job's
+// specification.
 import { isAbsolute, resolve } from 'node:path';
 import { homedir } from 'node:os';
 import { type Command as Program, Option } from 'commander';
@@ -50,7 +51,9 @@ export interface JobOptions extends SyncOptions {
   readonly trace?: boolean;
   readonly split?: boolean;
   readonly junit?: string;
-  /** Internal: the batch id for the parts of a split test suite, when the split run is itself a job. */
+  /**
+   * Internal: the batch id for the parts of a split test suite, when the split run is itself a job.
+   */
   readonly splitId?: string;
   /** Internal: the submitter of the split run prints its last lines. */
   readonly splitQuiet?: boolean;
@@ -164,7 +167,10 @@ const badCommand = (message: string): MeshError =>
 export const clash = (one: string, other: string, why?: string): MeshError =>
   badArgument(`${one} and ${other} exclude each other${why === undefined ? '' : `: ${why}`}`);
 
-/** Makes a job of the options and the user's command. A `durable` job goes on without its client and its origin. */
+/**
+ * Makes a job of the options and the user's command. A `durable` job goes on without its client and
+ * its origin.
+ */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
   const env = options.env ?? [];
   const command = jobCommandOf(words, options);
@@ -195,8 +201,9 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
 }
 
 /**
- * Makes a helper job for a meshwork command such as `cp`. It runs in the node's home folder, without a slot, file sync
- * or ports. Being a job, it needs the same rights as any other command, and appears in the audit log.
+ * Makes a helper job for a meshwork command such as `cp`. It runs in the node's home folder,
+ * without a slot, file sync or ports. Being a job, it needs the same rights as any other command,
+ * and appears in the audit log.
  * @param serves the meshwork command that the job works for; lists of jobs show this as its command
  */
 export const helperJobSpec = (
@@ -210,7 +217,10 @@ export const helperJobSpec = (
   serves,
 });
 
-/** Makes a job's command. If a word or variable is not UTF-8, the command is a shell line that recreates the bytes. */
+/**
+ * Makes a job's command. If a word or variable is not UTF-8, the command is a shell line that
+ * recreates the bytes.
+ */
 export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
   // JSON can't carry bytes that are not UTF-8, so the shell line sets such variables.
   const exported = (options.env ?? []).filter((item) => !isUtf8(item));
@@ -235,7 +245,10 @@ export function wholeNumber(
   throw badArgument(`${flag} ${text}: give a whole number from ${least} to ${most}`);
 }
 
-/** The absolute directory for `--cwd`. Symlinks are not resolved, so the path is as the user's shell shows it. */
+/**
+ * The absolute directory for `--cwd`. Symlinks are not resolved, so the path is as the user's shell
+ * shows it.
+ */
 function directoryOf(given: string | undefined): string {
   if (given === '') throw badArgument('--cwd is empty: give a directory');
   if (given !== undefined && isAbsolute(given)) return resolve(given);
@@ -247,7 +260,10 @@ const SHELL_BUILTINS: ReadonlySet<string> = new Set(
   '. alias cd eval exec export set source unset'.split(' '),
 );
 
-/** One word is a line for the shell. Several are a program, or an exported function, with its arguments. */
+/**
+ * One word is a line for the shell. Several are a program, or an exported function, with its
+ * arguments.
+ */
 function commandOf(words: readonly string[], { out, include, exclude, shim }: JobOptions): Command {
   const [first, ...rest] = words;
   if (first === undefined) {
@@ -275,7 +291,8 @@ function targetOf(options: JobOptions): Target {
   if (options.local === true && options.on !== undefined) throw clash('--local', '--on');
   const named = options.local === true ? '--local' : options.on === undefined ? null : '--on';
   if (options.auto === true && named !== null) throw clash('--auto', named);
-  // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that are not heavy here.
+  // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that
+  // are not heavy here.
   if (options.auto === true) return { kind: 'bash' };
   if (options.local === true) return { kind: 'local' };
   if (options.on === '')
@@ -311,7 +328,10 @@ function requirementsOf(options: JobOptions): Requirements {
 
 const capabilityOf = (need: string): string => (CAPABILITY.test(need) ? need : `tool:${need}`);
 
-/** Reads an option whose values have aliases, such as `macos`. @returns null if the option is missing */
+/**
+ * Reads an option whose values have aliases, such as `macos`.
+ * @returns null if the option is missing
+ */
 function lookUp<T>(
   aliases: Record<string, T>,
   text: string | undefined,
@@ -350,7 +370,8 @@ function addSyncOptions(program: Program): void {
       'use this folder as the project, or send it as well if it is elsewhere (../dep)',
     )
     .option('--no-sync', 'send no files: run only on nodes that have the same files already')
-    // These take several values, because a shell may replace a pattern by the names of all files that fit.
+    // These take several values, because a shell may replace a pattern by the names of all files
+    // that fit.
     .option(
       '--out <glob...>',
       'bring these git-ignored files back whatever their size or platform, such as "build/**"; may be repeated',
@@ -362,7 +383,8 @@ function addSyncOptions(program: Program): void {
     .option('--exclude <glob...>', 'do not send these files; may be repeated')
     .option('--no-return', 'do not bring back files that the command changes')
     .option('--clean', 'run without git-ignored files');
-  // `--sync` and `--no-sync` set the same value, so without this check the last one would silently win.
+  // `--sync` and `--no-sync` set the same value, so without this check the last one would silently
+  // win.
   const given = new Set<string>();
   for (const name of ['sync', 'no-sync']) {
     program.on(`option:${name}`, () => {
@@ -372,7 +394,10 @@ function addSyncOptions(program: Program): void {
   }
 }
 
-/** How a project's files are synced for a job, or null with `--no-sync`. `--sync` is relative to `cwd`. */
+/**
+ * How a project's files are synced for a job, or null with `--no-sync`. `--sync` is relative to
+ * `cwd`.
+ */
 function syncSpecOf(options: JobOptions, cwd: string): SyncSpec | null {
   const given = givenOptions(options);
   if (options.live === true && options.sync === false)
@@ -422,7 +447,10 @@ function checkedGlobs(flag: string, globs: readonly string[] = []): string[] {
   return [...globs];
 }
 
-/** Like `checkedGlobs`, but also refuses `..`, because these patterns are relative to the project's root. */
+/**
+ * Like `checkedGlobs`, but also refuses `..`, because these patterns are relative to the project's
+ * root.
+ */
 function checkedRootGlobs(flag: string, globs: readonly string[] | undefined): string[] {
   const checked = checkedGlobs(flag, globs);
   const outside = checked.find((glob) => glob.split('/').includes('..'));

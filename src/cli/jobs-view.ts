@@ -1,6 +1,7 @@
-// Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other commands share.
-// A job is `late` if its outcome came after it was reported as unknown, and `untold` until a command has reported that.
-// `away` is set while its node is out of reach, `stopped` after Ctrl-Z, and `cluster_wait` says why Slurm has it wait.
+// Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other
+// commands share. A job is `late` if its outcome came after it was reported as unknown, and
+// `untold` until a command has reported that. `away` is set while its node is out of reach,
+// `stopped` after Ctrl-Z, and `cluster_wait` says why Slurm has it wait.
 import {
   escapeControls,
   formatDuration,
@@ -30,7 +31,10 @@ import {
   withoutColumn,
 } from './text-table.ts';
 
-/** The least number of characters shown of an id. Jobs submitted in the same second differ only in later ones. */
+/**
+ * The least number of characters shown of an id. Jobs submitted in the same second differ only in
+ * later ones.
+ */
 const ID_CHARS_MIN = 8;
 const COMMAND_CHARS_MIN = 20;
 const SESSION_CHARS = 6;
@@ -44,7 +48,10 @@ const PORTS_SHOWN_MAX = 2;
 const LATE_SHOWN_MAX = 5;
 const LATE_SHOWN_MS = HOUR_MS;
 
-/** A table of jobs in the report's order. `nowMs` counts from 1970. Commands are cut to `columns`; null keeps them. */
+/**
+ * A table of jobs in the report's order. `nowMs` counts from 1970. Commands are cut to `columns`;
+ * null keeps them.
+ */
 export function jobsView(
   report: JobsReport,
   nowMs: number,
@@ -73,7 +80,10 @@ export function jobsView(
   return lines.join('\n');
 }
 
-/** Says which ports of the origin lead `there`, to a job's servers, since a background job can't print that itself. */
+/**
+ * Says which ports of the origin lead `there`, to a job's servers, since a background job can't
+ * print that itself.
+ */
 function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): string[] {
   const open = ports
     .filter(({ leads }) => leads === 'there')
@@ -83,18 +93,26 @@ function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): str
   return [`${job.slice(0, idChars)} is reached from ${escapeControls(origin)} at ${shown}`];
 }
 
-/** Says what will happen to the jobs on nodes that are out of reach, without repeating a sentence. */
+/**
+ * Says what will happen to the jobs on nodes that are out of reach, without repeating a sentence.
+ */
 export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
   ...new Set(jobs.flatMap(({ away }) => (away === undefined ? [] : [awayText(away)]))),
 ];
 
-/** Whether to mention a late result: while untold, or for LATE_SHOWN_MS if the job advises `apply` or `wait`. */
+/**
+ * Whether to mention a late result: while untold, or for LATE_SHOWN_MS if the job advises `apply`
+ * or `wait`.
+ */
 function needsLateNotice(job: JobRecord, nowMs: number): boolean {
   const mayWait = hasPendingChanges(job) || (job.late && adviceOf(job) !== undefined);
   return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);
 }
 
-/** The time since a job's command began, since a job that never ran has ended, or that a queued job has waited. */
+/**
+ * The time since a job's command began, since a job that never ran has ended, or that a queued job
+ * has waited.
+ */
 export function ageText(job: JobRecord, nowMs: number): string {
   if (job.state === 'queued') return formatDuration(job.queue_ms);
   if (job.state !== 'finished' && job.attempts === 0) return '-';
@@ -113,7 +131,10 @@ const fittedTo = (
     fitted(some, columns, { charsMin: isLastTry ? 1 : COMMAND_CHARS_MIN, kept: 'start' }),
   );
 
-/** How many first characters of these ids to show: enough to tell them apart, and at least ID_CHARS_MIN. */
+/**
+ * How many first characters of these ids to show: enough to tell them apart, and at least
+ * ID_CHARS_MIN.
+ */
 export function idCharsOf(ids: readonly string[]): number {
   const sorted = [...ids].sort();
   let chars = ID_CHARS_MIN;
@@ -161,7 +182,10 @@ function colourOf(job: JobRecord): Colour {
   return hasSucceeded(job) || job.reason === 'cancelled' ? 'dim' : 'red';
 }
 
-/** The state of a job or how it ended, such as `running`, `queued #3`, `exit 0`, `SIGKILL` or `timeout`. */
+/**
+ * The state of a job or how it ended, such as `running`, `queued #3`, `exit 0`, `SIGKILL` or
+ * `timeout`.
+ */
 export function stateText(record: JobRecord): string {
   if (record.away !== undefined)
     return record.away.restarting === true ? 'node restarts' : 'unreachable';

@@ -1,5 +1,6 @@
-// People who know ssh type `meshwork run tower -- make`. That runs a program called `tower`, which may well exist, so
-// the words are not taken in another sense. But if there is no such program, the user gets a hint.
+// People who know ssh type `meshwork run tower -- make`. That runs a program called `tower`, which
+// may well exist, so the words are not taken in another sense. But if there is no such program, the
+// user gets a hint.
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cliCommand, isNodeName } from '../util/index.ts';
@@ -23,7 +24,10 @@ interface Meant {
   readonly command: readonly string[];
 }
 
-/** Reads the words as a node's name and a command; null if they don't begin with anything like such a name. */
+/**
+ * Reads the words as a node's name and a command; null if they don't begin with anything like such
+ * a name.
+ */
 function meantBy(words: readonly string[]): Meant | null {
   const typed = words.length === 1 ? wordsOfLine(words[0] ?? '') : words;
   const [program = ''] = typed;
@@ -38,7 +42,10 @@ function wordsOfLine(line: string): string[] {
   return [...start.split(/\s+/), ...(rest === '' ? [] : [rest])];
 }
 
-/** A hint for a command that begins with the name of a node, and with that of no program here; else null. */
+/**
+ * A hint for a command that begins with the name of a node, and with that of no program here; else
+ * null.
+ */
 export async function misplacedNode(
   { command, own, words }: SplitCommand,
   connect: Connect,

@@ -20,7 +20,10 @@ import { wholeNumber } from './job-options.ts';
 import { printError, printJson, printLine } from './output.ts';
 import { onSignal } from './run/exit-code.ts';
 
-/** Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks this file. */
+/**
+ * Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks
+ * this file.
+ */
 export function addOtherCommands(program: CliCommand, parts: CliParts): void {
   addMeshCommands(program, parts);
   addMemberCommands(program);
@@ -45,7 +48,10 @@ export function addOtherCommands(program: CliCommand, parts: CliParts): void {
   groupCommands(program);
 }
 
-/** Adds the commands that coding agents run. `hook` runs before each shell command, and needs no node or CliContext. */
+/**
+ * Adds the commands that coding agents run. `hook` runs before each shell command, and needs no
+ * node or CliContext.
+ */
 function addAgentCommands(program: CliCommand, parts: CliParts): void {
   program
     .subcommand('mcp', 'the MCP server on stdio, for coding agents; starts the daemon if none runs')

@@ -1,4 +1,5 @@
-// Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of write errors.
+// Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of
+// write errors.
 import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { once } from 'node:events';
@@ -16,11 +17,17 @@ import type { RunReport } from '../client/run-reports.ts';
 import { asOwnLines, beforeOutput, type OutStream } from './screen.ts';
 import { painter } from './text-table.ts';
 
-/** How much of each stream `--json` keeps. Of a longer stream the middle is dropped, and `truncated` is set. */
+/**
+ * How much of each stream `--json` keeps. Of a longer stream the middle is dropped, and `truncated`
+ * is set.
+ */
 const JSON_HEAD_BYTES_MAX = 12 * MIB;
 const JSON_TAIL_BYTES_MAX = 4 * MIB;
 
-/** Why stdout or stderr could not be written, such as a full disk. A reader that has gone does not count. */
+/**
+ * Why stdout or stderr could not be written, such as a full disk. A reader that has gone does not
+ * count.
+ */
 let fault: string | null = null;
 
 export const outputError = (): string | null => fault;
@@ -31,10 +38,14 @@ function writeFailed(error: unknown): never {
   throw error;
 }
 
-/** Writes a command's output, and waits while the stream is full. Rejects if writing fails; see `outputError`. */
+/**
+ * Writes a command's output, and waits while the stream is full. Rejects if writing fails; see
+ * `outputError`.
+ */
 export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<void> {
   beforeOutput(stream, bytes);
-  // Node.js ignores partial writes to a file, so files are written by `writeAll` instead of through the stream.
+  // Node.js ignores partial writes to a file, so files are written by `writeAll` instead of through
+  // the stream.
   const isFile = !((stream as object) instanceof Socket) && !isPipeOrSocket(stream.fd);
   if (isFile) return writeAll(stream.fd, bytes);
   await new Promise<void>((resolve, reject) => {
@@ -49,7 +60,10 @@ function isPipeOrSocket(fd: number): boolean {
   return stats.isFIFO() || stats.isSocket();
 }
 
-/** Prints a line for people. @returns false if stdout cannot be written, such as without a reader */
+/**
+ * Prints a line for people.
+ * @returns false if stdout cannot be written, such as without a reader
+ */
 export function printLine(text: string): boolean {
   return writeWhole(1, asOwnLines(1, `${text}\n`));
 }
@@ -93,13 +107,20 @@ export function printAnswer(
 export const nameAndId = (name: string, id: string): string =>
   `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;
 
-/** Formats JSON with all terminal control characters escaped, because parts of it come from other nodes. */
+/**
+ * Formats JSON with all terminal control characters escaped, because parts of it come from other
+ * nodes.
+ */
 export function jsonText(document: unknown, indent: number): string {
-  // JSON.stringify leaves DEL, C1, separators and bidirectional control characters raw. Newlines are only its layout.
+  // JSON.stringify leaves DEL, C1, separators and bidirectional control characters raw. Newlines
+  // are only its layout.
   return escapeControls(JSON.stringify(document, null, indent), '\n');
 }
 
-/** Prints `meshwork: ` and the text on stderr. Escapes control characters, which may come from another node. */
+/**
+ * Prints `meshwork: ` and the text on stderr. Escapes control characters, which may come from
+ * another node.
+ */
 export function printError(text: string): void {
   printErrorLines(`meshwork: ${escapeControls(withShortIds(text), '\n\t')}\n`);
 }
@@ -126,7 +147,10 @@ function writeWhole(fd: number, text: string): boolean {
   }
 }
 
-/** Writes synchronously, so that the process may end right after. Waits while a pipe is full. @throws system errors */
+/**
+ * Writes synchronously, so that the process may end right after. Waits while a pipe is full.
+ * @throws system errors
+ */
 function writeAll(fd: number, bytes: Uint8Array): void {
   let rest = bytes;
   while (rest.byteLength > 0) {
@@ -145,7 +169,10 @@ export class JsonOutput extends HeadAndTail {
     super(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);
   }
 
-  /** The output as text, with U+FFFD for bytes that are not UTF-8, and a line that says how much was left out. */
+  /**
+   * The output as text, with U+FFFD for bytes that are not UTF-8, and a line that says how much was
+   * left out.
+   */
   text(): string {
     const { head, tail } = this.parts();
     const decoder = new TextDecoder();
@@ -169,7 +196,10 @@ export function withOutput<R extends RunReport>(
   };
 }
 
-/** Width of the terminal at stdout. Null if it is unknown or there is no terminal: lines are then printed whole. */
+/**
+ * Width of the terminal at stdout. Null if it is unknown or there is no terminal: lines are then
+ * printed whole.
+ */
 export const terminalColumns = (): number | null =>
   (process.stdout.isTTY && process.stdout.columns) || null;
 
@@ -178,15 +208,22 @@ export const colourWanted = (): boolean =>
 export const stderrColourWanted = (): boolean =>
   process.stderr.isTTY && (process.env['NO_COLOR'] ?? '') === '';
 
-/** Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line unfinished. */
+/**
+ * Used as the answer if the user aborts the prompt by Ctrl-C or Ctrl-D, which leaves the line
+ * unfinished.
+ */
 const ABORTED = '\x03';
 
-/** Asks the person at the terminal once. @throws MeshError `refused` unless the answer is yes */
+/**
+ * Asks the person at the terminal once.
+ * @throws MeshError `refused` unless the answer is yes
+ */
 export async function requireYes(question: string): Promise<void> {
   const { createInterface } = await import('node:readline/promises');
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
-    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the prompt. Both mean no.
+    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the
+    // prompt. Both mean no.
     const closed = once(lines, 'close').then(() => ABORTED);
     const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(
       () => ABORTED,
@@ -198,7 +235,10 @@ export async function requireYes(question: string): Promise<void> {
   }
 }
 
-/** Like `requireYes`, for a command that has `--yes`. Also throws with `--json` or without a terminal. */
+/**
+ * Like `requireYes`, for a command that has `--yes`. Also throws with `--json` or without a
+ * terminal.
+ */
 export async function requireConsent(json: boolean, question: string): Promise<void> {
   if (!json && process.stdin.isTTY) return requireYes(question);
   const why = json ? '`--json` asks no questions' : 'there is no terminal to ask at';

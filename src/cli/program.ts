@@ -1,11 +1,12 @@
 // The command line.
 //
-// This file defines the commands that people type most, and `other-commands.ts` the rest, which is loaded only when it
-// is needed. Commands lie in files named `…-command(s).ts`, and larger ones in a folder: `run/`, `map/`, `attach/` for
-// `shell` and `attach`, `add/` for installing meshwork through ssh, and `mesh/` for the daemon and its mesh. `help/`
-// makes the help, the manual page and the completions from the same definitions.
-// A command parses its words, asks the daemon through `src/client`, and prints the answer as text or as JSON. The
-// options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
+// This file defines the commands that people type most, and `other-commands.ts` the rest, which is
+// loaded only when it is needed. Commands lie in files named `…-command(s).ts`, and larger ones in
+// a folder: `run/`, `map/`, `attach/` for `shell` and `attach`, `add/` for installing meshwork
+// through ssh, and `mesh/` for the daemon and its mesh. `help/` makes the help, the manual page and
+// the completions from the same definitions.
+// A command parses its words, asks the daemon through `src/client`, and prints the answer as text
+// or as JSON. The options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
 
 import { Argument, type Command, CommanderError } from 'commander';
 import { COMMIT, MeshError, setCommandHome, VERSION } from '../util/index.ts';
@@ -36,7 +37,10 @@ import { makeShims, SHELL_CODE } from '../agents/shims/folder.ts';
 const INSIDE_CLUSTER_JOB =
   'a command on a cluster cannot call meshwork, since the daemon is on the login machine; nothing was done. Run the program directly, or call meshwork on your own machine';
 
-/** Parses the command line, runs the subcommand and prints the result. @param argv without node and the script */
+/**
+ * Parses the command line, runs the subcommand and prints the result.
+ * @param argv without node and the script
+ */
 export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
   let split: SplitCommand = { command: undefined, own: argv, words: [] };
   // A `--json` after `--` is not an option of meshwork.
@@ -89,7 +93,9 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   return reportOutputError() ?? invocation.exitCode;
 }
 
-/** A hint for a command with a word which was probably meant for meshwork; null if there is none. */
+/**
+ * A hint for a command with a word which was probably meant for meshwork; null if there is none.
+ */
 async function misplacedWord(
   split: SplitCommand,
   hasFailed: boolean,
@@ -103,7 +109,10 @@ async function misplacedWord(
   return isEndUnseen ? misplacedNode(split, connect) : null;
 }
 
-/** Reports why a command has failed. @returns the exit code */
+/**
+ * Reports why a command has failed.
+ * @returns the exit code
+ */
 function reportThrown(
   error: unknown,
   json: boolean,
@@ -116,7 +125,10 @@ function reportThrown(
     : reportFailure(error, json);
 }
 
-/** Reports a wrong command line, or shows the help if no command was given. @returns the exit code */
+/**
+ * Reports a wrong command line, or shows the help if no command was given.
+ * @returns the exit code
+ */
 function reportUsage(
   error: CommanderError,
   json: boolean,
@@ -143,7 +155,8 @@ function reportUsage(
   const where = ['meshwork', ...(command === undefined ? [] : [command.name()]), '--help'].join(
     ' ',
   );
-  // `ls` and `ps` are aliases of meshwork commands, but the user may have meant the programs of these names.
+  // `ls` and `ps` are aliases of meshwork commands, but the user may have meant the programs of
+  // these names.
   const mayBeProgram =
     error.code === 'commander.unknownCommand' || ['ls', 'ps'].includes(program.args[0] ?? '');
   const run = mayBeProgram ? '. To run a program: `meshwork run -- COMMAND`' : '';
@@ -301,7 +314,8 @@ async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): 
       'bad_argument',
       `no PATH can hold ${home.path}, which has a colon: choose another MESHWORK_HOME`,
     );
-  // A shell inside a job also runs its startup file, but needs no shims, since the job has a slot already.
+  // A shell inside a job also runs its startup file, but needs no shims, since the job has a slot
+  // already.
   const shims = process.env['MESHWORK_JOB_ID'] ? null : makeShims(home, cliPath, process.env);
   const code = shims === null ? '' : SHELL_CODE[shell](shims);
   if (json) printJson({ folder: shims?.folder ?? null, code });

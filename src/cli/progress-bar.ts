@@ -8,10 +8,15 @@ import { asOwnLines, fittedToRow, hideProgress, showProgress } from './screen.ts
 const REDRAW_MS = 200;
 const NO_TTY_EVERY_MS = 30 * MS_PER_SECOND;
 const NO_TTY_STEP = 0.1;
-/** How often it is checked that this process is in the foreground. On macOS, that starts a program. */
+/**
+ * How often it is checked that this process is in the foreground. On macOS, that starts a program.
+ */
 const FOREGROUND_CHECK_MS = MS_PER_SECOND;
 
-/** Shows progress on stderr: in one line that is drawn again and again, or without a terminal in a few lines. */
+/**
+ * Shows progress on stderr: in one line that is drawn again and again, or without a terminal in a
+ * few lines.
+ */
 export class ProgressBar {
   readonly #stream: NodeJS.WriteStream;
   #foreground = { isSo: true, checkedAtMs: -Infinity };
@@ -22,7 +27,10 @@ export class ProgressBar {
     this.#stream = stream;
   }
 
-  /** Draws at most every REDRAW_MS. Without a terminal, prints a line every NO_TTY_EVERY_MS and 10% of the work. */
+  /**
+   * Draws at most every REDRAW_MS. Without a terminal, prints a line every NO_TTY_EVERY_MS and 10%
+   * of the work.
+   */
   show(line: () => string, share: number | null, last: boolean): void {
     const nowMs = performance.now();
     if (this.#stream.isTTY) {
@@ -56,7 +64,9 @@ export class ProgressBar {
 
 const BAR_CELLS = 24;
 
-/** Such as `[####        ] 25% 25/100, 2 failed, 12.0 s, about 36.0 s left`; no bar until all arguments are read. */
+/**
+ * Such as `[####        ] 25% 25/100, 2 failed, 12.0 s, about 36.0 s left`; no bar until all arguments are read.
+ */
 export function progressLine(progress: Progress, hidesTimeLeft = false): string {
   const { finished, failed, running, complete } = progress;
   const total = progress.arguments;
@@ -86,7 +96,10 @@ const NO_TTY_DELAY_MS = 10 * MS_PER_SECOND;
 const QUEUED_DELAY_MS = 3 * MS_PER_SECOND;
 const SYNC_REDRAW_MS = 250;
 
-/** Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is printed once. */
+/**
+ * Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is
+ * printed once.
+ */
 export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
@@ -101,10 +114,14 @@ export class WaitLine {
     this.#print = print;
   }
 
-  /** Shows what the job waits for, if that takes longer than a moment, and removes the line once it runs. */
+  /**
+   * Shows what the job waits for, if that takes longer than a moment, and removes the line once it
+   * runs.
+   */
   onEvent(event: JobEvent): void {
     if (event.kind !== 'state') return;
-    // `away` is set when the node goes out of reach, and null when it is back. Nothing is transferred meanwhile.
+    // `away` is set when the node goes out of reach, and null when it is back. Nothing is
+    // transferred meanwhile.
     if (event.away != null) this.clear();
     if (event.away !== undefined) return this.#reach.onEvent(event);
     if (event.state === 'running') return this.clear();
@@ -114,7 +131,10 @@ export class WaitLine {
     this.#timer ??= setTimeout(this.#draw, this.#bar === null ? NO_TTY_DELAY_MS : DELAY_MS).unref();
   }
 
-  /** The terse form of `onEvent`: one line, only if the job is queued, since agents mistake silence for slowness. */
+  /**
+   * The terse form of `onEvent`: one line, only if the job is queued, since agents mistake silence
+   * for slowness.
+   */
   onEventBriefly(event: JobEvent): void {
     if (event.kind !== 'state' || this.#hasReportedWait) return;
     if (event.state !== 'queued') return this.clear();
@@ -144,7 +164,10 @@ export class WaitLine {
   };
 }
 
-/** Says what a job waits for, such as `sends the project's files to b: 120 of 7,500 files, 1 of 58 MB, 3 s left`. */
+/**
+ * Says what a job waits for, such as `sends the project's files to b: 120 of 7,500 files, 1 of 58
+ * MB, 3 s left`.
+ */
 export function waitText(event: Extract<JobEvent, { kind: 'state' }>): string {
   const where = event.node === null ? '' : ` on ${event.node}`;
   return escapeControls(event.detail === '' ? `${event.state}${where}` : event.detail);

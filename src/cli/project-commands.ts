@@ -1,4 +1,5 @@
-// The commands for projects and their files: `workspaces`, `unmark`, `secrets`, `diff`, `undo` and `apply`.
+// The commands for projects and their files: `workspaces`, `unmark`, `secrets`, `diff`, `undo` and
+// `apply`.
 import { resolve } from 'node:path';
 import {
   escapeControls,
@@ -123,7 +124,10 @@ export async function workspacesCommand(context: CliContext): Promise<void> {
   );
 }
 
-/** `workspaces rm`: removes those named, or all that no job uses. Returns 1 if one of those named stays. */
+/**
+ * `workspaces rm`: removes those named, or all that no job uses. Returns 1 if one of those named
+ * stays.
+ */
 export async function removeWorkspacesCommand(
   context: CliContext,
   names: string[],
@@ -141,7 +145,10 @@ export async function removeWorkspacesCommand(
   return names.every((name) => removed.includes(name)) ? 0 : EXIT_KEPT;
 }
 
-/** `secrets`: records a decision for files or variables, and lists this project's secrets. `ask` clears a decision. */
+/**
+ * `secrets`: records a decision for files or variables, and lists this project's secrets. `ask`
+ * clears a decision.
+ */
 export async function secretsCommand(
   context: CliContext,
   decision: Decision,
@@ -168,7 +175,10 @@ function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void 
 
 const PATH_CHARS_MIN = 20;
 
-/** The table of workspaces. `nowMs` counts from 1970. Long paths are cut to `columns`; null keeps them. */
+/**
+ * The table of workspaces. `nowMs` counts from 1970. Long paths are cut to `columns`; null keeps
+ * them.
+ */
 export function workspacesView(
   report: WorkspacesReport,
   nowMs: number,
@@ -260,7 +270,9 @@ export function secretsView(report: SecretsReport): string {
   ].join('\n');
 }
 
-/** The exit code if not all changes could be applied or undone. patch(1) and git merge use 1, too. */
+/**
+ * The exit code if not all changes could be applied or undone. patch(1) and git merge use 1, too.
+ */
 const EXIT_CONFLICTS = 1;
 /** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
 const JOB_NAME = /^\d[0-9A-Za-z]*$/;
@@ -299,7 +311,10 @@ export function addShelfCommands(program: CliCommand): void {
     .runs(applyCommand);
 }
 
-/** `apply`: applies a job's held or undone changes. For named `paths`, also its versions that lost a conflict. */
+/**
+ * `apply`: applies a job's held or undone changes. For named `paths`, also its versions that lost a
+ * conflict.
+ */
 export async function applyCommand(
   context: CliContext,
   job: string,
@@ -310,7 +325,10 @@ export async function applyCommand(
   return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
 }
 
-/** `undo`: takes a job's changes back. @param words paths, of which the first may name the job instead */
+/**
+ * `undo`: takes a job's changes back.
+ * @param words paths, of which the first may name the job instead
+ */
 export async function undoCommand(
   { connect, json }: CliContext,
   words: readonly string[],
@@ -323,7 +341,10 @@ export async function undoCommand(
   return printApplied(report, undoView, json);
 }
 
-/** People type a path where a job belongs, as they would for git. @throws MeshError `job_unknown` */
+/**
+ * People type a path where a job belongs, as they would for git.
+ * @throws MeshError `job_unknown`
+ */
 function requireJobName(word: string, remedy: string): void {
   if (JOB_NAME.test(word)) return;
   const text = `${word} is no id of a job; nothing was changed. ${remedy}. \`${cliCommand('jobs')}\` lists the ids`;
@@ -394,7 +415,10 @@ async function printStat(files: AsyncIterable<DiffFile>): Promise<boolean> {
   );
 }
 
-/** Yields a diff's files, page by page. Later requests name the job, since the project's last job may change. */
+/**
+ * Yields a diff's files, page by page. Later requests name the job, since the project's last job
+ * may change.
+ */
 async function* filesOf(api: ApiClient, first: DiffReport): AsyncGenerator<DiffFile> {
   let part = first;
   let offset = 0;
@@ -444,7 +468,10 @@ function fileLines(changes: Changes, placed: string, removed: string): string[] 
   ];
 }
 
-/** Joins the file lines and the notices, which explain why no file changed. If there are neither, returns `nothing`. */
+/**
+ * Joins the file lines and the notices, which explain why no file changed. If there are neither,
+ * returns `nothing`.
+ */
 function withNotices(
   lines: readonly string[],
   notices: readonly string[],
@@ -454,7 +481,10 @@ function withNotices(
   return all.length === 0 ? nothing : withShortIds(all.join('\n'));
 }
 
-/** Comment lines printed above changes that are not applied to the project. `git apply` and patch(1) skip them. */
+/**
+ * Comment lines printed above changes that are not applied to the project. `git apply` and patch(1)
+ * skip them.
+ */
 const COMMENTS: Readonly<
   Record<DiffFile['state'], (job: string, path: string) => readonly string[]>
 > = {
@@ -466,7 +496,10 @@ const COMMENTS: Readonly<
   undone: (job) => [`# undone: \`${cliCommand(`apply ${job}`)}\` makes this change again`],
 };
 
-/** A file's patch without its last newline. @param paint null without a terminal: programs need the exact bytes */
+/**
+ * A file's patch without its last newline.
+ * @param paint null without a terminal: programs need the exact bytes
+ */
 export function diffView(
   job: string,
   { path, state, patch }: DiffFile,

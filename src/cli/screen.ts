@@ -1,6 +1,7 @@
-// Keeps meshwork's own lines apart from the output of commands. Every write of output.ts passes here first, so that a
-// line of progress is gone before anything else is written, and a line of meshwork's begins on a row of its own.
-// Nothing is added to a command's output itself: what ends its last line is written only along with a line of meshwork's.
+// Keeps meshwork's own lines apart from the output of commands. Every write of output.ts passes
+// here first, so that a line of progress is gone before anything else is written, and a line of
+// meshwork's begins on a row of its own. Nothing is added to a command's output itself: what ends
+// its last line is written only along with a line of meshwork's.
 import { fstatSync } from 'node:fs';
 import { NEWLINE } from '../util/index.ts';
 import { CursorRow } from './cursor-row.ts';
@@ -9,9 +10,15 @@ import { cutToWidth, displayWidth } from './text-table.ts';
 const CLEAR_ROW = '\r\u001B[K';
 const CARRIAGE_RETURN = 0x0d;
 const COLUMNS_DEFAULT = 80;
-/** The time that the reader of a pipe gets to show what it was sent, before a line of progress is drawn again. */
+/**
+ * The time that the reader of a pipe gets to show what it was sent, before a line of progress is
+ * drawn again.
+ */
 const READER_MS = 50;
-/** How a line of another meshwork process begins. One within a job that has pipes can't see this terminal. */
+/**
+ * How a line of another meshwork process begins. One within a job that has pipes can't see this
+ * terminal.
+ */
 const OWN_LINE_START = 'meshwork: ';
 
 export type OutStream = NodeJS.WriteStream & { readonly fd: number };
@@ -27,7 +34,10 @@ let pipedAtMs = -Infinity;
 let isErrorFileMidLine = false;
 let stdoutKind: 'stderr' | 'pipe' | 'file' | null = null;
 
-/** While the terminal is in raw mode, a newline does not return to the first column, so lines end with CR LF. */
+/**
+ * While the terminal is in raw mode, a newline does not return to the first column, so lines end
+ * with CR LF.
+ */
 export function noteRawTerminal(isRaw: boolean): void {
   cursor.isRaw = isRaw;
 }
@@ -41,7 +51,10 @@ export function beforeOutput(stream: OutStream, bytes: Uint8Array): void {
   else if (kindOfStdout() === 'pipe') beforePipedOutput(bytes);
 }
 
-/** Whether stdout may end up in one file with stderr. Within a job, whoever reads its two streams may join them. */
+/**
+ * Whether stdout may end up in one file with stderr. Within a job, whoever reads its two streams
+ * may join them.
+ */
 function mayJoinErrorFile(): boolean {
   return (
     kindOfStdout() === 'stderr' ||
@@ -65,7 +78,10 @@ function beforePipedOutput(bytes: Uint8Array): void {
   if (lastLine.includes(CARRIAGE_RETURN)) cursor.read('?');
 }
 
-/** What stdout is, if it is no terminal: the same as stderr, as after `2>&1`, or else a pipe or a file. */
+/**
+ * What stdout is, if it is no terminal: the same as stderr, as after `2>&1`, or else a pipe or a
+ * file.
+ */
 function kindOfStdout(): NonNullable<typeof stdoutKind> {
   if (stdoutKind !== null) return stdoutKind;
   if (hasOneOutput()) return (stdoutKind = 'stderr');
@@ -80,14 +96,19 @@ export function hasOneOutput(): boolean {
   return out.ino !== 0n && out.ino === error.ino && out.dev === error.dev;
 }
 
-/** Call this before starting a program that writes to this process's stdout and stderr by itself. */
+/**
+ * Call this before starting a program that writes to this process's stdout and stderr by itself.
+ */
 export function lendScreen(): void {
   hideProgress();
   isTerminalShared = true;
   cursor.forget();
 }
 
-/** Call this if other programs may have written to this process's stderr. A file or pipe does not tell how they ended. */
+/**
+ * Call this if other programs may have written to this process's stderr. A file or pipe does not
+ * tell how they ended.
+ */
 export function noteUnseenOutput(): void {
   isErrorFileMidLine = !process.stderr.isTTY;
 }
@@ -122,7 +143,10 @@ function toFreeRow({ columns }: NodeJS.WriteStream): string {
   return cursor.moveToFreeRow(wrapsRows ? columns : null);
 }
 
-/** Draws the one line of progress on a terminal, below all output. It stays until anything else is written. */
+/**
+ * Draws the one line of progress on a terminal, below all output. It stays until anything else is
+ * written.
+ */
 export function showProgress(terminal: NodeJS.WriteStream, line: string): void {
   if (performance.now() - pipedAtMs < READER_MS) return;
   const start = progressOn === null ? toFreeRow(terminal) : '';

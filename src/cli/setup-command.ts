@@ -45,7 +45,10 @@ export function addSetupCommand(program: CliCommand): void {
     .runs(setupCommand);
 }
 
-/** `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests nothing. */
+/**
+ * `setup`: makes the changes that the user agrees to, then tests the agent's hook. `--remove` tests
+ * nothing.
+ */
 async function setupCommand(
   context: CliContext,
   agent: Agent,
@@ -103,7 +106,10 @@ async function setupCommand(
   ]);
 }
 
-/** Runs `change`, records the folders that it makes for these files, and removes recorded ones that it leaves empty. */
+/**
+ * Runs `change`, records the folders that it makes for these files, and removes recorded ones that
+ * it leaves empty.
+ */
 function recordingFolders(
   home: Home,
   files: readonly { readonly path: string }[],
@@ -122,7 +128,10 @@ function recordingFolders(
   }
 }
 
-/** Hooks call `meshwork` without `--home`. @throws MeshError `refused` if the environment then leads to another node */
+/**
+ * Hooks call `meshwork` without `--home`.
+ * @throws MeshError `refused` if the environment then leads to another node
+ */
 function requireHomeOfHooks({ home }: CliContext, name: string, agent: Agent): void {
   const plain = resolveHome(undefined, process.env);
   if (plain.path === home.path) return;
@@ -131,7 +140,10 @@ function requireHomeOfHooks({ home }: CliContext, name: string, agent: Agent): v
   throw new MeshError('refused', `${text}. ${remedy}`);
 }
 
-/** What `agentClients` needs. An unusual home is passed as an argument, since most agents pass few variables on. */
+/**
+ * What `agentClients` needs. An unusual home is passed as an argument, since most agents pass few
+ * variables on.
+ */
 function setupOptions({ home, cliPath }: CliContext) {
   const isUsual = home.path === resolveHome(undefined, {}).path;
   return {

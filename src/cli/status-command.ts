@@ -29,7 +29,10 @@ import {
 import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 
 const WATCH_MS = 1000;
-/** Moves the cursor to the top left. Each line then clears its own rest, which flickers less than clearing all. */
+/**
+ * Moves the cursor to the top left. Each line then clears its own rest, which flickers less than
+ * clearing all.
+ */
 const CURSOR_HOME = '\u001B[H';
 const END_OF_LINE = '\u001B[K';
 const REST_OF_SCREEN = '\u001B[J';
@@ -55,7 +58,10 @@ export async function statusCommand(
 /** `lines` is JSON Lines, and `screen` draws each status over the one before. */
 type Form = 'json' | 'lines' | 'text' | 'screen';
 
-/** Shows the status every second until `q` is pressed or stdout has no reader. Waits for a daemon that restarts. */
+/**
+ * Shows the status every second until `q` is pressed or stdout has no reader. Waits for a daemon
+ * that restarts.
+ */
 async function watchStatus({ connect, json }: CliContext, node?: string): Promise<void> {
   const form = json ? 'lines' : process.stdout.isTTY ? 'screen' : 'text';
   const quit = new AbortController();
@@ -101,7 +107,10 @@ async function showOnce(api: ApiClient, form: Form, node?: string): Promise<bool
   return true;
 }
 
-/** Lists the jobs of the whole mesh, including queued and ended ones. Skips the request if no node runs a job. */
+/**
+ * Lists the jobs of the whole mesh, including queued and ended ones. Skips the request if no node
+ * runs a job.
+ */
 async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<readonly JobRecord[]> {
   if (nodes.every(({ jobs_running: running, away }) => (running ?? 0) === 0 && away === undefined))
     return [];
@@ -109,7 +118,10 @@ async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<read
   return (await api.call('jobs', { all: false }).catch(nullOn('not_permitted')))?.jobs ?? [];
 }
 
-/** Reads single keys: `q` quits, Ctrl-C and Ctrl-Z work as usual. @returns a function that restores the terminal */
+/**
+ * Reads single keys: `q` quits, Ctrl-C and Ctrl-Z work as usual.
+ * @returns a function that restores the terminal
+ */
 function listenForKeys(quit: () => void): () => void {
   const makeRaw = (): void => void process.stdin.setRawMode(true);
   const release = (): void => {
@@ -144,7 +156,10 @@ const LOAD_COLUMNS = REPORTED_LOAD_NAMES.flatMap((name) => {
 });
 const HEADERS_RIGHT: readonly string[] = [...LOAD_COLUMNS.map(({ heading }) => heading), 'JOBS'];
 const HEADERS = ['  NODE', 'STATE', ...HEADERS_RIGHT, 'PLATFORM', 'ID', 'ADDRESS', 'NOTES'];
-/** The columns that are dropped first in a narrow terminal, because a node's name identifies it well enough. */
+/**
+ * The columns that are dropped first in a narrow terminal, because a node's name identifies it well
+ * enough.
+ */
 const LEFT_OUT_FIRST: readonly string[] = ['ID', 'ADDRESS'];
 /** Left out only if the table is still too wide with short names and notes. */
 const LEFT_OUT_LAST: readonly string[] = ['PLATFORM', '1M', 'MEM'];
@@ -155,7 +170,10 @@ const EIGHTHS = ['', '▏', '▎', '▍', '▌', '▋', '▊', '▉'];
 const JOBS_SHOWN_MAX = 10;
 const DEFAULT_PORT = ':47470';
 
-/** The table of nodes, this one first, and running jobs. Wide terminals get bars, and narrow ones fewer details. */
+/**
+ * The table of nodes, this one first, and running jobs. Wide terminals get bars, and narrow ones
+ * fewer details.
+ */
 export function statusView(
   status: StatusReport,
   jobs: readonly JobRecord[],
@@ -199,7 +217,10 @@ export function statusView(
   return lines.join('\n');
 }
 
-/** Says how to invite a machine. Only admins can, so if this node is no admin, the text names the nodes that are. */
+/**
+ * Says how to invite a machine. Only admins can, so if this node is no admin, the text names the
+ * nodes that are.
+ */
 function howToInvite({ nodes, local_node: own }: StatusReport): string {
   const admins = nodes.filter(({ roles }) => roles.includes('admin'));
   if (admins.length === 0 || admins.some(({ id }) => id === own)) {
@@ -270,8 +291,9 @@ function percentText(percent: number, hasBar: boolean): string {
 }
 
 /**
- * Shows an overloaded node as `overloaded`, not `alive`. A state is one word, since scripts split the table at spaces.
- * `stopped`: its daemon said that it was told to stop. `away`: it is out of reach with a job of this node.
+ * Shows an overloaded node as `overloaded`, not `alive`. A state is one word, since scripts split
+ * the table at spaces. `stopped`: its daemon said that it was told to stop. `away`: it is out of
+ * reach with a job of this node.
  */
 function stateCell({ state, status, stopped, restarting, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
@@ -291,7 +313,10 @@ function addressOf({ addresses: [first = '-'] }: NodeReport): string {
   return first.endsWith(DEFAULT_PORT) ? first.slice(0, -DEFAULT_PORT.length) : first;
 }
 
-/** `other_paths`: its jobs don't see their projects' own paths. `overridden`: MESHWORK_FACTS_FILE sets its facts. */
+/**
+ * `other_paths`: its jobs don't see their projects' own paths. `overridden`: MESHWORK_FACTS_FILE
+ * sets its facts.
+ */
 function notesOf(node: NodeReport, isLocal: boolean): string {
   const labels = Object.entries(node.labels)
     .slice(0, LABELS_SHOWN_MAX)
@@ -311,7 +336,9 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
   return escapeControls(notes.join(', '));
 }
 
-/** A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere` */
+/**
+ * A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere`
+ */
 export function shortStatus(
   status: Pick<StatusReport, 'nodes' | 'local_node'>,
   only?: NodeReport,

@@ -19,7 +19,10 @@ export const painter =
 
 type Row = readonly Cell[];
 
-/** The first row of a table. @param right headers of columns that are flush right */
+/**
+ * The first row of a table.
+ * @param right headers of columns that are flush right
+ */
 export const headerOf = (headers: readonly string[], right: readonly string[]): Row =>
   headers.map((text) => ({ text, colour: 'dim', right: right.includes(text) }));
 
@@ -35,7 +38,10 @@ export function textTable(rows: readonly Row[], paint: Paint): string {
   return rows.map((row) => row.map(cellText).join(' '.repeat(GAP)).trimEnd()).join('\n');
 }
 
-/** Cuts texts of the last column so that the table fits `columns`, if `charsMin` allows. The `kept` end stays. */
+/**
+ * Cuts texts of the last column so that the table fits `columns`, if `charsMin` allows. The `kept`
+ * end stays.
+ */
 export function fitted(
   rows: readonly Row[],
   columns: number | null,
@@ -59,8 +65,10 @@ export function cutCell(cell: Cell, width: number, kept: 'start' | 'end'): Cell 
 }
 
 /**
- * Leaves out columns until the table is no wider than the terminal, first those at the start of `leaveOut`.
- * @param cut shortens texts, which is tried before a column is left out; `isLastTry` if no more can be left out
+ * Leaves out columns until the table is no wider than the terminal, first those at the start of
+ * `leaveOut`.
+ * @param cut shortens texts, which is tried before a column is left out; `isLastTry` if no more can
+ *   be left out
  */
 export function narrowed(
   rows: readonly Row[],
@@ -81,7 +89,10 @@ export function withoutColumn(rows: readonly Row[], header: string): readonly Ro
   return rows.map((row) => row.filter((_, column) => column !== at));
 }
 
-/** Wraps a text at spaces. A word that is wider than the terminal stays whole, and the terminal wraps it. */
+/**
+ * Wraps a text at spaces. A word that is wider than the terminal stays whole, and the terminal
+ * wraps it.
+ */
 export function wrapped(text: string, columns: number | null, indent = ''): string {
   if (columns === null || displayWidth(text) <= columns) return text;
   const lines: string[] = [];
@@ -120,7 +131,10 @@ export function displayWidth(text: string): number {
   return charactersOf(text).reduce((cells, character) => cells + cellsOf(character), 0);
 }
 
-/** Cuts a text to a width, between characters as people see them, and adds no `…`. @param kept which side stays */
+/**
+ * Cuts a text to a width, between characters as people see them, and adds no `…`.
+ * @param kept which side stays
+ */
 export function cutToWidth(text: string, cells: number, kept: 'start' | 'end'): string {
   const characters = charactersOf(text);
   let left = cells;
@@ -136,7 +150,10 @@ function charactersOf(text: string): string[] {
   return Array.from(segmenter.segment(text), ({ segment }) => segment);
 }
 
-/** The width of one character. The regexes are local, since at module level they would slow each start by 1 ms. */
+/**
+ * The width of one character. The regexes are local, since at module level they would slow each
+ * start by 1 ms.
+ */
 function cellsOf(character: string): number {
   if (/^[\p{Mark}\p{Cf}]/u.test(character)) return 0;
   // Wide and fullwidth characters as far as names and commands have them (UAX #11), and emoji.

@@ -1,4 +1,5 @@
-// `meshwork workspaces check`: asks the daemon to audit this project's trees, and prints each difference with its reason.
+// `meshwork workspaces check`: asks the daemon to audit this project's trees, and prints each
+// difference with its reason.
 import { countOf, escapeControls, formatSize } from '../util/index.ts';
 import { currentFolder } from '../platform/current-folder.ts';
 import type { AuditReport, DifferenceReason, ReportedDifference } from '../protocol/sync/audit.ts';
@@ -40,7 +41,10 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   temporary: 'a temporary file of meshwork',
 };
 
-/** @returns 1 if a difference has no reason, and 125 if there are trees, but none of them could be checked */
+/**
+ * @returns 1 if a difference has no reason, and 125 if there are trees, but none of them could be
+ *   checked
+ */
 export async function checkWorkspacesCommand(
   context: CliContext,
   node: string | undefined,

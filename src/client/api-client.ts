@@ -1,11 +1,13 @@
 // How does a program use the daemon?
 //
-// The CLI, the MCP server and the page are clients: processes that talk to their machine's daemon through its control
-// socket. This folder has what they share. `ApiClient` is the connection; it opens the socket again after a restart of
-// the daemon. `job-spec.ts` makes a job from a command and its options, `job-session.ts` follows one submitted job with
-// its input and output, and `logs.ts` reads the output of any job.
-// `batch/` runs many jobs for `map` and `parallel_execute`, and `split/` builds on it to run one test suite on several
-// nodes. `daemon-control.ts` and `system-service.ts` start and stop the daemon itself.
+// The CLI, the MCP server and the page are clients: processes that talk to their machine's daemon
+// through its control socket. This folder has what they share. `ApiClient` is the connection; it
+// opens the socket again after a restart of the daemon. `job-spec.ts` makes a job from a command
+// and its options, `job-session.ts` follows one submitted job with its input and output, and
+// `logs.ts` reads the output of any job.
+// `batch/` runs many jobs for `map` and `parallel_execute`, and `split/` builds on it to run one
+// test suite on several nodes. `daemon-control.ts` and `system-service.ts` start and stop the
+// daemon itself.
 
 import { statSync } from 'node:fs';
 import { hasCode, MeshError, systemCodeOf } from '../util/index.ts';
@@ -31,10 +33,16 @@ const RECONNECT_MS = DEFAULT_TIMINGS.restoreMs;
 const RECONNECT_POLL_MS = 50;
 /** What reading and writing fail with if the other side has closed the socket. */
 const SOCKET_CLOSED_CODES: readonly string[] = ['ECONNRESET', 'EPIPE'];
-/** How a daemon of an older release refuses an unknown method or option: these are zod's error messages. */
+/**
+ * How a daemon of an older release refuses an unknown method or option: these are zod's error
+ * messages.
+ */
 const UNKNOWN_REQUEST = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
 
-/** Connects the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of the daemon. */
+/**
+ * Connects the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of
+ * the daemon.
+ */
 export class ApiClient {
   readonly #open: () => Promise<ApiConnection>;
   #connection: ApiConnection;
@@ -60,14 +68,18 @@ export class ApiClient {
     return this.#connection.closed && this.#reconnecting === null;
   }
 
-  /** @throws MeshError with the daemon's code; `protocol_mismatch` if the daemon's release does not have the method */
+  /**
+   * @throws MeshError with the daemon's code; `protocol_mismatch` if the daemon's release does not
+   *   have the method
+   */
   async call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]> {
     for (;;) {
       const connection = this.#reconnecting === null ? this.#connection : await this.#reconnecting;
       try {
         return (await connection.request(method, params)) as ApiResults[M];
       } catch (error) {
-        // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests themselves.
+        // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests
+        // themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
         if (waitsForEnd && connection.closed && connection.canReconnect)
           await this.#nextConnection();
@@ -83,7 +95,10 @@ export class ApiClient {
     return new JobSession(this.#link, spec, io);
   }
 
-  /** Delivers each byte once, in order (see `readLogs`). @throws MeshError `job_unknown`, `offset_out_of_range`, … */
+  /**
+   * Delivers each byte once, in order (see `readLogs`).
+   * @throws MeshError `job_unknown`, `offset_out_of_range`, …
+   */
   logs(request: LogsRequest, io: LogsIo): Promise<ApiResults['logs']> {
     return readLogs(this.#link, request, io);
   }
@@ -109,7 +124,10 @@ export class ApiClient {
     return this.#reconnecting;
   }
 
-  /** Throws `lost` after RECONNECT_MS, or at once if the daemon has said that no new daemon will replace it. */
+  /**
+   * Throws `lost` after RECONNECT_MS, or at once if the daemon has said that no new daemon will
+   * replace it.
+   */
   async #reconnect(): Promise<ApiConnection> {
     const reason = await this.#connection.whenClosed;
     const deadlineMs = performance.now() + RECONNECT_MS;
@@ -143,7 +161,8 @@ export async function connectNextDaemon(
       const since = ifThere(() => statSync(home.restarting), NO_ACCESS)?.mtimeMs ?? 0;
       const isRestarting = Math.abs(Date.now() - since) < RECONNECT_MS;
       if (!isGone || (isLastTry && !isRestarting)) throw error;
-      // The next daemon removes the restart marker once it listens, which may have been after this try.
+      // The next daemon removes the restart marker once it listens, which may have been after this
+      // try.
       isLastTry = !isRestarting;
     }
     if (!isLastTry) await pause(RECONNECT_POLL_MS);

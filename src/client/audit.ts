@@ -9,7 +9,10 @@ export type { AuditCheck } from '../mesh/audit/audit-chain.ts';
 const WRITING_MS = 50;
 const TRIES_MAX = 5;
 
-/** Checks the audit log. @param lastWritten asks the daemon for the hash of its last line; null without an answer */
+/**
+ * Checks the audit log.
+ * @param lastWritten asks the daemon for the hash of its last line; null without an answer
+ */
 export async function verifyAudit(
   { auditLog }: Home,
   lastWritten: () => Promise<string | null>,

@@ -50,17 +50,26 @@ interface OpenRequest {
   readonly onEvent: (event: JobEvent | GroupEvent) => void;
 }
 
-/** One socket to this machine's daemon. Once lost it stays closed: ApiClient opens another one when that is needed. */
+/**
+ * One socket to this machine's daemon. Once lost it stays closed: ApiClient opens another one when
+ * that is needed.
+ */
 export class ApiConnection {
   readonly daemon: { readonly pid: number; readonly version: string };
   readonly whenClosed: Promise<string>;
-  /** False if the daemon said that no new daemon will replace it, or if this side closed the connection. */
+  /**
+   * False if the daemon said that no new daemon will replace it, or if this side closed the
+   * connection.
+   */
   canReconnect = true;
   readonly #channel: FrameSocket;
   readonly #hello: DaemonHello;
   readonly #pending = new Pending<number, Result<unknown, MeshError>, OpenRequest>();
   #lastId = 0;
-  /** The id of the last request that a restarting daemon acted on. Later submissions can safely be sent again. */
+  /**
+   * The id of the last request that a restarting daemon acted on. Later submissions can safely be
+   * sent again.
+   */
   #lastHandledId = Infinity;
   #isEnvironmentSent = false;
   #settleClosed: (reason: string) => void = () => undefined;
@@ -82,7 +91,8 @@ export class ApiConnection {
   }
 
   /**
-   * Sends a request; rejects with the daemon's error, or `lost`. Sends this process's environment first if needed.
+   * Sends a request; rejects with the daemon's error, or `lost`. Sends this process's environment
+   * first if needed.
    * @param more variables that are added to that environment for this request alone
    */
   request(
@@ -101,7 +111,8 @@ export class ApiConnection {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
       this.#isEnvironmentSent = more === undefined;
-      // An older daemon refuses the `environment` request, which is harmless: it treats the environment as before.
+      // An older daemon refuses the `environment` request, which is harmless: it treats the
+      // environment as before.
       ignoreFailure(this.request('environment', { variables: { ...variables, ...more } }));
     }
     if (this.closed) return Promise.reject(connectionLost('the connection is closed'));
@@ -174,11 +185,17 @@ export const connectionLost = (reason: string): MeshError =>
     `the connection to this machine's daemon was lost (${reason}); the jobs of this connection are ended`,
   );
 
-/** The error for a submission that a restarting daemon has certainly not accepted, so that it can be sent again. */
+/**
+ * The error for a submission that a restarting daemon has certainly not accepted, so that it can be
+ * sent again.
+ */
 export const daemonRestarting = (): MeshError =>
   new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
 
-/** Whether a request has an option that a daemon from before rounds (no `rounds` in its hello) would ignore. */
+/**
+ * Whether a request has an option that a daemon from before rounds (no `rounds` in its hello) would
+ * ignore.
+ */
 function needsRounds(method: ApiMethod, params: unknown): boolean {
   if (method === 'apply') return (params as ApiParams<'apply'>).paths !== undefined;
   if (method !== 'submit' && method !== 'explain') return false;
@@ -188,7 +205,10 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
   );
 }
 
-/** Whether a job uses locks, `shell --no-record` or `ports open`, which a daemon without `locks` in hello ignores. */
+/**
+ * Whether a job uses locks, `shell --no-record` or `ports open`, which a daemon without `locks` in
+ * hello ignores.
+ */
 function needsLockSupport(method: ApiMethod, params: unknown): boolean {
   const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
   return (
@@ -196,7 +216,10 @@ function needsLockSupport(method: ApiMethod, params: unknown): boolean {
   );
 }
 
-/** Removes newer fields from a job's spec, since the daemon of the first release refuses fields it does not know. */
+/**
+ * Removes newer fields from a job's spec, since the daemon of the first release refuses fields it
+ * does not know.
+ */
 function withoutNewFields(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
   const later = {
@@ -222,7 +245,10 @@ export function olderDaemonError(
   return new MeshError('protocol_mismatch', text, cause);
 }
 
-/** This process's environment for jobs, without `MESHWORK_*` variables. @returns null if it is too large to be sent */
+/**
+ * This process's environment for jobs, without `MESHWORK_*` variables.
+ * @returns null if it is too large to be sent
+ */
 function ownEnvironment(): ClientEnvironment | null {
   const variables: Record<string, string> = {};
   for (const [name, value] of Object.entries(
@@ -264,7 +290,8 @@ export function openConnection(
     });
     const channel = new FrameSocket(socket, 'first', {
       onControl: (json) => {
-        // The cast is safe: the daemon is this user's own, and another version is refused by its hello.
+        // The cast is safe: the daemon is this user's own, and another version is refused by its
+        // hello.
         const message = JSON.parse(json) as ApiDaemonMessage;
         if (message.t === 'hello') onHello(message);
         else connection?.onMessage(message);
@@ -299,5 +326,8 @@ export function openConnection(
   });
 }
 
-/** Ignores a promise's outcome, without an unhandled rejection. Each caller says why a failure is acceptable. */
+/**
+ * Ignores a promise's outcome, without an unhandled rejection. Each caller says why a failure is
+ * acceptable.
+ */
 export const ignoreFailure = (call: Promise<unknown>): void => void Promise.allSettled([call]);

@@ -1,4 +1,5 @@
-// Finds the daemon of a MESHWORK_HOME, starts one (detached, or through the system's service manager), or stops it.
+// Finds the daemon of a MESHWORK_HOME, starts one (detached, or through the system's service
+// manager), or stops it.
 import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -33,15 +34,24 @@ import { mayBeBlocked } from '../platform/local-network-advice.ts';
 export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
 export { type Home, isDefaultHome, resolveHome } from '../settings/home-paths.ts';
 
-/** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
+/**
+ * Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not
+ * count.
+ */
 export const isRunning = (pid: number): boolean => system.process(pid) !== null;
 
-/** A first start reads tool versions and the login environment, which takes seconds, and machines may be slow. */
+/**
+ * A first start reads tool versions and the login environment, which takes seconds, and machines
+ * may be slow.
+ */
 const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 25;
 const START_REPORT_BYTES_MAX = 8192;
 
-/** Makes and checks the home and checks the settings, so that `restart` stops no daemon that it can't replace. */
+/**
+ * Makes and checks the home and checks the settings, so that `restart` stops no daemon that it
+ * can't replace.
+ */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
   const { loadConfig } = await import('../settings/load-config.ts');
   try {
@@ -57,21 +67,31 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
   }
 }
 
-/** Writes the node's name into config.toml. The parser is loaded late, since short commands load this file. */
+/**
+ * Writes the node's name into config.toml. The parser is loaded late, since short commands load
+ * this file.
+ */
 export const saveName = async (file: string, name: string): Promise<void> =>
   (await import('../settings/save-name.ts')).saveName(file, name);
 
-/** The command line of a daemon, as `up` or a service manager starts it. The capture group is its home. */
+/**
+ * The command line of a daemon, as `up` or a service manager starts it. The capture group is its
+ * home.
+ */
 const DAEMON_LINE = / --home (.+) up --foreground(?: |$)/;
 
-/** Finds another home in which this user's node runs, so that no second node is started by mistake; else null. */
+/**
+ * Finds another home in which this user's node runs, so that no second node is started by mistake;
+ * else null.
+ */
 export function otherNodeHome(home: Home): string | null {
   if (!isDefaultHome(home) || existsSync(home.identity)) return null;
   for (const { pid, line } of system.ownCommandLines()) {
     const path = DAEMON_LINE.exec(line)?.[1];
     if (path === undefined) continue;
     const environment = environmentOf(pid);
-    // In tests and containers several home directories may share one account; only a daemon with the same HOME counts.
+    // In tests and containers several home directories may share one account; only a daemon with
+    // the same HOME counts.
     if (environment === '' || environment.includes(`\0HOME=${homedir()}\0`)) return path;
   }
   return null;
@@ -91,7 +111,10 @@ interface LaunchOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** Connects to this home's daemon, or starts one. @throws MeshError with the daemon's own code if it cannot start */
+/**
+ * Connects to this home's daemon, or starts one.
+ * @throws MeshError with the daemon's own code if it cannot start
+ */
 export async function ensureDaemon(
   home: Home,
   client: 'cli' | 'mcp',
@@ -110,7 +133,8 @@ export async function ensureDaemon(
     if (api !== null) return { api, started: starting.isOurs(api.daemon.pid) };
     const failure = starting.failure();
     if (failure !== null) {
-      // Another process may have started the daemon at the same moment; then this one ended because of the lock.
+      // Another process may have started the daemon at the same moment; then this one ended because
+      // of the lock.
       const other = await connect();
       if (other !== null) return { api: other, started: false };
       if (failure.code !== 'already_running') {
@@ -143,7 +167,10 @@ export async function installedService(home: Home): Promise<SystemService | null
     : null;
 }
 
-/** Starts the daemon through the installed service, which stores new flags, or detached if no service is usable. */
+/**
+ * Starts the daemon through the installed service, which stores new flags, or detached if no
+ * service is usable.
+ */
 async function start(home: Home, options: LaunchOptions): Promise<Starting> {
   const service = await installedService(home);
   if (service === null) return startDetached(home, options);
@@ -201,7 +228,10 @@ function startDetached(home: Home, options: LaunchOptions): Starting {
   };
 }
 
-/** Reads why the daemon could not start from the last line of its report. @param exit how its process ended */
+/**
+ * Reads why the daemon could not start from the last line of its report.
+ * @param exit how its process ended
+ */
 function readFailure(reportPath: string, exit: string): MeshError {
   const text = readFileSync(reportPath, 'utf8').slice(-START_REPORT_BYTES_MAX).trim();
   const last = parseJson(text.split('\n').at(-1) ?? '');
@@ -217,7 +247,10 @@ function readFailure(reportPath: string, exit: string): MeshError {
 const DOWN_TIMEOUT_MS = 60_000;
 const POLL_DOWN_MS = 20;
 
-/** Ends the daemon, with `drain` once its jobs have finished, and waits for that. @returns how many jobs were ended */
+/**
+ * Ends the daemon, with `drain` once its jobs have finished, and waits for that.
+ * @returns how many jobs were ended
+ */
 export async function bringDown(api: ApiClient, drain: boolean): Promise<number> {
   try {
     const { jobs_ended: jobsEnded } = await api.call('down', { drain });
@@ -230,14 +263,20 @@ export async function bringDown(api: ApiClient, drain: boolean): Promise<number>
   }
 }
 
-/** Stops the service, which would otherwise restart the daemon. @returns when it next starts; null without a service */
+/**
+ * Stops the service, which would otherwise restart the daemon.
+ * @returns when it next starts; null without a service
+ */
 export async function stopService(home: Home): Promise<'boot' | 'login' | null> {
   const service = await installedService(home);
   await service?.host.stop();
   return service?.startsAt() ?? null;
 }
 
-/** Waits until the daemon's process has ended. @throws MeshError `timeout` */
+/**
+ * Waits until the daemon's process has ended.
+ * @throws MeshError `timeout`
+ */
 export async function waitForExit(pid: number): Promise<void> {
   if (await pollFor(() => !isRunning(pid) || null, POLL_DOWN_MS, DOWN_TIMEOUT_MS)) return;
   const remedy = `\`${cliCommand('doctor')}\` says what to do`;
@@ -247,7 +286,10 @@ export async function waitForExit(pid: number): Promise<void> {
 const LINKS_MS_MAX = 8000;
 const LINKS_POLL_MS = 100;
 
-/** The daemon's report, once no peer `isPending` or after LINKS_MS_MAX. Only a dial shows why a peer has no link. */
+/**
+ * The daemon's report, once no peer `isPending` or after LINKS_MS_MAX. Only a dial shows why a peer
+ * has no link.
+ */
 export async function reportAfterDials(
   api: ApiClient,
   isPending = (peer: PeerFindings): boolean => peer.dialling === true,
@@ -258,7 +300,10 @@ export async function reportAfterDials(
   }
 }
 
-/** Waits until a new daemon has dialled or linked each peer. @returns notices about the unreachable ones */
+/**
+ * Waits until a new daemon has dialled or linked each peer.
+ * @returns notices about the unreachable ones
+ */
 export async function linkNotices(api: ApiClient): Promise<string[]> {
   const isPending = ({ state, reachable, dials }: PeerFindings): boolean =>
     state !== 'left' &&
@@ -267,7 +312,8 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
   const report = await reportAfterDials(api, isPending);
   const peers = report.peers.filter(({ state }) => state !== 'left');
   const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
-  // macOS may block only outgoing connections, so a peer can be linked although this node could not dial it.
+  // macOS may block only outgoing connections, so a peer can be linked although this node could not
+  // dial it.
   const blocked = peers.filter(
     ({ dials }) => mayBeBlocked(dials) && dials.every(({ kind }) => kind !== 'linked'),
   );

@@ -1,4 +1,7 @@
-/** A separate file, so that a coding agent's hook can find MESHWORK_HOME without loading the daemon's code. */
+/**
+ * A separate file, so that a coding agent's hook can find MESHWORK_HOME without loading the
+ * daemon's code.
+ */
 export {
   ensureHome,
   hasNode,

@@ -18,7 +18,10 @@ import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
 /** How many daemons in a row may turn a job away because they are being restarted. */
 const RESTARTS_MAX = 8;
 
-/** The input and the output handlers of a job. Each byte is delivered once, even if the daemon restarts. */
+/**
+ * The input and the output handlers of a job. Each byte is delivered once, even if the daemon
+ * restarts.
+ */
 export interface JobIo {
   readonly stdin: Readable | null;
   readonly onStdout: OutputHandler;
@@ -33,14 +36,20 @@ export const NO_IO: JobIo = { stdin: null, onStdout: () => undefined, onStderr: 
 
 export type JobHandle = Pick<JobSession, keyof JobSession>;
 
-/** One submitted job as its client sees it: submits the job, moves its bytes, and finds it again after a restart. */
+/**
+ * One submitted job as its client sees it: submits the job, moves its bytes, and finds it again
+ * after a restart.
+ */
 export class JobSession {
   /**
-   * The job's result without its output, which the handlers have by then; unfinished for a background job. Rejects if
-   * the daemon refused the job or went away for good, or if stdin or an output handler failed. The job is ended then.
+   * The job's result without its output, which the handlers have by then; unfinished for a
+   * background job. Rejects if the daemon refused the job or went away for good, or if stdin or an
+   * output handler failed. The job is ended then.
    */
   readonly result: Promise<RunObject>;
-  /** The job's id, once the daemon has accepted it. Rejects as `result` does if the daemon refuses. */
+  /**
+   * The job's id, once the daemon has accepted it. Rejects as `result` does if the daemon refuses.
+   */
   readonly job: Promise<string>;
   readonly #link: DaemonLink;
   readonly #spec: JobSpec;
@@ -68,7 +77,10 @@ export class JobSession {
     ignoreFailure(this.job);
   }
 
-  /** Ends the job's processes; `result` then resolves. Only the first call counts. @param signal for the command */
+  /**
+   * Ends the job's processes; `result` then resolves. Only the first call counts.
+   * @param signal for the command
+   */
   cancel(signal: StopSignal = 'SIGTERM'): void {
     if (this.#cancelled.signal.aborted) return;
     this.#stopSignal = signal;
@@ -76,7 +88,10 @@ export class JobSession {
     if (this.#id !== null) this.#tryToCancel(this.#id);
   }
 
-  /** Leaves the job in the background; `result` is then unfinished. @returns false if the job had ended already */
+  /**
+   * Leaves the job in the background; `result` is then unfinished.
+   * @returns false if the job had ended already
+   */
   async detach(): Promise<boolean> {
     return (await this.#link.call('detach', { job: (await this.job) as JobId })).detached;
   }
@@ -87,23 +102,35 @@ export class JobSession {
     if (this.#id !== null) ignoreFailure(this.#link.call('resize', { job: this.#id, size }));
   }
 
-  /** Stops or continues the command, or has it draw its terminal anew. @throws MeshError */
+  /**
+   * Stops or continues the command, or has it draw its terminal anew.
+   * @throws MeshError
+   */
   async steer(steering: Steering): Promise<Steered> {
     this.#wasContinued ||= steering.act === 'continue';
     return this.#link.call('steer', { job: await this.job, steering });
   }
 
-  /** Stops reading one output. The job goes on, and its command gets SIGPIPE if it writes more there. */
+  /**
+   * Stops reading one output. The job goes on, and its command gets SIGPIPE if it writes more
+   * there.
+   */
   closeOutput(name: 'stdout' | 'stderr'): void {
     (name === 'stdout' ? this.#stdout : this.#stderr).drop();
   }
 
-  /** The bytes read from stdin if the job consumed none of them, as after a refusal; null if it consumed some. */
+  /**
+   * The bytes read from stdin if the job consumed none of them, as after a refusal; null if it
+   * consumed some.
+   */
   unusedInput(): readonly Uint8Array[] | null {
     return this.#stdin === null ? [] : this.#stdin.unused;
   }
 
-  /** Waits for the result and all output. Throws what an output handler threw, or why stdin can't be read. */
+  /**
+   * Waits for the result and all output. Throws what an output handler threw, or why stdin can't be
+   * read.
+   */
   async #run(): Promise<RunObject> {
     try {
       const result = await this.#submitAndWait();
@@ -116,14 +143,18 @@ export class JobSession {
         `stdin cannot be read here (${messageOf(fault.error)}): the command was ended`,
       );
     } finally {
-      // After a refused submission the daemon never opens these streams, so nothing else would end them.
+      // After a refused submission the daemon never opens these streams, so nothing else would end
+      // them.
       this.#stdout.drop();
       this.#stderr.drop();
       this.#stdin?.stop();
     }
   }
 
-  /** Submits the job and waits for its result. If the daemon restarts meanwhile, goes on with the next one. */
+  /**
+   * Submits the job and waits for its result. If the daemon restarts meanwhile, goes on with the
+   * next one.
+   */
   async #submitAndWait(): Promise<RunObject> {
     const link = this.#link.connection();
     let connection = link instanceof Promise ? await link : link;
@@ -137,7 +168,8 @@ export class JobSession {
           answer = this.#submit(connection);
           continue;
         }
-        // A job without an id can't be found again. Reconnect anyway: later jobs of its batch need the new daemon.
+        // A job without an id can't be found again. Reconnect anyway: later jobs of its batch need
+        // the new daemon.
         if (connection.closed && connection.canReconnect && this.#id === null)
           ignoreFailure(this.#link.reconnect());
         if (!connection.closed || this.#id === null) throw error;
@@ -164,7 +196,8 @@ export class JobSession {
     };
     if (this.#stdin !== null && stdinId !== null) this.#stdin.moveTo(mux, stdinId);
     else if (stdin !== null && stdinId !== null) {
-      // A read error cancels the job, except on a terminal, whose loss is reported by a signal instead.
+      // A read error cancels the job, except on a terminal, whose loss is reported by a signal
+      // instead.
       this.#stdin = new InputFeed(
         mux,
         stdinId,
@@ -194,7 +227,10 @@ export class JobSession {
     return this.#request(connection, 'attach', params);
   }
 
-  /** Connects stdin to the new daemon: always for a terminal, otherwise only if the old daemon consumed none of it. */
+  /**
+   * Connects stdin to the new daemon: always for a terminal, otherwise only if the old daemon
+   * consumed none of it.
+   */
   #reattachStdin(mux: StreamMux): { readonly stdin_stream?: number } {
     const { stdin } = this.#io;
     if (stdin === null) return {};
@@ -223,7 +259,10 @@ export class JobSession {
     return connection.request(method, params, onEvent, this.#io.variables) as Promise<RunObject>;
   }
 
-  /** Called again after each restart of the daemon, which may have missed a cancellation, `fg` or a new window size. */
+  /**
+   * Called again after each restart of the daemon, which may have missed a cancellation, `fg` or a
+   * new window size.
+   */
   #onAccepted(job: JobId): void {
     const first = this.#id === null;
     this.#id = job;
@@ -236,7 +275,10 @@ export class JobSession {
     this.#io.onEvent?.({ kind: 'accepted', job });
   }
 
-  /** Waits for a new daemon after the last one did not accept the job. Throws if none comes or the job is cancelled. */
+  /**
+   * Waits for a new daemon after the last one did not accept the job. Throws if none comes or the
+   * job is cancelled.
+   */
   async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
     const next = await this.#unlessCancelled(last.whenClosed.then(() => this.#link.reconnect()));
     if (next !== null) return next;
@@ -249,7 +291,10 @@ export class JobSession {
     throw new MeshError('refused', text);
   }
 
-  /** Waits for the next daemon. Throws if none comes, or at once if the job has got only a part of a piped stdin. */
+  /**
+   * Waits for the next daemon. Throws if none comes, or at once if the job has got only a part of a
+   * piped stdin.
+   */
   async #waitForDaemon(job: JobId, lost: unknown): Promise<ApiConnection> {
     const remedy = `what became of it: \`${cliCommand('jobs')}\` and \`${cliCommand(`logs ${job}`)}\`, once the daemon runs (\`${cliCommand('up')}\`)`;
     const isGiven = this.#stdin === null || this.#stdin.done || this.#stdin.isUntouched;
@@ -278,7 +323,8 @@ export class JobSession {
 
   #tryToCancel(job: JobId): void {
     const signal = this.#stopSignal;
-    // If these fail, the job has ended already, or the daemon is gone and `#onAccepted` cancels again.
+    // If these fail, the job has ended already, or the daemon is gone and `#onAccepted` cancels
+    // again.
     if (signal !== 'SIGTERM') ignoreFailure(this.#link.call('signal', { job, signal }));
     ignoreFailure(this.#link.call('cancel', { job }));
   }

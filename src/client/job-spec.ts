@@ -48,7 +48,10 @@ function callersContext(): Pick<JobSpec, 'context'> {
   return Object.keys(context).length === 0 ? {} : { context };
 }
 
-/** Fills in the defaults of a job. A new option gets its default here, and is set by the client that offers it. */
+/**
+ * Fills in the defaults of a job. A new option gets its default here, and is set by the client that
+ * offers it.
+ */
 export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): JobTemplate => ({
   umask: process.umask(),
   ...callersContext(),
@@ -68,8 +71,10 @@ export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): Jo
 });
 
 /**
- * The environment that a client sends with a job: the variables that every job inherits, and those that the user names.
- * @param named values by name, or a list of NAME=VALUE, and of NAME for the value that the variable has here
+ * The environment that a client sends with a job: the variables that every job inherits, and those
+ * that the user names.
+ * @param named values by name, or a list of NAME=VALUE, and of NAME for the value that the variable
+ *   has here
  * @param option the option's name, with which a refusal begins
  */
 export function environmentOf(
@@ -95,7 +100,10 @@ export function environmentOf(
   return names.size === 0 ? { env: sent } : { env: sent, named_env: [...names] };
 }
 
-/** Validates the lock names that a user gave. @param option the option's name, which begins the error message */
+/**
+ * Validates the lock names that a user gave.
+ * @param option the option's name, which begins the error message
+ */
 export function checkedLocks(
   names: readonly string[] = [],
   option: string,
@@ -110,13 +118,19 @@ export function checkedLocks(
   return names.length === 0 ? {} : { locks: [...names] };
 }
 
-/** Variables in which coding agents name their session. Codex comes first: it may have been started by Claude Code. */
+/**
+ * Variables in which coding agents name their session. Codex comes first: it may have been started
+ * by Claude Code.
+ */
 const AGENT_SESSIONS = [
   ['codex', 'CODEX_THREAD_ID'],
   ['claude', 'CLAUDE_CODE_SESSION_ID'],
 ] as const;
 
-/** Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the terminal. */
+/**
+ * Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the
+ * terminal.
+ */
 export const sessionOf = (env: NodeJS.ProcessEnv, otherwise: string): string =>
   agentSessionOf(env) ?? terminalOf() ?? otherwise;
 
@@ -130,6 +144,7 @@ export function agentSessionOf(env: NodeJS.ProcessEnv): string | null {
 
 /** A command's locks, including those from its project's settings; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
-  // The daemon refuses this if it is too old or the project's settings are wrong. The job itself reports that later.
+  // The daemon refuses this if it is too old or the project's settings are wrong. The job itself
+  // reports that later.
   return ((await api.call('classify', { spec }).catch(nullIfRefused)) ?? spec).locks?.slice();
 }

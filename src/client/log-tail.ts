@@ -4,10 +4,16 @@ import type { LogsRequest } from './logs.ts';
 
 type Log = Pick<LogsRequest, 'job' | 'stream'>;
 
-/** The piece at the end of a log that is read first. Each piece before it is twice as long as the one after. */
+/**
+ * The piece at the end of a log that is read first. Each piece before it is twice as long as the
+ * one after.
+ */
 const FIRST_PIECE_BYTES = 64 * KIB;
 
-/** Finds the offset of the last `lines` lines of a log. It reads backwards from the end, only as far as needed. */
+/**
+ * Finds the offset of the last `lines` lines of a log. It reads backwards from the end, only as far
+ * as needed.
+ */
 export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Promise<number> {
   const size = await sizeOf(api, log);
   if (lines === 0) return size;
@@ -25,7 +31,10 @@ export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Pro
 /** Matches `sizeText` of src/protocol/job-query.ts. */
 const SIZE_TEXT = / has (\d+) bytes?;/;
 
-/** Gets a log's size from the error for a read past its end, since the record of a running job lacks the size. */
+/**
+ * Gets a log's size from the error for a read past its end, since the record of a running job lacks
+ * the size.
+ */
 async function sizeOf(api: ApiClient, log: Log): Promise<number> {
   try {
     const request = { ...log, offset: Number.MAX_SAFE_INTEGER, follow: false };
@@ -39,7 +48,10 @@ async function sizeOf(api: ApiClient, log: Log): Promise<number> {
   }
 }
 
-/** The offsets at which lines begin within a byte range, in order: all of them, or at least the last `wanted`. */
+/**
+ * The offsets at which lines begin within a byte range, in order: all of them, or at least the last
+ * `wanted`.
+ */
 async function lineStarts(
   api: ApiClient,
   log: Log,

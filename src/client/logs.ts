@@ -5,7 +5,10 @@ import { STREAM_WINDOW_BYTES } from '../protocol/stream-mux.ts';
 import { connectionLost, type DaemonLink } from './connection.ts';
 import { OutputReader, type OutputHandler } from './streams.ts';
 
-/** How many gaps may follow each other without a byte between them. A log that outruns its reader has a few. */
+/**
+ * How many gaps may follow each other without a byte between them. A log that outruns its reader
+ * has a few.
+ */
 const EMPTY_PIECES_MAX = 64;
 
 export interface LogsRequest {
@@ -18,7 +21,10 @@ export interface LogsRequest {
 
 export interface LogsIo {
   readonly onBytes: OutputHandler;
-  /** Called when the bytes from `from` up to `to` are not kept (see `gapText`); reading goes on at `to`. */
+  /**
+   * Called when the bytes from `from` up to `to` are not kept (see `gapText`); reading goes on at
+   * `to`.
+   */
   readonly onGap?: (from: number, to: number) => void;
   /** Called when the job was run again: the output of this attempt follows, from its offset 0. */
   readonly onAttempt?: (attempt: number) => void;
@@ -29,7 +35,10 @@ export interface LogsIo {
 export const gapText = (stream: LogStream, from: number, to: number): string =>
   `bytes ${from} to ${to} of ${stream === 'merged' ? 'the output' : stream} were dropped: the job wrote more than is kept (jobs.output_max_bytes), or the disk of its node was full`;
 
-/** Reads a log, and skips its gaps. With `follow`, reads on until the job ends, also over lost links and reruns. */
+/**
+ * Reads a log, and skips its gaps. With `follow`, reads on until the job ends, also over lost links
+ * and reruns.
+ */
 export async function readLogs(
   link: DaemonLink,
   request: LogsRequest,
@@ -67,7 +76,9 @@ export async function readLogs(
   }
 }
 
-/** The gaps around a piece, as [from, to]: at most one before its first byte and one after its last. */
+/**
+ * The gaps around a piece, as [from, to]: at most one before its first byte and one after its last.
+ */
 function gapsIn(
   answer: ApiResults['logs'],
   offset: number,
@@ -79,7 +90,10 @@ function gapsIn(
 
 type PieceRequest = LogsRequest & { readonly attempt: number | null };
 
-/** Reads up to a gap, a new attempt or the end of the log. `answer` is null if the connection was lost first. */
+/**
+ * Reads up to a gap, a new attempt or the end of the log. `answer` is null if the connection was
+ * lost first.
+ */
 async function readPiece(link: DaemonLink, request: PieceRequest, io: LogsIo) {
   const connection = await link.connection();
   if (connection.closed) throw connectionLost('the connection is closed');

@@ -6,7 +6,10 @@ import type { NodeReport, StatusReport } from '../protocol/control-socket.ts';
 export const resolveNode = (typed: string, { nodes }: StatusReport) =>
   lookupNode(typed, nodes as readonly (NodeReport & { readonly id: NodeId })[]);
 
-/** As `resolveNode`. @throws MeshError `unknown_node`, `ambiguous_node` */
+/**
+ * As `resolveNode`.
+ * @throws MeshError `unknown_node`, `ambiguous_node`
+ */
 export function requireNode(typed: string, status: StatusReport): NodeReport {
   const found = resolveNode(typed, status);
   if (!found.ok) throw new MeshError(found.error.code, found.error.message);

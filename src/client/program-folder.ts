@@ -1,4 +1,5 @@
-// The folder of the installed package: how `add` and `upgrade` pack it, recognise its build, and replace it.
+// The folder of the installed package: how `add` and `upgrade` pack it, recognise its build, and
+// replace it.
 import { createHash } from 'node:crypto';
 import {
   accessSync,
@@ -17,7 +18,10 @@ import { hasCode, managerOf, MeshError, MIB, namesOf } from '../util/index.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
 
-/** The size limit of the package, compressed or not. It is five times the size of the package as JSON. */
+/**
+ * The size limit of the package, compressed or not. It is five times the size of the package as
+ * JSON.
+ */
 export const PACKAGE_BYTES_MAX = 80 * MIB;
 /** The folder within the package that has the program from before the last upgrade. */
 export const PREVIOUS = '.previous';
@@ -34,7 +38,10 @@ export const manifestOf = (root: string) =>
     files?: readonly string[];
   };
 
-/** An upgrade's folder lies beside the package, so that a rename installs the new one. npm ignores dot folders. */
+/**
+ * An upgrade's folder lies beside the package, so that a rename installs the new one. npm ignores
+ * dot folders.
+ */
 export function upgradePaths(
   root: string,
 ): Readonly<Record<'folder' | 'lock' | 'fresh' | 'old', string>> {
@@ -47,7 +54,10 @@ export function upgradePaths(
   };
 }
 
-/** Locks the package, not the home, since several nodes may share it. @throws MeshError `refused` if it is locked */
+/**
+ * Locks the package, not the home, since several nodes may share it.
+ * @throws MeshError `refused` if it is locked
+ */
 export function lockForUpgrade(root: string): Promise<Lock> {
   const { folder, lock } = upgradePaths(root);
   mkdirSync(folder, { recursive: true });
@@ -75,14 +85,19 @@ export const sha256Of = (bytes: string | Buffer): string =>
 const packageFiles = (root: string): PackedFile[] =>
   ['package.json', ...(manifestOf(root).files ?? [])].flatMap((path) => filesAt(root, path));
 
-/** File modes are left out, since npm changes them. survey.sh computes the same on another machine. */
+/**
+ * File modes are left out, since npm changes them. survey.sh computes the same on another machine.
+ */
 const hashOfFiles = (files: readonly PackedFile[]): string =>
   sha256Of(JSON.stringify(files.map(([path, , content]) => [path, content])));
 
 /** A hash that is the same for all copies of one build. */
 export const buildHashOf = (root: string): string => hashOfFiles(filesAt(root, 'dist'));
 
-/** Call this before the package goes to another machine. @throws MeshError `refused` if it lacks a file of its build */
+/**
+ * Call this before the package goes to another machine.
+ * @throws MeshError `refused` if it lacks a file of its build
+ */
 export function requireWholePackage(root: string): void {
   const list = ifThere(() => readFileSync(join(root, FILE_LIST), 'utf8'));
   const paths = list === null ? [FILE_LIST] : (JSON.parse(list) as string[]);
@@ -94,13 +109,19 @@ export function requireWholePackage(root: string): void {
     );
 }
 
-/** The package as one buffer, which fits every platform and needs no program such as tar at either end. */
+/**
+ * The package as one buffer, which fits every platform and needs no program such as tar at either
+ * end.
+ */
 export function packProgram(root: string): Buffer {
   requireWholePackage(root);
   return gzipSync(JSON.stringify(packageFiles(root)));
 }
 
-/** Unpacks a package and flushes each file, so that the files survive a power cut after the folder is renamed. */
+/**
+ * Unpacks a package and flushes each file, so that the files survive a power cut after the folder
+ * is renamed.
+ */
 export function unpackProgram(packed: Buffer, to: string): void {
   const files = JSON.parse(
     gunzipSync(packed, { maxOutputLength: PACKAGE_BYTES_MAX }).toString(),
@@ -130,14 +151,20 @@ export function namesBesidePackage(root: string): string[] {
   return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
 }
 
-/** If the package lies in the store of a package manager: says so, and how to upgrade it to `version`. Else null. */
+/**
+ * If the package lies in the store of a package manager: says so, and how to upgrade it to
+ * `version`. Else null.
+ */
 export function whyManaged(root: string, version: string): string | null {
   const manager = managerOf(root);
   if (manager === null) return null;
   return `was installed by ${manager.name}, which alone may replace it. Copy the package there and run: ${manager.install(version)} && meshwork restart`;
 }
 
-/** Why an upgrade must not replace the folder, and what to do; null if it is ours and holds only the package. */
+/**
+ * Why an upgrade must not replace the folder, and what to do; null if it is ours and holds only the
+ * package.
+ */
 export function whyIrreplaceable(root: string, newVersion: string): string | null {
   const managed = whyManaged(root, newVersion);
   if (managed !== null) return managed;
@@ -160,13 +187,19 @@ export interface Build {
   readonly hash: string;
 }
 
-/** The version of a package, and the hash of its files. @param program its dist/cli.js */
+/**
+ * The version of a package, and the hash of its files.
+ * @param program its dist/cli.js
+ */
 export function buildOf(program: string): Build {
   const root = dirname(dirname(program));
   return { version: manifestOf(root).version, hash: hashOfFiles(packageFiles(root)) };
 }
 
-/** Copies the package at `root`, which is self-contained on every platform. @param to a folder, made if missing */
+/**
+ * Copies the package at `root`, which is self-contained on every platform.
+ * @param to a folder, made if missing
+ */
 export function copyPackage(root: string, to: string): void {
   for (const name of ['package.json', ...(manifestOf(root).files ?? [])]) {
     mkdirSync(dirname(join(to, name)), { recursive: true });

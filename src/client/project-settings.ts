@@ -1,2 +1,5 @@
-/** A separate file, so that the shims can parse a project's settings without loading the sync engine. */
+/**
+ * A separate file, so that the shims can parse a project's settings without loading the sync
+ * engine.
+ */
 export { checkProjectSettings } from '../sync/origin/project-settings.ts';

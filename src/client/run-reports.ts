@@ -5,7 +5,9 @@ import type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 
 export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | null };
 
-/** The run object of a command that was refused or lost. Its keys are in the order of docs/cli.md. */
+/**
+ * The run object of a command that was refused or lost. Its keys are in the order of docs/cli.md.
+ */
 export function refusalReport(error: unknown, cwd: string | null): RunReport {
   const code = errorCodeOf(error);
   const lost = code === 'lost';
@@ -20,11 +22,17 @@ export function refusalReport(error: unknown, cwd: string | null): RunReport {
   };
 }
 
-/** Whether the command ran to its own end or its time limit, so that there is no reason to run it again. */
+/**
+ * Whether the command ran to its own end or its time limit, so that there is no reason to run it
+ * again.
+ */
 export const ranToEnd = ({ reason }: RunReport): boolean =>
   reason === 'exited' || reason === 'signaled' || reason === 'timeout';
 
-/** For the `catch` of a request whose answer is not needed: turns each MeshError into null, and throws bugs. */
+/**
+ * For the `catch` of a request whose answer is not needed: turns each MeshError into null, and
+ * throws bugs.
+ */
 export function nullIfRefused(error: unknown): null {
   if (error instanceof MeshError) return null;
   throw error;
@@ -46,7 +54,9 @@ export function changeCounts(changes: Changes): Readonly<Record<ChangeKind, numb
 
 const NAMES_THAT_STAY = /^(.+?)(?: and \d+ more)? stays? on /;
 
-/** Whether a notice says why this stayed and how it comes. That way may be another one than `--out`. */
+/**
+ * Whether a notice says why this stayed and how it comes. That way may be another one than `--out`.
+ */
 export function isExplained({ path }: LeftThere, notices: readonly string[]): boolean {
   const name = namesOf([path]);
   return notices.some(

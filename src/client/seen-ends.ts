@@ -4,12 +4,18 @@ import { DAY_MS } from '../util/index.ts';
 import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import type { Home } from './home-paths.ts';
 
-/** Marker files are deleted after this time, so a job that ended longer ago must not be reported as new. */
+/**
+ * Marker files are deleted after this time, so a job that ended longer ago must not be reported as
+ * new.
+ */
 export const SEEN_KEPT_MS = 7 * DAY_MS;
 const READING = 'reading';
 const CREATE_ERRORS = [...NO_ACCESS, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
 
-/** Records which job endings an agent's session has seen, as empty marker files shared by MCP server and hooks. */
+/**
+ * Records which job endings an agent's session has seen, as empty marker files shared by MCP server
+ * and hooks.
+ */
 export class SeenEnds {
   readonly #folder: string;
   readonly #session: string;
@@ -20,7 +26,10 @@ export class SeenEnds {
     this.#session = encodeURIComponent(session);
   }
 
-  /** Marks a job's end as seen. @returns false if it was marked before or can't be marked, so a report may repeat */
+  /**
+   * Marks a job's end as seen.
+   * @returns false if it was marked before or can't be marked, so a report may repeat
+   */
   mark(job: string): boolean {
     ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), CREATE_ERRORS);
     return (
@@ -32,7 +41,10 @@ export class SeenEnds {
     return existsSync(this.#fileOf(job));
   }
 
-  /** Whether an MCP tool call is in progress that may be about to tell the agent that a job has ended. */
+  /**
+   * Whether an MCP tool call is in progress that may be about to tell the agent that a job has
+   * ended.
+   */
   get isReading(): boolean {
     return this.has(READING);
   }

@@ -5,13 +5,19 @@ import {
   type StreamMux,
 } from '../protocol/stream-mux.ts';
 
-/** If the handler returns a promise, at most two more windows (2 MiB) are delivered until that promise settles. */
+/**
+ * If the handler returns a promise, at most two more windows (2 MiB) are delivered until that
+ * promise settles.
+ */
 export type OutputHandler = (bytes: Uint8Array) => void | Promise<void>;
 
 /** What an output handler threw, or why stdin cannot be read. */
 type Fault = { readonly error: unknown } | null;
 
-/** Reads one output of a job, across reconnections. Once its handler has failed, the rest is dropped. */
+/**
+ * Reads one output of a job, across reconnections. Once its handler has failed, the rest is
+ * dropped.
+ */
 export class OutputReader {
   receivedBytes = 0;
   readonly #handler: OutputHandler;
@@ -28,7 +34,10 @@ export class OutputReader {
     this.#onFault = onFault;
   }
 
-  /** Opens a stream for the bytes. @returns the id to name in the request that asks for them */
+  /**
+   * Opens a stream for the bytes.
+   * @returns the id to name in the request that asks for them
+   */
   open(mux: StreamMux): number {
     const id = mux.nextId();
     this.#ended = new Promise((resolve) => (this.#end = resolve));
@@ -90,7 +99,10 @@ export class InputFeed {
   #stream: OutgoingStream;
   #hasEnded = false;
 
-  /** @param onFault called if the source cannot be read. If null, the command sees the end of its input instead */
+  /**
+   * @param onFault called if the source cannot be read. If null, the command sees the end of its
+   *   input instead
+   */
   constructor(mux: StreamMux, id: number, source: Readable, onFault: (() => void) | null) {
     this.#source = source;
     this.#onFault = onFault;
@@ -98,12 +110,18 @@ export class InputFeed {
     source.on('data', this.#onData).on('end', this.#onEnd).on('error', this.#onError);
   }
 
-  /** True if the daemon has taken no byte yet, so that the input may start anew over another connection. */
+  /**
+   * True if the daemon has taken no byte yet, so that the input may start anew over another
+   * connection.
+   */
   get isUntouched(): boolean {
     return this.unused !== null;
   }
 
-  /** Sends the input anew over another connection. Call this right before the request that names the stream `id`. */
+  /**
+   * Sends the input anew over another connection. Call this right before the request that names the
+   * stream `id`.
+   */
   moveTo(mux: StreamMux, id: number): void {
     this.done = false;
     this.#stream = this.#open(mux, id);
@@ -124,7 +142,8 @@ export class InputFeed {
       },
       onAbort: () => {
         if (mux.isDead && this.isUntouched) return;
-        // A live daemon wants no more input. A dead one never got the rest, so the input isn't done.
+        // A live daemon wants no more input. A dead one never got the rest, so the input isn't
+        // done.
         if (!mux.isDead) this.done = true;
         this.stop();
       },

@@ -21,13 +21,19 @@ import { missingFolders, noteMadeFolders, tidyMadeFolders } from '../settings/ma
 import { writeJsonFile } from '../platform/json-file.ts';
 import { pollFor } from '../platform/pause.ts';
 
-/** How long to wait until the service manager notices that the daemon has ended. Only then will it start another. */
+/**
+ * How long to wait until the service manager notices that the daemon has ended. Only then will it
+ * start another.
+ */
 const EXIT_SEEN_MS_MAX = 5000;
 const RECHECK_MS = 50;
 const HASH_CHARS = 12;
 /** More than any unit or property list with a long PATH. */
 const UNIT_BYTES_MAX = 16 * KIB;
-/** Temporary or relative folders of PATH: they belong to one shell or project, and must not go into a service. */
+/**
+ * Temporary or relative folders of PATH: they belong to one shell or project, and must not go into
+ * a service.
+ */
 const TRANSIENT_FOLDER = /\/fnm_multishells\/|\/node_modules\/\.bin$|^(?!\/)/;
 const CONTROL = /\p{Cc}/u;
 
@@ -72,7 +78,8 @@ function readRecord(home: Home): ServiceRecord | null {
   try {
     if (text === null) return null;
     const record = JSON.parse(text) as Partial<ServiceRecord>;
-    // Another program's file of this name must be neither rewritten nor removed, nor the file that it names.
+    // Another program's file of this name must be neither rewritten nor removed, nor the file that
+    // it names.
     if (typeof record.sum !== 'string' || !Array.isArray(record.flags))
       throw new Error('meshwork has not written it');
     return record as ServiceRecord;
@@ -89,7 +96,10 @@ export class SystemService {
   readonly #home: Home;
   #record: ServiceRecord | null;
 
-  /** @param scope used if no service is installed yet @throws MeshError `io` if service.json is damaged */
+  /**
+   * @param scope used if no service is installed yet
+   * @throws MeshError `io` if service.json is damaged
+   */
   constructor(home: Home, scope: ServiceScope = 'user') {
     const record = readRecord(home);
     const Host = system.serviceManager === 'launchd' ? Launchd : Systemd;
@@ -115,13 +125,19 @@ export class SystemService {
     return this.#record?.env ?? {};
   }
 
-  /** True if the service file was edited after meshwork wrote it, or was not written by meshwork at all. */
+  /**
+   * True if the service file was edited after meshwork wrote it, or was not written by meshwork at
+   * all.
+   */
   get isForeign(): boolean {
     const text = this.#fileText();
     return text !== null && sumOf(text) !== this.#record?.sum;
   }
 
-  /** @throws MeshError `refused`, with `remedy` as a sentence, if writing the file would lose somebody's changes */
+  /**
+   * @throws MeshError `refused`, with `remedy` as a sentence, if writing the file would lose
+   *   somebody's changes
+   */
   requireOwnFile(remedy = `\`${cliCommand('service install --force')}\` replaces it`): void {
     if (!this.isForeign) return;
     const { editCommand } = this.host;
@@ -130,7 +146,10 @@ export class SystemService {
     throw new MeshError('refused', `${text}. ${remedy}${apart}`);
   }
 
-  /** Checks that the service file can be written, before a running daemon is stopped. @throws MeshError `io` */
+  /**
+   * Checks that the service file can be written, before a running daemon is stopped.
+   * @throws MeshError `io`
+   */
   requireDiskSpace(): void {
     try {
       const missing = missingFolders(dirname(this.file));
@@ -161,14 +180,19 @@ export class SystemService {
     );
   }
 
-  /** Writes the file and has the manager read it. @throws MeshError `refused`, `io` */
+  /**
+   * Writes the file and has the manager read it.
+   * @throws MeshError `refused`, `io`
+   */
   async write(start: ServiceStart): Promise<void> {
     const record = this.#recordOf(start);
     const text = this.host.textOf(this.#commandOf(record, start.cliPath));
     await this.#writeAndLoad(text, { ...record, sum: sumOf(text) });
   }
 
-  /** @returns a function that restores an installed service as it is now, after changes by `write` */
+  /**
+   * @returns a function that restores an installed service as it is now, after changes by `write`
+   */
   snapshot(): () => Promise<void> {
     const text = this.#fileText();
     const record = this.#record;
@@ -177,7 +201,10 @@ export class SystemService {
     };
   }
 
-  /** Starts the daemon, once the manager has noticed the end of the last one. A file changed by hand stays as it is. */
+  /**
+   * Starts the daemon, once the manager has noticed the end of the last one. A file changed by hand
+   * stays as it is.
+   */
   async start(start: ServiceStart): Promise<void> {
     const isUpToDate = ({ pid }: ServiceState): true | null =>
       pid === null || system.process(pid) !== null || null;
@@ -220,7 +247,10 @@ export class SystemService {
     return ifThere(() => readFileSync(this.file, 'utf8'), NO_ACCESS);
   }
 
-  /** The new record. Values that are not given stay as they were; the caller fills in `sum`, the hash of the file. */
+  /**
+   * The new record. Values that are not given stay as they were; the caller fills in `sum`, the
+   * hash of the file.
+   */
   #recordOf({ flags, env, path }: ServiceStart): ServiceRecord {
     const { MESHWORK_HOME: _home, MESHWORK_JOB_ID: _job, ...settings } = env ?? this.env;
     return {

@@ -1,4 +1,7 @@
-/** The types that clients may use. Importing them from here loads none of the control API's validation code. */
+/**
+ * The types that clients may use. Importing them from here loads none of the control API's
+ * validation code.
+ */
 export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type * from '../protocol/control-socket.ts';
 export type { Check } from '../protocol/doctor.ts';

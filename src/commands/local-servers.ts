@@ -1,5 +1,6 @@
-// Finds the servers on localhost that a command may need, such as a database. The command may run elsewhere only if
-// their ports can be "led back": tunnelled from the executor's localhost to this machine.
+// Finds the servers on localhost that a command may need, such as a database. The command may run
+// elsewhere only if their ports can be "led back": tunnelled from the executor's localhost to this
+// machine.
 import { relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
@@ -20,7 +21,9 @@ import {
 import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
-/** Caches the ports that an environment or a list of files names. The jobs of a batch share both. */
+/**
+ * Caches the ports that an environment or a list of files names. The jobs of a batch share both.
+ */
 const portsCache = new WeakMap<object, NamedPort[]>();
 /** Larger files hold data, not addresses that a command connects to. */
 const FILE_BYTES_MAX = 64 * KIB;
@@ -34,11 +37,18 @@ interface OutgoingJob {
   readonly variables: ClientEnvironment;
   readonly calls: readonly ToolCall[];
   readonly classified: { readonly servesOrWatches: boolean };
-  /** Null if no files are sent. `settings` are the project's settings files, as the scan found them. */
+  /**
+   * Null if no files are sent. `settings` are the project's settings files, as the scan found them.
+   */
   readonly sent: { readonly root: string; readonly settings: readonly string[] } | null;
-  /** The constraints that the project's files put on the choice of a node; null if no files are sent. */
+  /**
+   * The constraints that the project's files put on the choice of a node; null if no files are
+   * sent.
+   */
   readonly terms: WorkspaceTerms | null;
-  /** The user has chosen the node. A port that can't be tunnelled there then gives only a notice. */
+  /**
+   * The user has chosen the node. A port that can't be tunnelled there then gives only a notice.
+   */
   readonly isNamed: boolean;
 }
 
@@ -50,9 +60,14 @@ export interface ServerAccess {
 }
 
 interface ServerNeeds {
-  /** The project's constraints on where the job may run, plus those that the local servers cause. */
+  /**
+   * The project's constraints on where the job may run, plus those that the local servers cause.
+   */
   readonly workspace: WorkspaceTerms | null;
-  /** Why the command should stay on this machine, if a port that it needs can't be tunnelled; else null. */
+  /**
+   * Why the command should stay on this machine, if a port that it needs can't be tunnelled; else
+   * null.
+   */
   readonly served: StaysHere | null;
   readonly ports: JobContext['ports'];
   /** The named ports on which nothing listens yet. */
@@ -64,7 +79,10 @@ export const NO_SERVERS = { served: null, ports: undefined, silentPorts: [] } as
 const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
 
-/** The ports in the project's settings, and in the files of the project that the command's words name. */
+/**
+ * The ports in the project's settings, and in the files of the project that the command's words
+ * name.
+ */
 async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> {
   if (sent === null) return [];
   const { root, settings } = sent;
@@ -87,7 +105,10 @@ async function portsInFiles({ calls, sent }: OutgoingJob): Promise<NamedPort[]> 
   return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];
 }
 
-/** Finds the servers on localhost that a command's variables, words or files name, and picks the ports to tunnel. */
+/**
+ * Finds the servers on localhost that a command's variables, words or files name, and picks the
+ * ports to tunnel.
+ */
 export async function findLocalServers(
   outgoing: OutgoingJob,
   access: ServerAccess | undefined,
@@ -108,10 +129,12 @@ export async function findLocalServers(
   const silentPorts = [...inherited, ...ofLine].filter(({ port }) => !listening.has(port));
   const [first] = needed;
   if (first === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
-  // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a project.
+  // Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which
+  // need a project.
   const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
   const knownThere = mayLead ? [...localPortsNamedBy(access.sent(outgoing)), ...ofLine] : [];
-  // `isUsual` is false for an address such as 127.0.0.2, which a tunnel on localhost does not serve.
+  // `isUsual` is false for an address such as 127.0.0.2, which a tunnel on localhost does not
+  // serve.
   const usable = knownThere.filter(({ port, isUsual }) => isUsual && listening.has(port));
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));

@@ -1,6 +1,7 @@
-// Finds the files outside the project that a command reads or changes, which tie the command to this machine. A file's
-// `access` is `search` if the word may be a mere pattern, and `name` if nobody knows whether the file is read or
-// written. In a path, `*` stands for names that a shell fills in, and a final `…` for any text.
+// Finds the files outside the project that a command reads or changes, which tie the command to
+// this machine. A file's `access` is `search` if the word may be a mere pattern, and `name` if
+// nobody knows whether the file is read or written. In a path, `*` stands for names that a shell
+// fills in, and a final `…` for any text.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { escapeControls, isAtOrBelow, namesOf } from '../util/index.ts';
@@ -14,27 +15,37 @@ import { findOutsidePath } from './rules/environment/named-paths.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { type SmallFileReader, realPathOf } from '../platform/small-file-reader.ts';
 
-/** How many paths of one command are checked on the disk. Further ones are classified by their names alone. */
+/**
+ * How many paths of one command are checked on the disk. Further ones are classified by their names
+ * alone.
+ */
 const CHECKS_MAX = 64;
 const FOUND_MAX = 3;
 const LINKS_MAX = 8;
 const WORD_CHARS_MAX = 80;
 const UNKNOWN = '…';
 
-/** Where a job runs: its directory, and the real paths of the synced folders, beginning with its own. */
+/**
+ * Where a job runs: its directory, and the real paths of the synced folders, beginning with its
+ * own.
+ */
 export interface JobFolders {
   readonly roots: readonly string[];
   readonly cwd: string;
 }
 
-/** Why a command is tied to this machine. `there` warns what happens if another node runs it anyway, or is null. */
+/**
+ * Why a command is tied to this machine. `there` warns what happens if another node runs it anyway,
+ * or is null.
+ */
 export interface ReasonToStay {
   readonly reason: StaysHere;
   readonly there: ((node: string) => string) | null;
 }
 
 /**
- * Finds the files that lie outside the synced folders, except files of the system that are only read.
+ * Finds the files that lie outside the synced folders, except files of the system that are only
+ * read.
  * @returns at most FOUND_MAX files, as written or relative to the directory
  */
 export async function filesOutside(
@@ -71,7 +82,10 @@ export async function filesOutside(
   return [...found];
 }
 
-/** Resolves the links in a path. @returns null if the word is probably no path, or names a file of a system package */
+/**
+ * Resolves the links in a path.
+ * @returns null if the word is probably no path, or names a file of a system package
+ */
 async function placeOnDisk(place: string, file: NamedFile): Promise<string | null> {
   // Removing a link does not affect its target.
   const isItself = file.access === 'remove' && !file.path.endsWith('/');
@@ -121,7 +135,10 @@ const VERBS = [
   ['mode', 'changes the mode of'],
 ] as const;
 
-/** Finds changes that would not be synced back; else null. `doubt` says why the line may change more than `files`. */
+/**
+ * Finds changes that would not be synced back; else null. `doubt` says why the line may change more
+ * than `files`.
+ */
 export async function whatItChanges(
   place: JobFolders,
   { files, doubt }: Pick<LineNeeds, 'files' | 'doubt'>,
@@ -158,8 +175,8 @@ export async function whatItChanges(
 }
 
 /**
- * Like `whatItChanges`, for commands whose files are not sent. It counts only changes of owner, and changes of paths
- * that begin with `/` or `~` and are not temporary files.
+ * Like `whatItChanges`, for commands whose files are not sent. It counts only changes of owner, and
+ * changes of paths that begin with `/` or `~` and are not temporary files.
  */
 export function whatItSurelyChanges(
   { roots, cwd }: JobFolders,
@@ -176,7 +193,9 @@ export function whatItSurelyChanges(
 export const stayForMissing = (reason: StaysHere | null): ReasonToStay | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 
-/** The warnings for a user who has named a node for a command that would otherwise have stayed here. */
+/**
+ * The warnings for a user who has named a node for a command that would otherwise have stayed here.
+ */
 export function noticesThere(
   tied: ReasonToStay | null,
   needs: Pick<LineNeeds, 'installer'>,
@@ -191,9 +210,9 @@ export function noticesThere(
   ];
 }
 
-// Git tells its hooks by variables which repository and index it works with. Another node gets none of these variables,
-// and has only the repository that git finds without them. If the two differ, a check there would test other content
-// than is being committed here.
+// Git tells its hooks by variables which repository and index it works with. Another node gets none
+// of these variables, and has only the repository that git finds without them. If the two differ, a
+// check there would test other content than is being committed here.
 
 interface Repository {
   readonly top: string;
@@ -202,7 +221,10 @@ interface Repository {
   readonly shared: string;
 }
 
-/** For each git variable: what it names, and the path that git uses without it (null if there is none). */
+/**
+ * For each git variable: what it names, and the path that git uses without it (null if there is
+ * none).
+ */
 const GIT_VARIABLES: Readonly<
   Record<string, readonly [what: string, usual: (of: Repository) => string | null]>
 > = {
@@ -224,9 +246,11 @@ interface GitCaller {
 }
 
 /**
- * Why git's variables keep a command from all other nodes, even from a named node; null if they don't.
+ * Why git's variables keep a command from all other nodes, even from a named node; null if they
+ * don't.
  * @param roots the folders that are synced; null if no files are sent
- * @param inherited the submitter's variables. A different value, as from `--env`, is meant for the other node
+ * @param inherited the submitter's variables. A different value, as from `--env`, is meant for the
+ *   other node
  */
 export async function gitReasonToStay(
   { env, cwd, reader, calls }: GitCaller,
@@ -266,7 +290,9 @@ export async function gitReasonToStay(
     : held(`GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`);
 }
 
-/** The repository that git finds from a folder if no variable names one (gitrepository-layout(5)). */
+/**
+ * The repository that git finds from a folder if no variable names one (gitrepository-layout(5)).
+ */
 async function repositoryAt(cwd: string, reader: SmallFileReader): Promise<Repository | null> {
   for (const top of withParents(await realPathOf(cwd))) {
     const mark = join(top, '.git');

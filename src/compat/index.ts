@@ -1,12 +1,13 @@
 // What do earlier releases need?
 //
-// Nodes that speak version 1 or 2 of the protocol ("old" nodes) have no rounds. An old origin sends a manifest (the
-// list of a project's files) and packs (their contents), and fetches a change pack when the job has ended. `packs/` has
-// these formats. `origins/` serves an old origin from today's trees. `executors/` sends jobs to an old executor:
-// ordinary rounds fill a mirror (a stand-in tree on this machine), which is sent as a manifest and later receives the
-// job's changes. So the rules of `src/sync` decide in both cases. The folders named `thread` run in the sync thread.
-// Only `src/daemon` imports this folder, so it can be deleted as a whole when those releases are no longer supported.
-// It is written to be right and short, not fast.
+// Nodes that speak version 1 or 2 of the protocol ("old" nodes) have no rounds. An old origin sends
+// a manifest (the list of a project's files) and packs (their contents), and fetches a change pack
+// when the job has ended. `packs/` has these formats. `origins/` serves an old origin from today's
+// trees. `executors/` sends jobs to an old executor: ordinary rounds fill a mirror (a stand-in tree
+// on this machine), which is sent as a manifest and later receives the job's changes. So the rules
+// of `src/sync` decide in both cases. The folders named `thread` run in the sync thread. Only
+// `src/daemon` imports this folder, so it can be deleted as a whole when those releases are no
+// longer supported. It is written to be right and short, not fast.
 
 import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 import type { OldOriginFiles } from './origins/thread/old-trees.ts';

@@ -1,5 +1,5 @@
-// What the main thread and the sync thread pass to each other in their work for nodes of protocols 1 and 2, which the
-// code calls old origins and old executors.
+// What the main thread and the sync thread pass to each other in their work for nodes of protocols
+// 1 and 2, which the code calls old origins and old executors.
 
 import type { Result } from '../util/index.ts';
 import type { ManifestHash } from '../protocol/sync/manifest.ts';
@@ -7,10 +7,16 @@ import type { WsOpen } from '../protocol/sync/tree-session.ts';
 import type { TreeRefusal } from '../sync/thread/executor-interface.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../sync/thread/origin-interface.ts';
 
-/** Below `MESHWORK_HOME/workspaces`: `<origin>/<attempt>.pack` holds what a job of an old origin changed. */
+/**
+ * Below `MESHWORK_HOME/workspaces`: `<origin>/<attempt>.pack` holds what a job of an old origin
+ * changed.
+ */
 export const CHANGE_PACKS_FOLDER = 'changes-for';
 
-/** Reports a step to the old origin. @returns the manifest or pack that it sends next; null if none follows */
+/**
+ * Reports a step to the old origin.
+ * @returns the manifest or pack that it sends next; null if none follows
+ */
 export type ReportStep = (
   step:
     | { readonly t: 'begin' }
@@ -29,8 +35,8 @@ export type OnPack = (pack: Uint8Array) => Promise<void>;
 export type FilledMirror = { readonly outcome: RoundOutcome; readonly offer: Offer | null };
 
 /**
- * A mirror is a tree on this machine that stands in for an old executor in rounds. The spare one is used for a node
- * that may have a real tree by now, whose agreed state must stay as it is.
+ * A mirror is a tree on this machine that stands in for an old executor in rounds. The spare one is
+ * used for a node that may have a real tree by now, whose agreed state must stay as it is.
  */
 export const SPARE_MIRROR = 'spare';
 
@@ -47,7 +53,10 @@ export interface Offer extends Pick<WsOpen, 'manifest' | 'files' | 'bytes' | 'ru
 export interface FetchedPack {
   readonly path: string;
   readonly sha256: string;
-  /** The manifests that the changes may be relative to. The first one that is still stored here is used. */
+  /**
+   * The manifests that the changes may be relative to. The first one that is still stored here is
+   * used.
+   */
   readonly bases: readonly ManifestHash[];
   /** The job shared its tree, in which ignored files and times count. */
   readonly isShared: boolean;

@@ -21,10 +21,14 @@ export interface DaemonLogOptions {
   readonly alsoStderr: boolean;
 }
 
-/** Opens daemon.log, or throws. If it can't be written later (disk full), stderr says so, and the daemon goes on. */
+/**
+ * Opens daemon.log, or throws. If it can't be written later (disk full), stderr says so, and the
+ * daemon goes on.
+ */
 export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger; close(): void } {
   const file = new RotatingFile(options.path, { bytesMax: options.bytesMax, segmentsMax: 1 });
-  // The stderr of a detached daemon is a file, too. Without a listener, a full disk would end the daemon.
+  // The stderr of a detached daemon is a file, too. Without a listener, a full disk would end the
+  // daemon.
   process.stderr.on('error', ignoreFailure);
   let broken = false;
   let closed = false;
@@ -57,7 +61,10 @@ export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger
   };
 }
 
-/** The most lines with one message and peer per LOG_WINDOW_MS. More are dropped, and the next line has their count. */
+/**
+ * The most lines with one message and peer per LOG_WINDOW_MS. More are dropped, and the next line
+ * has their count.
+ */
 export const LOG_LINES_PER_WINDOW_MAX = 10;
 export const LOG_WINDOW_MS = 10_000;
 export const LOG_KINDS_MAX = 1024;
@@ -69,7 +76,10 @@ interface Kind {
   suppressed: number;
 }
 
-/** Drops and counts lines of a kind that come too often, so that no peer can make this node's log fill the disk. */
+/**
+ * Drops and counts lines of a kind that come too often, so that no peer can make this node's log
+ * fill the disk.
+ */
 export function limitLog(
   log: Logger,
   nowMs: () => number,

@@ -1,12 +1,13 @@
 // How is a node joined together?
 //
-// This file starts and ends the daemon: it takes the lock of MESHWORK_HOME, reads the settings, opens the logs, and
-// waits for a signal or for `down`. `node-parts.ts` builds and connects the parts of the node: the mesh, the origin and
-// executor of jobs, the runner and the ports. `local-projects.ts` does the same for project files, and `sync-worker.ts`
-// for the thread that moves them. `local-node.ts` starts and stops the parts, and answers the requests of clients.
-// `control/` serves the socket through which the CLI, the MCP server and the page use the node. `doctor/` has the
-// checks of `meshwork doctor`; most of them run in the client's process, so that they work without a daemon.
-// No rule about jobs, files or trust belongs in this folder.
+// This file starts and ends the daemon: it takes the lock of MESHWORK_HOME, reads the settings,
+// opens the logs, and waits for a signal or for `down`. `node-parts.ts` builds and connects the
+// parts of the node: the mesh, the origin and executor of jobs, the runner and the ports.
+// `local-projects.ts` does the same for project files, and `sync-worker.ts` for the thread that
+// moves them. `local-node.ts` starts and stops the parts, and answers the requests of clients.
+// `control/` serves the socket through which the CLI, the MCP server and the page use the node.
+// `doctor/` has the checks of `meshwork doctor`; most of them run in the client's process, so that
+// they work without a daemon. No rule about jobs, files or trust belongs in this folder.
 
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -43,7 +44,10 @@ import { acquireLock } from '../settings/daemon-lock.ts';
 import type { NodeSetup } from './node-parts.ts';
 
 export interface DaemonFlags extends ConfigFlags {
-  /** True if `up` started the daemon in the background. `up` then reads from stderr why a start failed. */
+  /**
+   * True if `up` started the daemon in the background. `up` then reads from stderr why a start
+   * failed.
+   */
   readonly detached: boolean;
 }
 
@@ -57,10 +61,17 @@ export interface DaemonOptions extends Pick<
 }
 
 const EXIT_FAILED = 125;
-/** The process ends after this time, even if a stop is not complete. Jobs get SIGTERM and, 5 s later, SIGKILL. */
+/**
+ * The process ends after this time, even if a stop is not complete. Jobs get SIGTERM and, 5 s
+ * later, SIGKILL.
+ */
 const STOP_MS_MAX = 20_000;
 
-/** Runs the daemon until it is told to end. @returns the exit code @throws MeshError if a foreground start fails */
+/**
+ * Runs the daemon until it is told to end.
+ * @returns the exit code
+ * @throws MeshError if a foreground start fails
+ */
 export async function runDaemon(options: DaemonOptions): Promise<number> {
   const { home, flags } = options;
   let isHomeUsable = false;
@@ -69,7 +80,8 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
     isHomeUsable = true;
     const lock = await acquireLock(home.lock, { holderAnswers: () => isAnotherAnswering(home) });
     try {
-      // Remove the report of an earlier start. A detached daemon must keep the file, which is its own stderr.
+      // Remove the report of an earlier start. A detached daemon must keep the file, which is its
+      // own stderr.
       if (!flags.detached) rmSync(home.startReport, { force: true });
       return await runInLockedHome(options);
     } finally {
@@ -90,7 +102,10 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
   }
 }
 
-/** Writes why the start failed to a file for `up`, which can't read stderr if a service manager ran the daemon. */
+/**
+ * Writes why the start failed to a file for `up`, which can't read stderr if a service manager ran
+ * the daemon.
+ */
 function leaveReport(home: Home, report: string): void {
   try {
     replaceFile(home.startReport, report);
@@ -99,7 +114,10 @@ function leaveReport(home: Home, report: string): void {
   }
 }
 
-/** Tries to connect to a daemon in this home. Returns false only if the error proves that no daemon runs. */
+/**
+ * Tries to connect to a daemon in this home. Returns false only if the error proves that no daemon
+ * runs.
+ */
 async function isAnotherAnswering(home: Home): Promise<boolean> {
   try {
     (await connectDaemon(home.controlSocket)).close();
@@ -202,7 +220,8 @@ async function serveUntilStopped(
     return 0;
   } catch (error) {
     endSoon(EXIT_FAILED);
-    // During a restart the jobs stay in the runner, for the daemon that is started in place of this one.
+    // During a restart the jobs stay in the runner, for the daemon that is started in place of this
+    // one.
     await (existsSync(home.restarting)
       ? node.release('restart')
       : node.stopWithJobs('could not start'));

@@ -1,4 +1,5 @@
-// Reports or removes the data that this node and the others store for each other, when this node leaves its mesh.
+// Reports or removes the data that this node and the others store for each other, when this node
+// leaves its mesh.
 
 import {
   formatSize,
@@ -36,7 +37,10 @@ const OURS = "files of this node's projects and output of its commands";
 const namesOfNodes = ({ nameIfKnown }: ThisNode, nodes: readonly NodeId[]): string =>
   namesOf(nodes.map((node) => nameIfKnown(node) || node.slice(0, 8)));
 
-/** Names the files that exist only in a tree here, or in a tree of this node's projects on a linked node. */
+/**
+ * Names the files that exist only in a tree here, or in a tree of this node's projects on a linked
+ * node.
+ */
 export async function onlyCopiesAtStake(parts: OnlyCopiesOptions): Promise<string[]> {
   const { self, mesh, files, jobs } = parts;
   const linesOf = async (node: NodeId): Promise<string[]> => {
@@ -47,7 +51,10 @@ export async function onlyCopiesAtStake(parts: OnlyCopiesOptions): Promise<strin
   return (await Promise.all(nodes.map(linesOf))).flat();
 }
 
-/** Call this before `leave --purge`. @throws MeshError `refused` if the only copy of a file is at stake */
+/**
+ * Call this before `leave --purge`.
+ * @throws MeshError `refused` if the only copy of a file is at stake
+ */
 export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions & Shelves): Promise<void> {
   const held = (await parts.files.listStores()).flatMap(heldChangesTexts);
   const losses = [...held, ...(await onlyCopiesAtStake(parts))];
@@ -60,9 +67,11 @@ export async function refuseToLoseOnlyCopies(parts: OnlyCopiesOptions & Shelves)
 }
 
 /**
- * Call this before leaving the mesh. Never rejects, since a broken disk must not keep a node from leaving.
+ * Call this before leaving the mesh. Never rejects, since a broken disk must not keep a node from
+ * leaving.
  * @param purge asks other nodes to delete their data of this node
- * @param givesUp that includes trees with only copies @returns lines for the user about what is kept
+ * @param givesUp that includes trees with only copies
+ * @returns lines for the user about what is kept
  */
 export async function settleDataLeftBehind(
   parts: DataLeftBehindOptions,

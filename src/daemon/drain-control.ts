@@ -25,7 +25,10 @@ export interface DrainControlOptions extends ThisNode {
   readonly state: Pick<OwnLoad, 'reportLoad'>;
 }
 
-/** Carries out `drain` and `undrain`. A drained node refuses new jobs of other nodes, even after a restart. */
+/**
+ * Carries out `drain` and `undrain`. A drained node refuses new jobs of other nodes, even after a
+ * restart.
+ */
 export class DrainControl {
   readonly #options: DrainControlOptions;
   #isDrained: boolean;
@@ -39,7 +42,10 @@ export class DrainControl {
     return this.#isDrained;
   }
 
-  /** Drains or undrains the node that a person named, or this one. @throws MeshError if it is unknown or refuses */
+  /**
+   * Drains or undrains the node that a person named, or this one.
+   * @throws MeshError if it is unknown or refuses
+   */
   async change({ node: typed, drain }: ApiParams<'drain'>): Promise<DrainReport> {
     const self = this.#options.self();
     const found = lookupNode(typed ?? self, nodesWithNames(this.#options));
@@ -55,7 +61,10 @@ export class DrainControl {
     return { node: id, name, draining: drain, changed, notices };
   }
 
-  /** Drains or undrains this node for an admin, or says how many jobs that wait here could run only on a given node. */
+  /**
+   * Drains or undrains this node for an admin, or says how many jobs that wait here could run only
+   * on a given node.
+   */
   answer(from: NodeId, question: DrainQuestion): JobAnswer {
     const { origin, mesh } = this.#options;
     if (question.kind === 'stranded')
@@ -110,7 +119,10 @@ export class DrainControl {
     throw new MeshError('node_unreachable', text);
   }
 
-  /** Counts the queued jobs in the mesh that only node `id` could run. Origins that don't answer are left out. */
+  /**
+   * Counts the queued jobs in the mesh that only node `id` could run. Origins that don't answer are
+   * left out.
+   */
   async #countStranded(id: NodeId): Promise<number> {
     const { mesh, jobs, origin } = this.#options;
     const others = mesh().links.peers.filter(

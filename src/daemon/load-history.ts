@@ -5,15 +5,23 @@ import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/jo
 import type { Load } from '../protocol/load-fields.ts';
 import { closing } from '../platform/descriptors.ts';
 
-/** A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian. */
+/**
+ * A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian.
+ */
 const SAMPLE_BYTES = 8;
 const SLOTS_MAX = 0xffff;
-/** This many samples are kept in memory before a write, so that an idle machine's disk can rest. A crash loses them. */
+/**
+ * This many samples are kept in memory before a write, so that an idle machine's disk can rest. A
+ * crash loses them.
+ */
 const UNWRITTEN_MAX = 30;
 
 const offsetOf = (atS: number): number => ((atS / LOAD_SAMPLE_S) % LOAD_SAMPLES_MAX) * SAMPLE_BYTES;
 
-/** This node's load of the last day, in a file of fixed size. Each sample replaces the sample of 24 hours before. */
+/**
+ * This node's load of the last day, in a file of fixed size. Each sample replaces the sample of 24
+ * hours before.
+ */
 export class LoadHistory {
   readonly #path: string;
   readonly #log: Logger;
@@ -27,7 +35,10 @@ export class LoadHistory {
     this.#orWarn(() => ifThere(() => readFileSync(path))?.copy(this.#ring));
   }
 
-  /** Adds a measurement to the current sample, which has the mean CPU and memory use and the peak of used slots. */
+  /**
+   * Adds a measurement to the current sample, which has the mean CPU and memory use and the peak of
+   * used slots.
+   */
   note(
     load: Pick<Load, 'cpu_percent' | 'memory_percent' | 'jobs_running' | 'jobs_slotless'>,
     wallMs: number,
@@ -53,7 +64,9 @@ export class LoadHistory {
     this.#ring.writeUInt16BE(open.slots, offset + 6);
   }
 
-  /** The samples of the last seconds, oldest first. A time at which the daemon did not run has none. */
+  /**
+   * The samples of the last seconds, oldest first. A time at which the daemon did not run has none.
+   */
   last(seconds: number): LoadSample[] {
     const samples: LoadSample[] = [];
     for (

@@ -31,7 +31,10 @@ export interface Ending {
   readonly comesBack: boolean;
 }
 
-/** Starts and stops this node's parts in order, and answers clients. The part `control` joins and leaves meshes. */
+/**
+ * Starts and stops this node's parts in order, and answers clients. The part `control` joins and
+ * leaves meshes.
+ */
 export class LocalNode {
   readonly #parts: NodeParts;
   #settleDown: (ending: Ending) => void = () => undefined;
@@ -62,12 +65,14 @@ export class LocalNode {
       thread.removeOwnLocks(),
     ]);
     this.#publishFacts(detected);
-    // Without views, trees move to a plain path in the user's home. Not for a cluster, which may not see that home.
+    // Without views, trees move to a plain path in the user's home. Not for a cluster, which may
+    // not see that home.
     if (views.problem !== null && user === null && launcher.elsewhere === null)
       moveToPlainPath(home.trees, login.home);
     await executorJobs.restore();
     await control.start();
-    // If a cluster runs the commands and gains or loses views, peers must link anew: only the hello tells them.
+    // If a cluster runs the commands and gains or loses views, peers must link anew: only the hello
+    // tells them.
     launcher.elsewhere?.onViews(() =>
       mesh().links.closeAll('this node has something new to say in its hello'),
     );
@@ -102,7 +107,8 @@ export class LocalNode {
     const { views, executorJobs, originJobs, thread, runnerHost, control } = this.#parts;
     state.stop();
     probe.stop();
-    // The loop stops first, so that losing links and clients during the shutdown does not end any job.
+    // The loop stops first, so that losing links and clients during the shutdown does not end any
+    // job.
     loop.stop();
     projects.stop();
     ports.stop();
@@ -187,7 +193,8 @@ export class LocalNode {
         environment,
       ) => originJobs.attach(job, streams, { stdout, stderr }, onEvent, environment),
       clientGone: (job) => {
-        // During a restart the job is not cancelled, since its client reconnects to the next daemon.
+        // During a restart the job is not cancelled, since its client reconnects to the next
+        // daemon.
         if (!this.#restarting) originJobs.clientGone(job);
       },
       detach: async ({ job }) => ({ detached: await originJobs.detach(job) }),
@@ -204,14 +211,20 @@ export class LocalNode {
     };
   }
 
-  /** A job's nesting depth. Commands that install a tree's dependencies get the maximum, so they can't submit jobs. */
+  /**
+   * A job's nesting depth. Commands that install a tree's dependencies get the maximum, so they
+   * can't submit jobs.
+   */
   #depthOf(job: string): number | null {
     const { projects, executor, originJobs } = this.#parts;
     if (projects.preparer.running.has(job)) return NESTING_MAX;
     return isJobId(job) ? (executor.nestingOf(job) ?? originJobs.nestingOf(job)) : null;
   }
 
-  /** Translates `spec.cwd` to the path here: the job `parent`, which submits `spec`, may see its project elsewhere. */
+  /**
+   * Translates `spec.cwd` to the path here: the job `parent`, which submits `spec`, may see its
+   * project elsewhere.
+   */
   #cwdHere(parent: string | null, spec: JobSpec): JobSpec {
     const place = parent !== null && isJobId(parent) ? this.#parts.projects.placeIn(parent) : null;
     return place === null ? spec : { ...spec, cwd: place.toTree(spec.cwd) };
@@ -264,8 +277,8 @@ export class LocalNode {
   }
 
   /**
-   * Stops listening before the installer hears that this build has failed. The installer then kills this daemon, and
-   * that of 1.0.0 starts no other one if it still gets through to this socket.
+   * Stops listening before the installer hears that this build has failed. The installer then kills
+   * this daemon, and that of 1.0.0 starts no other one if it still gets through to this socket.
    */
   async #giveWayToOldBuild(failure: unknown): Promise<never> {
     this.#goDownForRestart();
@@ -289,7 +302,10 @@ export class LocalNode {
 /** The hash is taken when the daemon starts, because an upgrade may replace the program later. */
 const program = programHash();
 
-/** What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means no problem. */
+/**
+ * What this node knows of itself and its peers, for `doctor`. Null in `own_paths` or `runner` means
+ * no problem.
+ */
 function doctorReportOf(parts: NodeParts): DoctorReport {
   const { name: ownName, config, login, audit, views, executorJobs } = parts;
   const mesh = parts.mesh();

@@ -46,7 +46,10 @@ import type { ThisNode } from '../mesh/index.ts';
 const SWEEP_MS = HOUR_MS;
 /** The first cleanup comes late enough that it does not delay jobs, which need the same thread. */
 const FIRST_SWEEP_MS = 60_000;
-/** How often this node checks whether work trees were removed. That takes a few `stat` calls for each. */
+/**
+ * How often this node checks whether work trees were removed. That takes a few `stat` calls for
+ * each.
+ */
 const REMOVED_CHECK_MS = 15_000;
 
 export interface LocalProjectsOptions extends ThisNode {
@@ -61,9 +64,10 @@ export interface LocalProjectsOptions extends ThisNode {
 }
 
 /**
- * Connects the sync parts of this node. As an origin, `sync` fills a tree before a job and `returns` brings its changes
- * home. As an executor, `sessions` serves trees and `preparer` installs dependencies. "Old" nodes have no rounds: for
- * an old executor, rounds use a mirror (a stand-in tree here), and `shipped` records the jobs that were sent from it.
+ * Connects the sync parts of this node. As an origin, `sync` fills a tree before a job and
+ * `returns` brings its changes home. As an executor, `sessions` serves trees and `preparer`
+ * installs dependencies. "Old" nodes have no rounds: for an old executor, rounds use a mirror (a
+ * stand-in tree here), and `shipped` records the jobs that were sent from it.
  */
 export class LocalProjects implements ProjectSync {
   readonly service: ProjectService;
@@ -138,7 +142,10 @@ export class LocalProjects implements ProjectSync {
     });
   }
 
-  /** What decides which installed dependencies a node may be sent. Null if none: another platform or an old node. */
+  /**
+   * What decides which installed dependencies a node may be sent. Null if none: another platform or
+   * an old node.
+   */
   #receiverOf(node: NodeId): Receiver | null {
     const { link, factsOf, probe, hasThisPlatform } = this.#options;
     const linked = link(node);
@@ -152,18 +159,27 @@ export class LocalProjects implements ProjectSync {
     };
   }
 
-  /** Maps between the path at which a job sees its project and the real one. Null if the two are the same. */
+  /**
+   * Maps between the path at which a job sees its project and the real one. Null if the two are the
+   * same.
+   */
   placeIn(job: JobId): ProjectPlace | null {
     return this.sessions.placeOfJob(job) ?? this.placeOfParent(job);
   }
 
-  /** How the job that submitted `job` sees its project. Null: at the project's path here, or no job submitted `job`. */
+  /**
+   * How the job that submitted `job` sees its project. Null: at the project's path here, or no job
+   * submitted `job`.
+   */
   placeOfParent(job: JobId): ProjectPlace | null {
     const parent = this.#options.originJobs.parentOf(job);
     return parent === null ? null : this.placeIn(parent);
   }
 
-  /** If `cwd` lies in a project whose folder was renamed, moves the project's jobs and shelf to the new name. */
+  /**
+   * If `cwd` lies in a project whose folder was renamed, moves the project's jobs and shelf to the
+   * new name.
+   */
   async followRenamed(cwd: string): Promise<void> {
     await whenResponsive(cwd);
     for (const project of await this.#options.files.followRenamed(cwd)) {
@@ -225,7 +241,10 @@ export class LocalProjects implements ProjectSync {
     }
   }
 
-  /** Resumes rounds when a peer is linked again, since a job whose end was unknown may turn out to be running. */
+  /**
+   * Resumes rounds when a peer is linked again, since a job whose end was unknown may turn out to
+   * be running.
+   */
   linkUp(peer: NodeId): void {
     this.temporary.linkUp(peer);
     this.returns.shelveHeld();
@@ -256,7 +275,10 @@ export class LocalProjects implements ProjectSync {
     return this.#registry.nodes;
   }
 
-  /** Removes an origin's trees. @returns how many projects remain, because a job uses them or for their only copies */
+  /**
+   * Removes an origin's trees.
+   * @returns how many projects remain, because a job uses them or for their only copies
+   */
   async forget(
     origin: NodeId,
     givesUp: boolean,
@@ -299,12 +321,16 @@ export class LocalProjects implements ProjectSync {
   }
 
   async #tidyIfIdle(): Promise<void> {
-    // Commands that install dependencies are not jobs, but they too need the folders that `views.tidy` removes.
+    // Commands that install dependencies are not jobs, but they too need the folders that
+    // `views.tidy` removes.
     const { executorJobs, views } = this.#options;
     if (this.sessions.isIdle && executorJobs.runningJobs.length === 0) await views.tidy();
   }
 
-  /** Deletes project files that are too old or over quota, and the folders of `PathViews` if no job came lately. */
+  /**
+   * Deletes project files that are too old or over quota, and the folders of `PathViews` if no job
+   * came lately.
+   */
   async #sweep(): Promise<void> {
     const { files, log, config, home } = this.#options;
     const shelfDays = config.jobs.keep_days;

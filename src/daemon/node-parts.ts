@@ -81,7 +81,9 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
   readonly runnerPath: string;
   readonly mdnsWorkerUrl: URL;
   readonly workspaceWorkerUrl: URL;
-  /** The options given to `up`. A daemon that is not `detached` is restarted by whatever started it. */
+  /**
+   * The options given to `up`. A daemon that is not `detached` is restarted by whatever started it.
+   */
   readonly startedWith: { readonly flags: readonly string[]; readonly detached: boolean };
 }
 
@@ -89,7 +91,10 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
 export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   readonly daemon: { readonly isGoingDown: boolean };
   readonly prepare: OriginServiceOptions['prepare'];
-  /** `state` has this node's facts and load, `control` its id and its mesh, which it joins and leaves. */
+  /**
+   * `state` has this node's facts and load, `control` its id and its mesh, which it joins and
+   * leaves.
+   */
   state: OwnLoad;
   drain: DrainControl;
   upgrades: UpgradeControl;
@@ -114,13 +119,17 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   executorJobs: ExecutorService;
   jobs: MeshJobs;
   toolSearch: ToolSearch;
-  /** Why an origin may no longer reach into its jobs that run here, by ports or input; null if it may. */
+  /**
+   * Why an origin may no longer reach into its jobs that run here, by ports or input; null if it
+   * may.
+   */
   accessRefusal: (origin: NodeId) => string | null;
 }
 
 /**
- * Builds and connects the parts of a node. Each part gets the same `parts` object; its options type names what it uses.
- * A constructor, or a copy of `parts`, sees only the parts built earlier. A stored reference later sees all.
+ * Builds and connects the parts of a node. Each part gets the same `parts` object; its options type
+ * names what it uses. A constructor, or a copy of `parts`, sees only the parts built earlier. A
+ * stored reference later sees all.
  */
 export function buildParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeParts {
   const { home, config, log, login, user, launcher, random, history } = setup;
@@ -262,7 +271,10 @@ function receiveJobMessage(
   else if (!explain.receive(from, message)) originJobs.receive(from, message);
 }
 
-/** Returns a function that starts this node's `Mesh`, and ends the jobs that run here for non-members. */
+/**
+ * Returns a function that starts this node's `Mesh`, and ends the jobs that run here for
+ * non-members.
+ */
 function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
   let selfBefore: NodeId | null = null;
   return async (seed) => {
@@ -295,7 +307,8 @@ function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
       onRevoked: () => endForeign(parts.mesh()),
     };
     const mesh = await Mesh.start(options, state.facts(), state.load());
-    // Jobs may be left from an earlier mesh, or from a node that was revoked while this daemon did not run.
+    // Jobs may be left from an earlier mesh, or from a node that was revoked while this daemon did
+    // not run.
     endForeign(mesh);
     if (selfBefore !== null && selfBefore !== self()) originJobs.linkDown(selfBefore);
     selfBefore = self();

@@ -62,7 +62,10 @@ export function nodeViews(
   ];
 }
 
-/** Members of which nothing has been heard since this node started, or for so long that they were forgotten. */
+/**
+ * Members of which nothing has been heard since this node started, or for so long that they were
+ * forgotten.
+ */
 export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
   const known = new Set<NodeId>([self, ...mesh.members.map(({ id }) => id)]);
   const unseen = [...mesh.trust.members.values()].filter(({ node }) => !known.has(node));
@@ -153,7 +156,10 @@ export function statusReport(
   };
 }
 
-/** On a Mac, tells the user which Local Network permission to grant if peers or mDNS fail with "no route". */
+/**
+ * On a Mac, tells the user which Local Network permission to grant if peers or mDNS fail with "no
+ * route".
+ */
 function localNetworkNotices(
   { diagnostics, discovery }: Mesh,
   { os }: Facts,

@@ -23,7 +23,10 @@ export interface OwnLoadOptions extends ThisNode {
 }
 
 const SAMPLE_MS = 1000;
-/** A batch asks for the load several times for each of its jobs, and reading it takes half a millisecond. */
+/**
+ * A batch asks for the load several times for each of its jobs, and reading it takes half a
+ * millisecond.
+ */
 const MEASURED_MS_MAX = 100;
 const ADDRESS_CHECK_SAMPLES = 5;
 /** A clock that jumps by more than this between two samples means that the machine slept. */
@@ -35,7 +38,10 @@ interface Measured {
   readonly hasCapacity: boolean;
 }
 
-/** Measures this node's load and reports it to the mesh. Also keeps the machine awake while others' jobs run. */
+/**
+ * Measures this node's load and reports it to the mesh. Also keeps the machine awake while others'
+ * jobs run.
+ */
 export class OwnLoad {
   readonly #options: OwnLoadOptions;
   readonly #wakeLock: WakeLock;
@@ -122,7 +128,8 @@ export class OwnLoad {
       jobs_slotless: executor.jobsSlotless,
       jobs_queued: origin.jobsQueued,
       slots_free: executor.slotsFree,
-      // Nodes that can't start commands or keep their output count as overloaded, so that others get the jobs.
+      // Nodes that can't start commands or keep their output count as overloaded, so that others
+      // get the jobs.
       overloaded:
         !executor.runnerAnswers ||
         !hasCapacity ||
@@ -154,19 +161,26 @@ export class OwnLoad {
     };
   }
 
-  /** Tells the mesh this node's load, with the free slots that any other origin (`null`) may have now. */
+  /**
+   * Tells the mesh this node's load, with the free slots that any other origin (`null`) may have
+   * now.
+   */
   reportLoad(): void {
     const { mesh, executor, drain } = this.#options;
     const slotsFree = drain.isDrained ? 0 : executor.slotsFreeFor(null, nowMs());
     mesh().loadSampled({ ...this.load(), slots_free: slotsFree });
   }
 
-  /** Reports this node's load, a sleep and new addresses to the mesh. Keeps the machine awake for others' jobs. */
+  /**
+   * Reports this node's load, a sleep and new addresses to the mesh. Keeps the machine awake for
+   * others' jobs.
+   */
   #reportState(): void {
     const { mesh, executor, config } = this.#options;
     const wallMs = Date.now();
     const monotonicMs = nowMs();
-    // The monotonic clock of some systems stands still during sleep, that of others does not: a gap in either counts.
+    // The monotonic clock of some systems stands still during sleep, that of others does not: a gap
+    // in either counts.
     const gapMs = Math.max(wallMs - this.#wallMs, monotonicMs - this.#monotonicMs) - SAMPLE_MS;
     this.#wallMs = wallMs;
     this.#monotonicMs = monotonicMs;

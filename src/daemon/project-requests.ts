@@ -75,8 +75,8 @@ export class ProjectRequests {
     workspaces_check: (params) => checkWorkspaces(this.#options, params),
     tree_root: (params) => findTreeRoot(this.#options, params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
-    // A command runs here without a job; the code is null at its start. If it failed elsewhere and now passes on the
-    // same files, it gets a mark, which keeps it on this machine until `unmark`.
+    // A command runs here without a job; the code is null at its start. If it failed elsewhere and
+    // now passes on the same files, it gets a mark, which keeps it on this machine until `unmark`.
     run_in_place: async ({ spec, exit_code: code }) => {
       if (code !== null) return { notices: this.#options.marks.onEnded(spec, code === 0) };
       await this.#options.marks.onBeginsHere(spec);
@@ -88,7 +88,10 @@ export class ProjectRequests {
     },
   } satisfies Partial<ApiHandlers>;
 
-  /** Applies a job's held changes to its project. First runs a round if some of its changes are still on its node. */
+  /**
+   * Applies a job's held changes to its project. First runs a round if some of its changes are
+   * still on its node.
+   */
   async apply(
     { job: name, paths, cwd }: ApiParams<'apply'>,
     signal: AbortSignal,
@@ -98,14 +101,16 @@ export class ProjectRequests {
     const job = await this.#jobOf(name);
     const giveUp = (): void => returns.giveUp(job);
     const askedMs = Date.now();
-    // `late` is that round's result, or null. A round for a job that still runs would bring its half-written files.
+    // `late` is that round's result, or null. A round for a job that still runs would bring its
+    // half-written files.
     const isRunning = this.#isUnfinished(job);
     if (!isRunning) signal.addEventListener('abort', giveUp);
     const stopListening = (): void => signal.removeEventListener('abort', giveUp);
     const late = isRunning ? null : await returns.catchUp(job).finally(stopListening);
     const roundChanges = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
     const followsRound = roundChanges.returned.length + roundChanges.deleted.length > 0;
-    // Dangerous changes that this very round held stay held unless paths are named: the user has had no warning yet.
+    // Dangerous changes that this very round held stay held unless paths are named: the user has
+    // had no warning yet.
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
     const taken = await this.#applyOrUndo(
       { job, direction: 'apply', unwarnedSinceMs, followsRound },
@@ -113,7 +118,8 @@ export class ProjectRequests {
       cwd,
     );
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
-    // In a stored record, only the start of the error's message tells lost changes from lost output.
+    // In a stored record, only the start of the error's message tells lost changes from lost
+    // output.
     if (
       late === null &&
       taken === null &&
@@ -121,14 +127,16 @@ export class ProjectRequests {
       error.message.startsWith('what it changed')
     )
       throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
-    // Changes that the round above held have just been applied, or are reported as conflicts, so they are left out.
+    // Changes that the round above held have just been applied, or are reported as conflicts, so
+    // they are left out.
     const changes =
       taken === null
         ? roundChanges
         : joinedChanges({ ...roundChanges, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0)
       this.#options.originJobs.noteApplied(job);
-    // `advice` are the notices that ask the user to run `apply`, which is outdated once all has been applied.
+    // `advice` are the notices that ask the user to run `apply`, which is outdated once all has
+    // been applied.
     const reported =
       late?.notices.filter(
         (notice) => paths !== undefined || late.advice?.includes(notice) !== true,
@@ -139,7 +147,10 @@ export class ProjectRequests {
     return { job, changes, notices: [...reported, ...(taken?.notices ?? idle)] };
   }
 
-  /** Reverts a job's changes to its project's sources and to git, but keeps what was changed afterwards. */
+  /**
+   * Reverts a job's changes to its project's sources and to git, but keeps what was changed
+   * afterwards.
+   */
   async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
     await this.#options.projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAt(cwd)));
@@ -153,7 +164,8 @@ export class ProjectRequests {
     await projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAt(cwd)));
     const isFinished = this.#options.originJobs.find(job)[0]?.state === 'finished';
-    // `diff` must not change the project, so it runs a round only if that round would hold the job's changes back.
+    // `diff` must not change the project, so it runs a round only if that round would hold the
+    // job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
     const late =
       offset > 0 || !isFinished
@@ -168,7 +180,10 @@ export class ProjectRequests {
     return { ...report, job: this.#loneJobOf(report.job), notices };
   }
 
-  /** Maps the id of a one-job batch to that job's id: an MCP call is a batch, but its caller knows only the job. */
+  /**
+   * Maps the id of a one-job batch to that job's id: an MCP call is a batch, but its caller knows
+   * only the job.
+   */
   #loneJobOf(id: string): string {
     const [first, second] = this.#options.originJobs.records(({ batch }) => batch === id);
     return first === undefined || second !== undefined ? id : first.job;
@@ -181,7 +196,8 @@ export class ProjectRequests {
   /**
    * Applies or undoes a job's changes from the shelf; null if the shelf has none.
    * @param named the paths that the user gave, made absolute
-   * @param cwd where they were typed. If they match nothing, they are tried from the root, as notices print them
+   * @param cwd where they were typed. If they match nothing, they are tried from the root, as
+   *   notices print them
    */
   async #applyOrUndo(
     request: ShelfRequest,
@@ -196,7 +212,8 @@ export class ProjectRequests {
       if (named === undefined || cwd === undefined || !isNoMatch(error)) throw error;
       const from = await userFiles.realpath(cwd);
       const fromRoot = named.map((path) => join(shelved.project.root, relative(from, path)));
-      // If a path exists, such as `.` or this folder's README.md, the user means it and not its namesake at the root.
+      // If a path exists, such as `.` or this folder's README.md, the user means it and not its
+      // namesake at the root.
       for (const path of named) if (await userFiles.exists(path)) throw error;
       return this.#applyOrUndoAt(shelved, request, fromRoot).catch((second: unknown) => {
         throw isNoMatch(second) ? error : second;
@@ -233,7 +250,8 @@ export class ProjectRequests {
   async #lastJobAt(cwd: string): Promise<string> {
     const { files } = this.#options;
     await whenResponsive(cwd);
-    // A folder that was sent with `--sync` is not found as a project, so the shelf is then searched for `cwd`.
+    // A folder that was sent with `--sync` is not found as a project, so the shelf is then searched
+    // for `cwd`.
     const found = await files.findProject(cwd, null);
     const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
     if (last !== null) return last;
@@ -252,7 +270,10 @@ export class ProjectRequests {
     return found.value;
   }
 
-  /** Lists the trees of other nodes' projects that are kept here, and what is stored for this node's own. */
+  /**
+   * Lists the trees of other nodes' projects that are kept here, and what is stored for this node's
+   * own.
+   */
   async workspaces({ proves }: ApiParams<'workspaces'>): Promise<ApiResults['workspaces']> {
     const proved = proves === true ? { losses: await onlyCopiesAtStake(this.#options) } : {};
     const { workspaces: kept } = await this.#options.files.list();
@@ -282,7 +303,10 @@ export class ProjectRequests {
     return trees.map((tree) => onlyCopiesText(tree, nameIfKnown(self())));
   }
 
-  /** Removes trees that no job uses, and empties shelves: those with these names, or else all that are spare. */
+  /**
+   * Removes trees that no job uses, and empties shelves: those with these names, or else all that
+   * are spare.
+   */
   async remove({ names }: ApiParams<'workspaces_rm'>): Promise<ApiResults['workspaces_rm']> {
     const { files, projects } = this.#options;
     const meant = names.length === 0 ? null : names;
@@ -302,7 +326,10 @@ export class ProjectRequests {
     };
   }
 
-  /** Shows or changes what was decided about a project's secrets. @param environment the submitter's variables */
+  /**
+   * Shows or changes what was decided about a project's secrets.
+   * @param environment the submitter's variables
+   */
   async secrets(
     params: ApiParams<'secrets'>,
     environment: ClientEnvironment | null,
@@ -361,7 +388,10 @@ export class ProjectRequests {
     };
   }
 
-  /** Lists variables with a decision, and the submitter's that look secret and differ from the login environment. */
+  /**
+   * Lists variables with a decision, and the submitter's that look secret and differ from the login
+   * environment.
+   */
   #variablesOf(
     { root }: Project,
     environment: ClientEnvironment,
@@ -378,7 +408,10 @@ export class ProjectRequests {
     return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
   }
 
-  /** Scans the project to find out which of its secrets would be sent or withheld under these decisions. */
+  /**
+   * Scans the project to find out which of its secrets would be sent or withheld under these
+   * decisions.
+   */
   async #scanSecrets(project: Project, decided: ReadonlyMap<string, SecretDecision>) {
     const request = this.#options.projects.service.scanRequest(project, await settingsOf(project));
     const scan = { ...request, secrets: Object.fromEntries(decided) };
@@ -419,7 +452,10 @@ export class ProjectRequests {
   }
 }
 
-/** Makes an absolute path relative to the project's root, as bytes. It need not exist. @throws `bad_argument` */
+/**
+ * Makes an absolute path relative to the project's root, as bytes. It need not exist.
+ * @throws `bad_argument`
+ */
 async function pathInProject(
   { job, project: { root } }: ShelvedJob,
   path: string,
@@ -438,7 +474,10 @@ async function pathInProject(
   );
 }
 
-/** The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else null. */
+/**
+ * The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else
+ * null.
+ */
 async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
   const variable = name.startsWith('$') ? name.slice(1) : name;
   if (!ENV_NAME.test(variable) || (variable === name && name !== name.toUpperCase())) return null;
@@ -460,7 +499,10 @@ function whyDependenciesStay(path: string): string {
   return `${folder}: dependencies, which go along without a decision where they work; nothing was changed. To send some to every node, ${remedy}`;
 }
 
-/** The path below the root, as bytes, of a file named relative to `cwd` or the root; a folder's ends in a slash. */
+/**
+ * The path below the root, as bytes, of a file named relative to `cwd` or the root; a folder's ends
+ * in a slash.
+ */
 async function pathBelow({ root }: Project, cwd: string, file: string): Promise<string> {
   const isFromRoot =
     !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));

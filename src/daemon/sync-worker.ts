@@ -15,7 +15,10 @@ import {
 } from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
-/** Entry point of the worker thread that reads and writes projects' files. It is built as a bundle of its own. */
+/**
+ * Entry point of the worker thread that reads and writes projects' files. It is built as a bundle
+ * of its own.
+ */
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
@@ -54,7 +57,8 @@ async function run(op: string, args: readonly unknown[]): Promise<unknown> {
 
 const calls = new ThreadCalls((message, transfer) => port.postMessage(message, transfer), run);
 
-// Operations stop at their last `await`, which is safe: a crash at any moment does no harm to any file.
+// Operations stop at their last `await`, which is safe: a crash at any moment does no harm to any
+// file.
 port.on('message', (message: ThreadMessage | { t: 'stop' }) =>
   message.t === 'stop' ? process.exit(0) : calls.receive(message),
 );

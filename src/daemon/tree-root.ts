@@ -1,4 +1,5 @@
-// Tells `meshwork cp` where another node keeps its tree of a project. Nothing is sent there, and no tree is made.
+// Tells `meshwork cp` where another node keeps its tree of a project. Nothing is sent there, and no
+// tree is made.
 import type { MeshJobs } from '../jobs/index.ts';
 import { whenResponsive } from '../platform/user-files.ts';
 import type { ApiParams, ApiResults } from '../protocol/control-socket.ts';

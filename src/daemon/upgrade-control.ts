@@ -36,7 +36,10 @@ export interface UpgradeControlOptions extends ThisNode {
   readonly runnerPath: string;
 }
 
-/** A package on its way here. It is kept in memory, so a transfer that is cut off leaves nothing behind. */
+/**
+ * A package on its way here. It is kept in memory, so a transfer that is cut off leaves nothing
+ * behind.
+ */
 interface Transfer {
   readonly id: string;
   readonly by: NodeId;
@@ -45,8 +48,9 @@ interface Transfer {
 }
 
 /**
- * The daemon's part of `upgrade`: forwards a client's requests to another node, and receives a package from an admin. A
- * separate process (src/cli/mesh/upgrade-command.ts) installs the package, since it must outlive this daemon.
+ * The daemon's part of `upgrade`: forwards a client's requests to another node, and receives a
+ * package from an admin. A separate process (src/cli/mesh/upgrade-command.ts) installs the package,
+ * since it must outlive this daemon.
  */
 export class UpgradeControl {
   readonly #node: UpgradeControlOptions;
@@ -62,7 +66,10 @@ export class UpgradeControl {
     this.#refusals = new AuditedRefusals(node.audit, nowMs);
   }
 
-  /** Forwards one step of an upgrade to a node. @throws MeshError if it is silent, or this node is no admin there */
+  /**
+   * Forwards one step of an upgrade to a node.
+   * @throws MeshError if it is silent, or this node is no admin there
+   */
   async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
     const { link, jobs, audit, self, mesh } = this.#node;
     if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL)
@@ -95,13 +102,15 @@ export class UpgradeControl {
   }
 
   /**
-   * Hears how an installation ended, mostly in the new daemon. That confirms a success only once its build has proved
-   * itself. The installer of every release waits for this answer, and goes back to the old build if it is an error.
+   * Hears how an installation ended, mostly in the new daemon. That confirms a success only once
+   * its build has proved itself. The installer of every release waits for this answer, and goes
+   * back to the old build if it is an error.
    * @throws MeshError `daemon_start_failed` if the node has to go back
    */
   async ended(end: UpgradeEnd): Promise<Record<string, never>> {
     if (end.outcome === 'upgraded') {
-      // The installer of 1.0.0 writes into the store of a package manager, and going back restores that.
+      // The installer of 1.0.0 writes into the store of a package manager, and going back restores
+      // that.
       const managed = program.whyManaged(this.#root, VERSION);
       if (managed !== null) throw new MeshError('daemon_start_failed', `it ${managed}`);
       await this.#requireProof();
@@ -110,7 +119,10 @@ export class UpgradeControl {
     return {};
   }
 
-  /** The proof has a process of its own, which cleans up after it even if this daemon is ended meanwhile. */
+  /**
+   * The proof has a process of its own, which cleans up after it even if this daemon is ended
+   * meanwhile.
+   */
   async #requireProof(): Promise<void> {
     const args = [this.#cliPath, '--home', this.#node.home.path, '--json', 'upgrade', '--prove'];
     const timeoutMs = program.PROOF_MS_MAX + PROOF_CLEANUP_MS_MAX;
@@ -137,7 +149,10 @@ export class UpgradeControl {
     });
   }
 
-  /** The lock also shows an installation that the last daemon began, or another node that runs from the same folder. */
+  /**
+   * The lock also shows an installation that the last daemon began, or another node that runs from
+   * the same folder.
+   */
   get #isBusy(): boolean {
     return this.#isInstalling || holderOf(program.upgradePaths(this.#root).lock) !== null;
   }
@@ -162,7 +177,10 @@ export class UpgradeControl {
     return refused(`takes no package of more than ${program.PACKAGE_BYTES_MAX} bytes`);
   }
 
-  /** Accepts or refuses an offered version. Accepting drops any earlier transfer, so a broken one blocks nothing. */
+  /**
+   * Accepts or refuses an offered version. Accepting drops any earlier transfer, so a broken one
+   * blocks nothing.
+   */
   #handleOffer(
     by: NodeId,
     { id, version, build }: Extract<UpgradeStep, { step: 'offer' }>,

@@ -1,5 +1,6 @@
-// Whether a node limits what others run there. An installed package can do all that the daemon's account can, and so
-// could lift any limit: with `upgrade.accept = "auto"`, only a node that has none takes one.
+// Whether a node limits what others run there. An installed package can do all that the daemon's
+// account can, and so could lift any limit: with `upgrade.accept = "auto"`, only a node that has
+// none takes one.
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeId } from '../util/index.ts';
 import { type Config, configSchema } from '../settings/config-schema.ts';
@@ -7,7 +8,10 @@ import type { ThisNode } from '../mesh/index.ts';
 
 type ExecSetting = keyof Config['exec'];
 
-/** These limit nothing, or only together with another one. Any other setting of `[exec]` counts, also a later one. */
+/**
+ * These limit nothing, or only together with another one. Any other setting of `[exec]` counts,
+ * also a later one.
+ */
 const NO_LIMITS: readonly ExecSetting[] = ['allow', 'launcher_options', 'stop_grace_s', 'contain'];
 
 /** Names what limits the commands of the admin `by` on this node; empty if it may run anything. */

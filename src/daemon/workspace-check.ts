@@ -1,4 +1,5 @@
-// Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has each tree audited.
+// Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has
+// each tree audited.
 import { cliCommand, err, MeshError, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';

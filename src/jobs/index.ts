@@ -1,12 +1,13 @@
 // Where and when does a command run, and how did it end?
 //
-// A job has an origin, the node at which it was submitted, and an executor, which may be the same node. Each role is a
-// pure state machine: `rules/scheduling` queues the job, ranks the nodes and watches the attempt, and `rules/executor`
-// grants slots. `origin/` and `executor/` carry out what their machine decides: they write journals, send messages,
-// connect streams and call the runner. With their journals, both take over running jobs after a restart.
-// `rules/history` remembers how long commands took, for the ranking. `queries/` answers `jobs`, `logs`, `wait` and
-// `cancel` for any job of the mesh, from any node. `cluster/` offers a Slurm cluster as one node.
-// Begin with "The way of a job" in ARCHITECTURE.md, then with `rules/scheduling/origin.ts`.
+// A job has an origin, the node at which it was submitted, and an executor, which may be the same
+// node. Each role is a pure state machine: `rules/scheduling` queues the job, ranks the nodes and
+// watches the attempt, and `rules/executor` grants slots. `origin/` and `executor/` carry out what
+// their machine decides: they write journals, send messages, connect streams and call the runner.
+// With their journals, both take over running jobs after a restart. `rules/history` remembers how
+// long commands took, for the ranking. `queries/` answers `jobs`, `logs`, `wait` and `cancel` for
+// any job of the mesh, from any node. `cluster/` offers a Slurm cluster as one node. Begin with
+// "The way of a job" in ARCHITECTURE.md, then with `rules/scheduling/origin.ts`.
 
 export { clusterNotices } from './cluster/notices.ts';
 export { openLauncher } from './cluster/open-launcher.ts';

@@ -21,7 +21,10 @@ const FOR_EXECUTOR: ReadonlySet<JobMessage['t']> = new Set([
 /** Messages for the executor come from origins, the others are answers of executors. */
 export const isForExecutor = ({ t }: JobMessage): boolean => FOR_EXECUTOR.has(t);
 
-/** Routes job messages and streams between origins and executors, over a link or, within this node, in memory. */
+/**
+ * Routes job messages and streams between origins and executors, over a link or, within this node,
+ * in memory.
+ */
 export class JobLinks {
   readonly #node: ThisNode;
   readonly #receive: OnMessage;
@@ -32,7 +35,10 @@ export class JobLinks {
     this.#receive = receive;
   }
 
-  /** `executor` gives an origin its link to an executor, and `origin` the reverse. Null if there is no link. */
+  /**
+   * `executor` gives an origin its link to an executor, and `origin` the reverse. Null if there is
+   * no link.
+   */
   readonly executor = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.origin);
 
   readonly origin = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.executor);
@@ -49,9 +55,13 @@ export class JobLinks {
   }
 }
 
-/** This node as its own executor: two muxes joined in memory, so that local jobs go the same way as remote ones. */
+/**
+ * This node as its own executor: two muxes joined in memory, so that local jobs go the same way as
+ * remote ones.
+ */
 export function loopbackMuxes(): { readonly origin: StreamMux; readonly executor: StreamMux } {
-  // Frames are delivered asynchronously, so a stream handler is never called from inside its own write.
+  // Frames are delivered asynchronously, so a stream handler is never called from inside its own
+  // write.
   const muxTo = (target: () => StreamMux, side: 'first' | 'second'): StreamMux =>
     new StreamMux((header, payload) => {
       const frame = new Uint8Array(header.byteLength + (payload?.byteLength ?? 0));

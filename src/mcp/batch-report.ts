@@ -20,7 +20,10 @@ const ERROR_CHARS = { compact: 500, minimal: 160 } as const;
 const BATCH_FORMS = ['full', 'compact', 'minimal'] as const;
 type BatchForm = (typeof BATCH_FORMS)[number];
 
-/** Share of the result that entries may take without outputs. If they need more, the next shorter form is used. */
+/**
+ * Share of the result that entries may take without outputs. If they need more, the next shorter
+ * form is used.
+ */
 const BARE_SHARE_MAX: Readonly<Record<BatchForm, number>> = {
   full: 0.5,
   compact: 0.7,
@@ -41,7 +44,10 @@ interface BatchOptions {
   readonly waitS?: number;
 }
 
-/** The result of `parallel_execute`, in order of the commands. If it is cut, a notice names a file with more. */
+/**
+ * The result of `parallel_execute`, in order of the commands. If it is cut, a notice names a file
+ * with more.
+ */
 export function batchDocument(entries: readonly BatchEntry[], options: BatchOptions): JsonDocument {
   const envelope = batchSummary(entries, options);
   let kept: string | null = null;
@@ -103,7 +109,10 @@ const emptyDraft = (entry: BatchEntry, bare: JsonDocument): Draft => ({
   isCut: false,
 });
 
-/** Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too long, omits some. */
+/**
+ * Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too
+ * long, omits some.
+ */
 function resultsWithin(
   entries: readonly BatchEntry[],
   charsMax: number,
@@ -180,7 +189,10 @@ function fill(slots: readonly Draft[], charsLeft: number): void {
   }
 }
 
-/** Writes the results to a file, a JSON line each, up to its limit. @returns a notice: its path, or why it failed */
+/**
+ * Writes the results to a file, a JSON line each, up to its limit.
+ * @returns a notice: its path, or why it failed
+ */
 function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile): string {
   const what = 'not everything is shown here (what an entry does not name, it may still have)';
   try {
@@ -200,7 +212,10 @@ function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
   }
 }
 
-/** An entry for the file of all results. A very long output is given as its two ends and its file's path, if any. */
+/**
+ * An entry for the file of all results. A very long output is given as its two ends and its file's
+ * path, if any.
+ */
 function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
     const { head, tail } = outcome[stream].text();
@@ -247,7 +262,8 @@ function filledEntry({ bare, shown: outputs, isCut }: Draft): JsonDocument {
   const included = Object.entries(outputs).filter(
     ([stream, text]) => stream in bare || text !== '',
   );
-  // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice covers it.
+  // Without outputs `truncated` is left out: it could come a thousand times, and the batch's notice
+  // covers it.
   return {
     ...bare,
     ...Object.fromEntries(included),

@@ -7,7 +7,10 @@ export type DaemonApi = Pick<
   'call' | 'submit' | 'logs' | 'closed' | 'whenClosed' | 'close'
 >;
 
-/** The section `[mcp]` of the daemon's settings. A `wait_s` of 0 selects a default that depends on the MCP client. */
+/**
+ * The section `[mcp]` of the daemon's settings. A `wait_s` of 0 selects a default that depends on
+ * the MCP client.
+ */
 export type DaemonSettings = SettingsReport['mcp'];
 
 export interface Daemon {
@@ -16,17 +19,24 @@ export interface Daemon {
   readonly ownName: string;
 }
 
-/** A daemon that is going down may still accept a connection. So connecting is tried this often, at this interval. */
+/**
+ * A daemon that is going down may still accept a connection. So connecting is tried this often, at
+ * this interval.
+ */
 const TRIES_MAX = 5;
 const TRY_AGAIN_MS = 200;
 
 /**
- * How long to wait before starting a daemon that crashed while calls wait for it. Someone else (a person, a service
- * manager, `meshwork restart`) may start it with the right flags first. Must be shorter than ApiClient's RECONNECT_MS.
+ * How long to wait before starting a daemon that crashed while calls wait for it. Someone else (a
+ * person, a service manager, `meshwork restart`) may start it with the right flags first. Must be
+ * shorter than ApiClient's RECONNECT_MS.
  */
 const START_AFTER_MS = 9000;
 
-/** The MCP server's only connection to the daemon, opened when first needed and again after it was lost. */
+/**
+ * The MCP server's only connection to the daemon, opened when first needed and again after it was
+ * lost.
+ */
 export class DaemonConnection {
   readonly #open: () => Promise<DaemonApi>;
   readonly #warn: (text: string) => void;
@@ -51,7 +61,10 @@ export class DaemonConnection {
     return (this.#connecting ??= this.#connect().finally(() => (this.#connecting = null)));
   }
 
-  /** Runs a request, and repeats it once (`isRepeat`) if the connection was lost. So it must be safe to repeat. */
+  /**
+   * Runs a request, and repeats it once (`isRepeat`) if the connection was lost. So it must be safe
+   * to repeat.
+   */
   async ask<T>(question: (daemon: Daemon, isRepeat: boolean) => Promise<T>): Promise<T> {
     const daemon = await this.daemon();
     try {
@@ -86,7 +99,10 @@ export class DaemonConnection {
     }
   }
 
-  /** Restarts a daemon that went away while ApiClient waits for jobs or logs, since ApiClient does not start it. */
+  /**
+   * Restarts a daemon that went away while ApiClient waits for jobs or logs, since ApiClient does
+   * not start it.
+   */
   async #restartIfLost(api: DaemonApi): Promise<void> {
     for (;;) {
       const lost = api.whenClosed;

@@ -1,5 +1,6 @@
-// Describes a job for the MCP tools, and names it as an MCP resource. A job is `late` if its outcome came after it had
-// been reported as unknown. `route` says why it runs where it does, and `detail` why it waits or what it does.
+// Describes a job for the MCP tools, and names it as an MCP resource. A job is `late` if its
+// outcome came after it had been reported as unknown. `route` says why it runs where it does, and
+// `detail` why it waits or what it does.
 import { listedCommand } from '../jobs/rules/part-title.ts';
 import type { JobRecord } from '../client/types.ts';
 import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX } from './run-report.ts';
@@ -45,7 +46,8 @@ export function jobFacts(record: JobRecord): JsonDocument {
 }
 
 export function jobNotices(record: JobRecord, own: readonly string[] = []): string[] {
-  // A job such as a server may run for days. Its latest notices matter most, and earlier calls have shown the others.
+  // A job such as a server may run for days. Its latest notices matter most, and earlier calls have
+  // shown the others.
   const ofJob =
     record.state === 'finished' ? record.notices : record.notices.slice(own.length - NOTICES_MAX);
   return briefNotices([...own, ...ofJob]);

@@ -17,9 +17,14 @@ import {
 } from './shown-text.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 
-/** How long to wait for a job's final state after its output has ended. That state comes via the job's origin. */
+/**
+ * How long to wait for a job's final state after its output has ended. That state comes via the
+ * job's origin.
+ */
 const END_WAIT_MS_MAX = 2000;
-/** Characters that are reserved for notices and `next`, which are added after the rest was measured. */
+/**
+ * Characters that are reserved for notices and `next`, which are added after the rest was measured.
+ */
 const SLACK_CHARS = 1500;
 
 /** Errors that concern the output alone: the job itself may still be known. */
@@ -37,7 +42,10 @@ interface OutputQuery extends ReadQuery {
   readonly isUntilEnd: boolean;
 }
 
-/** The result of `job_output`: output from an offset on, where to read on, and the job's present state. */
+/**
+ * The result of `job_output`: output from an offset on, where to read on, and the job's present
+ * state.
+ */
 export async function outputDocument(
   api: DaemonApi,
   query: OutputQuery,
@@ -85,7 +93,10 @@ async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputQuery):
       return;
 }
 
-/** The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is unknown, too. */
+/**
+ * The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is
+ * unknown, too.
+ */
 export async function outputErrorResult(
   api: DaemonApi,
   query: OutputQuery,
@@ -93,7 +104,8 @@ export async function outputErrorResult(
 ): Promise<JsonDocument> {
   if (!(why instanceof MeshError) || !OUTPUT_ERRORS.has(why.code)) throw why;
   const record = await api.call('job', { job: query.job }).catch((error: unknown) => {
-    // `why` concerns the output that the caller asked for, so it is more useful than this second error.
+    // `why` concerns the output that the caller asked for, so it is more useful than this second
+    // error.
     throw hasCode(error, 'lost') ? error : why;
   });
   return {
@@ -133,7 +145,10 @@ function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string |
   return piece.isEnd || record.attempts === 0 ? null : `There is more output: ${call}.`;
 }
 
-/** After the first new bytes, waits this long for more: otherwise a build would need a call for each line. */
+/**
+ * After the first new bytes, waits this long for more: otherwise a build would need a call for each
+ * line.
+ */
 const GATHER_MS = 1000;
 /** A job that waits for a slot has no output to follow, so it is checked at this interval. */
 const RECHECK_MS = 1000;
@@ -156,7 +171,10 @@ interface Gap {
 
 type Piece = ReturnType<OutputRead['piece']>;
 
-/** Reads output of a job. If there is none yet, waits up to `waitMs`. @throws MeshError as ApiClient.logs does */
+/**
+ * Reads output of a job. If there is none yet, waits up to `waitMs`.
+ * @throws MeshError as ApiClient.logs does
+ */
 export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<OutputRead> {
   const deadlineMs = performance.now() + query.waitMs;
   const leftMs = (): number => Math.max(0, deadlineMs - performance.now());
@@ -176,7 +194,10 @@ export async function readOutput(api: DaemonApi, query: ReadQuery): Promise<Outp
   return reading;
 }
 
-/** Reads output once. @param followMs how long to wait for the first bytes; null: return what there is now */
+/**
+ * Reads output once.
+ * @param followMs how long to wait for the first bytes; null: return what there is now
+ */
 async function readOnce(
   api: DaemonApi,
   query: ReadQuery,
@@ -191,7 +212,8 @@ async function readOnce(
     onBytes: (bytes) => {
       if (followMs !== null && reading.takenBytes === 0) stopIn(Math.min(GATHER_MS, followMs));
       reading.take(bytes);
-      // Reads up to one character beyond the limit, to see where the last character that is shown ends.
+      // Reads up to one character beyond the limit, to see where the last character that is shown
+      // ends.
       if (reading.takenBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
     },
     onGap: (from, to) => reading.noteGap(from, to),
@@ -210,7 +232,10 @@ async function readOnce(
   return reading;
 }
 
-/** One unbroken piece of output, as a read has delivered it. What follows the next gap is left to the next read. */
+/**
+ * One unbroken piece of output, as a read has delivered it. What follows the next gap is left to
+ * the next read.
+ */
 class OutputRead {
   offset: number;
   takenBytes = 0;
@@ -263,7 +288,10 @@ class OutputRead {
     this.attempt = answer.attempt;
   }
 
-  /** The text to show, of at most `charsMax` as JSON. Its first character is shown even if it exceeds `bytesMax`. */
+  /**
+   * The text to show, of at most `charsMax` as JSON. Its first character is shown even if it
+   * exceeds `bytesMax`.
+   */
   piece(bytesMax: number, charsMax: number) {
     const all = Buffer.concat(this.#chunks);
     const nothingFollows = this.#behindGap !== null || this.runAgain !== null || this.hasEnded;
@@ -272,13 +300,18 @@ class OutputRead {
     const bytes = text.length === slice.text.length ? slice.bytes : bytesOfText(all, text.length);
     const isWhole = bytes === all.byteLength;
     return {
-      /** Offset of the first byte. It is later than the requested one if bytes were dropped there. */
+      /**
+       * Offset of the first byte. It is later than the requested one if bytes were dropped there.
+       */
       offset: this.offset,
       text,
       /** The offset to read on from: after the last byte, or after a gap that follows it. */
       nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : this.offset + bytes,
       isEnd: isWhole && this.#behindGap === null && this.hasEnded,
-      /** The number of the new attempt if the job was run again, else null. Its output starts at offset 0. */
+      /**
+       * The number of the new attempt if the job was run again, else null. Its output starts at
+       * offset 0.
+       */
       runAgain: isWhole ? this.runAgain : null,
     };
   }
@@ -289,7 +322,10 @@ const FAILURES_MAX = 15;
 const MESSAGE_CHARS_MAX = 700;
 const NAME_CHARS_MAX = 200;
 
-/** Reads a split test suite's report, with shortened failures; null if the batch is no such suite, or has not ended. */
+/**
+ * Reads a split test suite's report, with shortened failures; null if the batch is no such suite,
+ * or has not ended.
+ */
 export async function shortSplitFactsOf(
   { home }: OwnProgram,
   batch: string,

@@ -1,4 +1,5 @@
-// The MCP tools and resources for jobs that were submitted earlier, and for what they changed in a project.
+// The MCP tools and resources for jobs that were submitted earlier, and for what they changed in a
+// project.
 import { z } from 'zod';
 import { hasCode, KIB, MeshError, MIB, MS_PER_SECOND, cliCommand } from '../util/index.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../client/types.ts';
@@ -18,10 +19,16 @@ import { cwdArgument, seconds, defineTool, type ToolParts, waitOf } from './tool
 import type { WorkingDirectory } from './working-directory.ts';
 import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './job-facts.ts';
 
-/** How long `job_cancel` waits for the end: time for SIGTERM, 5 s of grace, SIGKILL, and the network round trip. */
+/**
+ * How long `job_cancel` waits for the end: time for SIGTERM, 5 s of grace, SIGKILL, and the network
+ * round trip.
+ */
 const CANCEL_WAIT_MS_MAX = 8000;
 const JOB_ID_CHARS_MAX = 200;
-/** Upper limit of `max_bytes`. It is more than a result can show, so clients may ask for more than they get. */
+/**
+ * Upper limit of `max_bytes`. It is more than a result can show, so clients may ask for more than
+ * they get.
+ */
 const READ_BYTES_MAX = MIB;
 const DEFAULT_LISTED_JOBS = 10;
 const DEFAULT_READ_BYTES = 32 * KIB;
@@ -91,7 +98,10 @@ export const jobOutput = defineTool({
   },
 });
 
-/** Lists a batch's jobs for `job_output`, as `job_diff` and `job_undo` may name a batch. Null if `name` is no batch. */
+/**
+ * Lists a batch's jobs for `job_output`, as `job_diff` and `job_undo` may name a batch. Null if
+ * `name` is no batch.
+ */
 async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument | null> {
   const { jobs } = await api.call('jobs', { all: true });
   const items = jobs.filter(
@@ -124,7 +134,8 @@ export const jobCancel = defineTool({
   answer: ({ job_id }, { connection }) =>
     connection.ask(async ({ api }, isRepeat) => {
       let job = jobNameOf(job_id);
-      // Cancelling a finished job is an error, except in a repeated request: the first one may have ended the job.
+      // Cancelling a finished job is an error, except in a repeated request: the first one may have
+      // ended the job.
       if (isRepeat) await endJob(api, job);
       else ({ job } = await api.call('cancel', { job }));
       const record = await api.call('wait', { job, wait_ms: CANCEL_WAIT_MS_MAX });
@@ -242,7 +253,10 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
   };
 }
 
-/** Small enough that one file always fits into a result beside the notices, so that every call makes progress. */
+/**
+ * Small enough that one file always fits into a result beside the notices, so that every call makes
+ * progress.
+ */
 const PATCH_CHARS_MAX = 20_000;
 const PATH_CHARS_MAX = 1000;
 
@@ -317,7 +331,10 @@ export const jobUndo = defineTool({
   },
 });
 
-/** Resolves the job and directory of `job_diff` or `job_undo`. @throws MeshError if commands may not run there */
+/**
+ * Resolves the job and directory of `job_diff` or `job_undo`.
+ * @throws MeshError if commands may not run there
+ */
 async function jobInProject(
   args: z.output<typeof jobUndoArguments>,
   { settings }: Daemon,

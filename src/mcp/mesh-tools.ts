@@ -51,7 +51,8 @@ export const explainRoute = defineTool({
   answer: ({ command: line, auto_route, ...placement }, call) => {
     const command = shellLineOf(line);
     return call.connection.ask(async ({ api, settings }) => {
-      // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not heavy stay here.
+      // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not
+      // heavy stay here.
       const target = { kind: auto_route ? 'bash' : 'local' } as const;
       const template = await requestedJob(placement, target, { ...call, settings });
       const report = await api.call('explain', { spec: { command, ...template } });
@@ -60,7 +61,10 @@ export const explainRoute = defineTool({
   },
 });
 
-/** The result of `cluster_status`. Machines that are not joined have only an address: a name could mislead a model. */
+/**
+ * The result of `cluster_status`. Machines that are not joined have only an address: a name could
+ * mislead a model.
+ */
 export function statusDocument(report: StatusReport): JsonDocument {
   const { nodes, nearby, notices, ...rest } = report;
   const document = (shownNodes: readonly Partial<NodeReport>[]): JsonDocument => ({
@@ -83,7 +87,10 @@ export function statusDocument(report: StatusReport): JsonDocument {
   return asManyAsFit(short, document);
 }
 
-/** Shortens a status: capabilities that all nodes share go to `all_have`, and each node's others to `also_has`. */
+/**
+ * Shortens a status: capabilities that all nodes share go to `all_have`, and each node's others to
+ * `also_has`.
+ */
 function withoutRepeats(document: JsonDocument): JsonDocument {
   const nodes = document['nodes'] as readonly Partial<NodeReport>[];
   const lists = nodes.flatMap(({ capabilities = [] }) =>

@@ -9,9 +9,15 @@ import { writeWhole } from '../platform/descriptors.ts';
 export const KEPT_BYTES_MAX = 64 * KIB;
 const LAST_LINE_BYTES_MAX = 512;
 
-/** Captures one output stream: its beginning and end stay in memory, and a long one may also go to a file. */
+/**
+ * Captures one output stream: its beginning and end stay in memory, and a long one may also go to a
+ * file.
+ */
 export class OutputCapture {
-  /** The message of the system error that left the output file missing or incomplete; null if there was none. */
+  /**
+   * The message of the system error that left the output file missing or incomplete; null if there
+   * was none.
+   */
   fileError: string | null = null;
   readonly #kept: HeadAndTail;
   readonly #keptBytesMax: number;
@@ -57,7 +63,10 @@ export class OutputCapture {
     return bytesOfText(this.#kept.parts().head, chars);
   }
 
-  /** The length of `text` within JSON. Above `enough` the answer is only a lower bound, which saves time. */
+  /**
+   * The length of `text` within JSON. Above `enough` the answer is only a lower bound, which saves
+   * time.
+   */
   escapedChars(enough: number): number {
     if (this.#measured?.bytes === this.totalBytes && this.#measured.enough >= enough)
       return this.#measured.chars;
@@ -67,19 +76,28 @@ export class OutputCapture {
     return chars;
   }
 
-  /** The last line that is not empty, for progress messages. A line beyond LAST_LINE_BYTES_MAX lacks its beginning. */
+  /**
+   * The last line that is not empty, for progress messages. A line beyond LAST_LINE_BYTES_MAX lacks
+   * its beginning.
+   */
   lastLine(): string {
     const lines = new TextDecoder().decode(withoutPartialStart(this.#last)).split(/[\r\n]+/);
     return escaped(lines.findLast((line) => line.trim() !== '')?.trim() ?? '');
   }
 
-  /** Makes sure that the output is in a file, up to its limit. @returns null if there is none: see `fileError` */
+  /**
+   * Makes sure that the output is in a file, up to its limit.
+   * @returns null if there is none: see `fileError`
+   */
   saveToFile(): Pick<OutputFile, 'path' | 'truncated' | 'bytesMax'> | null {
     this.#ensureFile();
     return this.#file;
   }
 
-  /** @param isWhole if false, the file is removed: nobody could tell that it holds only a part of the output */
+  /**
+   * @param isWhole if false, the file is removed: nobody could tell that it holds only a part of
+   *   the output
+   */
   close(isWhole = true): void {
     this.#fileTried = true;
     if (isWhole) this.#file?.close();
@@ -98,7 +116,10 @@ export class OutputCapture {
     this.#write(this.#kept.parts().head);
   }
 
-  /** Keeps an error in `fileError`: the command goes on, and its result says that the file is incomplete. */
+  /**
+   * Keeps an error in `fileError`: the command goes on, and its result says that the file is
+   * incomplete.
+   */
   #write(bytes: Uint8Array): void {
     if (this.fileError !== null) return;
     try {
@@ -111,7 +132,10 @@ export class OutputCapture {
 
 const CONTINUATION_BYTES_MAX = 3;
 
-/** Skips the rest of a character whose first byte is missing: continuation bytes are 10xxxxxx (RFC 3629). */
+/**
+ * Skips the rest of a character whose first byte is missing: continuation bytes are 10xxxxxx (RFC
+ * 3629).
+ */
 function withoutPartialStart(bytes: Uint8Array): Uint8Array {
   let from = 0;
   while (from < CONTINUATION_BYTES_MAX && ((bytes[from] ?? 0) & 0xc0) === 0x80) from += 1;
@@ -138,7 +162,10 @@ export class OutputFile {
     this.#descriptor = openSync(path, 'wx', 0o600);
   }
 
-  /** Leaves out bytes beyond the limit, see `truncated`. @throws system errors such as ENOSPC */
+  /**
+   * Leaves out bytes beyond the limit, see `truncated`.
+   * @throws system errors such as ENOSPC
+   */
   write(bytes: Uint8Array): void {
     const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
     this.truncated ||= kept.byteLength < bytes.byteLength;
@@ -155,16 +182,24 @@ export class OutputFile {
   }
 }
 
-/** Keeps outputs of which a result shows only a part, in files of this machine. MCP servers may share the folder. */
+/**
+ * Keeps outputs of which a result shows only a part, in files of this machine. MCP servers may
+ * share the folder.
+ */
 export class OutputFiles {
   readonly #folder: string;
 
-  /** @param folder a folder of its own below MESHWORK_HOME/jobs; it is made together with the first file */
+  /**
+   * @param folder a folder of its own below MESHWORK_HOME/jobs; it is made together with the first
+   *   file
+   */
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  /** Removes the oldest files first if the folder is full. `name` is unique, such as `JOB.stdout`. */
+  /**
+   * Removes the oldest files first if the folder is full. `name` is unique, such as `JOB.stdout`.
+   */
   create(name: string, bytesMax = OUTPUT_FILE_BYTES_MAX): OutputFile {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     this.#deleteOldestForSpace();

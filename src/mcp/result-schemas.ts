@@ -1,4 +1,5 @@
-// Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some.
+// Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions
+// may add some.
 import { z } from 'zod';
 import { REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { fieldSchema } from '../protocol/job-record.ts';
@@ -38,7 +39,10 @@ const changes = z
   })
   .describe("What changed in the project's files here, paths relative to its root.");
 
-/** The schema for each type in RESULT_FIELDS. Unlike a job record's, they limit no lengths: escaping lengthens text. */
+/**
+ * The schema for each type in RESULT_FIELDS. Unlike a job record's, they limit no lengths: escaping
+ * lengthens text.
+ */
 const TYPES: Partial<Record<ResultType, z.ZodType>> = {
   flag: z.boolean(),
   integer: count,

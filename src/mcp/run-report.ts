@@ -1,4 +1,5 @@
-// Builds the MCP result of one command within the size that clients accept, cutting output where necessary.
+// Builds the MCP result of one command within the size that clients accept, cutting output where
+// necessary.
 import { countOf, formatSize } from '../util/index.ts';
 import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts, isExplained, type RunReport } from '../client/run-reports.ts';
@@ -13,7 +14,10 @@ import {
   type JsonDocument,
 } from './shown-text.ts';
 
-/** Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000 tokens). */
+/**
+ * Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000
+ * tokens).
+ */
 export const RESULT_CHARS_MAX = 45_000;
 export const NOTICES_MAX = 12;
 const NOTICE_CHARS_MAX = 800;
@@ -23,7 +27,10 @@ const PATH_CHARS_MAX = 5000;
 export const ERROR_CHARS_MAX = 8000;
 const TOOLS_MAX = 32;
 const FITTING_TRIES_MAX = 4;
-/** Safety margin for the next try: an escape sequence is never split, so a cut may be off by this many characters. */
+/**
+ * Safety margin for the next try: an escape sequence is never split, so a cut may be off by this
+ * many characters.
+ */
 const UNUSED_CHARS_MAX = 32;
 const CUT_MARK = '\n[... cut here, see notices ...]\n';
 
@@ -42,7 +49,10 @@ export interface BatchEntry {
   readonly outcome: JobOutcome;
 }
 
-/** Whether meshwork refused, lost or cancelled the job, or had an error. A command's own failure or timeout is none. */
+/**
+ * Whether meshwork refused, lost or cancelled the job, or had an error. A command's own failure or
+ * timeout is none.
+ */
 export function meshworkFailed({ error, reason }: RunReport): boolean {
   return error !== undefined || ['refused', 'lost', 'unknown', 'cancelled'].includes(reason ?? '');
 }
@@ -65,7 +75,10 @@ export function briefNotices(notices: readonly string[]): string[] {
     : texts;
 }
 
-/** Shortens and escapes a run object that has no outputs yet. Adds a notice on products that did not come back. */
+/**
+ * Shortens and escapes a run object that has no outputs yet. Adds a notice on products that did not
+ * come back.
+ */
 export function boundedRun(run: RunReport): RunReport {
   const { error } = run;
   return {
@@ -80,7 +93,9 @@ export function boundedRun(run: RunReport): RunReport {
   };
 }
 
-/** The result of one command: the run object with as much output as fits, and how to read the rest. */
+/**
+ * The result of one command: the run object with as much output as fits, and how to read the rest.
+ */
 export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
   const run = boundedRun(outcome.run);
   const next = nextStep(outcome, waitS);
@@ -90,12 +105,16 @@ export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
     const document = withOutputs(bare, outcome, charsLeft);
     const excess = jsonChars(document) - RESULT_CHARS_MAX;
     if (excess <= 0 || tries > FITTING_TRIES_MAX) return document;
-    // Notices about cut output need space as well, so less is left for the output. The last try shows no output.
+    // Notices about cut output need space as well, so less is left for the output. The last try
+    // shows no output.
     charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - UNUSED_CHARS_MAX : 0;
   }
 }
 
-/** Divides the remaining characters between both outputs. If one is cut, a notice says how to read the rest. */
+/**
+ * Divides the remaining characters between both outputs. If one is cut, a notice says how to read
+ * the rest.
+ */
 function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): JsonDocument {
   const need = (capture: OutputCapture): number =>
     capture.text().tail === null ? capture.escapedChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
@@ -156,7 +175,10 @@ const CHANGED_PATH_CHARS_MAX = 240;
 
 const path = (text: string): string => fitText(text, null, '…', CHANGED_PATH_CHARS_MAX).text;
 
-/** A job's changes, shortened for a model: limited lists with escaped names, and the number of further entries. */
+/**
+ * A job's changes, shortened for a model: limited lists with escaped names, and the number of
+ * further entries.
+ */
 export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes {
   const some = (names: readonly string[]): string[] => names.slice(0, listedMax).map(path);
   const left = changes.left_there
@@ -182,7 +204,10 @@ export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes 
 
 const LEFT_NAMED_MAX = 3;
 
-/** Names what stayed on the executor and is in no other notice: a model may try to run one of them here next. */
+/**
+ * Names what stayed on the executor and is in no other notice: a model may try to run one of them
+ * here next.
+ */
 function leftNotice({ changes, notices, executed_on: node }: RunReport): string[] {
   const unexplained = changes.left_there.filter((left) => !isExplained(left, notices));
   const count = unexplained.length + (changes.more?.left_there ?? 0);
@@ -198,7 +223,10 @@ function leftNotice({ changes, notices, executed_on: node }: RunReport): string[
   ];
 }
 
-/** Builds the document from as many leading items as fit into RESULT_CHARS_MAX, found by binary search. */
+/**
+ * Builds the document from as many leading items as fit into RESULT_CHARS_MAX, found by binary
+ * search.
+ */
 export function asManyAsFit<T>(
   items: readonly T[],
   document: (some: readonly T[]) => JsonDocument,

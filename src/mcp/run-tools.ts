@@ -1,5 +1,6 @@
-// The MCP tools that run commands, one at a time or as a batch. With the target `bash` the daemon chooses the node but
-// keeps commands that are not heavy here; `any` sends those, too. A `durable` job goes on without this process.
+// The MCP tools that run commands, one at a time or as a batch. With the target `bash` the daemon
+// chooses the node but keeps commands that are not heavy here; `any` sends those, too. A `durable`
+// job goes on without this process.
 import { assert, MeshError, messageOf, MIB } from '../util/index.ts';
 import { endJob, type Halt, enforceHalt, parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';
@@ -118,15 +119,27 @@ export const parallelExecute = defineTool({
 /** Makes the file names of this server's batches unique. */
 let batches = 0;
 
-/** How many commands a batch submits at once. That is more than a small mesh has slots; the rest are queued. */
+/**
+ * How many commands a batch submits at once. That is more than a small mesh has slots; the rest are
+ * queued.
+ */
 const SUBMITTED_MAX = 64;
 const BATCH_KEPT_BYTES_MAX = 64 * MIB;
-/** Estimated time to submit one command. A batch submits all remaining ones before its wait ends, so each has an id. */
+/**
+ * Estimated time to submit one command. A batch submits all remaining ones before its wait ends, so
+ * each has an id.
+ */
 const SUBMIT_EACH_MS = 5;
-/** How many streams of one batch get their own file. Other long streams keep only their beginning and end. */
+/**
+ * How many streams of one batch get their own file. Other long streams keep only their beginning
+ * and end.
+ */
 const STREAM_FILES_MAX = 16;
 
-/** Takes a command's output, and says for progress messages what it does, or that its node is out of reach (`away`). */
+/**
+ * Takes a command's output, and says for progress messages what it does, or that its node is out of
+ * reach (`away`).
+ */
 class CommandOutput implements JobOutput {
   readonly stdout: OutputCapture;
   readonly stderr: OutputCapture;
@@ -153,7 +166,8 @@ class CommandOutput implements JobOutput {
     else {
       // A job that waits again is on its way to another node.
       if (event.state === 'queued') this.#lost = null;
-      // For a running command, `detail` only says why it runs there. `describe` adds its last line of output.
+      // For a running command, `detail` only says why it runs there. `describe` adds its last line
+      // of output.
       const where = event.node === null ? '' : ` on ${event.node}`;
       this.#doing =
         event.state === 'running' || event.detail === '' ? `${event.state}${where}` : event.detail;
@@ -190,7 +204,10 @@ interface RunResults {
   readonly waitS: number;
 }
 
-/** Runs the commands of one call until they have ended or its wait is over. @returns what `report` makes of them */
+/**
+ * Runs the commands of one call until they have ended or its wait is over.
+ * @returns what `report` makes of them
+ */
 async function runCommands(
   call: ToolCall,
   asked: RunRequest,
@@ -246,7 +263,10 @@ async function runCommands(
   }
 }
 
-/** Adds a notice if a command failed on an automatically chosen other node, since that machine may be the cause. */
+/**
+ * Adds a notice if a command failed on an automatically chosen other node, since that machine may
+ * be the cause.
+ */
 function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
   const { auto_routed: isRouted, executed_on: node, reason, return_code: code } = run;
   const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
@@ -265,8 +285,9 @@ interface BatchPlan extends Pick<RunRequest, 'commands' | 'halt'> {
 }
 
 /**
- * Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id.
- * Aborting `signal` ends the commands, or leaves them in the background if the call is out of time.
+ * Runs the commands of one tool call. When its wait is over, unfinished ones go on in the
+ * background with an id. Aborting `signal` ends the commands, or leaves them in the background if
+ * the call is out of time.
  */
 async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: ToolContext) {
   const { commands, halt, template, startedMs, waitMs, openFile } = plan;
@@ -285,7 +306,10 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
     isDetached = true;
     batch.detach();
   };
-  /** Sets when the commands are left in the background: in time to submit the rest, so that each gets an id. */
+  /**
+   * Sets when the commands are left in the background: in time to submit the rest, so that each
+   * gets an id.
+   */
   const scheduleDetach = (): void => {
     clearTimeout(timer);
     const notBegun = Math.max(0, commands.length - begun - SUBMITTED_MAX);
@@ -310,7 +334,8 @@ async function runBatch(api: DaemonApi, plan: BatchPlan, { signal, progress }: T
       begun += 1;
       if (!isDetached) scheduleDetach();
       const spec = { ...template, command: shellLineOf(command), durable: isDetached };
-      // Only ports that lead `back` here are tunnelled: another job of the batch may run here and need the others.
+      // Only ports that lead `back` here are tunnelled: another job of the batch may run here and
+      // need the others.
       return commands.length > 1 ? { ...spec, ports: 'back' } : spec;
     },
     outputOf: () => (latest = new CommandOutput(keptBytesMax, openOne)),
@@ -383,13 +408,19 @@ function progressText(latest: string, all: number, { finished, failed }: Progres
     .join('; ');
 }
 
-/** The job to submit for a single command, and a function that adds a split suite's report or notices to its result. */
+/**
+ * The job to submit for a single command, and a function that adds a split suite's report or
+ * notices to its result.
+ */
 interface Planned {
   readonly spec: JobSpec;
   readonly finish: (run: RunReport) => Promise<SplitReport>;
 }
 
-/** Decides whether a command runs as a split test suite. @param split if undefined, the project's settings decide */
+/**
+ * Decides whether a command runs as a split test suite.
+ * @param split if undefined, the project's settings decide
+ */
 async function planJob(
   api: DaemonApi,
   program: OwnProgram,

@@ -1,4 +1,5 @@
-// Serves the tools and resources over stdio with the MCP library. No other file imports that library.
+// Serves the tools and resources over stdio with the MCP library. No other file imports that
+// library.
 import { setTimeout as delay } from 'node:timers/promises';
 import { Server } from '@modelcontextprotocol/sdk/server/index.js';
 import { StdioServerTransport } from '@modelcontextprotocol/sdk/server/stdio.js';
@@ -27,32 +28,47 @@ const MESSAGE_BYTES_MAX = 64 * MIB;
 const CALLS_MAX = 128;
 /** docs/mcp.md promises a progress message every 10 s. */
 const PROGRESS_MS = 5000;
-/** The first protocol version whose results have structured content, and may hold a `resource_link`. */
+/**
+ * The first protocol version whose results have structured content, and may hold a `resource_link`.
+ */
 const STRUCTURED_SINCE = '2025-06-18';
 /** The error code from the section "Resources" of the MCP specification. */
 const RESOURCE_NOT_FOUND = -32_002;
 const RESOURCE_ERROR_CHARS_MAX = 2000;
 /** Clients show at most this many characters of a progress message. */
 const PROGRESS_CHARS_MAX = 200;
-/** The client library loses a progress message that it reads together with the result. This pause keeps them apart. */
+/**
+ * The client library loses a progress message that it reads together with the result. This pause
+ * keeps them apart.
+ */
 const AFTER_PROGRESS_MS = 50;
 
-/** How long the first calls wait for the client's roots (workspace folders). A client that has any answers at once. */
+/**
+ * How long the first calls wait for the client's roots (workspace folders). A client that has any
+ * answers at once.
+ */
 const ROOTS_MS_MAX = 3000;
 
 interface ServeOptions {
   readonly resources: JobResources;
-  /** The tool that the client's hooks call by name. It is left out of the tool list, so no model sees it. */
+  /**
+   * The tool that the client's hooks call by name. It is left out of the tool list, so no model
+   * sees it.
+   */
   readonly hook: { readonly name: string; readonly answer: (args: unknown) => string };
-  /** Gets the URIs of the client's folders, and again when they change. If null, the client is not asked. */
+  /**
+   * Gets the URIs of the client's folders, and again when they change. If null, the client is not
+   * asked.
+   */
   readonly onRoots: ((uris: Promise<readonly string[]>) => void) | null;
   /** Prints diagnostics for people, but never to stdout. */
   readonly warn: (text: string) => void;
 }
 
 /**
- * Serves tools over stdio until `end` is called. The library's low-level `Server` is used so that meshwork checks the
- * arguments itself: a refusal is then a tool result that says what to do, and not a protocol error.
+ * Serves tools over stdio until `end` is called. The library's low-level `Server` is used so that
+ * meshwork checks the arguments itself: a refusal is then a tool result that says what to do, and
+ * not a protocol error.
  */
 export async function serveTools(tools: readonly Tool[], options: ServeOptions) {
   const server = new Server(
@@ -104,8 +120,9 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   const transport = new StdioServerTransport(process.stdin, process.stdout, {
     maxBufferSize: MESSAGE_BYTES_MAX,
   });
-  // The library does not tell which protocol version was agreed on, so the client's first message is read here.
-  // If it asks for a later one, the library answers with its latest, which also has structured content.
+  // The library does not tell which protocol version was agreed on, so the client's first message
+  // is read here. If it asks for a later one, the library answers with its latest, which also has
+  // structured content.
   Object.assign(transport, {
     onmessage: (message: JSONRPCMessage) => (protocol = protocolOf(message) ?? protocol),
   });
@@ -136,7 +153,8 @@ function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>)
   const ask = (): void => {
     if (server.getClientCapabilities()?.roots === undefined) return;
     const before = known;
-    // The library's `listRoots` is not used: it rejects the whole list if one root is not a `file://` URI.
+    // The library's `listRoots` is not used: it rejects the whole list if one root is not a
+    // `file://` URI.
     known = server.request({ method: 'roots/list' }, ResultSchema, { timeout: ROOTS_MS_MAX }).then(
       ({ roots }) =>
         Array.isArray(roots)
@@ -150,7 +168,10 @@ function askForRoots(server: Server, onRoots: (uris: Promise<readonly string[]>)
   server.setNotificationHandler(RootsListChangedNotificationSchema, ask);
 }
 
-/** Serves jobs as resources. Here errors must be protocol errors, since a resource has no field for them. */
+/**
+ * Serves jobs as resources. Here errors must be protocol errors, since a resource has no field for
+ * them.
+ */
 function serveResources(server: Server, resources: JobResources): void {
   const answer = async <T>(ask: () => Promise<T>): Promise<T> => {
     try {
@@ -238,8 +259,9 @@ async function callTool(tool: Tool, args: unknown, options: CallOptions): Promis
 }
 
 /**
- * Builds the MCP result. Its text is shortened if the client reads structured content, which has the whole document.
- * The link to the job comes last, for clients that read only the first part of the content.
+ * Builds the MCP result. Its text is shortened if the client reads structured content, which has
+ * the whole document. The link to the job comes last, for clients that read only the first part of
+ * the content.
  */
 function toCallResult(
   { document, summary, isError, job }: ToolResult,

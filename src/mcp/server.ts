@@ -1,10 +1,11 @@
 // The MCP server, by which coding agents use the mesh.
 //
-// An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools. `run-tools.ts` has
-// those that run commands, `job-tools.ts` those about earlier jobs and their changes, and `mesh-tools.ts` the status.
-// Each asks the daemon through `src/client`, and `tool.ts` checks what a model sends.
-// A model pays for every word, so results are cut to a size, and long output goes to files (`output-capture.ts`).
-// `sdk-server.ts` is the only file that knows the MCP library. docs/mcp.md is the contract.
+// An agent starts `meshwork mcp`, and talks to it on stdin and stdout. This file lists the tools.
+// `run-tools.ts` has those that run commands, `job-tools.ts` those about earlier jobs and their
+// changes, and `mesh-tools.ts` the status. Each asks the daemon through `src/client`, and `tool.ts`
+// checks what a model sends. A model pays for every word, so results are cut to a size, and long
+// output goes to files (`output-capture.ts`). `sdk-server.ts` is the only file that knows the MCP
+// library. docs/mcp.md is the contract.
 
 import { Console } from 'node:console';
 import { join } from 'node:path';
@@ -38,12 +39,21 @@ const TOOLS = [
   explainRoute,
 ];
 
-/** How long shutdown waits for jobs to end (SIGTERM, 5 s, SIGKILL). The daemon ends the rest as the socket closes. */
+/**
+ * How long shutdown waits for jobs to end (SIGTERM, 5 s, SIGKILL). The daemon ends the rest as the
+ * socket closes.
+ */
 const END_WAIT_MS_MAX = 6500;
-/** The process exits this long after shutdown at the latest. A pending start of the daemon would keep it alive. */
+/**
+ * The process exits this long after shutdown at the latest. A pending start of the daemon would
+ * keep it alive.
+ */
 const LINGER_MS_MAX = 300;
 
-/** `meshwork mcp`: serves the tools until stdin closes or a signal comes, then ends the foreground jobs. */
+/**
+ * `meshwork mcp`: serves the tools until stdin closes or a signal comes, then ends the foreground
+ * jobs.
+ */
 export async function runMcpServer(program: OwnProgram): Promise<number> {
   // A library that prints to stdout would break the protocol.
   globalThis.console = new Console(process.stderr, process.stderr);
@@ -68,7 +78,8 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
       name: 'claude_hook',
       answer: (args) => answerClaude(args, process.env, process.ppid, onUnknown),
     },
-    // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the home directory.
+    // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the
+    // home directory.
     onRoots: projectDir === null ? (uris) => directory.setClientRoots(uris) : null,
     warn,
   });
@@ -83,8 +94,9 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
 }
 
 /**
- * Connects to the daemon, and starts it if needed. Some MCP clients drop MESHWORK_HOME from the environment, which
- * must not start a second node. @throws MeshError `already_running` if the user's node runs in another home
+ * Connects to the daemon, and starts it if needed. Some MCP clients drop MESHWORK_HOME from the
+ * environment, which must not start a second node.
+ * @throws MeshError `already_running` if the user's node runs in another home
  */
 async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi> {
   const other = otherNodeHome(home);
@@ -95,7 +107,10 @@ async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi>
   );
 }
 
-/** Resolves when stdin closes, stdout breaks or a signal comes. A second signal ends the process at once. */
+/**
+ * Resolves when stdin closes, stdout breaks or a signal comes. A second signal ends the process at
+ * once.
+ */
 function endOfClient(): Promise<void> {
   return new Promise((resolve) => {
     let asked = false;

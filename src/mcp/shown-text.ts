@@ -1,13 +1,19 @@
-// Makes output safe and short enough for a model: escapes control characters, and cuts text to a size within JSON.
+// Makes output safe and short enough for a model: escapes control characters, and cuts text to a
+// size within JSON.
 import { escapeControls, isTable, JOB_ID_CHARS } from '../util/index.ts';
 
 export type JsonDocument = Readonly<Record<string, unknown>>;
 
 const KEPT_CONTROLS = '\n\t';
-/** The share of the space that the beginning of a text gets. The end of an output usually says more. */
+/**
+ * The share of the space that the beginning of a text gets. The end of an output usually says more.
+ */
 const HEAD_SHARE = 0.4;
 
-/** Makes a text safe for a model: escapes control characters, escape sequences and bidirectional controls. */
+/**
+ * Makes a text safe for a model: escapes control characters, escape sequences and bidirectional
+ * controls.
+ */
 export const escaped = (text: string): string => escapeControls(text, KEPT_CONTROLS);
 
 const TOOL_WORDS: Readonly<Record<string, string>> = {
@@ -15,7 +21,10 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
   '--out': 'the argument outputs',
 };
 
-/** Replaces CLI options in the daemon's advice by the matching tool arguments. Commands in backticks stay unchanged. */
+/**
+ * Replaces CLI options in the daemon's advice by the matching tool arguments. Commands in backticks
+ * stay unchanged.
+ */
 export const withToolArgs = (text: string): string =>
   text.replaceAll(/`[^`]*`|--os any\b|--out(?![\w-])/g, (found) => TOOL_WORDS[found] ?? found);
 
@@ -24,7 +33,10 @@ export const jsonChars = (value: unknown): number => (JSON.stringify(value) ?? '
 /** Length of an escaped text within JSON, without the quotes. */
 export const textChars = (text: string): number => jsonChars(escaped(text)) - 2;
 
-/** Like `textChars`, a text's length within JSON; but above `enough` only a lower bound, which saves time. */
+/**
+ * Like `textChars`, a text's length within JSON; but above `enough` only a lower bound, which saves
+ * time.
+ */
 export const textCharsUpTo = (text: string, enough: number): number =>
   text.length > enough ? text.length : textChars(text);
 
@@ -44,9 +56,11 @@ export function clip(text: string, charsMax: number): string {
 }
 
 /**
- * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON. `mark` replaces the removed part.
- * If `tail` is null, `head` is the whole text; else the middle is missing already.
- * In the result, `headChars` is how much of `head` comes before the mark, in UTF-16 units of the original text.
+ * Leaves out the middle of a text, so that it takes at most `charsMax` within JSON. `mark` replaces
+ * the removed part. If `tail` is null, `head` is the whole text; else the middle is missing
+ * already.
+ * In the result, `headChars` is how much of `head` comes before the mark, in UTF-16 units of the
+ * original text.
  */
 export function fitText(head: string, tail: string | null, mark: string, charsMax: number) {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
@@ -69,7 +83,10 @@ export function fitText(head: string, tail: string | null, mark: string, charsMa
   return { text: escaped(`${kept}${mark}${tailKept.join('')}`), cut: true, headChars: kept.length };
 }
 
-/** The longest beginning of a text whose length within JSON is at most `charsMax`. It ends between characters. */
+/**
+ * The longest beginning of a text whose length within JSON is at most `charsMax`. It ends between
+ * characters.
+ */
 export const prefixWithin = (text: string, charsMax: number): string =>
   textCharsUpTo(text, charsMax) <= charsMax
     ? text
@@ -86,14 +103,22 @@ function takeFrom(characters: readonly string[], charsMax: number): string[] {
   return characters.slice(0, count);
 }
 
-/** Matches characters that take one character in JSON: printable ASCII except quote and backslash. */
+/**
+ * Matches characters that take one character in JSON: printable ASCII except quote and backslash.
+ */
 const PLAIN = /^[ !#-[\]-~]$/;
 
-/** Decodes UTF-8. Unless `isWhole`, an incomplete character at the end is left out. A byte order mark is kept. */
+/**
+ * Decodes UTF-8. Unless `isWhole`, an incomplete character at the end is left out. A byte order
+ * mark is kept.
+ */
 export const decode = (bytes: Uint8Array, isWhole: boolean): string =>
   new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes, { stream: !isWhole });
 
-/** How many of these bytes the first `chars` UTF-16 units of their text take. Each invalid sequence is one U+FFFD. */
+/**
+ * How many of these bytes the first `chars` UTF-16 units of their text take. Each invalid sequence
+ * is one U+FFFD.
+ */
 export function bytesOfText(bytes: Uint8Array, chars: number): number {
   let low = 0;
   let high = bytes.byteLength;
@@ -103,11 +128,15 @@ export function bytesOfText(bytes: Uint8Array, chars: number): number {
     if (decode(bytes.subarray(0, middle), false).length >= chars) high = middle;
     else low = middle + 1;
   }
-  // The byte that shows that a sequence is invalid may begin the next character, so it does not count.
+  // The byte that shows that a sequence is invalid may begin the next character, so it does not
+  // count.
   return decode(bytes.subarray(0, low), true).length > chars ? low - 1 : low;
 }
 
-/** Decodes up to `bytesMax` bytes, or a longer first character. An incomplete one becomes U+FFFD only at the end. */
+/**
+ * Decodes up to `bytesMax` bytes, or a longer first character. An incomplete one becomes U+FFFD
+ * only at the end.
+ */
 export function textSlice(
   bytes: Uint8Array,
   bytesMax: number,
@@ -129,7 +158,10 @@ const SHOWN_MS_MIN = 1000;
 const always = (): boolean => true;
 const isShort = (value: unknown): boolean => Number(value) < SHOWN_MS_MIN;
 
-/** Fields that `resultText` leaves out, and when: other fields say it better, or the value is the expected one. */
+/**
+ * Fields that `resultText` leaves out, and when: other fields say it better, or the value is the
+ * expected one.
+ */
 const OMITTED_FIELDS: Readonly<Record<string, (value: unknown) => boolean>> = {
   mesh_id: always,
   daemon_pid: always,
@@ -157,7 +189,10 @@ function condensed(document: JsonDocument): JsonDocument {
   return Object.fromEntries(entries.filter(([, value]) => !isEmpty(value)));
 }
 
-/** Shortens ids, and applies `condensed` to the documents within: those in lists, and a job's changes. */
+/**
+ * Shortens ids, and applies `condensed` to the documents within: those in lists, and a job's
+ * changes.
+ */
 function condensedValue(key: string, value: unknown): unknown {
   if (key === 'changes' && isTable(value)) return condensed(value);
   if (key === 'job_id' && typeof value === 'string') return value.slice(0, JOB_ID_CHARS);

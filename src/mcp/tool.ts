@@ -32,7 +32,10 @@ import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 
 /** What a tool's call gets from the server. Only sdk-server.ts knows the MCP library. */
 export interface ToolContext {
-  /** Aborted when the client no longer waits or the server ends. `isOutOfTime` says whether the commands may go on. */
+  /**
+   * Aborted when the client no longer waits or the server ends. `isOutOfTime` says whether the
+   * commands may go on.
+   */
   readonly signal: AbortSignal;
   /** Sets the function that describes what is happening, for progress messages. */
   readonly progress: (describe: () => string) => void;
@@ -40,10 +43,16 @@ export interface ToolContext {
   readonly client: string;
 }
 
-/** Clients say "Request timed out", "timed out after 60.0s", "request timeout" or "context deadline exceeded". */
+/**
+ * Clients say "Request timed out", "timed out after 60.0s", "request timeout" or "context deadline
+ * exceeded".
+ */
 const OUT_OF_TIME = /tim(?:ed|e)[ -]?out|deadline exceeded/i;
 
-/** Whether the client gave up a call because of time. Then nobody asked to end the commands, so they go on. */
+/**
+ * Whether the client gave up a call because of time. Then nobody asked to end the commands, so they
+ * go on.
+ */
 export const isOutOfTime = ({ aborted, reason }: AbortSignal): boolean =>
   aborted && OUT_OF_TIME.test(String(reason));
 
@@ -53,7 +62,10 @@ export interface ToolResult {
   readonly summary?: JsonDocument;
   /** True if meshwork failed or refused. A command's own non-zero exit code does not count. */
   readonly isError: boolean;
-  /** The id of a job that is still unfinished. Clients that understand MCP resource links get a link to it. */
+  /**
+   * The id of a job that is still unfinished. Clients that understand MCP resource links get a link
+   * to it.
+   */
   readonly job?: string;
 }
 
@@ -88,11 +100,16 @@ type Answer = Omit<ToolResult, 'isError'> & Partial<ToolResult>;
 interface ToolOptions<S extends z.ZodType> extends Omit<Tool, 'inputSchema' | 'run'> {
   readonly arguments: S;
   readonly answer: (args: z.output<S>, call: ToolCall) => Promise<Answer>;
-  /** The fields of an error's document besides `error`. By default they are those of a run object. */
+  /**
+   * The fields of an error's document besides `error`. By default they are those of a run object.
+   */
   readonly none?: JsonDocument;
 }
 
-/** Declares a tool that checks its arguments. Its refusals and errors are results that say what to do. */
+/**
+ * Declares a tool that checks its arguments. Its refusals and errors are results that say what to
+ * do.
+ */
 export function defineTool<S extends z.ZodType>({
   arguments: schema,
   answer,
@@ -118,7 +135,10 @@ export function defineTool<S extends z.ZodType>({
   });
 }
 
-/** Wraps a tool to record which finished jobs the model has seen, so that no agent hook reports their end again. */
+/**
+ * Wraps a tool to record which finished jobs the model has seen, so that no agent hook reports
+ * their end again.
+ */
 export function markingSeenEnds(tool: Tool, seen: SeenEnds): Tool {
   const noted = (result: ToolResult): ToolResult => {
     const jobs = result.document['jobs'] ?? result.document['results'];
@@ -133,7 +153,9 @@ export function markingSeenEnds(tool: Tool, seen: SeenEnds): Tool {
   };
 }
 
-/** A call must accept at least 1,000 commands. The limit bounds the memory for one call's results. */
+/**
+ * A call must accept at least 1,000 commands. The limit bounds the memory for one call's results.
+ */
 export const COMMANDS_MAX = 2000;
 const CAPABILITY_CHARS_MAX = 200;
 const VARIABLES_MAX = 256;
@@ -202,12 +224,18 @@ const waitShape = {
 };
 export type WaitArguments = Partial<z.infer<z.ZodObject<typeof waitShape>>>;
 
-/** Default waits stay below the clients' limits: 120 s for Claude Code, 60 s for others such as Claude Desktop. */
+/**
+ * Default waits stay below the clients' limits: 120 s for Claude Code, 60 s for others such as
+ * Claude Desktop.
+ */
 const CLAUDE_CODE = /^claude[- ]code/i;
 const CLAUDE_CODE_WAIT_S = 110;
 const OTHER_WAIT_S = 45;
 
-/** How long a call waits for its commands, time in the queue included. `usualS` is the default without arguments. */
+/**
+ * How long a call waits for its commands, time in the queue included. `usualS` is the default
+ * without arguments.
+ */
 export function waitOf(
   { wait_s, background }: WaitArguments,
   settings: Pick<DaemonSettings, 'wait_s'>,
@@ -250,7 +278,8 @@ const HALT = /^(now|soon),fail=([1-9]\d{0,3})$/;
 
 export const batchArguments = z.strictObject({
   commands: z
-    // The schema shows strings but accepts anything, so that a wrong value makes only its own entry fail.
+    // The schema shows strings but accepts anything, so that a wrong value makes only its own entry
+    // fail.
     .array(z.unknown().meta({ type: 'string' }))
     .min(1)
     .max(COMMANDS_MAX),
@@ -307,7 +336,10 @@ export function shellLineOf(line: unknown): Command {
   return { kind: 'line', line };
 }
 
-/** Turns a tool's arguments into a job without its command. Throws MeshError if it may not run in that directory. */
+/**
+ * Turns a tool's arguments into a job without its command. Throws MeshError if it may not run in
+ * that directory.
+ */
 export async function requestedJob(
   args: PlacementArguments,
   target: Target,

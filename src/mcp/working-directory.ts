@@ -12,8 +12,9 @@ const LEVELS_UP_MAX = 64;
 const CLIENT_ROOTS_MAX = 64;
 
 /**
- * Decides where commands may run: in the client's project, the work trees of its repository, and the folders of the
- * setting `[mcp] roots`. This protects against the wrong checkout, and is no security boundary.
+ * Decides where commands may run: in the client's project, the work trees of its repository, and
+ * the folders of the setting `[mcp] roots`. This protects against the wrong checkout, and is no
+ * security boundary.
  */
 export class WorkingDirectory {
   readonly #serverDir: string;
@@ -26,7 +27,10 @@ export class WorkingDirectory {
     this.#userHome = userHome;
   }
 
-  /** Also allows commands in the MCP client's roots (its workspace folders). @param uris must never reject */
+  /**
+   * Also allows commands in the MCP client's roots (its workspace folders).
+   * @param uris must never reject
+   */
   setClientRoots(uris: Promise<readonly string[]>): void {
     this.#clientRoots = uris.then(async (all) => {
       const paths = all.slice(0, CLIENT_ROOTS_MAX).flatMap(pathOf);
@@ -35,10 +39,14 @@ export class WorkingDirectory {
     });
   }
 
-  /** Checks the `cwd` of a call, or finds the default one. Commands may run in `roots`, too. @throws MeshError */
+  /**
+   * Checks the `cwd` of a call, or finds the default one. Commands may run in `roots`, too.
+   * @throws MeshError
+   */
   async resolve(cwd: string | undefined, roots: readonly string[]): Promise<string> {
     const clientRoots = await this.#clientRoots;
-    // With several roots it is unclear which one is the project, so the server's own directory is used.
+    // With several roots it is unclear which one is the project, so the server's own directory is
+    // used.
     const project = (clientRoots.length === 1 ? clientRoots[0] : undefined) ?? this.#serverDir;
     if (cwd === undefined) return defaultFolder(project);
     if (!isAbsolute(cwd))
@@ -63,7 +71,10 @@ export class WorkingDirectory {
     throw refusal('cwd_not_allowed', `cwd ${path} lies outside the project (${where}): ${remedy}`);
   }
 
-  /** The folder and the work trees of its repository, but never the user's home or a folder above it. */
+  /**
+   * The folder and the work trees of its repository, but never the user's home or a folder above
+   * it.
+   */
   async #project(base: string | null): Promise<string[]> {
     if (base === null) return [];
     const repository = await repositoryAround(base);
@@ -104,7 +115,10 @@ async function realFolders(paths: readonly string[]): Promise<string[]> {
   return real.filter((path) => path !== null);
 }
 
-/** The real path of a directory; null if there is none. Links are resolved, so that none can lead out of a project. */
+/**
+ * The real path of a directory; null if there is none. Links are resolved, so that none can lead
+ * out of a project.
+ */
 async function folderAt(path: string): Promise<string | null> {
   const real = await orNull(realpath(path));
   return real !== null && (await orNull(stat(real)))?.isDirectory() === true ? real : null;
@@ -113,8 +127,9 @@ async function folderAt(path: string): Promise<string | null> {
 const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);
 
 /**
- * Finds the top of a folder's repository, and the real paths of its work trees, the main one first; null outside of
- * git. It reads git's files, and does not run git (gitrepository-layout(5), git-worktree(1)).
+ * Finds the top of a folder's repository, and the real paths of its work trees, the main one first;
+ * null outside of git. It reads git's files, and does not run git (gitrepository-layout(5),
+ * git-worktree(1)).
  */
 export async function repositoryAround(
   folder: string,

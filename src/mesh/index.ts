@@ -1,12 +1,14 @@
 // Who is there, and who may do what?
 //
-// Each node has a key (`identity/`). A node joins a mesh with a token from a member (`pairing.ts`), and gets its roles
-// by signed statements, which all members pass on (`rules/trust`). `discovery/` finds addresses by mDNS; these are only
-// hints, since anyone can announce one. `transport/` links every two members by WebSockets with mutual TLS, also
-// through ssh, and `link-table.ts` keeps one link for each peer.
-// Over these links the members gossip their load, and find out who is alive (`rules/membership`). `audit/` keeps a
-// chained log of what other nodes have asked of this one.
-// Begin with `mesh.ts`, which joins these parts. docs/protocol.md and docs/security.md have the formats and the reasons.
+// Each node has a key (`identity/`). A node joins a mesh with a token from a member (`pairing.ts`),
+// and gets its roles by signed statements, which all members pass on (`rules/trust`). `discovery/`
+// finds addresses by mDNS; these are only hints, since anyone can announce one. `transport/` links
+// every two members by WebSockets with mutual TLS, also through ssh, and `link-table.ts` keeps one
+// link for each peer.
+// Over these links the members gossip their load, and find out who is alive (`rules/membership`).
+// `audit/` keeps a chained log of what other nodes have asked of this one.
+// Begin with `mesh.ts`, which joins these parts. docs/protocol.md and docs/security.md have the
+// formats and the reasons.
 
 export {
   AuditedRefusals,

@@ -27,7 +27,10 @@ import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;
-/** How long `join` waits, once linked, to learn the nodes' current names. After that it goes on without them. */
+/**
+ * How long `join` waits, once linked, to learn the nodes' current names. After that it goes on
+ * without them.
+ */
 const NAMES_MS_MAX = 1000;
 const FIRST_LINK_MS_MAX = 3000;
 
@@ -36,7 +39,10 @@ export type MeshSeed = Pick<
   MeshOptions,
   'identity' | 'meshId' | 'statements' | 'submitOnly' | 'onPair'
 > & {
-  /** The port on which this node listened in its previous mesh, and which it keeps. Null: use the settings. */
+  /**
+   * The port on which this node listened in its previous mesh, and which it keeps. Null: use the
+   * settings.
+   */
   readonly port: number | null;
 };
 
@@ -54,11 +60,16 @@ interface LeaveRequest {
 export interface JoinAndLeaveOptions extends ThisNode {
   readonly identity: LoadedIdentity;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
-  /** Reports, or with `purge` removes, the data that this node and the others store for each other. */
+  /**
+   * Reports, or with `purge` removes, the data that this node and the others store for each other.
+   */
   readonly settleDataLeftBehind: (purge: boolean, givesUp: boolean) => Promise<readonly string[]>;
 }
 
-/** Knows which mesh this node is in. Invites nodes, and joins and leaves meshes, one join or leave at a time. */
+/**
+ * Knows which mesh this node is in. Invites nodes, and joins and leaves meshes, one join or leave
+ * at a time.
+ */
 export class JoinAndLeave {
   readonly #options: JoinAndLeaveOptions;
   #identity: LoadedIdentity;
@@ -88,7 +99,10 @@ export class JoinAndLeave {
     this.#mesh?.factsChanged(facts);
   }
 
-  /** Enters the mesh that is stored, or a new one. @throws MeshError `roster_corrupt`, `port_in_use`, `io` */
+  /**
+   * Enters the mesh that is stored, or a new one.
+   * @throws MeshError `roster_corrupt`, `port_in_use`, `io`
+   */
   async start(): Promise<void> {
     const roster = loadRoster(this.#options.home.trust) ?? this.#meshOfOne();
     const named = roster.statements.some(
@@ -132,8 +146,8 @@ export class JoinAndLeave {
   }
 
   /**
-   * Joins the token's mesh. Refused while this node is in another mesh with other members, or has unfinished jobs
-   * (`jobsOpen`), which would be cut off.
+   * Joins the token's mesh. Refused while this node is in another mesh with other members, or has
+   * unfinished jobs (`jobsOpen`), which would be cut off.
    */
   join(params: ApiParams<'join'>, jobsOpen: number): Promise<JoinReport> {
     return this.#oneAtATime(async () => {
@@ -202,7 +216,8 @@ export class JoinAndLeave {
         throw refused(text);
       }
       if (!purge) requireDiskSpace(this.#options.home);
-      // Waits a moment for a link, because without one no other member learns that this node leaves.
+      // Waits a moment for a link, because without one no other member learns that this node
+      // leaves.
       await waitUntil(
         () => old.trust.members.size <= 1 || old.links.peers.length > 0,
         FIRST_LINK_MS_MAX,
@@ -228,8 +243,10 @@ export class JoinAndLeave {
   }
 
   /**
-   * Revokes another member for good. Its jobs here end at once; other nodes learn of the revocation once linked.
-   * @param typed the member's name, or the beginning of its id @throws MeshError if that names no other node
+   * Revokes another member for good. Its jobs here end at once; other nodes learn of the revocation
+   * once linked.
+   * @param typed the member's name, or the beginning of its id
+   * @throws MeshError if that names no other node
    */
   revoke(typed: string, nodes: Nodes): RevokeReport {
     const { mesh } = this;
@@ -255,7 +272,10 @@ export class JoinAndLeave {
     };
   }
 
-  /** Makes a member an admin by signing a further grant, which never expires. @param typed as for `revoke` */
+  /**
+   * Makes a member an admin by signing a further grant, which never expires.
+   * @param typed as for `revoke`
+   */
   promote(typed: string, nodes: Nodes): PromoteReport {
     const { mesh } = this;
     const { id: node, name } = nodeNamed(typed, nodes);
@@ -288,7 +308,10 @@ export class JoinAndLeave {
     return { node, name, changed: true, notices };
   }
 
-  /** Reconnects to a member at these addresses. @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable` */
+  /**
+   * Reconnects to a member at these addresses.
+   * @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable`
+   */
   async reach(node: NodeId, peers: readonly string[]): Promise<{ readonly address: string }> {
     if (!this.mesh.trust.members.has(node))
       throw new MeshError('unknown_node', `${node} is no member of this mesh`);
@@ -339,7 +362,10 @@ export class JoinAndLeave {
     return { meshId, statements: [genesis], submitOnly: false };
   }
 
-  /** Whether the node joined with `--submit-only`, which the first release kept only as a grant without `run`. */
+  /**
+   * Whether the node joined with `--submit-only`, which the first release kept only as a grant
+   * without `run`.
+   */
   #grantsOnlySubmit({ meshId, statements }: Pick<MeshToEnter, 'meshId' | 'statements'>): boolean {
     return (
       evaluateTrust(statements, meshId, Date.now()).members.get(this.id)?.roles.includes('run') ===
@@ -425,7 +451,10 @@ function nodeNamed(typed: string, nodes: Nodes): Nodes[number] {
 const waitUntil = async (holds: () => boolean, msMax: number): Promise<boolean> =>
   (await pollFor(() => holds() || null, LINK_POLL_MS, msMax)) !== null;
 
-/** Names of the members that would have no admin without this node: all others if it is the only one, else none. */
+/**
+ * Names of the members that would have no admin without this node: all others if it is the only
+ * one, else none.
+ */
 function leftWithoutAdmin(mesh: Mesh, self: NodeId): string[] {
   const admins = adminsOf(mesh.trust);
   if (admins.length !== 1 || admins[0] !== self) return [];
@@ -453,7 +482,9 @@ export interface JoinNoticeOptions {
 
 const ONLY_SUBMITS = 'nobody may run commands here; this node only submits';
 
-/** Tells people who may run what here now that this node has joined a mesh, and how to limit that. */
+/**
+ * Tells people who may run what here now that this node has joined a mesh, and how to limit that.
+ */
 export function joinNotice({ roles, others, exec, slots, account }: JoinNoticeOptions): string {
   const { accept, mode, allow } = exec;
   if (!roles.includes('run') || accept === 'none' || mode === 'off' || slots === 0)

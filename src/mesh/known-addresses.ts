@@ -12,12 +12,17 @@ import { parseHostPort } from '../settings/config-schema.ts';
 /** Limit of addresses for one node: as many as its membership record can carry. */
 export const ADDRESSES_MAX = 16;
 const NODES_MAX = 1024;
-/** Limit of kept addresses at which a dial has succeeded. The rest of the room is for those that the node announces. */
+/**
+ * Limit of kept addresses at which a dial has succeeded. The rest of the room is for those that the
+ * node announces.
+ */
 const KNOWN_GOOD_MAX = ADDRESSES_MAX / 2;
 
 interface Known {
   readonly candidates: readonly AddressCandidate[];
-  /** The remote host of the last link; null before the first link, or if that link went through ssh. */
+  /**
+   * The remote host of the last link; null before the first link, or if that link went through ssh.
+   */
   readonly lastHost: string | null;
   /** The address at which this node made the last link; null if the other node made it. */
   readonly lastGood: Address | null;
@@ -32,12 +37,18 @@ export class KnownAddresses {
   readonly #known = new Map<NodeId, Known>();
   readonly #ownAddresses: () => string;
 
-  /** @param ownAddresses returns this node's own addresses, which show whether it has changed networks */
+  /**
+   * @param ownAddresses returns this node's own addresses, which show whether it has changed
+   *   networks
+   */
   constructor(ownAddresses: () => string = physicalAddresses) {
     this.#ownAddresses = ownAddresses;
   }
 
-  /** Adds addresses that the node may have. @returns all known ones, in the order to try them */
+  /**
+   * Adds addresses that the node may have.
+   * @returns all known ones, in the order to try them
+   */
   learn(id: NodeId, hints: readonly Address[]): Address[] {
     const known = this.#known.get(id) ?? NONE_KNOWN;
     const hasNew = hints.some((hint) => !known.candidates.some((one) => isSameAddress(one, hint)));
@@ -84,8 +95,9 @@ export class KnownAddresses {
   }
 
   /**
-   * Picks the addresses whose host may be that of the node's last link. Only a refusal there shows that the node is
-   * down: elsewhere another machine may refuse. Returns none after a network change, and all before the first link.
+   * Picks the addresses whose host may be that of the node's last link. Only a refusal there shows
+   * that the node is down: elsewhere another machine may refuse. Returns none after a network
+   * change, and all before the first link.
    */
   atLastLinkedHost(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NONE_KNOWN;
@@ -109,7 +121,10 @@ export class KnownAddresses {
     this.#known.set(id, { ...known, candidates: kept.slice(0, 2 * ADDRESSES_MAX) });
   }
 
-  /** Best first: the last link's host (`packet`), where a dial worked (`known_good`), others (`hint`); ssh last. */
+  /**
+   * Best first: the last link's host (`packet`), where a dial worked (`known_good`), others
+   * (`hint`); ssh last.
+   */
   #ordered(known: Known): Address[] {
     const candidates = known.candidates.map((one): AddressCandidate =>
       one.host === known.lastHost ? { ...one, source: 'packet' } : one,
@@ -135,8 +150,8 @@ const localIpv4Subnets = (): LocalSubnet[] =>
   );
 
 /**
- * Identifies the network that this machine is on by its physical IPv4 addresses. Those of containers and tunnels, and
- * temporary IPv6 addresses, come and go without a change of network.
+ * Identifies the network that this machine is on by its physical IPv4 addresses. Those of
+ * containers and tunnels, and temporary IPv6 addresses, come and go without a change of network.
  */
 function physicalAddresses(): string {
   const physical = localAddresses().filter(
@@ -146,7 +161,10 @@ function physicalAddresses(): string {
 }
 
 const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
-/** Interfaces of containers, virtual machines and tunnels. Few other machines reach them, so they come last. */
+/**
+ * Interfaces of containers, virtual machines and tunnels. Few other machines reach them, so they
+ * come last.
+ */
 const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|utun)/;
 
 export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
@@ -156,7 +174,10 @@ export const isOwnHost = (host: string): boolean =>
   host === '::1' ||
   localAddresses().some(({ address }) => address === host);
 
-/** The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a network, loopback. */
+/**
+ * The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a
+ * network, loopback.
+ */
 export function advertisedAddresses(listenHost: string, port: number): Address[] {
   if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
   const hosts = localAddresses()

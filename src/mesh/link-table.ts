@@ -10,7 +10,10 @@ import { KnownAddresses, isOwnHost } from './known-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
-/** A linked peer. `mux` has the byte streams of the link's bulk socket; `send` uses its control socket. */
+/**
+ * A linked peer. `mux` has the byte streams of the link's bulk socket; `send` uses its control
+ * socket.
+ */
 export interface Peer {
   readonly id: NodeId;
   /** Identifies this link; each link of this daemon has another number. */
@@ -22,12 +25,18 @@ export interface Peer {
   /** Identifies a run of the peer's daemon: grows with every start. */
   readonly instance: number;
   speed(): LinkSpeed;
-  /** The peer is on this machine, as another MESHWORK_HOME or another user's node, or a tunnel ends here. */
+  /**
+   * The peer is on this machine, as another MESHWORK_HOME or another user's node, or a tunnel ends
+   * here.
+   */
   readonly isHere: boolean;
   readonly remoteAddress: string;
   /** When the last message, ping or pong came, on the monotonic clock. */
   heardAtMs(): number;
-  /** Sends a message, without fields too new for the peer. False if nothing was sent: the link is gone or too slow. */
+  /**
+   * Sends a message, without fields too new for the peer. False if nothing was sent: the link is
+   * gone or too slow.
+   */
   send(message: object): boolean;
 }
 
@@ -45,9 +54,14 @@ export interface LinkTableOptions {
   readonly onControl: (peer: Peer, json: string) => void;
   /** Called when the address of the peer's last link refuses connections. */
   readonly onRefused: (peer: NodeId) => void;
-  /** A peer answered, but has no protocol version in common with this node. `text` is to follow the peer's name. */
+  /**
+   * A peer answered, but has no protocol version in common with this node. `text` is to follow the
+   * peer's name.
+   */
   readonly onMismatch: (peer: NodeId, text: string) => void;
-  /** `target`: the id of a peer, or `targetOf` a `--peer` address. `failure` is null if it answered. */
+  /**
+   * `target`: the id of a peer, or `targetOf` a `--peer` address. `failure` is null if it answered.
+   */
   readonly onDialled: (target: string, address: Address, failure: DialFailure | null) => void;
   /** The known addresses of a peer changed, and should be saved for the next start. */
   readonly onAddressesChanged: () => void;
@@ -62,13 +76,19 @@ interface Entry {
   heardAtMs: number;
 }
 
-/** Dials each wanted peer until there is a link. If both sides dialled, closes one of the two (see `chooseLink`). */
+/**
+ * Dials each wanted peer until there is a link. If both sides dialled, closes one of the two (see
+ * `chooseLink`).
+ */
 export class LinkTable {
   readonly #options: LinkTableOptions;
   readonly #links = new Map<NodeId, Entry>();
   readonly #schedule: DialSchedule;
   readonly #knownAddresses = new KnownAddresses();
-  /** `--peer` addresses, each with the node that answered there: from then on that node is dialled by its id. */
+  /**
+   * `--peer` addresses, each with the node that answered there: from then on that node is dialled
+   * by its id.
+   */
   readonly #static = new Map<
     string,
     { readonly address: Address; readonly owner: NodeId | null }
@@ -101,7 +121,9 @@ export class LinkTable {
     return [...this.#links.values()].map(({ peer }) => peer);
   }
 
-  /** Until `unwant`, dials the node whenever it has no link. The addresses are added to those known. */
+  /**
+   * Until `unwant`, dials the node whenever it has no link. The addresses are added to those known.
+   */
   want(id: NodeId, addresses: readonly Address[]): void {
     if (id === this.#options.self) return;
     const known = this.learn(id, addresses);
@@ -110,7 +132,10 @@ export class LinkTable {
     this.#setDialTimer();
   }
 
-  /** Adds addresses without dialling. After a restart, they let this node reach a peer that always dialled first. */
+  /**
+   * Adds addresses without dialling. After a restart, they let this node reach a peer that always
+   * dialled first.
+   */
   learn(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     if (id === this.#options.self) return [];
     const before = textOf(this.#knownAddresses.addressesOf(id));
@@ -119,7 +144,10 @@ export class LinkTable {
     return known;
   }
 
-  /** Stops dialling the node. A `--peer` address at which it answered is dialled again: another member may be there. */
+  /**
+   * Stops dialling the node. A `--peer` address at which it answered is dialled again: another
+   * member may be there.
+   */
   unwant(id: NodeId): void {
     this.#schedule.unwant(id);
     for (const [key, { address, owner }] of this.#static)
@@ -143,7 +171,10 @@ export class LinkTable {
     return this.#knownAddresses.addressesOf(id);
   }
 
-  /** Forgets addresses of a node. A link to one of them goes on, and the next link is made elsewhere. */
+  /**
+   * Forgets addresses of a node. A link to one of them goes on, and the next link is made
+   * elsewhere.
+   */
   forget(id: NodeId, addresses: readonly Address[]): void {
     for (const address of addresses) this.#knownAddresses.forget(id, address);
     this.#options.onAddressesChanged();
@@ -164,7 +195,10 @@ export class LinkTable {
     this.#setDialTimer();
   }
 
-  /** Takes a new link into use, whoever dialled it. If the peer has a link already, one of the two is closed. */
+  /**
+   * Takes a new link into use, whoever dialled it. If the peer has a link already, one of the two
+   * is closed.
+   */
   accept(link: PeerLink): void {
     if (this.#stop.signal.aborted) return link.close('going down');
     if (link.peer === this.#options.self) return link.close('this is the same node');
@@ -183,7 +217,10 @@ export class LinkTable {
     this.#register(link);
   }
 
-  /** Closes the link to a node and dials it. @returns the first of these addresses that answered, or why none did */
+  /**
+   * Closes the link to a node and dials it.
+   * @returns the first of these addresses that answered, or why none did
+   */
   async reach(id: NodeId, addresses: readonly Address[]): Promise<DialResult> {
     this.close(id, 'linked anew');
     return this.#dialTarget(id, id, addresses);
@@ -283,7 +320,8 @@ export class LinkTable {
   }
 
   /**
-   * Tries the addresses of one target, each a moment after the one before (RFC 8305). The first that answers wins.
+   * Tries the addresses of one target, each a moment after the one before (RFC 8305). The first
+   * that answers wins.
    * @param key the peer's id, or `targetOf` a `--peer` address
    * @param expected the peer that must answer; null accepts every member
    */
@@ -294,7 +332,8 @@ export class LinkTable {
   ): Promise<DialResult> {
     const race = new AbortController();
     const { signal } = race;
-    // No `AbortSignal.any`: in Node.js 20, `#stop` would keep an entry for each such signal until it is aborted itself.
+    // No `AbortSignal.any`: in Node.js 20, `#stop` would keep an entry for each such signal until
+    // it is aborted itself.
     const stop = (): void => race.abort();
     this.#stop.signal.addEventListener('abort', stop);
     setMaxListeners(0, signal);
@@ -338,7 +377,10 @@ export class LinkTable {
     return err(failures);
   }
 
-  /** Takes the link into use. If a `--peer` address was dialled, the node's id takes its place in the schedule. */
+  /**
+   * Takes the link into use. If a `--peer` address was dialled, the node's id takes its place in
+   * the schedule.
+   */
   #onDialAnswered(key: string, address: Address, link: PeerLink): void {
     const given = this.#static.get(key);
     if (link.peer === this.#options.self) {
@@ -359,10 +401,15 @@ export class LinkTable {
   }
 }
 
-/** The key of a `--peer` address as a dial target. All other targets have a node id as their key. */
+/**
+ * The key of a `--peer` address as a dial target. All other targets have a node id as their key.
+ */
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
 
-/** Whether failed dials show that a node is down. A stale port refuses too, so no address may be silent or pending. */
+/**
+ * Whether failed dials show that a node is down. A stale port refuses too, so no address may be
+ * silent or pending.
+ */
 const isRefusal = (kinds: readonly (DialFailure['kind'] | undefined)[]): boolean =>
   kinds.includes('refused') && kinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
 

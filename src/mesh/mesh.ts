@@ -40,13 +40,21 @@ import { waitUpTo } from '../platform/pause.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 const REFUSALS_SHOWN_MAX = 8;
-/** How long to wait for the first links after a start. Both ends dial at once, so most take less than a second. */
+/**
+ * How long to wait for the first links after a start. Both ends dial at once, so most take less
+ * than a second.
+ */
 const FIRST_LINKS_MS = 5000;
-/** How long a restarting peer may refuse connections. That is long enough for an upgrade that is rolled back. */
+/**
+ * How long a restarting peer may refuse connections. That is long enough for an upgrade that is
+ * rolled back.
+ */
 const RESTART_MS_MAX = 40_000;
 const LEAVE_MS_MAX = 2000;
 
-/** The reason for closing a link begins with this if one side could not read a message of the other. */
+/**
+ * The reason for closing a link begins with this if one side could not read a message of the other.
+ */
 const VIOLATION = 'protocol violation';
 
 /** Completes the sentence "it was refused: it …". */
@@ -59,7 +67,10 @@ const REFUSAL_TEXTS = {
 export interface Mismatch {
   /** The reason, as a phrase to follow the member's name in a message. */
   readonly text: string;
-  /** The run of the peer's daemon (`Peer.instance`) that had the mismatch. If null, the next link clears it. */
+  /**
+   * The run of the peer's daemon (`Peer.instance`) that had the mismatch. If null, the next link
+   * clears it.
+   */
   readonly instance: number | null;
 }
 
@@ -71,7 +82,9 @@ export interface MeshOptions {
   readonly identity: LoadedIdentity;
   readonly meshId: MeshId;
   readonly statements: readonly VerifiedStatement[];
-  /** The user's decision when this node joined: it takes no jobs of others, whatever its grant says. */
+  /**
+   * The user's decision when this node joined: it takes no jobs of others, whatever its grant says.
+   */
   readonly submitOnly: boolean;
   readonly name: string;
   readonly productVersion: string;
@@ -94,7 +107,10 @@ export interface MeshOptions {
   readonly onRevoked: () => void;
 }
 
-/** This node's membership in one mesh: its links, members and trust. A join or leave replaces it by a new `Mesh`. */
+/**
+ * This node's membership in one mesh: its links, members and trust. A join or leave replaces it by
+ * a new `Mesh`.
+ */
 export class Mesh {
   readonly id: MeshId;
   readonly submitOnly: boolean;
@@ -103,7 +119,9 @@ export class Mesh {
   readonly transport: WebSocketTransport;
   readonly nearby = new NearbyMachines();
   readonly diagnostics = new PeerDiagnostics();
-  /** By this time, links should exist to all members that were up when this node started or joined. */
+  /**
+   * By this time, links should exist to all members that were up when this node started or joined.
+   */
   readonly settledAtMs = nowMs() + FIRST_LINKS_MS;
   readonly #options: MeshOptions;
   readonly #membership: Membership;
@@ -177,7 +195,10 @@ export class Mesh {
     );
   }
 
-  /** Listens, announces this node and begins to dial members. @throws MeshError `port_in_use`, `io` */
+  /**
+   * Listens, announces this node and begins to dial members.
+   * @throws MeshError `port_in_use`, `io`
+   */
   static async start(options: MeshOptions, facts: Facts, load: Load): Promise<Mesh> {
     const mesh = new Mesh(options);
     try {
@@ -221,7 +242,10 @@ export class Mesh {
     return this.#membership.members();
   }
 
-  /** Since when the member refuses connections (monotonic clock), or null. In the future while the member restarts. */
+  /**
+   * Since when the member refuses connections (monotonic clock), or null. In the future while the
+   * member restarts.
+   */
   refusedSinceMs(id: NodeId): number | null {
     return this.#refusedSinceMs.get(id) ?? null;
   }
@@ -231,12 +255,18 @@ export class Mesh {
     return (this.#refusedSinceMs.get(id) ?? -Infinity) > nowMs();
   }
 
-  /** Text to put behind the member's name: why it and this node have no common protocol. Null if nothing is known. */
+  /**
+   * Text to put behind the member's name: why it and this node have no common protocol. Null if
+   * nothing is known.
+   */
   mismatchOf(id: NodeId): string | null {
     return this.#mismatches.get(id)?.text ?? null;
   }
 
-  /** Text to put behind the member's name: why it was refused, or has no common protocol. Null if it is only away. */
+  /**
+   * Text to put behind the member's name: why it was refused, or has no common protocol. Null if it
+   * is only away.
+   */
   refusalOf(id: NodeId): string | null {
     const refusal = this.#refusals.get(id);
     return this.mismatchOf(id) ?? (refusal === undefined ? null : `was refused: it ${refusal}`);
@@ -254,7 +284,10 @@ export class Mesh {
     return this.#membership.member(id);
   }
 
-  /** The node's current name if it is known here, else the name with which it joined, which its grant has. */
+  /**
+   * The node's current name if it is known here, else the name with which it joined, which its
+   * grant has.
+   */
   nameOf(id: NodeId): string {
     return this.member(id)?.facts.name ?? this.trust.members.get(id)?.name ?? id.slice(0, 8);
   }
@@ -269,7 +302,10 @@ export class Mesh {
     ];
   }
 
-  /** The name of a member that refuses this node's links because this node was revoked; null if there is none. */
+  /**
+   * The name of a member that refuses this node's links because this node was revoked; null if
+   * there is none.
+   */
   get revocationReporter(): string | null {
     for (const { node } of this.trust.members.values()) {
       const reportsRevoked = this.diagnostics
@@ -287,7 +323,10 @@ export class Mesh {
     this.#membershipLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }
 
-  /** If the addresses of this machine have changed, tells the members and dials those that are not linked. */
+  /**
+   * If the addresses of this machine have changed, tells the members and dials those that are not
+   * linked.
+   */
   checkAddresses(): void {
     if (this.#facts === null || this.addresses.map(formatHostPort).join() === this.#announced)
       return;
@@ -298,7 +337,9 @@ export class Mesh {
     this.#membershipLoop.post({ kind: 'load', load });
   }
 
-  /** Called when this machine has slept: sockets may be dead, and the network may be another one. */
+  /**
+   * Called when this machine has slept: sockets may be dead, and the network may be another one.
+   */
   woke(gapMs: number): void {
     this.#membershipLoop.post({ kind: 'woke', gapMs });
     this.#networkChanged();
@@ -332,7 +373,8 @@ export class Mesh {
       trusted: new Set(this.trust.members.keys()),
     });
     this.factsChanged(facts);
-    // The load is set before the first link, so that the first heartbeat has it and the peer can send jobs at once.
+    // The load is set before the first link, so that the first heartbeat has it and the peer can
+    // send jobs at once.
     this.loadSampled(load);
     for (const [id, addresses] of loadAddresses(home.members, log)) {
       if (this.trust.members.has(id)) this.links.want(id, addresses);
@@ -354,7 +396,10 @@ export class Mesh {
     );
   }
 
-  /** Dials a discovered member unless it is linked. Machines that are no members are only listed as nearby. */
+  /**
+   * Dials a discovered member unless it is linked. Machines that are no members are only listed as
+   * nearby.
+   */
   #onHint(hint: PeerHint): void {
     if (hint.claimedId === this.#options.identity.identity.nodeId) return;
     const claimed = hint.claimedId as NodeId;
@@ -502,10 +547,16 @@ export class Mesh {
   }
 }
 
-/** When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to do so. */
+/**
+ * When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to
+ * do so.
+ */
 const EXPIRY_WARNING_MS = 3 * DAY_MS;
 
-/** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */
+/**
+ * Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends
+ * soon; else null.
+ */
 export function expiryNotice(
   trust: TrustSet,
   self: NodeId,
@@ -528,7 +579,9 @@ export function expiryNotice(
 export const expiryText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
-/** Tells people of refused peers, of discovery that does not work, and of a mesh without an admin. */
+/**
+ * Tells people of refused peers, of discovery that does not work, and of a mesh without an admin.
+ */
 export function meshNotices(
   trust: TrustSet,
   refusals: ReadonlyMap<NodeId, string>,

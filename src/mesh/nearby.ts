@@ -3,7 +3,10 @@ import type { PeerHint } from './discovery/discovery-interface.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 
 const NEARBY_MAX = 64;
-/** Discovery queries all machines at least every two hours, so one that was silent for this long is gone. */
+/**
+ * Discovery queries all machines at least every two hours, so one that was silent for this long is
+ * gone.
+ */
 const NEARBY_MS = 2.5 * HOUR_MS;
 
 interface Seen {
@@ -19,7 +22,8 @@ export class NearbyMachines {
   add(hint: PeerHint, nowMs: number): void {
     const hinted = formatHostPort(hint);
     const key = hint.claimedId ?? hinted;
-    // The first hint of a machine has the address that its packet came from, so later addresses do not replace it.
+    // The first hint of a machine has the address that its packet came from, so later addresses do
+    // not replace it.
     const address = this.#seen.get(key)?.address ?? hinted;
     // A machine that left a mesh announces itself at the same address with another key.
     for (const [other, seen] of this.#seen) if (seen.address === address) this.#seen.delete(other);
@@ -31,7 +35,10 @@ export class NearbyMachines {
     this.#seen.delete(id);
   }
 
-  /** Lists recently announced machines. @param taken members' addresses, omitted since a member may have a new key */
+  /**
+   * Lists recently announced machines.
+   * @param taken members' addresses, omitted since a member may have a new key
+   */
   list(
     nowMs: number,
     taken: ReadonlySet<string> = new Set(),

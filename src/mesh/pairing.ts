@@ -1,4 +1,5 @@
-// Pairing is how a machine joins a mesh: it proves that it knows an invitation's secret, and gets a signed grant.
+// Pairing is how a machine joins a mesh: it proves that it knows an invitation's secret, and gets a
+// signed grant.
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
 import { type Logger, MeshError, cliCommand } from '../util/index.ts';
@@ -39,7 +40,10 @@ export class Inviter {
     this.#log = log;
   }
 
-  /** Makes a token for a grant of `termMs`, or for ever. @throws MeshError `not_permitted`, `limit`, `bad_argument` */
+  /**
+   * Makes a token for a grant of `termMs`, or for ever.
+   * @throws MeshError `not_permitted`, `limit`, `bad_argument`
+   */
   invite(
     ttlMs: number,
     admin: boolean,
@@ -76,7 +80,10 @@ export class Inviter {
     return this.#redeem(request.data, context);
   }
 
-  /** Grants the joiner its roles if it proves the secret of a valid invitation, and its key was not revoked. */
+  /**
+   * Grants the joiner its roles if it proves the secret of a valid invitation, and its key was not
+   * revoked.
+   */
   #redeem(request: PairRequest, context: PairContext): PairReply {
     const mesh = this.#mesh();
     const inviter = this.#identity.nodeId;
@@ -105,7 +112,8 @@ export class Inviter {
     // There is a grant already if this joiner asks again because the reply was lost.
     if (redeemed.value.grant === null) {
       const grant = this.#makeGrant(mesh, request, context, redeemed.value);
-      // The grant contains fields that the joiner sent. A malformed one would make the roster unreadable for all.
+      // The grant contains fields that the joiner sent. A malformed one would make the roster
+      // unreadable for all.
       if (!statementSchema.safeParse(grant.statement).success) {
         const why = 'the invitation offers none of the roles asked for, or this key is not Ed25519';
         return refusal('not_permitted', why);
@@ -163,7 +171,8 @@ export function readToken(text: string): InviteToken {
 }
 
 /**
- * The joining side: tries the inviter's addresses in turn, proves the secret and checks the reply. Stores nothing.
+ * The joining side: tries the inviter's addresses in turn, proves the secret and checks the reply.
+ * Stores nothing.
  * @returns what the reply grants, and the address at which the inviter answered
  */
 export async function joinMesh(
@@ -178,7 +187,8 @@ export async function joinMesh(
 ) {
   const addresses = [...options.addresses, ...token.addresses];
   const failures: string[] = [];
-  // These are the roles that the joiner accepts. The invitation decides whether it becomes an admin.
+  // These are the roles that the joiner accepts. The invitation decides whether it becomes an
+  // admin.
   const wants: readonly Role[] = options.submitOnly ? ['submit', 'admin'] : ROLES;
   const proof = { inviter: token.inviter, joiner: identity.nodeId, invite: token.invite };
   for (const address of addresses) {

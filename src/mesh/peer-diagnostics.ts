@@ -6,10 +6,15 @@ import { formatHostPort } from '../settings/config-schema.ts';
 
 const PEERS_MAX = 1024;
 const ADDRESSES_MAX = 16;
-/** A busy machine delays heartbeats. Of this many recent ones, the least delayed gives the best clock offset. */
+/**
+ * A busy machine delays heartbeats. Of this many recent ones, the least delayed gives the best
+ * clock offset.
+ */
 const CLOCK_SAMPLES_MAX = 8;
 
-/** The reasons with which a daemon of any release closes its links after `down`, or a signal to end. */
+/**
+ * The reasons with which a daemon of any release closes its links after `down`, or a signal to end.
+ */
 const STOP_REASONS: readonly string[] = ['asked to', 'SIGTERM', 'SIGINT', 'SIGHUP'];
 
 type Heartbeat = MemberMessageOf<'member.heartbeat'>;
@@ -18,14 +23,21 @@ type Heartbeat = MemberMessageOf<'member.heartbeat'>;
 export const withClock = (message: MemberMessage): MemberMessage =>
   message.t === 'member.heartbeat' ? { ...message, clock_ms: Date.now() } : message;
 
-/** Remembers what `doctor` reports of each peer: the results of dials, its clock, an overload, whether it stopped. */
+/**
+ * Remembers what `doctor` reports of each peer: the results of dials, its clock, an overload,
+ * whether it stopped.
+ */
 export class PeerDiagnostics {
   readonly #dials = new RecentMap<string, RecentMap<string, DialAnswer>>(PEERS_MAX);
   readonly #clocks = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);
   readonly #overloadedSince = new RecentMap<NodeId, number>(PEERS_MAX);
   readonly #stopped = new RecentMap<NodeId, true>(PEERS_MAX);
 
-  /** Records a dial. @param target the peer's id, or `targetOf` a `--peer` address @param failure null on success */
+  /**
+   * Records a dial.
+   * @param target the peer's id, or `targetOf` a `--peer` address
+   * @param failure null on success
+   */
   dialled(target: string, address: Address, failure: DialFailure | null): void {
     const answers = this.#dials.getOrCreate(target, () => new RecentMap(ADDRESSES_MAX));
     const at = formatHostPort(address);
@@ -52,7 +64,10 @@ export class PeerDiagnostics {
     return this.#stopped.has(peer);
   }
 
-  /** Forgets the peer's clock, its load and the results of earlier dials, since a lost link outdates them. */
+  /**
+   * Forgets the peer's clock, its load and the results of earlier dials, since a lost link outdates
+   * them.
+   */
   linkDown(peer: NodeId, reason: string): void {
     if (STOP_REASONS.includes(reason)) this.#stopped.set(peer, true);
     this.#dials.delete(peer);
@@ -64,7 +79,9 @@ export class PeerDiagnostics {
     return [...(this.#dials.get(target)?.values() ?? [])];
   }
 
-  /** How far the peer's clock is ahead of this one; null if the peer does not tell, or has no link. */
+  /**
+   * How far the peer's clock is ahead of this one; null if the peer does not tell, or has no link.
+   */
   clockAheadMs(peer: NodeId): number | null {
     const samples = this.#clocks.get(peer) ?? [];
     return samples.length === 0 ? null : Math.max(...samples);

@@ -7,7 +7,10 @@ export interface NamedMembers {
   nameOf(node: NodeId): string;
 }
 
-/** @throws MeshError `not_permitted` unless `self` is an admin @param action completes its text "only an admin can …" */
+/**
+ * @throws MeshError `not_permitted` unless `self` is an admin
+ * @param action completes its text "only an admin can …"
+ */
 export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): void {
   const admins = adminsOf(mesh.trust);
   if (admins.includes(self)) return;
@@ -19,7 +22,10 @@ export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): 
   throw new MeshError('not_permitted', `only an admin can ${action}${who}; nothing was changed`);
 }
 
-/** Advice for the user on how to add a second admin. @param members the names of the members that are no admins */
+/**
+ * Advice for the user on how to add a second admin.
+ * @param members the names of the members that are no admins
+ */
 export function secondAdminAdvice([member]: readonly string[]): string {
   if (member === undefined) return `\`${cliCommand('invite --admin')}\` lets another one in`;
   return `\`${cliCommand(`promote ${member}`)}\` makes ${member} an admin, too`;

@@ -1,6 +1,8 @@
 import { ID_CHARS_SHOWN } from '../util/index.ts';
 
-/** For each name that several nodes have, a line that tells people how to tell these nodes apart. */
+/**
+ * For each name that several nodes have, a line that tells people how to tell these nodes apart.
+ */
 export function sameNameNotices(
   nodes: readonly { readonly id: string; readonly name: string }[],
 ): string[] {

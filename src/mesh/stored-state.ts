@@ -1,5 +1,6 @@
-// What a node stores about its mesh between starts: its incarnation number, its peers' last addresses, and the roster
-// (`trust.json`) with the signed statements that say who belongs to the mesh.
+// What a node stores about its mesh between starts: its incarnation number, its peers' last
+// addresses, and the roster (`trust.json`) with the signed statements that say who belongs to the
+// mesh.
 import { z } from 'zod';
 import {
   type Logger,
@@ -28,7 +29,9 @@ import type { VerifiedStatement } from './rules/trust/authority.ts';
 /** Peers whose last addresses are kept: as many as a mesh has members. */
 const PEERS_KEPT_MAX = 1024;
 
-/** The schema for ssh addresses comes first, because the other one would accept them without `ssh`. */
+/**
+ * The schema for ssh addresses comes first, because the other one would accept them without `ssh`.
+ */
 const addressSchema = z.union([
   z
     .object({ ssh: z.literal(true), host: z.string(), port: z.int().min(0).max(65_535) })
@@ -48,7 +51,10 @@ const membersSchema = z.strictObject({
     .max(PEERS_KEPT_MAX),
 });
 
-/** Stores and returns a number for this start, above all earlier ones; after a damaged file, the seconds since 1970. */
+/**
+ * Stores and returns a number for this start, above all earlier ones; after a damaged file, the
+ * seconds since 1970.
+ */
 export function nextIncarnation(path: string, log: Logger): number {
   const stored = readOrLog(path, stateSchema, log);
   const incarnation =
@@ -61,12 +67,18 @@ export function nextIncarnation(path: string, log: Logger): number {
   return incarnation;
 }
 
-/** Stores the incarnation, and flushes it to the disk before returning. Throws the file system's error. */
+/**
+ * Stores the incarnation, and flushes it to the disk before returning. Throws the file system's
+ * error.
+ */
 export function saveIncarnation(path: string, incarnation: number): void {
   writeJsonFile(path, { version: 1, incarnation }, { flush: true });
 }
 
-/** The last known addresses of peers. A damaged file counts as empty: peers are then only found later. */
+/**
+ * The last known addresses of peers. A damaged file counts as empty: peers are then only found
+ * later.
+ */
 export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, readonly Address[]> {
   const stored = readOrLog(path, membersSchema, log);
   if (stored === 'absent' || stored === 'damaged') return new Map();
@@ -107,7 +119,10 @@ export class AddressSaver {
     this.#log = log;
   }
 
-  /** The first address is saved at once, or a node that crashes might not find the mesh that it has just joined. */
+  /**
+   * The first address is saved at once, or a node that crashes might not find the mesh that it has
+   * just joined.
+   */
   changed(): void {
     this.#timer ??= setTimeout(() => this.#save(), this.#hasSavedOne ? SAVE_AFTER_MS : 0);
   }
@@ -138,11 +153,17 @@ const rosterSchema = z.strictObject({
 interface Roster {
   readonly meshId: MeshId;
   readonly statements: readonly VerifiedStatement[];
-  /** True after a join with `--submit-only`. Null if not, or in a file of the first release: then the grant decides. */
+  /**
+   * True after a join with `--submit-only`. Null if not, or in a file of the first release: then
+   * the grant decides.
+   */
   readonly submitOnly: boolean | null;
 }
 
-/** Reads `trust.json` and checks every signature. Null if there is no such file. @throws MeshError `roster_corrupt` */
+/**
+ * Reads `trust.json` and checks every signature. Null if there is no such file.
+ * @throws MeshError `roster_corrupt`
+ */
 export function loadRoster(path: string): Roster | null {
   const read = readJsonFile(path, rosterSchema, ROSTER_BYTES_MAX);
   if (!read.ok) throw corrupt(path, read.error.what, read.error.cause);
@@ -157,7 +178,10 @@ export function loadRoster(path: string): Roster | null {
   return { meshId: roster.mesh_id, statements, submitOnly: roster.submit_only ?? null };
 }
 
-/** Replaces the whole file or nothing. Then it is on the disk, readable by its owner alone. @throws MeshError `io` */
+/**
+ * Replaces the whole file or nothing. Then it is on the disk, readable by its owner alone.
+ * @throws MeshError `io`
+ */
 export function saveRoster(
   path: string,
   meshId: MeshId,
@@ -165,7 +189,8 @@ export function saveRoster(
   submitOnly: boolean,
 ): void {
   try {
-    // The field is written only if true: the first release rejects a file that has it, and the user may downgrade.
+    // The field is written only if true: the first release rejects a file that has it, and the user
+    // may downgrade.
     const later = submitOnly ? { submit_only: true } : {};
     const roster = { version: 1, mesh_id: meshId, ...later, statements };
     writeJsonFile(path, roster, { indent: 1, flush: true });

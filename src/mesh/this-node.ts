@@ -11,7 +11,10 @@ import type { Peer } from './link-table.ts';
 import type { Facts } from '../protocol/facts.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 
-/** The context that all parts of the daemon share. Each part's options extend it with the other parts that it uses. */
+/**
+ * The context that all parts of the daemon share. Each part's options extend it with the other
+ * parts that it uses.
+ */
 export interface ThisNode {
   readonly home: Home;
   readonly config: Config;
@@ -27,7 +30,10 @@ export interface ThisNode {
   readonly launcher: Launcher;
   /** The id of this node, which gets a new one when it leaves a mesh. */
   readonly self: () => NodeId;
-  /** The present mesh. @throws MeshError while the node is between two meshes */
+  /**
+   * The present mesh.
+   * @throws MeshError while the node is between two meshes
+   */
   readonly mesh: () => Mesh;
   readonly link: (node: NodeId) => Peer | null;
   /** Null while the runner is being started again. */

@@ -15,7 +15,10 @@ import type { Statement, TrustMessage } from '../protocol/trust.ts';
 import { type MachineLoop, nowMs, type Machine } from '../platform/machine-loop.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 
-/** How often this node compares its statements with a random peer's, to catch up on any that it has missed. */
+/**
+ * How often this node compares its statements with a random peer's, to catch up on any that it has
+ * missed.
+ */
 const SYNC_MS = 30_000;
 
 export interface TrustServiceOptions {
@@ -34,7 +37,10 @@ export interface TrustServiceOptions {
   readonly onChanged: (trust: TrustSet, removed: readonly NodeId[]) => void;
 }
 
-/** Carries out the trust machine's effects: checks, stores (as the roster) and sends signed grants and revocations. */
+/**
+ * Carries out the trust machine's effects: checks, stores (as the roster) and sends signed grants
+ * and revocations.
+ */
 export class TrustService {
   /** For read-only queries. Inputs must go through `post`, which carries out their effects. */
   readonly machine: Omit<TrustMachine, 'step'>;
@@ -57,7 +63,9 @@ export class TrustService {
     this.#timer = setInterval(() => this.#sync(), SYNC_MS);
   }
 
-  /** Applies, stores and sends to peers a statement that this node signed, all before this returns. */
+  /**
+   * Applies, stores and sends to peers a statement that this node signed, all before this returns.
+   */
   add(entry: VerifiedStatement): void {
     this.post({ kind: 'add', entry });
   }
@@ -89,7 +97,9 @@ export class TrustService {
     }
   }
 
-  /** Failures are only logged: a revocation must take effect and spread even if the disk is full. */
+  /**
+   * Failures are only logged: a revocation must take effect and spread even if the disk is full.
+   */
   #save(statements: readonly Statement[]): void {
     try {
       const { rosterPath, meshId, submitOnly } = this.#options;
@@ -99,7 +109,10 @@ export class TrustService {
     }
   }
 
-  /** As an admin, renews linked peers' grants after half of their time. Compares statements with a random peer. */
+  /**
+   * As an admin, renews linked peers' grants after half of their time. Compares statements with a
+   * random peer.
+   */
   #sync(): void {
     const { identity, log, linkedPeers } = this.#options;
     for (const grant of this.machine.renewalsDue(linkedPeers(), Date.now())) {
@@ -115,9 +128,13 @@ const EXPIRY_CHECK_MS_MIN = 1000;
 /** Maximum time between two checks of what expires, since somebody may set the wall clock. */
 const EXPIRY_CHECK_MS_MAX = 60_000;
 
-/** Adapts the trust machine to the loop: its grants end by the wall clock, and the loop has a monotonic one. */
+/**
+ * Adapts the trust machine to the loop: its grants end by the wall clock, and the loop has a
+ * monotonic one.
+ */
 export function onMonotonicClock(trust: TrustMachine): Machine<TrustInput, TrustEffect> {
-  // Cached for each expiry. If it were counted from now at every call, it would keep moving and never be reached.
+  // Cached for each expiry. If it were counted from now at every call, it would keep moving and
+  // never be reached.
   let deadline: { readonly expiryWallMs: number; readonly atMs: number } | null = null;
   return {
     step: (input, now) => {

@@ -10,17 +10,26 @@ import {
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
 
-// Keeps what V8 compiles of a bundle for the next start, which saves an eighth of a short command's processor time.
-// `module.enableCompileCache` does the same, but Node.js 20 lacks it.
+// Keeps what V8 compiles of a bundle for the next start, which saves an eighth of a short command's
+// processor time. `module.enableCompileCache` does the same, but Node.js 20 lacks it.
 
 /** Older files are removed. A build of meshwork needs about twenty. */
 const FILES_MAX = 64;
-/** A long-running process saves its cache after this time, when V8 has compiled all that start-up needs. */
+/**
+ * A long-running process saves its cache after this time, when V8 has compiled all that start-up
+ * needs.
+ */
 const SAVE_AFTER_MS = 2000;
-/** A file begins with a checksum, since V8 does not check the code and may crash on it if it is damaged. */
+/**
+ * A file begins with a checksum, since V8 does not check the code and may crash on it if it is
+ * damaged.
+ */
 const CHECKSUM_BYTES = 4;
 
-/** Ignores any error of the cache, such as a full or read-only disk: the program also runs without it. */
+/**
+ * Ignores any error of the cache, such as a full or read-only disk: the program also runs without
+ * it.
+ */
 function orNull<T>(useCache: () => T): T | null {
   try {
     return useCache();
@@ -29,7 +38,10 @@ function orNull<T>(useCache: () => T): T | null {
   }
 }
 
-/** The cache's folder; null if another account could write there. TMPDIR is ignored, as it may lie in a project. */
+/**
+ * The cache's folder; null if another account could write there. TMPDIR is ignored, as it may lie
+ * in a project.
+ */
 export function codeCacheFolder(): string | null {
   const uid = process.geteuid?.();
   const folder = `/tmp/meshwork-code-${uid}`;
@@ -60,7 +72,8 @@ function write(folder: string, name: string, code: Buffer): void {
 /**
  * Loads a CommonJS file that lies beside the running file, with V8's cached code if there is any.
  * @param bundle the file's name, which contains a hash of its content
- * @param use names the purpose. Each purpose runs other functions of the bundle, so it gets a cache of its own
+ * @param use names the purpose. Each purpose runs other functions of the bundle, so it gets a cache
+ *   of its own
  */
 export function loadBundle<T>(bundle: string, use = ''): T {
   const { version, platform, arch, execPath, execArgv } = process;
@@ -74,14 +87,16 @@ export function loadBundle<T>(bundle: string, use = ''): T {
   if (folder !== null && script.cachedDataRejected !== false) {
     const save = (): void => {
       process.off('exit', save);
-      // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it anew.
+      // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it
+      // anew.
       orNull(() => codeCacheFolder() === folder && write(folder, name, script.createCachedData()));
     };
     process.on('exit', save);
     setTimeout(save, SAVE_AFTER_MS).unref();
   }
   const file = { exports: {} as T };
-  // `require` is slow to find the built-in modules of Node.js, and a bundle asks for them a hundred times.
+  // `require` is slow to find the built-in modules of Node.js, and a bundle asks for them a hundred
+  // times.
   const load = (id: string): unknown => process.getBuiltinModule(id) ?? require(id);
   script.runInThisContext()(load, file, filename);
   return file.exports;

@@ -1,7 +1,10 @@
 import { realpathSync } from 'node:fs';
 import { MeshError } from '../util/index.ts';
 
-/** The user's current directory, with links resolved. @throws MeshError `cwd_missing` if it was removed since */
+/**
+ * The user's current directory, with links resolved.
+ * @throws MeshError `cwd_missing` if it was removed since
+ */
 export function currentFolder(): string {
   try {
     return process.cwd();
@@ -12,7 +15,10 @@ export function currentFolder(): string {
   }
 }
 
-/** Like `currentFolder`, for reports and hints. A removed directory gets the name that the shell had for it. */
+/**
+ * Like `currentFolder`, for reports and hints. A removed directory gets the name that the shell had
+ * for it.
+ */
 export function shownFolder(): string {
   try {
     return process.cwd();
@@ -21,7 +27,10 @@ export function shownFolder(): string {
   }
 }
 
-/** Returns `shown`, the shell's path of the directory, if it leads to `cwd`, maybe through symlinks; else `cwd`. */
+/**
+ * Returns `shown`, the shell's path of the directory, if it leads to `cwd`, maybe through symlinks;
+ * else `cwd`.
+ */
 export function directoryAsShown(shown: string | undefined, cwd: string): string {
   if (shown === undefined || shown === cwd || !shown.startsWith('/')) return cwd;
   try {

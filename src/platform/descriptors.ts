@@ -1,7 +1,11 @@
-// Helpers for open files. A system call may move fewer bytes than asked for, so `readAt` and `writeWhole` repeat it.
+// Helpers for open files. A system call may move fewer bytes than asked for, so `readAt` and
+// `writeWhole` repeat it.
 import { closeSync, readSync, writeSync } from 'node:fs';
 
-/** Reads `size` bytes at `offset`, or fewer if the file ends. @param into the buffer to fill; the result shares it */
+/**
+ * Reads `size` bytes at `offset`, or fewer if the file ends.
+ * @param into the buffer to fill; the result shares it
+ */
 export function readAt(
   fd: number,
   offset: number,
@@ -14,7 +18,10 @@ export function readAt(
   return into.subarray(0, at);
 }
 
-/** Writes all of `bytes`, at `position` or else at the current offset. @returns the number of bytes */
+/**
+ * Writes all of `bytes`, at `position` or else at the current offset.
+ * @returns the number of bytes
+ */
 export function writeWhole(fd: number, bytes: Uint8Array, position: number | null = null): number {
   for (let at = 0; at < bytes.length;)
     at += writeSync(fd, bytes, at, bytes.length - at, position === null ? null : position + at);
@@ -30,7 +37,10 @@ function close(resource: Resource): void {
   else closeSync(resource.fd);
 }
 
-/** Calls `use`, then closes the resource, also after an exception. For an async `use`, call `closingAsync`. */
+/**
+ * Calls `use`, then closes the resource, also after an exception. For an async `use`, call
+ * `closingAsync`.
+ */
 export function closing<R extends Resource, T>(resource: R, use: (resource: R) => T): T {
   try {
     return use(resource);

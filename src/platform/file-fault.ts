@@ -23,7 +23,10 @@ const IN_CODEX =
 const IN_SANDBOX =
   'a sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. Commands share slots only outside of the sandbox: see sandbox.excludedCommands of Claude Code, sandbox_mode of Codex';
 
-/** The message if a coding agent's sandbox refused the call; else null. File modes never cause EPERM on connect. */
+/**
+ * The message if a coding agent's sandbox refused the call; else null. File modes never cause EPERM
+ * on connect.
+ */
 function sandboxText(error: Error, code: string, env = process.env): string | null {
   if (!['EPERM', 'EACCES', 'EROFS'].includes(code)) return null;
   if (env['CODEX_SANDBOX'] || env['CODEX_SANDBOX_NETWORK_DISABLED']) return IN_CODEX;
@@ -31,7 +34,10 @@ function sandboxText(error: Error, code: string, env = process.env): string | nu
   return code === 'EPERM' && 'syscall' in error && error.syscall === 'connect' ? IN_SANDBOX : null;
 }
 
-/** Turns a file system error into a message with the file (`place` if none), cause and remedy; null if unknown. */
+/**
+ * Turns a file system error into a message with the file (`place` if none), cause and remedy; null
+ * if unknown.
+ */
 export function fileFault(error: unknown, place: string): MeshError | null {
   const code = systemCodeOf(error);
   const remedy = REMEDIES[code];
@@ -55,8 +61,9 @@ export function explainingFaults<T>(place: string, act: () => T): T {
 const FULL_DISK_FREE_BYTES_MAX = MIB;
 
 /**
- * As `fileFault`, for work that writes both to `folder` in MESHWORK_HOME and to a project; null unless a disk is full.
- * The error of a write names no file, and that of a copy its source, so the free space shows which of the two it was.
+ * As `fileFault`, for work that writes both to `folder` in MESHWORK_HOME and to a project; null
+ * unless a disk is full. The error of a write names no file, and that of a copy its source, so the
+ * free space shows which of the two it was.
  */
 export function fullDiskFault(error: unknown, folder: string): MeshError | null {
   const code = systemCodeOf(error);
@@ -70,7 +77,10 @@ export function fullDiskFault(error: unknown, folder: string): MeshError | null 
 const FOLDER_RIGHTS = 0o700;
 const FILE_RIGHTS = 0o600;
 
-/** Searches upwards, through what this account owns, for a file or folder whose mode shuts the account out. */
+/**
+ * Searches upwards, through what this account owns, for a file or folder whose mode shuts the
+ * account out.
+ */
 function pathDeniedToOwner(path: string): string | null {
   const stats = ifThere(() => statSync(path), NO_ACCESS);
   if (stats !== null) {

@@ -1,4 +1,7 @@
-/** Like an unref'd `setInterval`, aligned to multiples of `ms` so that timers share wake-ups. Returns a canceller. */
+/**
+ * Like an unref'd `setInterval`, aligned to multiples of `ms` so that timers share wake-ups.
+ * Returns a canceller.
+ */
 export function every(ms: number, callback: () => void): () => void {
   const untilNextMs = (): number => {
     const leftMs = ms - (performance.now() % ms);

@@ -4,13 +4,18 @@ import type { z } from 'zod';
 import { err, messageOf, ok, type Result, systemCodeOf } from '../util/index.ts';
 import { replaceFile } from './replace-file.ts';
 
-/** Why a JSON file cannot be used. `what` is for people, and follows the file's path in a sentence. */
+/**
+ * Why a JSON file cannot be used. `what` is for people, and follows the file's path in a sentence.
+ */
 interface JsonFault {
   readonly what: string;
   readonly cause?: unknown;
 }
 
-/** Reads a small JSON file of meshwork's own. The value is null if there is no such file. Never throws. */
+/**
+ * Reads a small JSON file of meshwork's own. The value is null if there is no such file. Never
+ * throws.
+ */
 export function readJsonFile<T>(
   path: string,
   schema: z.ZodType<T>,
@@ -37,7 +42,10 @@ interface WriteOptions {
   readonly makesFolder?: boolean;
 }
 
-/** Replaces the whole file or nothing, as `replaceFile` does. @throws the file system's error */
+/**
+ * Replaces the whole file or nothing, as `replaceFile` does.
+ * @throws the file system's error
+ */
 export function writeJsonFile(path: string, value: unknown, options: WriteOptions = {}): void {
   if (options.makesFolder === true) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   replaceFile(path, `${JSON.stringify(value, null, options.indent)}\n`, options);

@@ -1,6 +1,9 @@
 import { assert } from '../util/index.ts';
 
-/** A pure state machine. It does no I/O itself: `step` returns effects, which the caller carries out. */
+/**
+ * A pure state machine. It does no I/O itself: `step` returns effects, which the caller carries
+ * out.
+ */
 export interface Machine<I, E> {
   step(input: I, nowMs: number): readonly E[];
   /** When the machine wants its timer input, on the clock that `step` gets; null = never. */
@@ -26,18 +29,25 @@ const TIMER_MS_MAX = 60_000;
 const FAULT_BACKOFF_MS = 1000;
 /** A timer that fires this late means that the process, or the whole machine, was stalled. */
 const LATE_MS = 500;
-/** After such a stall, deadlines wait this long, so that messages which came meanwhile are read first. */
+/**
+ * After such a stall, deadlines wait this long, so that messages which came meanwhile are read
+ * first.
+ */
 const CATCH_UP_MS = 250;
-/** Minimum time between two such delays: on a machine that is always this busy, nothing would ever become overdue. */
+/**
+ * Minimum time between two such delays: on a machine that is always this busy, nothing would ever
+ * become overdue.
+ */
 const CATCH_UPS_APART_MS = 5000;
 
 /** Monotonic milliseconds of this process. Never compare them across nodes. */
 export const nowMs = (): number => performance.now();
 
 /**
- * Runs all state machines of this node with one inbox and one timer. Inputs are handled one at a time, in order, each
- * together with its effects, so no machine is ever re-entered. If a step or an effect throws, that is a bug. It ends
- * only that input and is reported, so that one broken job does not end the others.
+ * Runs all state machines of this node with one inbox and one timer. Inputs are handled one at a
+ * time, in order, each together with its effects, so no machine is ever re-entered. If a step or an
+ * effect throws, that is a bug. It ends only that input and is reported, so that one broken job
+ * does not end the others.
  */
 export class MachineLoop {
   readonly #machines = new Set<Registered>();
@@ -55,13 +65,17 @@ export class MachineLoop {
     this.#onFault = onFault;
   }
 
-  /** Adds a state machine. @param timerInput the input that the machine gets when its deadline is reached */
+  /**
+   * Adds a state machine.
+   * @param timerInput the input that the machine gets when its deadline is reached
+   */
   add<I, E>(
     machine: Machine<I, E>,
     timerInput: NoInfer<I>,
     carryOut: (effect: E) => void,
   ): RunningMachine<I> {
-    // After a fault, the machine's timer is off until this time. Otherwise a deadline that stays due would loop.
+    // After a fault, the machine's timer is off until this time. Otherwise a deadline that stays
+    // due would loop.
     let restUntilMs = 0;
     const post = (input: I): void =>
       this.#runInTurn(() => {
@@ -113,7 +127,10 @@ export class MachineLoop {
     this.#timer = setTimeout(() => this.#onTimeout(now + waitMs), waitMs);
   }
 
-  /** Runs each machine whose deadline has passed. After a stall, messages that came meanwhile go first. */
+  /**
+   * Runs each machine whose deadline has passed. After a stall, messages that came meanwhile go
+   * first.
+   */
   #onTimeout(dueMs: number): void {
     this.#timerAtMs = Infinity;
     const now = nowMs();

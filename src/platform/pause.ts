@@ -12,7 +12,10 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
-/** Calls `find` with a pause of `everyMs` until it has found something. @returns null if it has not after `msMax` */
+/**
+ * Calls `find` with a pause of `everyMs` until it has found something.
+ * @returns null if it has not after `msMax`
+ */
 export async function pollFor<T>(
   find: () => T | null | Promise<T | null>,
   everyMs: number,
@@ -27,8 +30,9 @@ export async function pollFor<T>(
 const DEADLINE_STEPS = 10;
 
 /**
- * A `setTimeout` for waiting on another process. It counts DEADLINE_STEPS short steps, so a stall of this process costs
- * only one step: the other side may have stalled too, or its answer may be unread. `clearTimeout` cancels it.
+ * A `setTimeout` for waiting on another process. It counts DEADLINE_STEPS short steps, so a stall
+ * of this process costs only one step: the other side may have stalled too, or its answer may be
+ * unread. `clearTimeout` cancels it.
  */
 export function deadline(onOver: () => void, ms: number): NodeJS.Timeout {
   let stepsLeft = DEADLINE_STEPS;
@@ -37,7 +41,10 @@ export function deadline(onOver: () => void, ms: number): NodeJS.Timeout {
   return timer;
 }
 
-/** Waits for `done`, but not longer than `waitMsMax`. Leaves no timer, which would keep a daemon from ending. */
+/**
+ * Waits for `done`, but not longer than `waitMsMax`. Leaves no timer, which would keep a daemon
+ * from ending.
+ */
 export async function waitUpTo(done: Promise<unknown>, waitMsMax: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const waited = new Promise<void>((resolve) => (timer = deadline(resolve, waitMsMax)));

@@ -9,8 +9,9 @@ interface WaitOptions<Answer> {
 }
 
 /**
- * Requests that wait for their answers. Each is settled once: by its answer, by its time limit or signal, or by
- * `settleAll`, which the owner calls when the other side is gone. `About` is the owner's data for each request.
+ * Requests that wait for their answers. Each is settled once: by its answer, by its time limit or
+ * signal, or by `settleAll`, which the owner calls when the other side is gone. `About` is the
+ * owner's data for each request.
  */
 export class Pending<Key, Answer, About = null> {
   readonly #open = new Map<
@@ -30,7 +31,10 @@ export class Pending<Key, Answer, About = null> {
     return [...this.#open].map(([key, { about }]) => [key, about]);
   }
 
-  /** Registers a request. Unlike the promise of `wait`, its callback runs before the next message is read. */
+  /**
+   * Registers a request. Unlike the promise of `wait`, its callback runs before the next message is
+   * read.
+   */
   add(key: Key, about: About, resolve: (answer: Answer) => void): void {
     this.#open.set(key, { about, resolve });
   }

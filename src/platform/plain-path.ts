@@ -20,15 +20,17 @@ const NAME_CHARS = 8;
 const NAME = new RegExp(`^[0-9a-f]{${NAME_CHARS}}$`);
 
 /**
- * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to `~/meshwork-projects`
- * (or makes it there) and leaves a symlink. Not needed if a view shows each tree at its project's path.
+ * If the path of `folder` has a space or a hidden folder, at which many tools fail, moves it to
+ * `~/meshwork-projects` (or makes it there) and leaves a symlink. Not needed if a view shows each
+ * tree at its project's path.
  */
 export function moveToPlainPath(folder: string, home: string): void {
   const found = lstatSync(folder, { throwIfNoEntry: false });
   const top = join(home, PLAIN_FOLDER);
   if (!AWKWARD.test(folder) || AWKWARD.test(top) || found?.isSymbolicLink() === true) return;
   const usual = join(top, createHash('sha256').update(folder).digest('hex').slice(0, NAME_CHARS));
-  // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may hold the only results.
+  // Trees that lie there are those of a MESHWORK_HOME that was moved or removed by hand, and may
+  // hold the only results.
   const isTaken = (ifThere(() => readdirSync(usual)) ?? []).length > 0;
   const plain = isTaken ? join(top, randomBytes(NAME_CHARS / 2).toString('hex')) : usual;
   mkdirSync(plain, { recursive: true, mode: 0o700 });
@@ -39,13 +41,19 @@ export function moveToPlainPath(folder: string, home: string): void {
   else removeWithFolder(plain);
 }
 
-/** Makes the folder behind the link again if somebody has removed it. Does nothing if `folder` was not moved. */
+/**
+ * Makes the folder behind the link again if somebody has removed it. Does nothing if `folder` was
+ * not moved.
+ */
 export function restorePlainPath(folder: string): void {
   const plain = targetOf(folder);
   if (plain !== null) mkdirSync(plain, { recursive: true, mode: 0o700 });
 }
 
-/** Removes the moved trees and the link to them. A link that the user has made stays, with all that it leads to. */
+/**
+ * Removes the moved trees and the link to them. A link that the user has made stays, with all that
+ * it leads to.
+ */
 export function removePlainPath(folder: string): void {
   const plain = targetOf(folder);
   if (plain === null || basename(dirname(plain)) !== PLAIN_FOLDER || !NAME.test(basename(plain)))

@@ -2,7 +2,10 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { ifThere, NO_ACCESS } from './if-there.ts';
 
-/** Identifies the code that runs by the hash of its entry file, which has the hashes of all bundles. '' if it is gone. */
+/**
+ * Identifies the code that runs by the hash of its entry file, which has the hashes of all bundles.
+ * '' if it is gone.
+ */
 export function programHash(path = process.argv[1] ?? ''): string {
   const bytes = ifThere(() => readFileSync(path), NO_ACCESS);
   return bytes === null ? '' : createHash('sha256').update(bytes).digest('hex');

@@ -9,13 +9,19 @@ const PRIVATE_FILE_MODE = 0o600;
 type Content = string | Uint8Array | readonly Uint8Array[];
 
 interface ReplaceOptions {
-  /** Waits until the file and its name are on the disk. Without it, a power cut may damage or undo the change. */
+  /**
+   * Waits until the file and its name are on the disk. Without it, a power cut may damage or undo
+   * the change.
+   */
   readonly flush?: boolean;
 }
 
 export const temporaryOf = (path: string): string => `${path}.tmp`;
 
-/** Replaces a file atomically, even if this process dies or the disk is full. Only the owner may read the new file. */
+/**
+ * Replaces a file atomically, even if this process dies or the disk is full. Only the owner may
+ * read the new file.
+ */
 export function replaceFile(
   path: string,
   content: Content,
@@ -31,7 +37,10 @@ export function replaceFile(
   if (flush) flushPath(dirname(path));
 }
 
-/** Writes `temporaryOf(path)`, for callers that rename it to `path` themselves. @throws as `replaceFile` does */
+/**
+ * Writes `temporaryOf(path)`, for callers that rename it to `path` themselves.
+ * @throws as `replaceFile` does
+ */
 export function writeTemporary(
   path: string,
   content: Content,
@@ -49,7 +58,10 @@ export function writeTemporary(
   }
 }
 
-/** Like `replaceFile`, but other work goes on while a long file is written. A power cut may bring back the old one. */
+/**
+ * Like `replaceFile`, but other work goes on while a long file is written. A power cut may bring
+ * back the old one.
+ */
 export async function replaceFileAsync(path: string, content: string): Promise<void> {
   const temporary = temporaryOf(path);
   try {

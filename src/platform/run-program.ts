@@ -35,15 +35,22 @@ export type ProgramEnd =
   | { readonly kind: 'not_started'; readonly message: string };
 
 const OUTPUT_BYTES_MAX = 64 * 1024;
-/** Processes that the program left running may hold its pipes open. This is how long they may do so after its exit. */
+/**
+ * Processes that the program left running may hold its pipes open. This is how long they may do so
+ * after its exit.
+ */
 const DRAIN_MS = 200;
-/** Time between SIGTERM and SIGKILL. A login profile that is killed at once leaves locks behind, pyenv's for good. */
+/**
+ * Time between SIGTERM and SIGKILL. A login profile that is killed at once leaves locks behind,
+ * pyenv's for good.
+ */
 const TERM_GRACE_MS = 1000;
 const NICENESS = 10;
 
 /**
- * Runs a program with an empty stdin and, unless it `isUrgent`, low priority. Ends all processes left in its
- * process group. Never throws. With execa, each start of a daemon would take 30 ms more (measured).
+ * Runs a program with an empty stdin and, unless it `isUrgent`, low priority. Ends all processes
+ * left in its process group. Never throws. With execa, each start of a daemon would take 30 ms more
+ * (measured).
  */
 export async function runProgram(program: Program): Promise<ProgramEnd> {
   if (program.signal?.aborted === true) return { kind: 'timeout' };
@@ -104,7 +111,10 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
   return { kind: 'exited', code: child.exitCode, stdout: out, stderr: error };
 }
 
-/** Reads a pipe, and closes it beyond `bytesMax`. @returns a function that gives the bytes, or null if too many */
+/**
+ * Reads a pipe, and closes it beyond `bytesMax`.
+ * @returns a function that gives the bytes, or null if too many
+ */
 function collectOutput(
   pipe: Readable,
   bytesMax: number,
@@ -130,12 +140,16 @@ export const outputOnSuccess = (end: ProgramEnd): string | null =>
 export const outputOf = (program: Program): Promise<string | null> =>
   runProgram(program).then(outputOnSuccess);
 
-/** Lowers a program's scheduling priority. Does nothing if the program has ended, or if the system forbids it. */
+/**
+ * Lowers a program's scheduling priority. Does nothing if the program has ended, or if the system
+ * forbids it.
+ */
 function lowerPriority(pid: number): void {
   try {
     setPriority(pid, NICENESS);
   } catch (error) {
-    // `os.setPriority` puts the error code into `info`. ESRCH: the program has ended. Others: it may not be changed.
+    // `os.setPriority` puts the error code into `info`. ESRCH: the program has ended. Others: it
+    // may not be changed.
     const { info } = error as NodeJS.ErrnoException & { readonly info?: unknown };
     if (!['ESRCH', 'EACCES', 'EPERM'].includes(systemCodeOf(info))) throw error;
   }

@@ -1,7 +1,8 @@
 import type * as Net from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 
-// Every command loads this file, so it imports nothing. Most commands never need the modules for streams.
+// Every command loads this file, so it imports nothing. Most commands never need the modules for
+// streams.
 const fs = process.getBuiltinModule('node:fs');
 const net = () => process.getBuiltinModule('node:net');
 const streams = () => process.getBuiltinModule('node:stream');
@@ -11,13 +12,15 @@ const READ_BYTES_MAX = 65_536;
 const FULL_PAUSE_MS = 2;
 /** The exit codes of a process that ends itself because of a signal. */
 const SIGNALS_BY_CODE: Readonly<Record<number, NodeJS.Signals>> = { 129: 'SIGHUP', 130: 'SIGINT' };
-/** The bits of a descriptor's flags that say whether it is for reading, for writing, or for both. */
+/**
+ * The bits of a descriptor's flags that say whether it is for reading, for writing, or for both.
+ */
 const ACCESS_MODE = 0o3;
 
 /**
- * Replaces `process.stdin`, `stdout` and `stderr` where they are pipes or sockets. Node.js would make these
- * non-blocking, and that flag is shared with all processes that have the same end: their writes then fail with EAGAIN.
- * Files need nothing, and Node.js opens a terminal anew by itself.
+ * Replaces `process.stdin`, `stdout` and `stderr` where they are pipes or sockets. Node.js would
+ * make these non-blocking, and that flag is shared with all processes that have the same end: their
+ * writes then fail with EAGAIN. Files need nothing, and Node.js opens a terminal anew by itself.
  * @param mayWait whether this process may block while its stderr is full; a daemon must not
  */
 export function keepFlagsOfSharedStreams(mayWait: boolean): void {
@@ -30,13 +33,17 @@ export function keepFlagsOfSharedStreams(mayWait: boolean): void {
       return Object.assign(fd === 0 ? inputOf(fd) : outputOf(fd, mayWait && fd === 2), { fd });
     };
     let stream: Readable | Writable | undefined;
-    // Without a listener, a write error would end the process. The caller of `write` still gets the error.
+    // Without a listener, a write error would end the process. The caller of `write` still gets the
+    // error.
     const get = (): unknown => (stream ??= fd === 0 ? open() : open().on('error', () => undefined));
     Object.defineProperty(process, name, { ...ofNode, get });
   }
 }
 
-/** Whether stdin is /dev/null, which Node.js also puts in place of a closed stdin. Opening a stream would take 2 ms. */
+/**
+ * Whether stdin is /dev/null, which Node.js also puts in place of a closed stdin. Opening a stream
+ * would take 2 ms.
+ */
 export function isStdinNull(): boolean {
   const stats = orNull(() => fs.fstatSync(0));
   return (
@@ -46,8 +53,9 @@ export function isStdinNull(): boolean {
 }
 
 /**
- * Opens a pipe again, to get a descriptor with flags of its own. Returns null for sockets, named pipes, another user's
- * pipes, and without /proc. Also returns null if `fd` is the wrong end for `access`, which /proc would not refuse.
+ * Opens a pipe again, to get a descriptor with flags of its own. Returns null for sockets, named
+ * pipes, another user's pipes, and without /proc. Also returns null if `fd` is the wrong end for
+ * `access`, which /proc would not refuse.
  */
 function openAgain(fd: number, access: number): number | null {
   if ((flagsOf(fd) & ACCESS_MODE) !== access) return null;
@@ -59,7 +67,10 @@ function openAgain(fd: number, access: number): number | null {
   );
 }
 
-/** The flags of open(2). Where the system does not tell them, the descriptor counts as blocking and open both ways. */
+/**
+ * The flags of open(2). Where the system does not tell them, the descriptor counts as blocking and
+ * open both ways.
+ */
 function flagsOf(fd: number): number {
   const info = orNull(() => fs.readFileSync(`/proc/self/fdinfo/${fd}`, 'latin1')) ?? '';
   const octal = /^flags:\s*(\d+)/m.exec(info)?.[1];
@@ -75,7 +86,10 @@ function orNull<T>(ask: () => T): T | null {
   }
 }
 
-/** A stdin that can't be read as a stream is empty: a pipe's writing end, as after `0>&1`, or a socket of datagrams. */
+/**
+ * A stdin that can't be read as a stream is empty: a pipe's writing end, as after `0>&1`, or a
+ * socket of datagrams.
+ */
 function inputOf(fd: number): Readable {
   try {
     if ((flagsOf(fd) & ACCESS_MODE) !== fs.constants.O_WRONLY) return readWhenReady(fd);
@@ -86,8 +100,8 @@ function inputOf(fd: number): Readable {
 }
 
 /**
- * Reads once each time that the descriptor is readable, so that even a blocking descriptor never makes a read wait. A
- * thread that waited in a read would keep the process from ending.
+ * Reads once each time that the descriptor is readable, so that even a blocking descriptor never
+ * makes a read wait. A thread that waited in a read would keep the process from ending.
  */
 function readWhenReady(fd: number): Readable {
   const own = openAgain(fd, fs.constants.O_RDONLY);
@@ -109,7 +123,8 @@ function readWhenReady(fd: number): Readable {
   const socket = new (net().Socket)(options) as Net.Socket & {
     _handle: { setBlocking(blocks: boolean): void };
   };
-  // Node.js makes every descriptor that it watches non-blocking, so that flag is cleared again at once.
+  // Node.js makes every descriptor that it watches non-blocking, so that flag is cleared again at
+  // once.
   if (mustBlock) socket['_handle'].setBlocking(true);
   // Within the callback of a read, Node.js would read again without asking whether there is more.
   const goOn = (): void =>
@@ -132,10 +147,10 @@ function readWhenReady(fd: number): Readable {
 }
 
 /**
- * Makes the stream for stdout or stderr. If the descriptor can't be opened again, a thread does the writing, so that a
- * slow reader does not keep signals from being handled.
- * @param isTextSync whether strings, which are this program's own messages, are written before the call returns. That
- * keeps them in order with the messages that go straight to the descriptor
+ * Makes the stream for stdout or stderr. If the descriptor can't be opened again, a thread does the
+ * writing, so that a slow reader does not keep signals from being handled.
+ * @param isTextSync whether strings, which are this program's own messages, are written before the
+ *   call returns. That keeps them in order with the messages that go straight to the descriptor
  */
 function outputOf(fd: number, isTextSync: boolean): Writable {
   const own = openAgain(fd, fs.constants.O_WRONLY);
@@ -143,7 +158,8 @@ function outputOf(fd: number, isTextSync: boolean): Writable {
     own === null
       ? writtenByThread(fd, isTextSync)
       : new (net().Socket)({ fd: own, readable: false });
-  // As with the stdout of Node.js, a failed write does not close the stream: each later write fails by itself.
+  // As with the stdout of Node.js, a failed write does not close the stream: each later write fails
+  // by itself.
   const lasting = stream as Writable & { _undestroy(): void };
   lasting['_destroy'] = (error, done) => {
     done(error);
@@ -173,7 +189,8 @@ function writtenByThread(fd: number, isTextSync: boolean): Writable {
       );
     },
   });
-  // At its exit Node.js would wait for the thread that writes to a stalled reader, so the process ends by a signal.
+  // At its exit Node.js would wait for the thread that writes to a stalled reader, so the process
+  // ends by a signal.
   process.once('exit', (code) => {
     if (stream.writableLength === 0) return;
     const signal = SIGNALS_BY_CODE[code] ?? 'SIGTERM';

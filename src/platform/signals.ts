@@ -10,7 +10,10 @@ export function isIdInUse(id: number): boolean {
   }
 }
 
-/** Signals a process group, if there still is one. `pid` is its leader, undefined if that was never started. */
+/**
+ * Signals a process group, if there still is one. `pid` is its leader, undefined if that was never
+ * started.
+ */
 export function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
   if (pid === undefined) return;
   try {

@@ -10,7 +10,10 @@ const KEPT_CHARS_MAX = 64 * 1024;
 const FILES_KEPT_MAX = 512;
 const FOLDERS_KEPT_MAX = 1024;
 
-/** Per folder, the names known to be absent until its `stamp` changes. Jobs ask for dozens of files; few exist. */
+/**
+ * Per folder, the names known to be absent until its `stamp` changes. Jobs ask for dozens of files;
+ * few exist.
+ */
 const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(
   FOLDERS_KEPT_MAX,
 );
@@ -18,12 +21,18 @@ const textCache = new RecentMap<string, { readonly stamp: string; readonly text:
   FILES_KEPT_MAX,
 );
 
-/** Reads a user's small files, such as manifests and settings. Each instance reads each path at most once. */
+/**
+ * Reads a user's small files, such as manifests and settings. Each instance reads each path at most
+ * once.
+ */
 export class SmallFileReader {
   readonly #folders = new Map<string, Promise<Set<string> | null>>();
   readonly #texts = new Map<string, Promise<string | null>>();
 
-  /** Null if there is no such file, if it can't be read, or if it has more than `bytesMax` when first asked for. */
+  /**
+   * Null if there is no such file, if it can't be read, or if it has more than `bytesMax` when
+   * first asked for.
+   */
   text(path: string, bytesMax = Infinity): Promise<string | null> {
     const text = this.#texts.get(path) ?? this.#read(path, bytesMax);
     this.#texts.set(path, text);
@@ -52,7 +61,8 @@ export class SmallFileReader {
     const known = textCache.get(path);
     if (known?.stamp === found.stamp) return known.text;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
-    // Only \n is left as a line end: patterns with both `^` and `[^\n]` are very slow on \r, U+2028 and U+2029.
+    // Only \n is left as a line end: patterns with both `^` and `[^\n]` are very slow on \r, U+2028
+    // and U+2029.
     const text =
       file?.bytes
         .toString()
@@ -70,7 +80,8 @@ export class SmallFileReader {
     const absent = await asked;
     if (absent === null || absent.has(name)) return null;
     const found = await stampOf(path);
-    // A dangling symlink is not cached as absent, since its target may appear without a change to this folder.
+    // A dangling symlink is not cached as absent, since its target may appear without a change to
+    // this folder.
     if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null)
       absent.add(name);
     return found;

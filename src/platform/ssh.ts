@@ -12,7 +12,10 @@ export interface SshDestination {
 
 const SCHEME = 'ssh://';
 const CHARS_MAX = 255;
-/** A name that is no option and has no special character: ssh puts names into shell commands, such as ProxyCommand. */
+/**
+ * A name that is no option and has no special character: ssh puts names into shell commands, such
+ * as ProxyCommand.
+ */
 const safeName = (alsoForbidden: string): string =>
   String.raw`(?!-)[^\s\p{Cc}\p{Cf}'"\x60$\\;&<>|(){}*?!#/\[\]${alsoForbidden}]+`;
 const USER = `(?:(?<user>${safeName('')})@)?`;
@@ -72,13 +75,19 @@ export const BASE_SSH_OPTIONS: readonly string[] = [
   ...sshOptions('ClearAllForwardings=yes PermitLocalCommand=no RemoteCommand=none EscapeChar=none'),
 ];
 
-/** Options for the daemon: no prompts, and no shared connection (ControlMaster), which ends with a user's session. */
+/**
+ * Options for the daemon: no prompts, and no shared connection (ControlMaster), which ends with a
+ * user's session.
+ */
 export const UNATTENDED_OPTIONS: readonly string[] = [
   ...BASE_SSH_OPTIONS,
   ...sshOptions('BatchMode=yes ControlMaster=no ControlPath=none'),
 ];
 
-/** Arguments that make ssh offer this key, if the file exists, besides those that the user's settings name. */
+/**
+ * Arguments that make ssh offer this key, if the file exists, besides those that the user's
+ * settings name.
+ */
 export const keyWords = (key: string | undefined): string[] =>
   key !== undefined && existsSync(key) ? ['-i', key] : [];
 
@@ -109,8 +118,9 @@ export function sshFaultOf(stderr: string): SshFault {
 }
 
 /**
- * The command that ssh runs on the other machine, in any shell. `meshwork add` installs meshwork in ~/.local/bin. If
- * only a login shell finds it, the profile's output is discarded, as it would corrupt the link's byte stream.
+ * The command that ssh runs on the other machine, in any shell. `meshwork add` installs meshwork in
+ * ~/.local/bin. If only a login shell finds it, the profile's output is discarded, as it would
+ * corrupt the link's byte stream.
  */
 export const REMOTE_LINK = [
   `sh -c 'PATH="$HOME/.local/bin:$PATH:/usr/local/bin:/opt/homebrew/bin"`,

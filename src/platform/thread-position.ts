@@ -2,20 +2,31 @@
 const PATH_BYTES_MAX = 1024;
 const HEAD_BYTES = 2 * Float64Array.BYTES_PER_ELEMENT;
 
-/** Shared memory where a thread notes the path that it is accessing, so that another can tell where it hangs. */
+/**
+ * Shared memory where a thread notes the path that it is accessing, so that another can tell where
+ * it hangs.
+ */
 class ThreadPosition {
-  /** When the call began, in ms since 1970, and the path's length. The length is 0 between calls. */
+  /**
+   * When the call began, in ms since 1970, and the path's length. The length is 0 between calls.
+   */
   #head: Float64Array = new Float64Array(2);
   #path: Buffer = Buffer.alloc(0);
 
-  /** Allocates the memory for a new thread. That thread passes the result to `renew` of its own instance. */
+  /**
+   * Allocates the memory for a new thread. That thread passes the result to `renew` of its own
+   * instance.
+   */
   renew(memory = new SharedArrayBuffer(HEAD_BYTES + PATH_BYTES_MAX)): SharedArrayBuffer {
     this.#head = new Float64Array(memory, 0, 2);
     this.#path = Buffer.from(memory, HEAD_BYTES);
     return memory;
   }
 
-  /** Runs a file call that may hang, and notes its path meanwhile. @param path a byte string (latin1) */
+  /**
+   * Runs a file call that may hang, and notes its path meanwhile.
+   * @param path a byte string (latin1)
+   */
   touching<T>(path: string, call: () => T): T {
     this.#head[0] = Date.now();
     this.#head[1] = this.#path.write(path, 'latin1');
@@ -33,5 +44,7 @@ class ThreadPosition {
   }
 }
 
-/** The path that the sync thread is accessing. If that call hangs, syncing stops for all projects. */
+/**
+ * The path that the sync thread is accessing. If that call hangs, syncing stops for all projects.
+ */
 export const syncThreadPosition = new ThreadPosition();

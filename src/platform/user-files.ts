@@ -1,7 +1,8 @@
-// How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
-// blocks it until somebody answers a dialog, and a dead network mount for ever. So none is made on the main thread.
-// Node.js has a pool of four threads, which journals need too, so these calls use at most IN_POOL_MAX. While those
-// hang, further calls go to a spare process with many threads, so that other folders can still be used.
+// How the daemon and the runner touch paths that a user or a peer names. A call on such a path may
+// never return: macOS blocks it until somebody answers a dialog, and a dead network mount for ever.
+// So none is made on the main thread. Node.js has a pool of four threads, which journals need too,
+// so these calls use at most IN_POOL_MAX. While those hang, further calls go to a spare process
+// with many threads, so that other folders can still be used.
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +39,10 @@ export interface FileStart {
 
 interface UserFiles extends Pick<typeof fs.promises, Plain> {
   readdir(folder: string): Promise<string[]>;
-  /** Opens a path, and reads at most its first `bytesMax`. Null if it is no file; a FIFO is not waited for. */
+  /**
+   * Opens a path, and reads at most its first `bytesMax`. Null if it is no file; a FIFO is not
+   * waited for.
+   */
   readStart(path: Path, bytesMax: number): Promise<FileStart | null>;
   /** False if this process can't see anything there, for whatever reason. */
   exists(path: Path): Promise<boolean>;
@@ -48,7 +52,10 @@ interface UserFiles extends Pick<typeof fs.promises, Plain> {
 
 type Operation = Plain | 'readdir' | 'readStart';
 
-/** Makes one call. The spare process gets this function as text, so it uses nothing but its parameters and globals. */
+/**
+ * Makes one call. The spare process gets this function as text, so it uses nothing but its
+ * parameters and globals.
+ */
 async function perform(
   { promises, constants }: typeof fs,
   operation: Operation,
@@ -93,7 +100,10 @@ interface SpareAnswer {
   readonly fault?: { readonly message: string };
 }
 
-/** The process that makes calls while the threads of this one hang. It ends when it has had none for a while. */
+/**
+ * The process that makes calls while the threads of this one hang. It ends when it has had none for
+ * a while.
+ */
 class SpareProcess {
   readonly #calls = new Pending<number, Result<unknown, Error>>();
   #child: ChildProcess | null = null;
@@ -151,14 +161,20 @@ class SpareProcess {
   }
 }
 
-/** Restores the prototype that stats lose in IPC. It comes from a sample, as Node.js does not export BigIntStats. */
+/**
+ * Restores the prototype that stats lose in IPC. It comes from a sample, as Node.js does not export
+ * BigIntStats.
+ */
 const withMethods = (stats: Stats): unknown =>
   Object.setPrototypeOf(
     stats,
     Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })),
   );
 
-/** Lets IN_POOL_MAX calls run in this process at once, and gives the others to the spare process while those hang. */
+/**
+ * Lets IN_POOL_MAX calls run in this process at once, and gives the others to the spare process
+ * while those hang.
+ */
 class CallDispatcher {
   readonly #spare = new SpareProcess();
   readonly #queue: Call[] = [];
@@ -190,7 +206,9 @@ class CallDispatcher {
 }
 
 const dispatcher = new CallDispatcher();
-/** Calls on one path run one at a time, so that all jobs in a hanging folder block only one thread. */
+/**
+ * Calls on one path run one at a time, so that all jobs in a hanging folder block only one thread.
+ */
 const queue = new KeyedQueue();
 /** For each path, when its running call began, in monotonic ms. The oldest comes first. */
 const underWay = new Map<string, number>();
@@ -244,8 +262,8 @@ export const userFiles: UserFiles = {
 };
 
 /**
- * Waits until opening a folder succeeds or fails. Call this before the sync thread accesses the folder: there is only
- * one such thread, so a folder that hangs would block all projects.
+ * Waits until opening a folder succeeds or fails. Call this before the sync thread accesses the
+ * folder: there is only one such thread, so a folder that hangs would block all projects.
  */
 export async function whenResponsive(folder: string): Promise<void> {
   await whenThere(userFiles.readStart(folder, 0), UNREADABLE);
@@ -253,7 +271,10 @@ export async function whenResponsive(folder: string): Promise<void> {
 
 /** A job reports that it waits for a path once a call on that path has taken this long. */
 const REPORT_AFTER_MS = 2000;
-/** A call must also be found waiting in this many checks in a row, since a stall of this process adds to its age. */
+/**
+ * A call must also be found waiting in this many checks in a row, since a stall of this process
+ * adds to its age.
+ */
 const BLOCKED_CHECKS = 8;
 
 /** The paths on which a call has been waiting for `ms` or longer. */
@@ -272,7 +293,10 @@ export const blockedText = (path: string): string =>
 /** The work that `reportIfBlocked` waits for. */
 const watched = new Set<{ readonly near: string }>();
 
-/** The hanging path that the work on the folder `near` waits for; undefined if all such paths belong to other work. */
+/**
+ * The hanging path that the work on the folder `near` waits for; undefined if all such paths belong
+ * to other work.
+ */
 function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
   const paths = blockedPaths(afterMs);
   const isAlong = (path: string, folder: string): boolean =>
@@ -288,7 +312,10 @@ function blockerOf(near: string, startMs: number, afterMs: number): string | und
   );
 }
 
-/** Starts work on users' files, which is about the folder `near`, and calls `report` once if it hangs meanwhile. */
+/**
+ * Starts work on users' files, which is about the folder `near`, and calls `report` once if it
+ * hangs meanwhile.
+ */
 export async function reportIfBlocked<T>(
   work: () => Promise<T>,
   near: string,
@@ -315,16 +342,25 @@ export async function reportIfBlocked<T>(
   }
 }
 
-/** When each piece of work began that occupies a thread of this process and may block, in monotonic ms. */
+/**
+ * When each piece of work began that occupies a thread of this process and may block, in monotonic
+ * ms.
+ */
 const heldThreads = new Map<Promise<unknown>, number>();
 
-/** Awaits work that occupies a thread of this process, and registers it meanwhile for `dieIfBlocked`. */
+/**
+ * Awaits work that occupies a thread of this process, and registers it meanwhile for
+ * `dieIfBlocked`.
+ */
 export function holdingThread<T>(work: Promise<T>): Promise<T> {
   heldThreads.set(work, performance.now());
   return work.finally(() => heldThreads.delete(work));
 }
 
-/** Kills this process if one of its threads is blocked, since a normal exit would hang. Call it as the last step. */
+/**
+ * Kills this process if one of its threads is blocked, since a normal exit would hang. Call it as
+ * the last step.
+ */
 export function dieIfBlocked(): void {
   const isBlocked = [...heldThreads.values()].some(
     (sinceMs) => performance.now() - sinceMs >= BLOCKED_MS,
@@ -332,7 +368,10 @@ export function dieIfBlocked(): void {
   if (isBlocked) process.kill(process.pid, 'SIGKILL');
 }
 
-/** Wraps a command so that a shell enters `cwd` and execs it. `spawn` would block the main thread on these paths. */
+/**
+ * Wraps a command so that a shell enters `cwd` and execs it. `spawn` would block the main thread on
+ * these paths.
+ */
 export const throughShell = (cwd: string, file: string, args: readonly string[]) => ({
   file: '/bin/sh',
   args: ['-c', 'cd -- "$1" && shift && exec "$@"', 'sh', cwd, file, ...args],

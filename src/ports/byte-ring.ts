@@ -2,8 +2,9 @@
 import { STREAM_CHUNK_BYTES_MAX } from '../protocol/stream-frame.ts';
 
 /**
- * A ring buffer for the last flow-control window of bytes in one direction of a tunnel. A resizable ArrayBuffer has its
- * own memory pages, which the system gets back. Many small buffers would fragment the heap for good.
+ * A ring buffer for the last flow-control window of bytes in one direction of a tunnel. A resizable
+ * ArrayBuffer has its own memory pages, which the system gets back. Many small buffers would
+ * fragment the heap for good.
  */
 export class ByteRing {
   readonly #bytes: number;
@@ -11,11 +12,15 @@ export class ByteRing {
   #at = 0;
 
   constructor(windowBytes: number) {
-    // Room for a window, one chunk before and one after it, and the gap left at the end by a chunk that does not fit.
+    // Room for a window, one chunk before and one after it, and the gap left at the end by a chunk
+    // that does not fit.
     this.#bytes = windowBytes + 3 * STREAM_CHUNK_BYTES_MAX;
   }
 
-  /** Copies a chunk into the ring. @returns the copy, valid until more than a window of bytes has followed it */
+  /**
+   * Copies a chunk into the ring.
+   * @returns the copy, valid until more than a window of bytes has followed it
+   */
   copyOf(piece: Uint8Array): Buffer {
     this.#memory ??= Buffer.from(new ArrayBuffer(this.#bytes, { maxByteLength: this.#bytes }));
     const from = this.#at + piece.length > this.#bytes ? 0 : this.#at;

@@ -18,7 +18,10 @@ import { isOfOwnAccount, listenOnLoopback, LOCALHOST, type LoopbackHost } from '
 import type { HeldPort } from './taken-ports.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
-/** Origins ask at least once a second. If none has asked for this long, the executor checks the ports by itself. */
+/**
+ * Origins ask at least once a second. If none has asked for this long, the executor checks the
+ * ports by itself.
+ */
 const UNASKED_MS_MAX = 2000;
 
 export interface ExecutorPortsOptions {
@@ -29,26 +32,40 @@ export interface ExecutorPortsOptions {
   /** The account that commands run as; null: the daemon's own. */
   readonly user: object | null;
   readonly audit: Pick<AuditLog, 'append'>;
-  /** Why an origin may use no port here; null if it may. Its jobs may have started before settings or roles changed. */
+  /**
+   * Why an origin may use no port here; null if it may. Its jobs may have started before settings
+   * or roles changed.
+   */
   readonly accessRefusal: (origin: NodeId) => string | null;
 }
 
-/** A localhost port here that is forwarded ("leads back") to the same port at an origin, whose jobs share it. */
+/**
+ * A localhost port here that is forwarded ("leads back") to the same port at an origin, whose jobs
+ * share it.
+ */
 interface BackPort {
   readonly origin: NodeId;
   readonly jobs: Set<JobId>;
   readonly close: () => void;
 }
 
-/** The executor's side of ports: tells origins where their jobs listen, and opens the ports that lead back to them. */
+/**
+ * The executor's side of ports: tells origins where their jobs listen, and opens the ports that
+ * lead back to them.
+ */
 export class ExecutorPorts {
   readonly #options: ExecutorPortsOptions;
   readonly #tunnels: Tunnels;
   readonly #listeners: JobListeners;
   readonly #back = new Map<number, BackPort>();
-  /** The jobs whose ports this daemon has tried to open. A port that was taken then is not tried again. */
+  /**
+   * The jobs whose ports this daemon has tried to open. A port that was taken then is not tried
+   * again.
+   */
   readonly #served = new Set<JobId>();
-  /** For each job that the command `ports open` has started, the port that its origin has asked for. */
+  /**
+   * For each job that the command `ports open` has started, the port that its origin has asked for.
+   */
   readonly #forwards = new Map<JobId, number>();
   readonly #queue = new KeyedQueue();
   #nextScan: NodeJS.Timeout | undefined;
@@ -61,7 +78,8 @@ export class ExecutorPorts {
   }
 
   /**
-   * Opens ports that are forwarded to the origin, until `ended` is called for the job. Without a job, only tests them.
+   * Opens ports that are forwarded to the origin, until `ended` is called for the job. Without a
+   * job, only tests them.
    * @returns the ports that can't be opened
    */
   openBackPorts(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
@@ -84,7 +102,10 @@ export class ExecutorPorts {
     });
   }
 
-  /** Where settings restrict commands, the daemon forwards no port, as that could bypass the rules. Null if it may. */
+  /**
+   * Where settings restrict commands, the daemon forwards no port, as that could bypass the rules.
+   * Null if it may.
+   */
   #whyNoForwarding(origin: NodeId): string | null {
     const { config, user, accessRefusal } = this.#options;
     const isRestricted =
@@ -95,7 +116,10 @@ export class ExecutorPorts {
     );
   }
 
-  /** Logs the port that is really opened, whatever the job's command says. A job can't change it afterwards. */
+  /**
+   * Logs the port that is really opened, whatever the job's command says. A job can't change it
+   * afterwards.
+   */
   #noteForward(by: NodeId, key: AttemptKey, port: number): void {
     if (this.#forwards.has(key.job)) return;
     this.#forwards.set(key.job, port);
@@ -129,7 +153,9 @@ export class ExecutorPorts {
     );
   }
 
-  /** An origin may reach only the ports on which its own job listens, or which that job forwards. */
+  /**
+   * An origin may reach only the ports on which its own job listens, or which that job forwards.
+   */
   admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
     const tree = this.#options.running().find((one) => one.job === job && one.from === node);
     if (tree === undefined || this.#options.accessRefusal(node) !== null) return null;
@@ -138,7 +164,10 @@ export class ExecutorPorts {
       : (this.#listeners.of(tree).get(port) ?? null);
   }
 
-  /** Tells an origin the ports of its jobs. Never rejects: the origin asks again if it gets no answer. */
+  /**
+   * Tells an origin the ports of its jobs. Never rejects: the origin asks again if it gets no
+   * answer.
+   */
   async answer(origin: NodeId, { jobs: asked }: TunnelMessageOf<'port.ask'>): Promise<void> {
     try {
       await this.#scan();
@@ -179,7 +208,10 @@ export class ExecutorPorts {
     for (const job of this.#served) this.ended(job);
   }
 
-  /** Rescans while any job listens. With a stale list, `admit` could expose a port that another program reuses. */
+  /**
+   * Rescans while any job listens. With a stale list, `admit` could expose a port that another
+   * program reuses.
+   */
   async #scan(): Promise<void> {
     try {
       await this.#listeners.refresh();
@@ -211,7 +243,10 @@ export class ExecutorPorts {
     return back;
   }
 
-  /** Ports are forwarded only for commands that run as the daemon's account, so no other account may connect. */
+  /**
+   * Ports are forwarded only for commands that run as the daemon's account, so no other account may
+   * connect.
+   */
   async #forwardIfOwn(
     socket: Socket,
     node: NodeId,
@@ -221,7 +256,8 @@ export class ExecutorPorts {
     const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(
       this.#warn,
     );
-    // Origins of earlier releases refuse a job that has ended, as one may have during the wait above.
+    // Origins of earlier releases refuse a job that has ended, as one may have during the wait
+    // above.
     const job = [...jobs].at(-1);
     if (isOwn === true && job !== undefined && !socket.destroyed)
       return this.#tunnels.forward(socket, { node, job, port });

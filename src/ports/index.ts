@@ -1,13 +1,14 @@
 // How do a command's servers get here?
 //
-// A command that listens on localhost at its executor is reached at the same port of localhost at its origin. The other
-// way round, a server at the origin that the command names is reached from the executor.
-// The executor finds out on which ports a job's processes listen (`job-listeners.ts`), and admits connections only to
-// those (`executor-ports.ts`). The origin asks for that list, and opens the ports on its own machine (`origin-ports.ts`).
-// Each TCP connection is a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
+// A command that listens on localhost at its executor is reached at the same port of localhost at
+// its origin. The other way round, a server at the origin that the command names is reached from
+// the executor. The executor finds out on which ports a job's processes listen
+// (`job-listeners.ts`), and admits connections only to those (`executor-ports.ts`). The origin asks
+// for that list, and opens the ports on its own machine (`origin-ports.ts`). Each TCP connection is
+// a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
 // outlives a lost link.
-// `taken-ports.ts` and `late-servers.ts` tell a user why a command could not open a port, or found no server at one.
-// Begin with `port-service.ts`. docs/ports.md has the user's view.
+// `taken-ports.ts` and `late-servers.ts` tell a user why a command could not open a port, or found
+// no server at one. Begin with `port-service.ts`. docs/ports.md has the user's view.
 
 export type { ExecutorPorts } from './executor-ports.ts';
 export { LateServers } from './late-servers.ts';

@@ -6,14 +6,21 @@ import { nowMs } from '../platform/machine-loop.ts';
 import type { LoopbackHost } from './loopback.ts';
 
 /**
- * Processes are scanned only if `system.listenersMark` has changed or a job is new. The mark counts sockets, so it
- * misses a server that starts just as another program's socket closes. Therefore a scan runs after this time anyway.
+ * Processes are scanned only if `system.listenersMark` has changed or a job is new. The mark counts
+ * sockets, so it misses a server that starts just as another program's socket closes. Therefore a
+ * scan runs after this time anyway.
  */
 const AGE_MS_MAX = 5000;
-/** Searches are slow, so each is followed by a pause of this many times its duration, up to PAUSE_MS_MAX. */
+/**
+ * Searches are slow, so each is followed by a pause of this many times its duration, up to
+ * PAUSE_MS_MAX.
+ */
 const SCAN_COST_FACTOR = 20;
 const PAUSE_MS_MAX = 1000;
-/** The ports of sccache and adb are never forwarded: clients would assume a local server and send it local paths. */
+/**
+ * The ports of sccache and adb are never forwarded: clients would assume a local server and send it
+ * local paths.
+ */
 const NEVER_OPENED = [4226, 5037];
 
 /** A server that listens on all IPv6 addresses usually accepts IPv4 connections, too. */
@@ -25,7 +32,10 @@ const REACHED_AT: Readonly<Record<Listener['on'], readonly LoopbackHost[]>> = {
 
 type Ports = ReadonlyMap<number, readonly LoopbackHost[]>;
 
-/** Finds the localhost ports on which commands listen. A "cookie" is a variable that marks an attempt's processes. */
+/**
+ * Finds the localhost ports on which commands listen. A "cookie" is a variable that marks an
+ * attempt's processes.
+ */
 export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();
@@ -37,7 +47,9 @@ export class JobListeners {
     this.#running = running;
   }
 
-  /** The ports that the last `refresh` has found, each with the addresses at which it is reached. */
+  /**
+   * The ports that the last `refresh` has found, each with the addresses at which it is reached.
+   */
   of(attempt: AttemptKey): Ports {
     return this.#found.get(attemptName(attempt)) ?? new Map();
   }

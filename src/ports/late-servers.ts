@@ -1,6 +1,7 @@
-// A port leads back here only if something listens on it when its job is submitted. A server that comes up later is
-// not led back: its port may be the one that the job is about to open for itself, and each way back is announced
-// before a command starts. So the user is told that the command misses that server.
+// A port leads back here only if something listens on it when its job is submitted. A server that
+// comes up later is not led back: its port may be the one that the job is about to open for itself,
+// and each way back is announced before a command starts. So the user is told that the command
+// misses that server.
 import type { NamedPort } from '../commands/rules/environment/local-ports.ts';
 import { system } from '../platform/system/this-system.ts';
 import { escapeControls, type Logger, messageOf } from '../util/index.ts';
@@ -18,7 +19,10 @@ interface Attempt {
   readonly log: Logger;
 }
 
-/** Looks for the servers that an attempt on another node names, and that come up here too late for it. */
+/**
+ * Looks for the servers that an attempt on another node names, and that come up here too late for
+ * it.
+ */
 export class LateServers {
   readonly #attempt: Attempt;
   #awaited: readonly NamedPort[];
@@ -56,7 +60,8 @@ export class LateServers {
   async #look(): Promise<void> {
     const { node, notify, log } = this.#attempt;
     try {
-      // A job's port may open or close here during the look, and is no server of this machine in either case.
+      // A job's port may open or close here during the look, and is no server of this machine in
+      // either case.
       this.#dropServedThere();
       const listening = await system.listeningPorts();
       this.#dropServedThere();

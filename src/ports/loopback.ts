@@ -16,7 +16,10 @@ export const LOCALHOST: readonly LoopbackHost[] = ['127.0.0.1', '::1'];
 /** From here on, systems choose the port for a program that asks for any. */
 export const EPHEMERAL_PORT_MIN = 32_768;
 
-/** Connect timeout for each address. It is long, so that a busy server is not skipped in favour of the next address. */
+/**
+ * Connect timeout for each address. It is long, so that a busy server is not skipped in favour of
+ * the next address.
+ */
 const ADDRESS_MS_MAX = 10_000;
 /** These error codes mean that the port is in use, or that only root may open it. */
 const NOT_FREE = ['EADDRINUSE', 'EACCES'];
@@ -32,9 +35,11 @@ export function dialLoopback(hosts: readonly LoopbackHost[], port: number): Sock
 }
 
 /**
- * Listens on a port of localhost, with IPv4 and, where the machine has it, IPv6. Ask `system.listeningPorts` first: on
- * macOS this call can take a port from a server that listens on all addresses.
- * @returns a function that closes the port and leaves its connections open; null if the port can't be opened
+ * Listens on a port of localhost, with IPv4 and, where the machine has it, IPv6. Ask
+ * `system.listeningPorts` first: on macOS this call can take a port from a server that listens on
+ * all addresses.
+ * @returns a function that closes the port and leaves its connections open; null if the port can't
+ *   be opened
  */
 export async function listenOnLoopback(
   port: number,
@@ -63,7 +68,10 @@ export async function listenOnLoopback(
   return close;
 }
 
-/** How often to read the system's list of connections, which may skip an entry if it changes while it is read. */
+/**
+ * How often to read the system's list of connections, which may skip an entry if it changes while
+ * it is read.
+ */
 const CHECKS_MAX = 3;
 
 const freshList = sharedRuns(() => system.ownConnections());
@@ -71,7 +79,10 @@ const freshList = sharedRuns(() => system.ownConnections());
 const addressText = (host = '', port = 0): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 
-/** Whether a process of this account holds the other end of a connection that was accepted on localhost. */
+/**
+ * Whether a process of this account holds the other end of a connection that was accepted on
+ * localhost.
+ */
 export async function isOfOwnAccount(socket: Socket): Promise<boolean> {
   const name = `${addressText(socket.remoteAddress, socket.remotePort)}->${addressText(socket.localAddress, socket.localPort)}`;
   for (let checks = 0; checks < CHECKS_MAX; checks++)

@@ -20,13 +20,19 @@ import { EPHEMERAL_PORT_MIN, listenOnLoopback, LOCALHOST, type LoopbackHost } fr
 import type { HeldPort } from './taken-ports.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
-/** Executors are polled at a twentieth of the youngest job's age, within these bounds: servers mostly start early. */
+/**
+ * Executors are polled at a twentieth of the youngest job's age, within these bounds: servers
+ * mostly start early.
+ */
 const POLL_MS_MIN = 200;
 const POLL_MS_MAX = 1000;
 const AGE_PER_POLL = 20;
 const PORTS_TRIED_MAX = 100;
 const ROOT_PORT_MAX = 1023;
-/** Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher: 80 becomes 8080. */
+/**
+ * Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher:
+ * 80 becomes 8080.
+ */
 const ROOT_PORT_SHIFT = 8000;
 const NOTICES_MAX = 8;
 
@@ -38,7 +44,10 @@ export interface RemoteJob extends AttemptKey {
   readonly comeHere: boolean;
   /** The ports of this machine that the job may reach. */
   readonly back: readonly number[];
-  /** Set by `ports open`: `port` here, or else a free one, leads to `port_there`, whoever listens on that. */
+  /**
+   * Set by `ports open`: `port` here, or else a free one, leads to `port_there`, whoever listens on
+   * that.
+   */
   readonly forward?: JobSpec['forward'];
   /** Shows a notice to the job's client, if the job has one. */
   readonly notify: (line: string) => void;
@@ -51,19 +60,27 @@ interface OpenPort {
 
 interface Watched extends RemoteJob {
   readonly sinceMs: number;
-  /** Maps each port of the job on its node to the port that is open here, or to null if none was free. */
+  /**
+   * Maps each port of the job on its node to the port that is open here, or to null if none was
+   * free.
+   */
   readonly opened: Map<number, OpenPort | null>;
   /** The ports there that the user has closed. They stay closed, even if the job listens anew. */
   readonly closed: Set<number>;
   /** The notices that were sent to the job's client, each with the job's port that it is about. */
   readonly reported: Map<string, number>;
-  /** The ports that the executor forwards to this machine for the job, according to its last report. */
+  /**
+   * The ports that the executor forwards to this machine for the job, according to its last report.
+   */
   backPorts: readonly number[];
   /** The notice about ports that the executor does not forward; null while there are none. */
   withheld: string | null;
 }
 
-/** The origin's side of ports: asks executors where its jobs listen, and opens these ports on localhost here. */
+/**
+ * The origin's side of ports: asks executors where its jobs listen, and opens these ports on
+ * localhost here.
+ */
 export class OriginPorts {
   readonly #tunnels: Tunnels;
   readonly #log: Logger;
@@ -78,7 +95,9 @@ export class OriginPorts {
     this.#log = log;
   }
 
-  /** Call this when an attempt is sent or reattached. Its ports stay open while its link is lost. */
+  /**
+   * Call this when an attempt is sent or reattached. Its ports stay open while its link is lost.
+   */
   watch(there: RemoteJob): void {
     if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
     this.forget(there.job);
@@ -94,7 +113,9 @@ export class OriginPorts {
     if (this.#timer === null) this.#timer = setTimeout(this.#poll, POLL_MS_MIN).unref();
   }
 
-  /** Closes a job's ports. Connections to its servers go on until their last bytes have been read. */
+  /**
+   * Closes a job's ports. Connections to its servers go on until their last bytes have been read.
+   */
   forget(job: JobId): void {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return;
@@ -104,7 +125,9 @@ export class OriginPorts {
       setTimeout(() => this.#resetBackTunnels(watched), LAST_BYTES_MS).unref();
   }
 
-  /** Resets an ended job's connections to servers here, without relying on the executor to do so. */
+  /**
+   * Resets an ended job's connections to servers here, without relying on the executor to do so.
+   */
   #resetBackTunnels({ node, back }: RemoteJob): void {
     for (const port of back)
       if (this.admit({ node, port }) === null) this.#tunnels.resetPort(node, port, false);
@@ -114,7 +137,10 @@ export class OriginPorts {
     for (const job of this.#jobs.keys()) this.forget(job);
   }
 
-  /** A job's open ports, and the notices about them that its client was shown and that are still true. */
+  /**
+   * A job's open ports, and the notices about them that its client was shown and that are still
+   * true.
+   */
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
@@ -135,7 +161,10 @@ export class OriginPorts {
     };
   }
 
-  /** Whether this port is forwarded to a job's same port on `node`, or is that job's own if `node` is this machine. */
+  /**
+   * Whether this port is forwarded to a job's same port on `node`, or is that job's own if `node`
+   * is this machine.
+   */
   isForwardedTo(node: NodeId, port: number): boolean {
     const ports = [...this.#jobs.values()].flatMap(
       (one) => (one.node === node && one.opened.get(port)) || [],
@@ -143,7 +172,10 @@ export class OriginPorts {
     return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
   }
 
-  /** Whether a job on `node` finds its server at this port without a way back: it runs there, or that is this machine. */
+  /**
+   * Whether a job on `node` finds its server at this port without a way back: it runs there, or
+   * that is this machine.
+   */
   isServedAt(node: NodeId, job: JobId, port: number): boolean {
     const isOwn = this.#jobs.get(job)?.opened.has(port) === true;
     return isOwn || this.isForwardedTo(node, port) || this.#tunnels.linkTo(node)?.isHere === true;
@@ -166,7 +198,10 @@ export class OriginPorts {
     );
   }
 
-  /** Answers the request `ports`. @throws MeshError `bad_argument` if the port to close is not open */
+  /**
+   * Answers the request `ports`.
+   * @throws MeshError `bad_argument` if the port to close is not open
+   */
   report(close: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
     const list = (): (ListedPort & { readonly job: JobId })[] =>
       [...this.#jobs.keys()]
@@ -207,14 +242,20 @@ export class OriginPorts {
     }
   }
 
-  /** An executor may reach the ports named for any of its jobs, since it can't tell which job connects. */
+  /**
+   * An executor may reach the ports named for any of its jobs, since it can't tell which job
+   * connects.
+   */
   admit({ node, port }: Pick<Destination, 'node' | 'port'>): readonly LoopbackHost[] | null {
     return [...this.#jobs.values()].some((one) => one.node === node && backOf(one).includes(port))
       ? LOCALHOST
       : null;
   }
 
-  /** Opens and closes ports here to match an executor's `port.list`. A job that is missing from that list has none. */
+  /**
+   * Opens and closes ports here to match an executor's `port.list`. A job that is missing from that
+   * list has none.
+   */
   async receive(node: NodeId, { jobs }: TunnelMessageOf<'port.list'>): Promise<void> {
     if (this.#busy.has(node)) return;
     this.#busy.add(node);
@@ -251,7 +292,8 @@ export class OriginPorts {
       if (this.#jobs.get(job) !== watched) return one?.close();
       opened.set(there, one);
       const line = portNotice(watched, there, one);
-      // Test suites open many ephemeral ports, so the user is notified only of the first one of each job.
+      // Test suites open many ephemeral ports, so the user is notified only of the first one of
+      // each job.
       const isOneOfMany =
         there >= EPHEMERAL_PORT_MIN && Math.max(...reported.values()) >= EPHEMERAL_PORT_MIN;
       if (reported.has(line) || reported.size >= NOTICES_MAX || isOneOfMany) continue;
@@ -260,7 +302,9 @@ export class OriginPorts {
     }
   }
 
-  /** Opens the same port here, or else the next free port that the job does not listen on itself. */
+  /**
+   * Opens the same port here, or else the next free port that the job does not listen on itself.
+   */
   async #open(
     { node, job, forward }: Watched,
     there: number,
@@ -286,7 +330,8 @@ export class OriginPorts {
 
   readonly #poll = (): void => {
     const all = [...this.#jobs.values()];
-    // To answer, a node scans all its processes. So it is not asked while all its jobs are very young.
+    // To answer, a node scans all its processes. So it is not asked while all its jobs are very
+    // young.
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= POLL_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node))) {
       const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);

@@ -11,7 +11,10 @@ interface PortServiceOptions extends ExecutorPortsOptions {
   readonly link: (node: NodeId) => TunnelLink | null;
 }
 
-/** Joins the parts that handle TCP ports of jobs: the origin's side, the executor's side, and the connections. */
+/**
+ * Joins the parts that handle TCP ports of jobs: the origin's side, the executor's side, and the
+ * connections.
+ */
 export class PortService {
   readonly tunnels: Tunnels;
   readonly origin: OriginPorts;
@@ -32,7 +35,10 @@ export class PortService {
     else this.tunnels.receive(from, message);
   }
 
-  /** The ports that a node's daemon holds for jobs. Of another node, only those for jobs of this one are known. */
+  /**
+   * The ports that a node's daemon holds for jobs. Of another node, only those for jobs of this one
+   * are known.
+   */
   heldOn(node: NodeId): HeldPort[] {
     const { self, nameIfKnown } = this.#options;
     if (node !== self()) return this.origin.heldThere(node);

@@ -1,12 +1,16 @@
-// A port that meshwork holds for one job is taken for all other programs of that machine. A command that fails on it
-// says "Address already in use", and its user finds no server to end. This file names the port and the job.
+// A port that meshwork holds for one job is taken for all other programs of that machine. A command
+// that fails on it says "Address already in use", and its user finds no server to end. This file
+// names the port and the job.
 import { localPortsInWords } from '../commands/rules/environment/local-ports.ts';
 import { cliCommand, escapeControls, JOB_ID_CHARS, type JobId, shortened } from '../util/index.ts';
 import { EPHEMERAL_PORT_MIN } from './loopback.ts';
 
 const NOTICES_MAX = 3;
 const COMMAND_CHARS_MAX = 60;
-/** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
+/**
+ * So much of a chunk of output is searched again with the next one, since a message may lie across
+ * both.
+ */
 const OVERLAP_BYTES = 256;
 const COMPLAINT = /\b(?:address|port)\b.{0,60}\bin use\b|addrinuse/i;
 const PORT_IN_COMPLAINT = /(?<=:|port )\d{4,5}\b/gi;
@@ -32,10 +36,10 @@ interface Attempt {
 }
 
 /**
- * Finds the held ports on which an attempt may have failed. No system tells which port a process has tried to open, and
- * most failures have other causes. So a port is named if the command has its number, or is the very command that holds
- * it. For a port that only a script or a default knows, the output is the one witness. Where nobody reads that, every
- * held port is named.
+ * Finds the held ports on which an attempt may have failed. No system tells which port a process
+ * has tried to open, and most failures have other causes. So a port is named if the command has its
+ * number, or is the very command that holds it. For a port that only a script or a default knows,
+ * the output is the one witness. Where nobody reads that, every held port is named.
  */
 export class TakenPorts {
   readonly #attempt: Attempt;
@@ -66,7 +70,10 @@ export class TakenPorts {
     }
   }
 
-  /** The notices for the attempt if it has failed. @param command as lists of jobs show it */
+  /**
+   * The notices for the attempt if it has failed.
+   * @param command as lists of jobs show it
+   */
   notices(command: string): string[] {
     const held = this.#attempt.held();
     const atComplaint = [...this.#heldAtComplaint.values()];

@@ -14,8 +14,9 @@ interface TunnelEvents {
 }
 
 /**
- * This node's half of a TCP connection that goes through a link. Each direction ends by itself. The connection outlives
- * a link: it keeps the last bytes that it has sent, and repeats those that the other node lacks.
+ * This node's half of a TCP connection that goes through a link. Each direction ends by itself. The
+ * connection outlives a link: it keeps the last bytes that it has sent, and repeats those that the
+ * other node lacks.
  */
 export class Tunnel {
   readonly #socket: Socket;
@@ -23,7 +24,10 @@ export class Tunnel {
   readonly #windowBytes: number;
   readonly #rings: Record<'read' | 'received', ByteRing>;
   #streams: { readonly out: OutgoingStream; readonly in: IncomingStream } | null = null;
-  /** Set once the other node has said, over the current link, at which byte offset this node is to resume sending. */
+  /**
+   * Set once the other node has said, over the current link, at which byte offset this node is to
+   * resume sending.
+   */
   #isSending = false;
   /** Set once the other node has answered over any link. */
   #wasAnswered = false;
@@ -35,8 +39,9 @@ export class Tunnel {
   /** Set once the other node has said that it has all bytes and their end. */
   #isDelivered = false;
   /**
-   * The pieces that have arrived over the present link and wait for the socket. If the link is lost, they are dropped
-   * and sent again. Each new stream brings new credit, so kept pieces would pile up for a reader that takes none.
+   * The pieces that have arrived over the present link and wait for the socket. If the link is
+   * lost, they are dropped and sent again. Each new stream brings new credit, so kept pieces would
+   * pile up for a reader that takes none.
    */
   #arrived: (Buffer | 'end')[] = [];
   #isWriting = false;
@@ -64,12 +69,17 @@ export class Tunnel {
     this.awaitLink();
   }
 
-  /** When the connection last carried bytes, if one direction has ended; null while both are open. */
+  /**
+   * When the connection last carried bytes, if one direction has ended; null while both are open.
+   */
   get halfClosedQuietSinceMs(): number | null {
     return this.#hasReadEnd || this.#hasReceivedEnd ? this.#lastUsedMs : null;
   }
 
-  /** Called at the node that accepted the TCP connection: opens both streams. @returns the fields for `port.connect` */
+  /**
+   * Called at the node that accepted the TCP connection: opens both streams.
+   * @returns the fields for `port.connect`
+   */
   offer(mux: StreamMux): {
     readonly forth: number;
     readonly back: number;
@@ -81,7 +91,10 @@ export class Tunnel {
     return { forth, back, received: this.#wasAnswered ? this.#receivedBytes : null };
   }
 
-  /** Opens the streams of a `port.connect`, replies how many bytes have arrived here, and sends from `theyHave`. */
+  /**
+   * Opens the streams of a `port.connect`, replies how many bytes have arrived here, and sends from
+   * `theyHave`.
+   */
   answer(mux: StreamMux, outId: number, inId: number, theyHave: number): void {
     this.#open(mux, outId, inId);
     const offset = Buffer.alloc(OFFSET_BYTES);
@@ -90,14 +103,19 @@ export class Tunnel {
     this.#sendFrom(theyHave);
   }
 
-  /** Handles the other node's `port.done`. `isWhole`: it has all bytes and their end; else the connection failed. */
+  /**
+   * Handles the other node's `port.done`. `isWhole`: it has all bytes and their end; else the
+   * connection failed.
+   */
   onDone(isWhole: boolean): void {
     if (!isWhole) return this.#close();
     this.#isDelivered = true;
     if (this.#hasReceivedEnd) this.#close();
   }
 
-  /** Drops the streams of a lost link, and resets the connection unless new ones are opened in time. */
+  /**
+   * Drops the streams of a lost link, and resets the connection unless new ones are opened in time.
+   */
   awaitLink(): void {
     this.#dropStreams();
     this.#socket.pause();
@@ -140,7 +158,10 @@ export class Tunnel {
     if (out.queuedBytes === 0) this.#socket.resume();
   }
 
-  /** The socket is read only while no bytes wait for credit, so the other node can lack only the last window. */
+  /**
+   * The socket is read only while no bytes wait for credit, so the other node can lack only the
+   * last window.
+   */
   #onRead(chunk: Buffer): void {
     for (let [first] = this.#kept; first !== undefined; [first] = this.#kept) {
       if (this.#readBytes - this.#keptFrom - first.byteLength < this.#windowBytes) break;
@@ -195,7 +216,8 @@ export class Tunnel {
     this.#streams?.in.abort();
     this.#streams = null;
     this.#arrived = [];
-    // Data from the next link must not overwrite the chunk that the socket is still writing, so use a new ring.
+    // Data from the next link must not overwrite the chunk that the socket is still writing, so use
+    // a new ring.
     if (this.#isWriting) this.#rings.received = new ByteRing(this.#windowBytes);
     this.#isSending = false;
   }

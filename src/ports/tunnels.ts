@@ -13,11 +13,20 @@ import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
 
-/** The limit for connections with one other node. Their ring buffers take at most 248 MiB for each direction. */
+/**
+ * The limit for connections with one other node. Their ring buffers take at most 248 MiB for each
+ * direction.
+ */
 const TUNNELS_MAX = 512;
-/** New connections get the larger flow-control window only below this count. More connections fill a link anyway. */
+/**
+ * New connections get the larger flow-control window only below this count. More connections fill a
+ * link anyway.
+ */
 const WIDE_TUNNELS_MAX = 32;
-/** How long connections through a port that is forwarded to the origin may go on after its last job has ended. */
+/**
+ * How long connections through a port that is forwarded to the origin may go on after its last job
+ * has ended.
+ */
 export const LAST_BYTES_MS = 5000;
 
 export type TunnelLink = Pick<Peer, 'mux' | 'send' | 'protocol'> & Partial<Pick<Peer, 'isHere'>>;
@@ -33,7 +42,10 @@ interface Entry {
   readonly tunnel: Tunnel;
   readonly port: number;
   readonly wide: boolean;
-  /** The job, if this node accepted the TCP connection and so sends `port.connect` on each new link; else null. */
+  /**
+   * The job, if this node accepted the TCP connection and so sends `port.connect` on each new link;
+   * else null.
+   */
   readonly offeredFor: JobId | null;
 }
 
@@ -59,7 +71,10 @@ export class Tunnels {
     return link !== null && link.protocol >= TUNNELS_PROTOCOL ? link : null;
   }
 
-  /** Forwards a connection that was accepted here to another node. Without a link, the connection waits for one. */
+  /**
+   * Forwards a connection that was accepted here to another node. Without a link, the connection
+   * waits for one.
+   */
   forward(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
     const id = randomUUID();
@@ -71,7 +86,10 @@ export class Tunnels {
     this.#offer(node, id, this.#add(node, id, socket, { port, wide, offeredFor: job }));
   }
 
-  /** In `port.connect`, `forth` and `back` are stream ids, and `received` counts bytes; null: never answered yet. */
+  /**
+   * In `port.connect`, `forth` and `back` are stream ids, and `received` counts bytes; null: never
+   * answered yet.
+   */
   receive(node: NodeId, message: TunnelMessageOf<'port.connect' | 'port.done'>): void {
     const known = this.#byNode.get(node)?.get(message.id);
     if (message.t === 'port.done') return known?.tunnel.onDone(message.is_whole);
@@ -92,7 +110,8 @@ export class Tunnels {
 
   linkUp(node: NodeId): void {
     for (const [id, entry] of this.#byNode.get(node) ?? []) {
-      // A connection whose streams had both ended has not noticed the loss, and its `port.done` may never come.
+      // A connection whose streams had both ended has not noticed the loss, and its `port.done` may
+      // never come.
       entry.tunnel.awaitLink();
       this.#offer(node, id, entry);
     }
@@ -100,7 +119,8 @@ export class Tunnels {
 
   /**
    * Resets the connections with a node that lead to a server's port.
-   * @param wereOffered true for those that were accepted here, whose server is there; false for the opposite
+   * @param wereOffered true for those that were accepted here, whose server is there; false for the
+   *   opposite
    */
   resetPort(node: NodeId, port: number, wereOffered: boolean): void {
     for (const entry of this.#byNode.get(node)?.values() ?? [])
@@ -114,9 +134,10 @@ export class Tunnels {
   }
 
   /**
-   * At the limit, resets a half-closed connection: its client may be long gone, while its server keeps the socket.
-   * It picks the port with the most such connections, and there the one that has been idle longest. A timeout instead
-   * would cut off clients that end their request and wait long for the answer.
+   * At the limit, resets a half-closed connection: its client may be long gone, while its server
+   * keeps the socket. It picks the port with the most such connections, and there the one that has
+   * been idle longest. A timeout instead would cut off clients that end their request and wait long
+   * for the answer.
    * @returns whether one more connection fits
    */
   #makeRoom(node: NodeId): boolean {

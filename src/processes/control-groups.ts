@@ -15,10 +15,16 @@ import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
 
-/** File in MESHWORK_HOME with the path of the jobs' cgroups. After a crash, the next runner's cgroup may differ. */
+/**
+ * File in MESHWORK_HOME with the path of the jobs' cgroups. After a crash, the next runner's cgroup
+ * may differ.
+ */
 const BASE_PATH_FILE = 'runner-groups';
 const TRIAL_NAME = 'trial';
-/** Entering a cgroup takes 12 to 15 ms (measured). After several moves in a row above this, cgroups are turned off. */
+/**
+ * Entering a cgroup takes 12 to 15 ms (measured). After several moves in a row above this, cgroups
+ * are turned off.
+ */
 const SLOW_MS = 100;
 const SLOW_COUNT_MAX = 10;
 
@@ -27,8 +33,9 @@ type Availability =
   | { readonly kind: 'open'; readonly own: string; readonly base: string };
 
 /**
- * Gives each attempt a control group of its own, so that all of its processes can be found and killed. This needs
- * cgroup v2 and a group that this process may write to; else commands run without.
+ * Gives each attempt a control group of its own, so that all of its processes can be found and
+ * killed. This needs cgroup v2 and a group that this process may write to; else commands run
+ * without.
  */
 export class ControlGroups {
   readonly #home: string;
@@ -41,7 +48,10 @@ export class ControlGroups {
     this.#log = log;
   }
 
-  /** The cgroup for an attempt; null if cgroups are unavailable. Whoever starts a process in it creates its folder. */
+  /**
+   * The cgroup for an attempt; null if cgroups are unavailable. Whoever starts a process in it
+   * creates its folder.
+   */
   groupOf(name: string): ControlGroup | null {
     // If there are too few descriptors now, the next command tries again.
     if (this.#state.kind === 'unopened')
@@ -56,9 +66,11 @@ export class ControlGroups {
   }
 
   /**
-   * Creates the cgroup, moves this process into it, calls `fork` so that the child starts there, and moves back out. If
-   * this process can't enter, the child starts outside. `fork` must be synchronous.
-   * @param onStuck is called if this process could not leave the cgroup, which must not be killed then
+   * Creates the cgroup, moves this process into it, calls `fork` so that the child starts there,
+   * and moves back out. If this process can't enter, the child starts outside. `fork` must be
+   * synchronous.
+   * @param onStuck is called if this process could not leave the cgroup, which must not be killed
+   *   then
    */
   forkInside<T>(group: ControlGroup, fork: () => T, onStuck: () => void): T {
     const state = this.#state;
@@ -121,7 +133,10 @@ export class ControlGroups {
     return hasEntered ?? false;
   }
 
-  /** Moves back to `own`. If that fails, returns false and turns cgroups off: all attempts would share this one. */
+  /**
+   * Moves back to `own`. If that fails, returns false and turns cgroups off: all attempts would
+   * share this one.
+   */
   #leave(own: string, group: ControlGroup): boolean {
     try {
       enterGroup(own);
@@ -156,7 +171,10 @@ export function leftoverGroups(home: string, log: Logger): ReadonlyMap<string, C
   return new Map(folders?.map((folder) => [path.basename(folder), new ControlGroup(folder, log)]));
 }
 
-/** The folder of an earlier runner's cgroups. Null if its name is unexpected, since its processes will be killed. */
+/**
+ * The folder of an earlier runner's cgroups. Null if its name is unexpected, since its processes
+ * will be killed.
+ */
 function readBasePath(home: string): string | null {
   const place = ifThere(() => readFileSync(path.join(home, BASE_PATH_FILE), 'utf8'));
   return place !== null && path.isAbsolute(place) && path.basename(place) === baseGroupName(home)
@@ -164,7 +182,10 @@ function readBasePath(home: string): string | null {
     : null;
 }
 
-/** If a job has started this daemon, moves the daemon out of the job's cgroup, so that it outlives the job. */
+/**
+ * If a job has started this daemon, moves the daemon out of the job's cgroup, so that it outlives
+ * the job.
+ */
 export function leaveJobGroup(log: Logger): void {
   const outside = outsideJobs(ownGroup() ?? '');
   if (outside === null) return;
@@ -180,12 +201,18 @@ const REMOVE_ROUND_MS = 25;
 const PROCS = 'cgroup.procs';
 const GONE: readonly string[] = ['ENOENT', 'ENODEV', 'ESRCH'];
 
-/** Moves a process into a cgroup; pid 0 means this process (cgroups(7)). Throws if that is not permitted. */
+/**
+ * Moves a process into a cgroup; pid 0 means this process (cgroups(7)). Throws if that is not
+ * permitted.
+ */
 export function enterGroup(folder: string, pid = 0): void {
   writeFileSync(path.join(folder, PROCS), String(pid), { flag: 'r+' });
 }
 
-/** A cgroup v2 group with all processes of one attempt, even those that changed their session or environment. */
+/**
+ * A cgroup v2 group with all processes of one attempt, even those that changed their session or
+ * environment.
+ */
 export class ControlGroup {
   readonly name: string;
   readonly folder: string;
@@ -221,10 +248,14 @@ export class ControlGroup {
     return events?.includes('populated 0') ?? false;
   }
 
-  /** Kills all processes in the group at once, so that none can escape by forking. Does nothing before Linux 5.14. */
+  /**
+   * Kills all processes in the group at once, so that none can escape by forking. Does nothing
+   * before Linux 5.14.
+   */
   kill(): void {
     this.#unlessGone('cannot kill a control group', () => {
-      // This process is in the group only if moving out has failed. Then the others are killed one by one.
+      // This process is in the group only if moving out has failed. Then the others are killed one
+      // by one.
       if (!this.pids().includes(process.pid))
         writeFileSync(path.join(this.folder, 'cgroup.kill'), '1', { flag: 'r+' });
     });
@@ -237,7 +268,10 @@ export class ControlGroup {
     );
   }
 
-  /** Removes this cgroup and those below it. @returns false if processes are still in it */
+  /**
+   * Removes this cgroup and those below it.
+   * @returns false if processes are still in it
+   */
   removeNow(): boolean {
     const removeAll = (): void => {
       for (const folder of this.#folders().toReversed()) rmdirSync(folder);
@@ -283,7 +317,10 @@ function foldersIn(folder: string): string[] {
 const HASH_CHARS = 12;
 const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
 
-/** Name of the parent cgroup of all attempts of one MESHWORK_HOME. It differs between two nodes on one machine. */
+/**
+ * Name of the parent cgroup of all attempts of one MESHWORK_HOME. It differs between two nodes on
+ * one machine.
+ */
 export const baseGroupName = (home: string): string =>
   `meshwork-${createHash('sha256').update(home).digest('hex').slice(0, HASH_CHARS)}`;
 
@@ -298,7 +335,10 @@ export const ownGroup = (): string | null =>
     NO_ACCESS,
   );
 
-/** Finds a process's cgroup v2 folder, given its /proc files `mountinfo` (proc(5)) and `cgroup` (cgroups(7)). */
+/**
+ * Finds a process's cgroup v2 folder, given its /proc files `mountinfo` (proc(5)) and `cgroup`
+ * (cgroups(7)).
+ */
 export function groupFolder(mountinfo: string, groups: string): string | null {
   const own = /^0::(.*)$/m.exec(groups)?.[1];
   // The path begins with `/..` if the group lies outside of this cgroup namespace.
@@ -315,7 +355,10 @@ export function groupFolder(mountinfo: string, groups: string): string | null {
   return null;
 }
 
-/** A message for the user on why this process can't create cgroups for commands; null if cgroups are usable. */
+/**
+ * A message for the user on why this process can't create cgroups for commands; null if cgroups are
+ * usable.
+ */
 export function cgroupsProblem(): string | null {
   if (!system.hasNamespaces) return 'only Linux has them';
   const own = ownGroup();
@@ -328,7 +371,10 @@ export function cgroupsProblem(): string | null {
   }
 }
 
-/** The cgroup from which the outermost job around `folder` was started; null if `folder` belongs to no job. */
+/**
+ * The cgroup from which the outermost job around `folder` was started; null if `folder` belongs to
+ * no job.
+ */
 export const outsideJobs = (folder: string): string | null => OF_A_JOB.exec(folder)?.[1] ?? null;
 
 const unescaped = (field: string): string =>

@@ -13,13 +13,22 @@ import {
 import { StreamMux } from '../protocol/stream-mux.ts';
 
 export interface FrameSocketHandlers {
-  /** Gets one control message, not parsed yet. If it returns a text, that is an error, and the socket is closed. */
+  /**
+   * Gets one control message, not parsed yet. If it returns a text, that is an error, and the
+   * socket is closed.
+   */
   readonly onControl: (json: string) => string | null;
-  /** Called once, after all streams were aborted. `reason` is null if the socket was closed normally. */
+  /**
+   * Called once, after all streams were aborted. `reason` is null if the socket was closed
+   * normally.
+   */
   readonly onClose: (reason: string | null) => void;
 }
 
-/** One end of `runner.sock`. It carries control messages and streams; the streams' flow control limits its queue. */
+/**
+ * One end of `runner.sock`. It carries control messages and streams; the streams' flow control
+ * limits its queue.
+ */
 export class FrameSocket {
   readonly mux: StreamMux;
   readonly #socket: Socket;

@@ -1,12 +1,13 @@
 // How does a command start, write and end?
 //
-// The daemon starts no command itself. It hands each to the runner (`runner/`), a companion process that owns the
-// children, their pipes and their output logs, so that commands go on while the daemon restarts. `runner-client.ts` is
-// the daemon's end of the socket between the two.
-// The runner starts a command with pipes (`spawn.ts`) or on a terminal (`terminal.ts`). `process-tree.ts` and
-// `control-groups.ts` find all its descendants, so that a cancel or a time limit ends them all. On Linux, `views/` puts
-// the command into a mount namespace that shows the executor's copy of a project at the project's own path.
-// Begin with `runner/attempt.ts`, which follows one command from the daemon's request to its last byte of output.
+// The daemon starts no command itself. It hands each to the runner (`runner/`), a companion process
+// that owns the children, their pipes and their output logs, so that commands go on while the
+// daemon restarts. `runner-client.ts` is the daemon's end of the socket between the two.
+// The runner starts a command with pipes (`spawn.ts`) or on a terminal (`terminal.ts`).
+// `process-tree.ts` and `control-groups.ts` find all its descendants, so that a cancel or a time
+// limit ends them all. On Linux, `views/` puts the command into a mount namespace that shows the
+// executor's copy of a project at the project's own path. Begin with `runner/attempt.ts`, which
+// follows one command from the daemon's request to its last byte of output.
 
 export { leftoverGroups, cgroupsProblem, leaveJobGroup } from './control-groups.ts';
 export { FrameSocket } from './frame-socket.ts';

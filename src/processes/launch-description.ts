@@ -1,18 +1,28 @@
-// The one description of how a command's process is started; each `StartMode` carries it out. A view is not a `StartMode`:
-// it wraps the command in programs that pass on the settings which their own process was started with.
+// The one description of how a command's process is started; each `StartMode` carries it out. A
+// view is not a `StartMode`: it wraps the command in programs that pass on the settings which their
+// own process was started with.
 import { failed, lookUpCommand, type NotStarted, type Program } from './program-search.ts';
 import { COOKIE_NAME, cookieOf } from './process-tree.ts';
 import { droppedByShell, type JobId, wrapInShell } from '../util/index.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
-/** An "order" is a request to run one process. For an item of a group, it has that item's command and id. */
+/**
+ * An "order" is a request to run one process. For an item of a group, it has that item's command
+ * and id.
+ */
 export type ProcessOrder = RunnerRun & {
   readonly item?: JobId;
-  /** A file named after the attempt. Its processes inherit it open, and are found by it: see MARK_DESCRIPTOR. */
+  /**
+   * A file named after the attempt. Its processes inherit it open, and are found by it: see
+   * MARK_DESCRIPTOR.
+   */
   readonly mark?: string;
 };
 
-/** Sets up what the child should inherit, such as a control group, calls only `fork`, and then undoes the setup. */
+/**
+ * Sets up what the child should inherit, such as a control group, calls only `fork`, and then
+ * undoes the setup.
+ */
 export type ForkWrapper = <T>(fork: () => T) => T;
 
 /** A command whose program has been found. */
@@ -28,17 +38,26 @@ interface Executable extends Program {
   readonly env: RunnerRun['env'];
 }
 
-/** How a command is started. `sockets` replace pipes if none can be made; `script` runs remotely, as under Slurm. */
+/**
+ * How a command is started. `sockets` replace pipes if none can be made; `script` runs remotely, as
+ * under Slurm.
+ */
 type StartMode = 'pipes' | 'sockets' | 'terminal' | 'script';
 
 interface ProcessOption {
-  /** The shell line that sets the option, which works in every way; null if the order does not ask for it. */
+  /**
+   * The shell line that sets the option, which works in every way; null if the order does not ask
+   * for it.
+   */
   line(order: RunnerRun): string | null;
   /** The ways that set the option by themselves, and so spare the command a shell. */
   readonly builtInto?: readonly StartMode[];
 }
 
-/** The options that reach the process. A new one is a field of `executionSchema`, and an entry here with its line. */
+/**
+ * The options that reach the process. A new one is a field of `executionSchema`, and an entry here
+ * with its line.
+ */
 const OPTIONS: readonly ProcessOption[] = [
   {
     line: ({ umask }) => `umask ${umask.toString(8)}`,
@@ -52,12 +71,16 @@ export const optionLines = (order: RunnerRun, way: StartMode): string[] =>
     builtInto.includes(way) ? [] : (line(order) ?? []),
   );
 
-/** Describes the start of a child of this process, which must be forked inside `around`; or says why none can start. */
+/**
+ * Describes the start of a child of this process, which must be forked inside `around`; or says why
+ * none can start.
+ */
 export async function describeLaunch(
   { order, program, inPlace }: StartRequest,
   way: Exclude<StartMode, 'script'>,
 ): Promise<(Executable & { readonly around: ForkWrapper }) | NotStarted> {
-  // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use setpriv.
+  // node-pty sets uid and gid, but keeps root's supplementary groups. So terminals always use
+  // setpriv.
   const executable = await asUser(
     behindShell(program, optionLines(order, way), order.env),
     order,
@@ -77,7 +100,10 @@ function behindShell(program: Program, first: readonly string[], env: RunnerRun[
   return { cwd, file: shell, argv0: 'sh', args: words };
 }
 
-/** Sets this process's umask while it forks, because no spawn function takes one. Forking is synchronous. */
+/**
+ * Sets this process's umask while it forks, because no spawn function takes one. Forking is
+ * synchronous.
+ */
 function withUmask<T>(umask: number, fork: () => T): T {
   const own = process.umask(umask);
   try {
@@ -88,9 +114,9 @@ function withUmask<T>(umask: number, fork: () => T): T {
 }
 
 /**
- * A `bash -c` without a parent shell reads ~/.bashrc if its stdin is a socket or a variable of sshd is set: it assumes
- * a remote login. Setting SHLVL tells bash that it has a parent shell. Unlike `--norc`, the variable also reaches a
- * bash that the command starts, as make and npm do.
+ * A `bash -c` without a parent shell reads ~/.bashrc if its stdin is a socket or a variable of sshd
+ * is set: it assumes a remote login. Setting SHLVL tells bash that it has a parent shell. Unlike
+ * `--norc`, the variable also reaches a bash that the command starts, as make and npm do.
  */
 function shellLevelOf(
   { env, stdin_stream: stdin }: RunnerRun,
@@ -100,13 +126,17 @@ function shellLevelOf(
   return seemsRemote && !/^[1-9]\d?$/.test(env['SHLVL'] ?? '') ? { SHLVL: '1' } : {};
 }
 
-/** Variables by which the submitter can make programs load code (ld.so(8)). setpriv starts as root, so it gets none. */
+/**
+ * Variables by which the submitter can make programs load code (ld.so(8)). setpriv starts as root,
+ * so it gets none.
+ */
 const LOADER_VARIABLE =
   /^(?:LD_.*|GLIBC_.*|MALLOC_.*|GCONV_PATH|GETCONF_DIR|HOSTALIASES|LANGUAGE|LOCALDOMAIN|LOCPATH|NIS_PATH|NLSPATH|RESOLV_HOST_CONF|RES_OPTIONS|TMPDIR|TZDIR)$/;
 
 /**
- * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all supplementary groups,
- * or through setpriv(1) if the user has some. setpriv runs as root, so env(1) adds LOADER_VARIABLEs after it.
+ * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all
+ * supplementary groups, or through setpriv(1) if the user has some. setpriv runs as root, so env(1)
+ * adds LOADER_VARIABLEs after it.
  */
 async function asUser(
   program: Program,
@@ -129,7 +159,8 @@ async function asUser(
     const what = `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}`;
     return failed(`${what}, is not here. Nothing was run.`);
   }
-  // setpriv searches PATH as well. So a command found by its bare name is passed by that name, which keeps its argv[0].
+  // setpriv searches PATH as well. So a command found by its bare name is passed by that name,
+  // which keeps its argv[0].
   const name = program.argv0.includes('/') ? program.file : program.argv0;
   const envCall = await envCallFor(env, name);
   if (envCall === null) {
@@ -151,7 +182,10 @@ async function asUser(
   };
 }
 
-/** Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread `name`. */
+/**
+ * Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread
+ * `name`.
+ */
 async function envCallFor(env: RunnerRun['env'], name: string): Promise<readonly string[] | null> {
   const settings = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
   if (settings.length === 0) return [];

@@ -11,15 +11,26 @@ export type Launchable = Pick<
 
 /** The machines on which a launcher runs commands. */
 export interface OtherMachines {
-  /** The reason why a command on those machines can't see its project at its own path; null if there is no obstacle. */
+  /**
+   * The reason why a command on those machines can't see its project at its own path; null if there
+   * is no obstacle.
+   */
   whyNoViews(): string | null;
-  /** The listener is called when the answer of `whyNoViews` has changed between null and a reason. */
+  /**
+   * The listener is called when the answer of `whyNoViews` has changed between null and a reason.
+   */
   onViews(listener: () => void): void;
 }
 
-/** How this node starts commands: as its own children, or on other machines by a program such as `srun`. */
+/**
+ * How this node starts commands: as its own children, or on other machines by a program such as
+ * `srun`.
+ */
 export interface Launcher {
-  /** Null if commands run on this machine. Otherwise they get no links to trees and no forwarded ports here. */
+  /**
+   * Null if commands run on this machine. Otherwise they get no links to trees and no forwarded
+   * ports here.
+   */
   readonly elsewhere: OtherMachines | null;
   /** Derives the load that the node reports from this machine's own load. */
   load(own: Load): Load;
@@ -27,14 +38,22 @@ export interface Launcher {
   adaptReserve(reserve: Reserve): Reserve;
   /** The reasons why the requested command can't be started now; empty if there are none. */
   refusals(reserve: Reserve): readonly Reason[];
-  /** Rewrites a request for the runner, so that the runner starts the command through this launcher. */
+  /**
+   * Rewrites a request for the runner, so that the runner starts the command through this launcher.
+   */
   adaptRun<T extends Launchable>(request: T): T;
-  /** Why a started command is still waiting to run, in a few words; undefined if it runs or the reason is unknown. */
+  /**
+   * Why a started command is still waiting to run, in a few words; undefined if it runs or the
+   * reason is unknown.
+   */
   whyWaiting(attempt: AttemptKey): string | undefined;
   ended(attempt: AttemptKey, outcome: Outcome): void;
 }
 
-/** The default launcher: commands run on this machine, as children of the runner, so it changes nothing. */
+/**
+ * The default launcher: commands run on this machine, as children of the runner, so it changes
+ * nothing.
+ */
 export const LOCAL_LAUNCHER: Launcher = {
   elsewhere: null,
   load: (own) => own,

@@ -5,8 +5,9 @@ import { system } from '../platform/system/this-system.ts';
 import MAKE_PIPES from './make-pipes.sh' with { type: 'text' };
 
 /**
- * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. Node.js
- * can't call pipe(2), so a shell makes pipes as here-documents, and this process opens them at `/proc/PID/fd/N`.
+ * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't
+ * open on Linux. Node.js can't call pipe(2), so a shell makes pipes as here-documents, and this
+ * process opens them at `/proc/PID/fd/N`.
  */
 export interface Pipe {
   readonly readFd: number;
@@ -26,7 +27,10 @@ interface Recipe {
 const fdsFrom = (first: number, count: number): number[] =>
   Array.from({ length: count }, (_, index) => first + index);
 
-/** A short here-document is a pipe in bash since 5.1 (earlier ones use files), and in dash and BusyBox. */
+/**
+ * A short here-document is a pipe in bash since 5.1 (earlier ones use files), and in dash and
+ * BusyBox.
+ */
 const RECIPES: readonly Recipe[] = [
   { file: 'bash', way: 'document', fds: fdsFrom(10, 32) },
   { file: 'sh', way: 'document', fds: fdsFrom(3, 7) },
@@ -45,7 +49,10 @@ export function closeQuietly(fd: number, log: Logger): void {
 export class PipePool {
   readonly #log: Logger;
   readonly #pipes: Pipe[] = [];
-  /** Index of the entry of RECIPES in use. It is past the end once all have failed, and on systems without /proc. */
+  /**
+   * Index of the entry of RECIPES in use. It is past the end once all have failed, and on systems
+   * without /proc.
+   */
   #recipe = system.hasProc ? 0 : RECIPES.length;
   #failures = 0;
   #making: Promise<void> | null = null;
@@ -123,7 +130,10 @@ function whenPipesMade(shell: ChildProcess): Promise<void> {
   });
 }
 
-/** Opens each path for reading and for writing. @throws if one is not a pipe, after closing all that it has opened */
+/**
+ * Opens each path for reading and for writing.
+ * @throws if one is not a pipe, after closing all that it has opened
+ */
 function openEnds(paths: readonly string[]): Pipe[] {
   const opened: number[] = [];
   const open = (path: string, flags: number): number => {

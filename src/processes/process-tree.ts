@@ -1,4 +1,5 @@
-// Finds and ends all processes that a command has started. "Tree" here means a process tree, not a project's copy.
+// Finds and ends all processes that a command has started. "Tree" here means a process tree, not a
+// project's copy.
 import { groupIdOf } from '../protocol/groups.ts';
 import {
   append,
@@ -19,16 +20,26 @@ import { system } from '../platform/system/this-system.ts';
 import { ifThere } from '../platform/if-there.ts';
 
 export const COOKIE_NAME = 'MESHWORK_JOB_ID';
-/** Second and later attempts of a job also have this variable, since two attempts may run on nodes of one machine. */
+/**
+ * Second and later attempts of a job also have this variable, since two attempts may run on nodes
+ * of one machine.
+ */
 export const ATTEMPT_VARIABLE = 'MW_ATTEMPT';
 /**
- * macOS hides the environment of Apple's own programs. So a command there also inherits this descriptor, of a file that
- * is named after its attempt. Scripts don't use descriptors above 9 by themselves.
+ * macOS hides the environment of Apple's own programs. So a command there also inherits this
+ * descriptor, of a file that is named after its attempt. Scripts don't use descriptors above 9 by
+ * themselves.
  */
 export const MARK_DESCRIPTOR = 19;
-/** How long processes that outlive their command, as in `tee >(gzip)`, may write nothing before they get SIGTERM. */
+/**
+ * How long processes that outlive their command, as in `tee >(gzip)`, may write nothing before they
+ * get SIGTERM.
+ */
 export const LEFTOVER_SETTLE_MS = 200;
-/** How long such processes may work on their piped input, as in `> >(sort)`, without writing anything. */
+/**
+ * How long such processes may work on their piped input, as in `> >(sort)`, without writing
+ * anything.
+ */
 export const LEFTOVER_COMPUTE_MS_MAX = 600_000;
 export const LEFTOVER_GRACE_MS = 500;
 
@@ -48,7 +59,10 @@ export interface JobTree extends AttemptKey {
   readonly leaderPid: number | null;
 }
 
-/** The "cookie": variables that every child inherits, and by which the processes of an attempt are found. */
+/**
+ * The "cookie": variables that every child inherits, and by which the processes of an attempt are
+ * found.
+ */
 export function cookieOf({ job, attempt }: AttemptKey): Readonly<Record<string, string>> {
   const cookie = { [COOKIE_NAME]: job };
   return attempt === 1 ? cookie : { ...cookie, [ATTEMPT_VARIABLE]: attemptName({ job, attempt }) };
@@ -64,8 +78,8 @@ export function carriesCookie(environment: string, { job, attempt }: AttemptKey)
 }
 
 /**
- * Finds a job's processes: those in the leader's process group or session, those that `isOurs` recognises, those
- * `known` from earlier (pid → start tag), and all descendants of these.
+ * Finds a job's processes: those in the leader's process group or session, those that `isOurs`
+ * recognises, those `known` from earlier (pid → start tag), and all descendants of these.
  */
 export function membersOf(
   table: readonly ProcessRow[],
@@ -91,14 +105,20 @@ export function membersOf(
   return [...members.values()];
 }
 
-/** Whether this is a build server that all commands in a view share. It ends with the view, not with a command. */
+/**
+ * Whether this is a build server that all commands in a view share. It ends with the view, not with
+ * a command.
+ */
 export function isServerOfView(pid: number, environment: string): boolean {
   if (!environment.includes(`\0${VIEW_VARIABLE}=`)) return false;
   const text = environment + system.commandLineOf(pid);
   return SERVER_MARKERS.some((sign) => text.includes(sign));
 }
 
-/** Finds and ends the processes of one job. It remembers all it has seen, to reach children that init has adopted. */
+/**
+ * Finds and ends the processes of one job. It remembers all it has seen, to reach children that
+ * init has adopted.
+ */
 export class ProcessTree {
   readonly #tree: JobTree;
   readonly #log: Logger;
@@ -112,7 +132,10 @@ export class ProcessTree {
     this.#log = log;
   }
 
-  /** Finds the job's living processes. Reads every process of the machine, or only those from `fromPid` to `toPid`. */
+  /**
+   * Finds the job's living processes. Reads every process of the machine, or only those from
+   * `fromPid` to `toPid`.
+   */
   async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const grouped = new Set(this.#group?.pids());
     // The process table is read last, so that it is fresh when its processes get signals.
@@ -135,7 +158,10 @@ export class ProcessTree {
     return members;
   }
 
-  /** Signals what the last `scan` found. A process group of only this job is signalled whole, so no fork escapes. */
+  /**
+   * Signals what the last `scan` found. A process group of only this job is signalled whole, so no
+   * fork escapes.
+   */
   signal(members: readonly ProcessRow[], signal: 'SIGTERM' | 'SIGCONT' | 'SIGKILL'): void {
     const ours = new Set(members.map((row) => row.pid));
     const foreign = new Set(
@@ -150,8 +176,9 @@ export class ProcessTree {
   }
 
   /**
-   * Waits until no process is left, at most `withinMs`, and sends `signals` to new ones. Time during which this process
-   * was held up does not count, as the others may have been held up, too. @returns the processes that are left
+   * Waits until no process is left, at most `withinMs`, and sends `signals` to new ones. Time
+   * during which this process was held up does not count, as the others may have been held up, too.
+   * @returns the processes that are left
    */
   async waitUntilGone(
     first: readonly ProcessRow[],
@@ -163,7 +190,8 @@ export class ProcessTree {
     let waitedMs = 0;
     for (;;) {
       const startMs = performance.now();
-      // Checks known processes first, which is cheap. The whole table is read only when they are gone.
+      // Checks known processes first, which is cheap. The whole table is read only when they are
+      // gone.
       const left = members.filter((row) => system.mayBeAlive(row));
       if (left.length === 0) {
         members = await this.scan();
@@ -179,7 +207,10 @@ export class ProcessTree {
     }
   }
 
-  /** Sends TERM, and CONT to wake stopped processes; after `graceMs` KILL. @returns number of survivors */
+  /**
+   * Sends TERM, and CONT to wake stopped processes; after `graceMs` KILL.
+   * @returns number of survivors
+   */
   async end(first: readonly ProcessRow[], graceMs: number): Promise<number> {
     this.signal(first, 'SIGTERM');
     this.signal(first, 'SIGCONT');
@@ -200,7 +231,10 @@ export class ProcessTree {
     return members.length;
   }
 
-  /** Signals the leader's process group without searching for other processes. KILL also reaches the control group. */
+  /**
+   * Signals the leader's process group without searching for other processes. KILL also reaches the
+   * control group.
+   */
   signalGroup(signal: 'SIGINT' | 'SIGHUP' | 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): void {
     if (this.#tree.leaderPid !== null) this.#kill(-this.#tree.leaderPid, signal);
     if (signal === 'SIGKILL') this.#group?.kill();
@@ -212,14 +246,18 @@ export class ProcessTree {
   }
 }
 
-/** Finds processes that outlive their leader. Usually there are none, which a scan of the newest pids shows quickly. */
+/**
+ * Finds processes that outlive their leader. Usually there are none, which a scan of the newest
+ * pids shows quickly.
+ */
 export async function findLeftovers(
   processTree: Pick<ProcessTree, 'scan'>,
   leaderPid: number,
   ageMs: number,
 ): Promise<ProcessRow[]> {
   const first = isIdInUse(-leaderPid) ? await processTree.scan() : [];
-  // Without /proc, a search for processes that left the process group is too slow to run after every command.
+  // Without /proc, a search for processes that left the process group is too slow to run after
+  // every command.
   if (first.length > 0 || !system.hasProc) return first;
   let seen = leaderPid;
   for (let round = 0; round < NEW_PIDS_ROUNDS_MAX; round++) {
@@ -239,7 +277,9 @@ export async function findLeftovers(
 /** Pids can't wrap around within this time. */
 const wrapMs = (): number => (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
 
-/** Adds the rows of those `pids` that the table lacks, because it was read only for a range of pids. */
+/**
+ * Adds the rows of those `pids` that the table lacks, because it was read only for a range of pids.
+ */
 function withRowsOf(
   table: readonly ProcessRow[],
   pids: ReadonlySet<number>,
@@ -249,7 +289,10 @@ function withRowsOf(
   return [...table, ...more.filter((row) => row !== null)];
 }
 
-/** Ends what a dead runner left, found by cookies and control groups. @returns how many processes survived KILL */
+/**
+ * Ends what a dead runner left, found by cookies and control groups.
+ * @returns how many processes survived KILL
+ */
 export async function killTrees(
   attempts: readonly AttemptKey[],
   groups: ReadonlyMap<string, ControlGroup>,

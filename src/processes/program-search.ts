@@ -5,7 +5,10 @@ import { userFiles } from '../platform/user-files.ts';
 import { whyNotLinked } from './views/shown-places.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
-/** Why a command did not start. `not_executable` has the exit code that a shell would give; `failed` is the rest. */
+/**
+ * Why a command did not start. `not_executable` has the exit code that a shell would give; `failed`
+ * is the rest.
+ */
 export type NotStarted =
   | { readonly kind: 'not_executable'; readonly code: 126 | 127; readonly message: string }
   | { readonly kind: 'failed'; readonly message: string };
@@ -20,8 +23,10 @@ export interface Program {
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
 /**
- * Finds the program that a run request names, and checks its links and that its directory can be entered.
- * @param known the files that were found for earlier items of a group, by name. They are not searched for again
+ * Finds the program that a run request names, and checks its links and that its directory can be
+ * entered.
+ * @param known the files that were found for earlier items of a group, by name. They are not
+ *   searched for again
  */
 export async function findProgram(
   order: RunnerRun,
@@ -44,7 +49,8 @@ export async function findProgram(
   }
   for (const shell of ['bash', '/bin/bash', 'sh', '/bin/sh']) {
     const lookup = await find(shell);
-    // `--` is only added if the line looks like an option, so that process lists show the usual `bash -c LINE`.
+    // `--` is only added if the line looks like an option, so that process lists show the usual
+    // `bash -c LINE`.
     const guard = /^[-+]/.test(command.line) ? ['--'] : [];
     if (lookup.kind === 'found')
       return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line], cwd };
@@ -77,7 +83,10 @@ export type Lookup =
   /** 127: the command does not exist; 126: it can't be executed. As in a shell. */
   | { readonly kind: 'missing'; readonly code: 126 | 127; readonly message: string };
 
-/** Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH refer to `cwd`. */
+/**
+ * Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH
+ * refer to `cwd`.
+ */
 export async function lookUpCommand(
   name: string,
   searchPath: string | undefined,

@@ -46,23 +46,37 @@ const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
 const NO_RUNNER_READ = readFailed('the runner is not running');
 
-/** A request to run an attempt. `RunnerClient` adds the settings that are the same for all attempts. */
+/**
+ * A request to run an attempt. `RunnerClient` adds the settings that are the same for all attempts.
+ */
 export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> &
   Partial<Pick<RunnerRun, 'log_bytes_max'>>;
 export type ReadRequest = Omit<RunnerRead, 't'>;
-/** The result of `steer`. `ended`: the attempt is over. `older`: the runner's release does not know this request. */
+/**
+ * The result of `steer`. `ended`: the attempt is over. `older`: the runner's release does not know
+ * this request.
+ */
 type SteerEnd = Steered | 'ended' | 'older';
 
 export interface RunHandlers {
-  /** Called with the pid once the process exists. If the search for its program hangs, it is first called with null. */
+  /**
+   * Called with the pid once the process exists. If the search for its program hangs, it is first
+   * called with null.
+   */
   readonly onStarted: (pid: number | null) => void;
-  /** Called repeatedly while the last item of a group runs, with the earlier items' results and the running pid. */
+  /**
+   * Called repeatedly while the last item of a group runs, with the earlier items' results and the
+   * running pid.
+   */
   readonly onLastItemRuns?: (ended: readonly ItemEnd[], pid?: number) => void;
   /** Called exactly once, when the process tree is gone and all output is in the log. */
   readonly onEnded: (result: RunResult) => void;
 }
 
-/** An attempt that an earlier daemon started and the runner still has. `durable`: it runs in the background. */
+/**
+ * An attempt that an earlier daemon started and the runner still has. `durable`: it runs in the
+ * background.
+ */
 export type KeptAttempt =
   | (AttemptKey & {
       readonly kind: 'running';
@@ -71,7 +85,10 @@ export type KeptAttempt =
     })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: RunResult });
 
-/** The methods that job code may call. The omitted ones are for the code that starts and stops the runner. */
+/**
+ * The methods that job code may call. The omitted ones are for the code that starts and stops the
+ * runner.
+ */
 export type Runner = Omit<
   RunnerClient,
   'pid' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
@@ -96,7 +113,10 @@ interface OpenAttempt {
   notRun: ((message: string) => void) | null;
 }
 
-/** The daemon's interface to the runner: the separate process that owns commands and logs, and outlives the daemon. */
+/**
+ * The daemon's interface to the runner: the separate process that owns commands and logs, and
+ * outlives the daemon.
+ */
 export class RunnerClient {
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
   readonly kept: KeptAttempt[] = [];
@@ -159,7 +179,10 @@ export class RunnerClient {
     this.#frames.close(message);
   }
 
-  /** Starts an attempt. Its streams are open on `mux`: outputs with `window_bytes` granted, stdin with none. */
+  /**
+   * Starts an attempt. Its streams are open on `mux`: outputs with `window_bytes` granted, stdin
+   * with none.
+   */
   run(request: RunRequest, handlers: RunHandlers): void {
     const name = attemptKey(request);
     const notRun = (message: string): void => endUnstarted(this.mux, request, handlers, message);
@@ -172,7 +195,10 @@ export class RunnerClient {
     notRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
-  /** Takes over an attempt from the list `kept`. `onEnded` is called at once if the attempt has ended. */
+  /**
+   * Takes over an attempt from the list `kept`. `onEnded` is called at once if the attempt has
+   * ended.
+   */
   adopt(name: AttemptKey, handlers: RunHandlers): void {
     const open = this.#open.get(attemptName(name));
     const end = (result: RunResult): void => void setImmediate(() => handlers.onEnded(result));
@@ -191,8 +217,9 @@ export class RunnerClient {
   }
 
   /**
-   * Asks the runner to stream an attempt's logged output. `onEnd` is called after the last byte. With `request.holds`,
-   * the command waits for this reader if it lags; such a read silently replaces the previous one of the same stream.
+   * Asks the runner to stream an attempt's logged output. `onEnd` is called after the last byte.
+   * With `request.holds`, the command waits for this reader if it lags; such a read silently
+   * replaces the previous one of the same stream.
    */
   read(request: ReadRequest, onEnd: (end: ReadEnd) => void): void {
     const { stream_id: streamId } = request;
@@ -208,21 +235,26 @@ export class RunnerClient {
   }
 
   /**
-   * Call this when the link to the reader is lost, before its streams are aborted. The command does not notice: stdin
-   * stays open, and output is kept for the next `read`, with the last 2 × STREAM_CREDIT_BYTES_MAX bytes sent.
+   * Call this when the link to the reader is lost, before its streams are aborted. The command does
+   * not notice: stdin stays open, and output is kept for the next `read`, with the last 2 ×
+   * STREAM_CREDIT_BYTES_MAX bytes sent.
    */
   park(name: AttemptKey): void {
     this.#send({ t: 'runner.park', ...attemptKey(name) });
   }
 
-  /** Moves the attempt to the background ("durable"). From now on the command never waits for its output's readers. */
+  /**
+   * Moves the attempt to the background ("durable"). From now on the command never waits for its
+   * output's readers.
+   */
   detach(name: AttemptKey): void {
     this.#send({ t: 'runner.detach', ...attemptKey(name) });
   }
 
   /**
-   * Continues stdin on another stream, open on `mux` without credit. `onOffset` gets, once, the number of bytes that
-   * had arrived, from which the sender goes on; null if stdin is closed, or the attempt has ended or is unknown.
+   * Continues stdin on another stream, open on `mux` without credit. `onOffset` gets, once, the
+   * number of bytes that had arrived, from which the sender goes on; null if stdin is closed, or
+   * the attempt has ended or is unknown.
    */
   resumeStdin(name: AttemptKey, streamId: number, onOffset: (bytes: number | null) => void): void {
     if (this.#state !== 'alive') return void setImmediate(() => onOffset(null));
@@ -248,7 +280,9 @@ export class RunnerClient {
     this.#steers.settleAll('ended');
   }
 
-  /** Lets the runner forget a result that is on the daemon's disk. It keeps the output until `drop`. */
+  /**
+   * Lets the runner forget a result that is on the daemon's disk. It keeps the output until `drop`.
+   */
   acknowledge(name: AttemptKey): void {
     const open = this.#open.get(attemptName(name));
     if (open !== undefined && open.result !== null) this.#open.delete(attemptName(name));
@@ -260,13 +294,19 @@ export class RunnerClient {
     this.#send({ t: 'runner.drop', ...attemptKey(name) });
   }
 
-  /** Calls back once the runner is dead. By then its attempts were killed, and their outcome reported as unknown. */
+  /**
+   * Calls back once the runner is dead. By then its attempts were killed, and their outcome
+   * reported as unknown.
+   */
   onDied(callback: (message: string) => void): void {
     if (this.#state === 'dead') callback(this.#deathMessage);
     else this.#onDied.push(callback);
   }
 
-  /** Disconnects, and calls no handler any more. Attempts go on, but foreground ones end if no daemon comes in time. */
+  /**
+   * Disconnects, and calls no handler any more. Attempts go on, but foreground ones end if no
+   * daemon comes in time.
+   */
   release(): void {
     if (this.#state !== 'alive') return;
     this.#state = 'closed';
@@ -276,7 +316,10 @@ export class RunnerClient {
     this.#frames.endAndUnref();
   }
 
-  /** Cancels all attempts, then ends the runner, by SIGKILL if it does not end by itself. This may take about 15 s. */
+  /**
+   * Cancels all attempts, then ends the runner, by SIGKILL if it does not end by itself. This may
+   * take about 15 s.
+   */
   async close(): Promise<void> {
     if (this.#state !== 'alive')
       return this.#state === 'closed' ? undefined : this.#process.whenExited();
@@ -303,7 +346,10 @@ export class RunnerClient {
     return this.#frames.sendControl(message);
   }
 
-  /** Handles a message of the runner. Like all handlers below, it returns null, or a reason to close the connection. */
+  /**
+   * Handles a message of the runner. Like all handlers below, it returns null, or a reason to close
+   * the connection.
+   */
   #onControl(json: string): string | null {
     this.receivedAtMs = performance.now();
     const parsed = fromRunnerSchema.safeParse(parseJson(json));
@@ -376,7 +422,10 @@ export class RunnerClient {
     return null;
   }
 
-  /** A runner of another version ignored a request unknown to it. Callers that wait for an answer get one. */
+  /**
+   * A runner of another version ignored a request unknown to it. Callers that wait for an answer
+   * get one.
+   */
   #onRefused({ order, job, attempt, stream_id: id }: RunnerRefused): null {
     if (!this.#refused.has(order) && this.#refused.size < REFUSED_KNOWN_MAX) {
       this.#refused.add(order);
@@ -407,7 +456,8 @@ export class RunnerClient {
     const meant = this.#state === 'closing';
     this.#state = meant ? 'closed' : 'dying';
     if (!meant) {
-      // Without the connection the runner is of no use, and it must be gone before another one starts.
+      // Without the connection the runner is of no use, and it must be gone before another one
+      // starts.
       this.#process.kill('SIGKILL');
       await this.#process.whenExited();
       this.#deathMessage = `the runner died: ${reason ?? this.#process.exitMessage() ?? 'no reason known'}`;
@@ -421,7 +471,10 @@ export class RunnerClient {
     for (const callback of this.#onDied.splice(0)) callback(this.#deathMessage);
   }
 
-  /** Kills the processes of attempts that still run when the runner is gone, and reports their outcome as unknown. */
+  /**
+   * Kills the processes of attempts that still run when the runner is gone, and reports their
+   * outcome as unknown.
+   */
   async #endAttempts(message: string): Promise<void> {
     const running = this.#running;
     this.#open.clear();

@@ -14,15 +14,27 @@ import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts'
 const SOCKET_PATH_BYTES_MAX = 103;
 /** An earlier runner may first have to end its processes, which takes less than this. */
 const START_DEADLINE_MS = 10_000;
-/** A runner silent this long is killed with its commands. `meshwork up` waits longer than this + END_DEADLINE_MS. */
+/**
+ * A runner silent this long is killed with its commands. `meshwork up` waits longer than this +
+ * END_DEADLINE_MS.
+ */
 const ANSWER_DEADLINE_MS = 8000;
 const CONNECT_RETRY_MS = 5;
-/** How long an earlier runner gets to end its processes: it sends SIGTERM, waits 5 s, then sends SIGKILL. */
+/**
+ * How long an earlier runner gets to end its processes: it sends SIGTERM, waits 5 s, then sends
+ * SIGKILL.
+ */
 const END_DEADLINE_MS = 8000;
 const LOG_BYTES_MAX = 1024 * 1024;
-/** The runner's memory is mostly short-lived. A small young generation saves 12 MB under load (measured). */
+/**
+ * The runner's memory is mostly short-lived. A small young generation saves 12 MB under load
+ * (measured).
+ */
 const YOUNG_SPACE = '--max-semi-space-size=1';
-/** The only variables that the runner inherits: no secrets and no MESHWORK_*, since commands might see them. */
+/**
+ * The only variables that the runner inherits: no secrets and no MESHWORK_*, since commands might
+ * see them.
+ */
 const INHERITED_NAMES = [
   'PATH',
   'LD_LIBRARY_PATH',
@@ -34,13 +46,17 @@ const INHERITED_NAMES = [
 export interface RunnerOptions extends ClientOptions {
   readonly runnerPath: string;
   readonly logPath: string;
-  /** How long a newly started runner waits for a daemon to reconnect and for commands to stop (DEFAULT_TIMEOUTS). */
+  /**
+   * How long a newly started runner waits for a daemon to reconnect and for commands to stop
+   * (DEFAULT_TIMEOUTS).
+   */
   readonly patience?: BaseTimeouts;
 }
 
 /**
- * Connects to the runner of this MESHWORK_HOME, which may have outlived an earlier daemon, or starts one. A runner that
- * does not answer or speaks another protocol is ended first, with its attempts.
+ * Connects to the runner of this MESHWORK_HOME, which may have outlived an earlier daemon, or
+ * starts one. A runner that does not answer or speaks another protocol is ended first, with its
+ * attempts.
  */
 export async function startRunner(options: RunnerOptions): Promise<RunnerClient> {
   const { socketPath, log } = options;

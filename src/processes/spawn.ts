@@ -62,8 +62,9 @@ export async function spawnCommand(
       stdout === undefined
         ? [hasStdin(order) ? 'pipe' : 'ignore', 'pipe', order.merge ? 'ignore' : 'pipe']
         : [stdin?.readFd ?? 'ignore', stdout.writeFd, (stderr ?? stdout).writeFd];
-    // macOS hides the environment of Apple's programs, so the command's processes are recognised by an inherited
-    // descriptor of the file `mark`. That file is missing if the disk was full, which the runner has logged.
+    // macOS hides the environment of Apple's programs, so the command's processes are recognised by
+    // an inherited descriptor of the file `mark`. That file is missing if the disk was full, which
+    // the runner has logged.
     const markFd =
       system.protectsOwnPrograms && mark !== undefined ? ifThere(() => openSync(mark, 'r')) : null;
     if (markFd !== null) {
@@ -126,7 +127,10 @@ const NOT_EXECUTABLE: Readonly<Record<string, string>> = {
   ENOEXEC: 'cannot execute: Exec format error',
 };
 
-/** Translates the error of a failed start. The search for the program has ruled out the causes that it can see. */
+/**
+ * Translates the error of a failed start. The search for the program has ruled out the causes that
+ * it can see.
+ */
 export function startFailure(error: unknown, { command }: Pick<RunnerRun, 'command'>): Spawned {
   const name = command.kind === 'argv' ? (command.argv[0] ?? '') : 'bash';
   const code = systemCodeOf(error);

@@ -1,6 +1,6 @@
-// Finds out what Ctrl-Z means to a command, and whether the command waits for keyboard input. If it does not, its
-// client can leave typed keys to the user's shell. No system call reports that, but proc(5) shows in which system call
-// each thread waits, with its arguments.
+// Finds out what Ctrl-Z means to a command, and whether the command waits for keyboard input. If it
+// does not, its client can leave typed keys to the user's shell. No system call reports that, but
+// proc(5) shows in which system call each thread waits, with its arguments.
 import { open, readdir, readFile, readlink } from 'node:fs/promises';
 import { execFile } from 'node:child_process';
 import { constants } from 'node:os';
@@ -10,7 +10,10 @@ import { system } from '../platform/system/this-system.ts';
 
 type Wait = 'read' | 'select' | 'poll' | 'epoll' | 'unknown';
 
-/** The numbers of the system calls that wait for input, from unistd.h. What io_uring waits for is not shown. */
+/**
+ * The numbers of the system calls that wait for input, from unistd.h. What io_uring waits for is
+ * not shown.
+ */
 const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>> = {
   x64: {
     read: [0, 19, 275],
@@ -21,16 +24,22 @@ const CALLS: Readonly<Record<string, Readonly<Record<Wait, readonly number[]>>>>
   },
   arm64: { read: [63, 65, 76], select: [72], poll: [73], epoll: [22, 441], unknown: [426] },
 };
-/** At most this many of the descriptors that one call waits for are examined. A terminal is usually among them. */
+/**
+ * At most this many of the descriptors that one call waits for are examined. A terminal is usually
+ * among them.
+ */
 const DESCRIPTORS_MAX = 256;
 const POLLFD_BYTES = 8;
 const POLLIN = 1;
-/** A program that has switched one of these off handles keys or line ends itself, or asks for a password. */
+/**
+ * A program that has switched one of these off handles keys or line ends itself, or asks for a
+ * password.
+ */
 const CHANGED_MODE = /\s-(?:icanon|echo|isig|opost|onlcr)\s/;
 
 /**
- * Whether a process waits for input from the terminal, or has changed its mode. Needs /proc. True whenever that
- * can't be known, since a command must get the keys that it waits for.
+ * Whether a process waits for input from the terminal, or has changed its mode. Needs /proc. True
+ * whenever that can't be known, since a command must get the keys that it waits for.
  * @throws if a process may not be examined, such as sudo, or `stty` fails
  */
 export async function isTerminalRead(device: string, pids: readonly number[]): Promise<boolean> {
@@ -101,18 +110,24 @@ const SYSTEM_PATH = '/usr/bin:/bin';
 
 /**
  * What Ctrl-Z means to the command that leads a terminal's session:
- * - `stops`: the terminal turns the key into SIGTSTP. The system drops it, as no shell could resume the command;
+ * - `stops`: the terminal turns the key into SIGTSTP. The system drops it, as no shell could resume
+ *   the command;
  * - `is_read`: the command reads the key itself, and is prepared to be stopped, as editors are;
- * - `is_its_own`: the command controls jobs as a shell does, passes the key on as ssh does, or ignores it.
+ * - `is_its_own`: the command controls jobs as a shell does, passes the key on as ssh does, or
+ *   ignores it.
  */
 type SuspendKey = 'stops' | 'is_read' | 'is_its_own';
 
-/** @param device the terminal, such as /dev/pts/3 @throws if the command has ended, or `stty` or `ps` fails */
+/**
+ * @param device the terminal, such as /dev/pts/3
+ * @throws if the command has ended, or `stty` or `ps` fails
+ */
 export async function suspendKeyOf(leaderPid: number, device: string): Promise<SuspendKey> {
   const settings = await settingsOf(device);
   const isSignal = /\sisig\s/.test(settings) && /\ssusp = \^Z/.test(settings);
   if (!system.hasProc) {
-    // Without /proc, a process's signal handling is unknown. A shell at its prompt reads single keys, not lines.
+    // Without /proc, a process's signal handling is unknown. A shell at its prompt reads single
+    // keys, not lines.
     const foreground = Number(await outputOf('ps', ['-o', 'tpgid=', '-p', String(leaderPid)]));
     return foreground === leaderPid && isSignal && /\sicanon\s/.test(settings)
       ? 'stops'

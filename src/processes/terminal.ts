@@ -12,16 +12,23 @@ import { failed } from './program-search.ts';
 import { type Exit, type Spawned, startFailure } from './spawn.ts';
 import { type StartRequest, describeLaunch } from './launch-description.ts';
 
-/** The part of the library node-pty used here. Without an encoding it delivers bytes, despite its types. */
+/**
+ * The part of the library node-pty used here. Without an encoding it delivers bytes, despite its
+ * types.
+ */
 interface Library {
   spawn(file: string, args: string[], options: object): Terminal;
 }
 
 interface Terminal {
   readonly pid: number;
-  /** The terminal's path, such as /dev/pts/3. The library's types omit this field and the next two. */
+  /**
+   * The terminal's path, such as /dev/pts/3. The library's types omit this field and the next two.
+   */
   readonly ptsName?: string;
-  /** The master side of the terminal, non-blocking. It is closed as soon as `_socket` is destroyed. */
+  /**
+   * The master side of the terminal, non-blocking. It is closed as soon as `_socket` is destroyed.
+   */
   readonly fd?: number;
   readonly _socket?: Readable;
   onData(listener: (chunk: string | Uint8Array) => void): unknown;
@@ -39,22 +46,37 @@ const signalName = (number: number): string =>
   Object.entries(osConstants.signals).find(([, each]) => each === number)?.[0] ?? `SIG${number}`;
 const NO_TERMINALS =
   'this node has no pseudo-terminals: the library node-pty does not load here. Nothing was run.';
-/** At this much unread output, reading pauses. The limit is high because output is lost on an exit while paused. */
+/**
+ * At this much unread output, reading pauses. The limit is high because output is lost on an exit
+ * while paused.
+ */
 const READ_AHEAD_BYTES = 1024 * 1024;
-/** The library reports an exit only once no process holds the terminal. So this code polls, ever less often. */
+/**
+ * The library reports an exit only once no process holds the terminal. So this code polls, ever
+ * less often.
+ */
 const POLL_MS_MIN = 4;
 const POLL_MS_MAX = 50;
 const POLL_SHARE_OF_AGE = 0.05;
-/** After the exit, the last output is still on its way. It is complete when nothing has come for this long. */
+/**
+ * After the exit, the last output is still on its way. It is complete when nothing has come for
+ * this long.
+ */
 const SILENT_MS = 10;
-/** A background process may go on writing to the terminal. After this many checks it is no longer waited for. */
+/**
+ * A background process may go on writing to the terminal. After this many checks it is no longer
+ * waited for.
+ */
 const POLLS_AFTER_EXIT_MAX = 50;
 const DEFAULT_TERM = 'xterm-256color';
 const END_OF_INPUT = Buffer.from([4]);
 /** If a terminal's input buffer is full, the write is retried after this long. */
 const FULL_RETRY_MS = 2;
 
-/** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
+/**
+ * Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is
+ * stdout.
+ */
 export async function spawnTerminal(
   start: StartRequest,
   size: TerminalSize,
@@ -73,7 +95,8 @@ export async function spawnTerminal(
     const held = holdOpen(terminal, log);
     const { pid, ptsName } = terminal;
     const { user } = order;
-    // The job's user must be able to open the terminal by its name, which is known only a moment after the start.
+    // The job's user must be able to open the terminal by its name, which is known only a moment
+    // after the start.
     if (user !== null && process.geteuid?.() === 0 && ptsName !== undefined)
       tryOrWarn(log, 'cannot give a terminal to its user', { pid }, () =>
         chownSync(ptsName, user.uid, user.gid),
@@ -84,7 +107,10 @@ export async function spawnTerminal(
   }
 }
 
-/** GPG_TTY names the submitter's terminal. Without it, GnuPG asks for a passphrase on the command's own terminal. */
+/**
+ * GPG_TTY names the submitter's terminal. Without it, GnuPG asks for a passphrase on the command's
+ * own terminal.
+ */
 const withoutGpgTty = (env: RunnerRun['env']): RunnerRun['env'] =>
   Object.fromEntries(Object.entries(env).filter(([name]) => name !== 'GPG_TTY'));
 
@@ -93,7 +119,10 @@ function loadLibrary(log: Logger): Library | null {
   return tryOrWarn(log, 'there are no pseudo-terminals', {}, load) ?? null;
 }
 
-/** Opens the terminal's slave side. While no process has it open, node-pty loses output (measured: up to 14 KiB). */
+/**
+ * Opens the terminal's slave side. While no process has it open, node-pty loses output (measured:
+ * up to 14 KiB).
+ */
 function holdOpen({ pid, ptsName }: Terminal, log: Logger): number | null {
   if (ptsName === undefined) return null;
   // The command may have exited already.
@@ -101,7 +130,10 @@ function holdOpen({ pid, ptsName }: Terminal, log: Logger): number | null {
   return tryOrWarn(log, 'cannot hold a terminal', { pid }, open) ?? null;
 }
 
-/** Finds out when the command exits, which the library reports too late. `onSilent` follows its last output. */
+/**
+ * Finds out when the command exits, which the library reports too late. `onSilent` follows its last
+ * output.
+ */
 function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () => void) {
   const startMs = performance.now();
   let hasExited = false;
@@ -130,8 +162,8 @@ function watchExit(terminal: Terminal, chunksRead: () => number, onSilent: () =>
 }
 
 /**
- * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes on after it was
- * closed, when its descriptor may be that of another job's terminal or log.
+ * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes
+ * on after it was closed, when its descriptor may be that of another job's terminal or log.
  */
 function writeInput(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => void): void {
   const { fd, _socket: socket } = terminal;
@@ -148,7 +180,10 @@ function writeInput(terminal: Terminal, bytes: Uint8Array, done: (error?: Error)
   done();
 }
 
-/** Wraps a terminal as the streams and the exit of a command. @param heldFd from `holdOpen`; closed after the exit */
+/**
+ * Wraps a terminal as the streams and the exit of a command.
+ * @param heldFd from `holdOpen`; closed after the exit
+ */
 function wrapTerminal(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
   let isOver = false;
   let chunks = 0;

@@ -1,5 +1,6 @@
-// Messages between a client and its daemon on `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there
-// carry jobs' output and input. "Credit" is the number of bytes that a stream's receiver allows (stream-mux.ts).
+// Messages between a client and its daemon on `MESHWORK_HOME/control.sock`, framed by framing.ts.
+// Stream frames there carry jobs' output and input. "Credit" is the number of bytes that a stream's
+// receiver allows (stream-mux.ts).
 import { z } from 'zod';
 import { DAY_MS } from '../util/index.ts';
 import { INVITE_TTL_MS_MAX } from './limits.ts';
@@ -32,11 +33,17 @@ import { upgradeEndSchema, type UpgradeResult, upgradeStepSchema } from './upgra
 export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;
 export const ESTIMATES_MAX = 20_000;
-/** The shortest term of a membership. Receivers tolerate a day of clock skew, so less would mean little. */
+/**
+ * The shortest term of a membership. Receivers tolerate a day of clock skew, so less would mean
+ * little.
+ */
 const TERM_MS_MIN = DAY_MS;
 const TERM_MS_MAX = 3650 * DAY_MS;
 const address = z.string().min(1).max(300);
-/** A node's name, or the beginning of its id. The lookup validates it, and the frame size bounds its length. */
+/**
+ * A node's name, or the beginning of its id. The lookup validates it, and the frame size bounds its
+ * length.
+ */
 const typedNode = z.string();
 
 export const submitParamsSchema = z.object({
@@ -51,7 +58,10 @@ export const submitParamsSchema = z.object({
 const jobName = z.string().min(1).max(64);
 
 const absolutePath = z.string().max(PATH_CHARS_MAX).startsWith('/');
-/** The files or folders to which `apply` or `undo` is limited. Without them: all that the job changed. */
+/**
+ * The files or folders to which `apply` or `undo` is limited. Without them: all that the job
+ * changed.
+ */
 const shelfPaths = z.array(absolutePath).min(1).max(SHELF_PATHS_MAX).optional();
 /** Without `job`: the last job that changed files in the project around `cwd`. */
 const jobInProject = { job: jobName.optional(), cwd: absolutePath };
@@ -68,35 +78,64 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('status', {}),
   request('settings', {}),
   request('doctor', {}),
-  /** The client's environment, for its later jobs. Without it (earlier releases) they get a login environment. */
+  /**
+   * The client's environment, for its later jobs. Without it (earlier releases) they get a login
+   * environment.
+   */
   request('environment', { variables: clientEnvironmentSchema }),
   request('submit', submitParamsSchema.shape),
   request('explain', { spec: jobSpecSchema }),
-  /** Asks whether automatic routing keeps a command here without a slot. Looks at no project and no other node. */
+  /**
+   * Asks whether automatic routing keeps a command here without a slot. Looks at no project and no
+   * other node.
+   */
   request('classify', { spec: jobSpecSchema }),
-  /** Asks whether a test suite is split automatically. With `took_ms` it has just run unsplit, and may get a hint. */
+  /**
+   * Asks whether a test suite is split automatically. With `took_ms` it has just run unsplit, and
+   * may get a hint.
+   */
   request('split_offer', { spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() }),
-  /** Reports that a command with MESHWORK=off is about to run here without a job (`exit_code` null), or has ended. */
+  /**
+   * Reports that a command with MESHWORK=off is about to run here without a job (`exit_code` null),
+   * or has ended.
+   */
   request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
-  /** Removes the mark that keeps a command on this machine (jobs/origin/command-marks.ts), so it can be sent again. */
+  /**
+   * Removes the mark that keeps a command on this machine (jobs/origin/command-marks.ts), so it can
+   * be sent again.
+   */
   request('unmark', { id: z.string().max(64) }),
   request('cancel', { job: jobName }),
-  /** Sent before `cancel`: the first signal that the command gets. A daemon of the first release refuses this. */
+  /**
+   * Sent before `cancel`: the first signal that the command gets. A daemon of the first release
+   * refuses this.
+   */
   request('signal', { job: jobIdSchema, signal: stopSignalSchema }),
-  /** Sent after a lost connection, to read on from these offsets of a foreground job. Answered like `submit`. */
+  /**
+   * Sent after a lost connection, to read on from these offsets of a foreground job. Answered like
+   * `submit`.
+   */
   request('attach', {
     job: jobIdSchema,
     streams: z.object({ stdout: streamIdSchema, stderr: streamIdSchema }),
-    /** Terminal input continues on this stream. Other stdin does so only if none of it was read yet. */
+    /**
+     * Terminal input continues on this stream. Other stdin does so only if none of it was read yet.
+     */
     stdin_stream: streamIdSchema.optional(),
     stdout_offset: z.int().nonnegative(),
     stderr_offset: z.int().nonnegative(),
     window_bytes: z.int().positive(),
   }),
-  /** The client stops reading. The job goes on in the background, and its `submit` is answered unfinished. */
+  /**
+   * The client stops reading. The job goes on in the background, and its `submit` is answered
+   * unfinished.
+   */
   request('detach', { job: jobIdSchema }),
   request('resize', { job: jobIdSchema, size: terminalSizeSchema }),
-  /** Types into, resizes or suspends any job of the mesh. `stop` and `continue` wait until it runs and is reachable. */
+  /**
+   * Types into, resizes or suspends any job of the mesh. `stop` and `continue` wait until it runs
+   * and is reachable.
+   */
   request('steer', { job: jobName, steering: steeringSchema }),
   request('jobs', { all: z.boolean() }),
   /** Lists the open ports of this node's jobs. With `close`, that port is closed first. */
@@ -125,26 +164,39 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   /** If the job's project was renamed, the daemon finds it by `cwd`. */
   request('apply', { job: jobName, paths: shelfPaths, cwd: absolutePath.optional() }),
   request('undo', { ...jobInProject, paths: shelfPaths }),
-  /** `offset` is the index of the first file. The answer holds as many files as fit into a frame. */
+  /**
+   * `offset` is the index of the first file. The answer holds as many files as fit into a frame.
+   */
   request('diff', { ...jobInProject, offset: z.int().nonnegative().optional() }),
   /** Lists trees that this node keeps for others, and what it remembers of its own projects. */
   request('workspaces', {
-    /** Also find the only copies in these trees, and in this node's trees on linked nodes. That reads all their files. */
+    /**
+     * Also find the only copies in these trees, and in this node's trees on linked nodes. That
+     * reads all their files.
+     */
     proves: z.boolean().optional(),
   }),
-  /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
+  /**
+   * `names` are those that `workspaces` shows. An empty list removes all trees that no job uses.
+   */
   request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
   /** Compares the project around `cwd` with its tree on that node, or with all its trees. */
   request('workspaces_check', { cwd: absolutePath, node: typedNode.optional() }),
   /** Where that node keeps the tree that the commands of the project around `cwd` share. */
   request('tree_root', { cwd: absolutePath, node: nodeIdSchema }),
-  /** The temporary project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
+  /**
+   * The temporary project of `doctor --try` on that node. It is deleted once it `is_over` or this
+   * client has gone.
+   */
   request('passing_project', {
     root: z.string().max(PATH_CHARS_MAX),
     node: nodeIdSchema,
     is_over: z.boolean(),
   }),
-  /** Sets whether a project's secret files (absolute or relative to `cwd`) and variables are sent, or lists them. */
+  /**
+   * Sets whether a project's secret files (absolute or relative to `cwd`) and variables are sent,
+   * or lists them.
+   */
   request('secrets', {
     cwd: z.string().max(4096),
     decision: z.enum(['send', 'skip', 'ask']),
@@ -159,7 +211,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('join', {
     token: z.string().max(4096),
     peers: z.array(address).max(PEERS_MAX),
-    /** Temporary addresses of the inviter, such as a tunnel's. They serve only the pairing and the first link. */
+    /**
+     * Temporary addresses of the inviter, such as a tunnel's. They serve only the pairing and the
+     * first link.
+     */
     passing_peers: z.array(address).max(PEERS_MAX).optional(),
     submit_only: z.boolean(),
     /** The name that the node has from its next start on. */
@@ -171,9 +226,15 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('drain', { node: typedNode.optional(), drain: z.boolean() }),
   request('upgrade', { node: nodeIdSchema, step: upgradeStepSchema }),
   request('upgrade_ended', upgradeEndSchema.shape),
-  /** Links to another member anew, by the first of these addresses that answers; it is kept for later links. */
+  /**
+   * Links to another member anew, by the first of these addresses that answers; it is kept for
+   * later links.
+   */
   request('reach', { node: nodeIdSchema, peers: z.array(address).min(1).max(PEERS_MAX) }),
-  /** `force`: even if the others have no admin then. `purge`: MESHWORK_HOME is removed next, so no new key is made. */
+  /**
+   * `force`: even if the others have no admin then. `purge`: MESHWORK_HOME is removed next, so no
+   * new key is made.
+   */
   request('leave', {
     force: z.boolean().optional(),
     purge: z.boolean().optional(),
@@ -201,7 +262,10 @@ export interface ApiErrorBody {
 }
 
 export type ApiDaemonMessage =
-  /** With `rounds`, the daemon supports `paths` of `apply` and `sync.live` of a job. Earlier releases ignore both. */
+  /**
+   * With `rounds`, the daemon supports `paths` of `apply` and `sync.live` of a job. Earlier
+   * releases ignore both.
+   */
   | {
       readonly t: 'hello';
       readonly protocol: number;
@@ -220,8 +284,9 @@ export type ApiDaemonMessage =
       readonly error: ApiErrorBody;
     }
   /**
-   * The last message of a daemon that shuts down cleanly. `comes_back`: another daemon takes over its jobs at once.
-   * `last_request`: it has acted on no request with a higher id, and will not. Earlier releases leave this out.
+   * The last message of a daemon that shuts down cleanly. `comes_back`: another daemon takes over
+   * its jobs at once. `last_request`: it has acted on no request with a higher id, and will not.
+   * Earlier releases leave this out.
    */
   | { readonly t: 'bye'; readonly comes_back: boolean; readonly last_request?: number };
 
@@ -239,9 +304,15 @@ export type JobEvent =
       readonly away?: NodeAway | null;
     };
 
-/** What the client of a group is told. Events may be repeated, and all come before the group's own result. */
+/**
+ * What the client of a group is told. Events may be repeated, and all come before the group's own
+ * result.
+ */
 export type GroupEvent =
-  /** This many items have started, and no more will. `sizes` has the output bytes of each but the last. */
+  /**
+   * This many items have started, and no more will. `sizes` has the output bytes of each but the
+   * last.
+   */
   | {
       readonly kind: 'begun';
       readonly count: number;
@@ -251,7 +322,10 @@ export type GroupEvent =
     }
   | { readonly kind: 'item'; readonly index: number; readonly run: RunObject };
 
-/** A job's result (docs/cli.md): the fields of result-fields.ts, and these. The client fills in `stdout`, `stderr`. */
+/**
+ * A job's result (docs/cli.md): the fields of result-fields.ts, and these. The client fills in
+ * `stdout`, `stderr`.
+ */
 export interface RunObject extends Readonly<
   Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>
 > {
@@ -266,7 +340,10 @@ export interface RunObject extends Readonly<
   readonly next?: string;
   /** The outcome was first reported as unknown and came later. */
   readonly late?: true;
-  /** How long the same work took in earlier runs on this node. Absent if it ran here, or if no runs show that. */
+  /**
+   * How long the same work took in earlier runs on this node. Absent if it ran here, or if no runs
+   * show that.
+   */
   readonly here_ms?: number;
 }
 
@@ -288,7 +365,10 @@ export interface JobsReport {
 
 export type ReportedLoad = { readonly [K in keyof Pick<Load, ReportedLoadName>]: number | null };
 
-/** The measured speed of the link to a node. The rate is known only once the link has been saturated. */
+/**
+ * The measured speed of the link to a node. The rate is known only once the link has been
+ * saturated.
+ */
 export interface ReportedSpeed {
   readonly rtt_ms?: number;
   readonly link_bytes_per_s?: number;
@@ -315,11 +395,19 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   readonly protocol?: number;
   readonly roles: readonly string[];
   readonly facts?: 'overridden';
-  /** Present only if commands of other nodes don't see their projects at the projects' own paths there. */
+  /**
+   * Present only if commands of other nodes don't see their projects at the projects' own paths
+   * there.
+   */
   readonly other_paths?: true;
-  /** Present only if its daemon was told to stop, and said so. `state` is `suspect` or `dead` then. */
+  /**
+   * Present only if its daemon was told to stop, and said so. `state` is `suspect` or `dead` then.
+   */
   readonly stopped?: true;
-  /** Present only while its daemon makes way for another, as at `restart` and `upgrade`, and that is not overdue. */
+  /**
+   * Present only while its daemon makes way for another, as at `restart` and `upgrade`, and that is
+   * not overdue.
+   */
   readonly restarting?: true;
   /** Present only while it is out of reach with a job of this node. */
   readonly away?: NodeAway;
@@ -341,15 +429,23 @@ export interface ExplainCandidate extends ReportedSpeed {
   /** Estimated time until the job is finished. The lowest score wins. */
   readonly score_s: number;
   readonly terms: Readonly<Record<string, number>>;
-  /** How many times longer the command takes there than here, both idle. The source is earlier runs or the cores. */
+  /**
+   * How many times longer the command takes there than here, both idle. The source is earlier runs
+   * or the cores.
+   */
   readonly slowness: number;
   readonly slowness_source: 'history' | 'cores';
   /** Bytes of the project that the node lacks; null if no files are sent. */
   readonly sync_bytes: number | null;
   readonly chosen: boolean;
-  /** Present if the command would wait for memory there: how much the running commands leave free. */
+  /**
+   * Present if the command would wait for memory there: how much the running commands leave free.
+   */
   readonly memory_room_bytes?: number;
-  /** Present if the project has build folders that don't travel to that node. They are relative to the job's directory. */
+  /**
+   * Present if the project has build folders that don't travel to that node. They are relative to
+   * the job's directory.
+   */
   readonly lacked_builds?: readonly string[];
 }
 
@@ -363,7 +459,10 @@ export interface ExplainReport {
   readonly would_run_on: string | null;
   readonly would_run_on_id: string | null;
   readonly route: string;
-  /** Expected duration on this node when idle, from earlier runs or by its class; null if no node can run it. */
+  /**
+   * Expected duration on this node when idle, from earlier runs or by its class; null if no node
+   * can run it.
+   */
   readonly expected: {
     readonly seconds_here: number;
     readonly source: 'history' | 'class';
@@ -386,7 +485,10 @@ export interface SplitOffer {
 export interface InviteReport {
   readonly token: string;
   readonly expires_in_s: number;
-  /** How long the newcomer stays a member, as requested. Earlier releases omit it: their newcomers stay for ever. */
+  /**
+   * How long the newcomer stays a member, as requested. Earlier releases omit it: their newcomers
+   * stay for ever.
+   */
   readonly term_ms?: number;
   readonly notices: readonly string[];
 }
@@ -422,7 +524,10 @@ export interface DrainReport extends PromoteReport {
   readonly draining: boolean;
 }
 
-/** What `up` compares with its own options. Daemons of earlier releases leave out the optional settings. */
+/**
+ * What `up` compares with its own options. Daemons of earlier releases leave out the optional
+ * settings.
+ */
 export interface SettingsReport {
   readonly name: string;
   /** The `HOST:PORT` that was requested, so port 0 is not replaced by the real port. */
@@ -454,7 +559,10 @@ export interface WorkspaceReport {
   readonly bytes: number;
   /** Milliseconds since 1970. */
   readonly used_ms: number;
-  /** The paths that existed only here when that was last looked for. Absent if the daemon is of an earlier release. */
+  /**
+   * The paths that existed only here when that was last looked for. Absent if the daemon is of an
+   * earlier release.
+   */
   readonly only_copies?: readonly string[];
 }
 
@@ -472,9 +580,15 @@ export interface WorkspacesReport {
   readonly workspaces: readonly WorkspaceReport[];
   /** Absent if the daemon is of an earlier release. */
   readonly projects?: readonly OwnProjectReport[];
-  /** Ended jobs whose origins have not fetched their results and changes. Absent if the daemon is older. */
+  /**
+   * Ended jobs whose origins have not fetched their results and changes. Absent if the daemon is
+   * older.
+   */
   readonly unfetched?: readonly string[];
-  /** Only with `proves`: for each tree with only copies, a line that names them and says how to save them. */
+  /**
+   * Only with `proves`: for each tree with only copies, a line that names them and says how to save
+   * them.
+   */
   readonly losses?: readonly string[];
   /** The size of all that is stored beside the trees. */
   readonly store_bytes: number;
@@ -507,7 +621,10 @@ export interface DiffFile {
 
 export interface DiffReport {
   readonly job: string;
-  /** The project's folder, in which the paths lie. Absent if nothing of the job is kept, or the daemon is older. */
+  /**
+   * The project's folder, in which the paths lie. Absent if nothing of the job is kept, or the
+   * daemon is older.
+   */
   readonly root?: string;
   readonly notices: readonly string[];
   /** Lines for people about branches and stashes. */
@@ -558,14 +675,20 @@ export interface ApiResults {
   };
   readonly job: JobRecord;
   readonly wait: JobRecord;
-  /** `job` is the whole id. `run_again`: a new attempt began while this one was followed. Read that one from 0. */
+  /**
+   * `job` is the whole id. `run_again`: a new attempt began while this one was followed. Read that
+   * one from 0.
+   */
   readonly logs: LogRead & {
     readonly job: string;
     readonly attempt: number;
     readonly run_again: number | null;
   };
   readonly estimate: { readonly seconds: readonly (number | null)[] };
-  /** `flags`: the options of `up` that the daemon had. If not `detached`, its caller must start the next one. */
+  /**
+   * `flags`: the options of `up` that the daemon had. If not `detached`, its caller must start the
+   * next one.
+   */
   readonly restart: {
     readonly jobs_running: number;
     readonly flags: readonly string[];
@@ -574,7 +697,10 @@ export interface ApiResults {
     readonly detached: boolean;
   };
   readonly apply: ApplyReport;
-  /** In `changes`, `returned` lists restored paths, `deleted` removed ones, and `conflicts` those not undone. */
+  /**
+   * In `changes`, `returned` lists restored paths, `deleted` removed ones, and `conflicts` those
+   * not undone.
+   */
   readonly undo: ApplyReport;
   readonly diff: DiffReport;
   readonly workspaces: WorkspacesReport;
@@ -584,7 +710,10 @@ export interface ApiResults {
     readonly notices: readonly string[];
   };
   readonly workspaces_check: AuditReport;
-  /** The real paths of the project and of its tree. Null without a project or a tree, or if the node does not say. */
+  /**
+   * The real paths of the project and of its tree. Null without a project or a tree, or if the node
+   * does not say.
+   */
   readonly tree_root: { readonly roots: { readonly here: string; readonly there: string } | null };
   readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;

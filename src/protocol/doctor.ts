@@ -32,9 +32,15 @@ export interface PeerFindings {
   /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;
   readonly dials: readonly DialAnswer[];
-  /** Present only if the peer has no link, and the first dial since the loss or the daemon's start has not ended. */
+  /**
+   * Present only if the peer has no link, and the first dial since the loss or the daemon's start
+   * has not ended.
+   */
   readonly dialling?: true;
-  /** Why the peer shares no protocol version with this node, or was refused, as a phrase to follow its name. */
+  /**
+   * Why the peer shares no protocol version with this node, or was refused, as a phrase to follow
+   * its name.
+   */
   readonly refused: string | null;
   readonly version: string | null;
   readonly protocol: number | null;
@@ -43,7 +49,10 @@ export interface PeerFindings {
   readonly overloaded_ms: number | null;
 }
 
-/** The daemon's report, which the client of `doctor` evaluates. A nullable text says what is wrong, if anything. */
+/**
+ * The daemon's report, which the client of `doctor` evaluates. A nullable text says what is wrong,
+ * if anything.
+ */
 export interface DoctorReport {
   readonly id: string;
   readonly name: string;
@@ -63,7 +72,10 @@ export interface DoctorReport {
   readonly admins: readonly string[];
   /** Hash of the last line that was written to the audit log. */
   readonly audit_last: string;
-  /** Says which entries are missing from the audit log. It is printed after the log's name. Older daemons omit it. */
+  /**
+   * Says which entries are missing from the audit log. It is printed after the log's name. Older
+   * daemons omit it.
+   */
   readonly audit_loss?: string | null;
   /** On a Mac: what to allow if connections to the local network fail. Older daemons don't tell. */
   readonly local_network?: string | null;

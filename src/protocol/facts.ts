@@ -1,4 +1,5 @@
-// What a node says of itself in its signed member record. Load changes more often and is sent in heartbeats.
+// What a node says of itself in its signed member record. Load changes more often and is sent in
+// heartbeats.
 import { z } from 'zod';
 import { type Load, LOAD_FIELDS, LOAD_NAMES, LOAD_TEXT_CHARS_MAX } from './load-fields.ts';
 import { nodeNameSchema } from './trust.ts';
@@ -25,8 +26,8 @@ export const factsSchema = z.object({
   slots: z.int().min(0).max(SLOTS_MAX),
   memory_bytes: z.number().nonnegative(),
   /**
-   * Executables on the PATH of jobs, with their versions. An unknown version is '' and fits any other.
-   * Further versions that a version manager has installed are named like `node@22.1.0`.
+   * Executables on the PATH of jobs, with their versions. An unknown version is '' and fits any
+   * other. Further versions that a version manager has installed are named like `node@22.1.0`.
    */
   tools: z.record(toolName, version).refine((tools) => Object.keys(tools).length <= TOOLS_MAX, {
     message: `more than ${TOOLS_MAX} tools`,

@@ -1,4 +1,5 @@
-// Frames on `control.sock` and `runner.sock`: `u32 length of the rest, big endian | u8 channel | body`.
+// Frames on `control.sock` and `runner.sock`: `u32 length of the rest, big endian | u8 channel |
+// body`.
 /** The body is one JSON message in UTF-8. */
 export const CHANNEL_CONTROL = 0;
 /** The body is one stream frame. */
@@ -24,13 +25,21 @@ export function encodeFramePrefix(channel: Channel, bodyBytes: number): Uint8Arr
 /** How the frames of one kind of stream begin. */
 export interface FrameFormat<Head> {
   readonly headBytes: number;
-  /** @returns what a frame's head says, or what is wrong with it. No memory is taken for a body before this check. */
+  /**
+   * @returns what a frame's head says, or what is wrong with it. No memory is taken for a body
+   *   before this check.
+   */
   readonly readHead: (head: DataView) => (Head & { readonly bodyBytes: number }) | string;
-  /** Whether a body may share its chunk's memory. If not, it gets its own buffer, which can move to another thread. */
+  /**
+   * Whether a body may share its chunk's memory. If not, it gets its own buffer, which can move to
+   * another thread.
+   */
   readonly mayShareChunk?: boolean;
 }
 
-/** Cuts a byte stream into frames, each a head of fixed size and a body whose size the head names. */
+/**
+ * Cuts a byte stream into frames, each a head of fixed size and a body whose size the head names.
+ */
 export class FrameReader<Head> {
   readonly #format: FrameFormat<Head>;
   readonly #head: Uint8Array;

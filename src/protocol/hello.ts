@@ -4,17 +4,29 @@ import { err, isMeshId, type MeshId, ok, parseJson, type Result } from '../util/
 import type { ProtocolRange } from './version.ts';
 import { nodeNameSchema } from './trust.ts';
 
-/** Subprotocols of the WebSocket upgrade. Their number is not the version of the messages (version.ts). */
+/**
+ * Subprotocols of the WebSocket upgrade. Their number is not the version of the messages
+ * (version.ts).
+ */
 export const CONTROL_SUBPROTOCOL = 'meshwork.control.1';
 export const BULK_SUBPROTOCOL = 'meshwork.bulk.1';
-/** For pairing: one request of at most PAIR_REQUEST_BYTES_MAX and one reply. An unknown key may use nothing else. */
+/**
+ * For pairing: one request of at most PAIR_REQUEST_BYTES_MAX and one reply. An unknown key may use
+ * nothing else.
+ */
 export const PAIR_SUBPROTOCOL = 'meshwork.pair.1';
 export const LINK_PATH = '/meshwork';
-/** The status text of a refused WebSocket upgrade if the node's key was revoked. Others get the usual text. */
+/**
+ * The status text of a refused WebSocket upgrade if the node's key was revoked. Others get the
+ * usual text.
+ */
 export const REVOKED_TEXT = 'Revoked';
 /** Sent with the upgrade of a bulk socket: the `link_id` of its control socket. */
 export const LINK_ID_HEADER = 'x-meshwork-link';
-/** Label of the TLS exporter (RFC 8446 §7.5) that pairing proofs include, with an empty context and 32 bytes. */
+/**
+ * Label of the TLS exporter (RFC 8446 §7.5) that pairing proofs include, with an empty context and
+ * 32 bytes.
+ */
 export const PAIR_EXPORTER_LABEL = 'EXPORTER-meshwork-pair-1';
 export const PAIR_EXPORTER_BYTES = 32;
 export const PAIR_REQUEST_BYTES_MAX = 4096;
@@ -23,15 +35,24 @@ export const HELLO_CHARS_MAX = 4096;
 /** 128 random bits in base32. */
 export const LINK_ID = /^[a-z2-7]{26}$/;
 
-/** The first message, from both sides, on a link's control socket (JSON messages; the bulk socket carries bytes). */
+/**
+ * The first message, from both sides, on a link's control socket (JSON messages; the bulk socket
+ * carries bytes).
+ */
 export const helloSchema = z.object({
   type: z.literal('hello'),
   protocol: z.int().nonnegative(),
   mesh: z.string().refine(isMeshId, 'not a mesh id'),
-  /** The incarnation with which the node's process started. A newer process of the node has a higher one. */
+  /**
+   * The incarnation with which the node's process started. A newer process of the node has a higher
+   * one.
+   */
   incarnation: z.int().nonnegative(),
   name: nodeNameSchema,
-  /** Whether commands there see projects at the projects' own paths. Not sent to nodes of the first release. */
+  /**
+   * Whether commands there see projects at the projects' own paths. Not sent to nodes of the first
+   * release.
+   */
   own_paths: z.boolean().optional(),
   /** Chosen by the side that dials, repeated by the other. */
   link_id: z.string().regex(LINK_ID),
@@ -47,7 +68,9 @@ export const helloRefusalSchema = z.object({
 });
 export type HelloRefusal = z.infer<typeof helloRefusalSchema>;
 
-/** The beginning of every version's hello, read first because later versions may have other fields. */
+/**
+ * The beginning of every version's hello, read first because later versions may have other fields.
+ */
 const versionSchema = z.object({ type: z.literal('hello'), protocol: z.int().nonnegative() });
 
 export type HelloFault =

@@ -1,4 +1,5 @@
-// Which of the submitter's variables every job inherits, and how exported bash functions and make's flags are treated.
+// Which of the submitter's variables every job inherits, and how exported bash functions and make's
+// flags are treated.
 type Variables = Readonly<Record<string, string | undefined>>;
 
 const INHERITED = /^(LANG|LC_[A-Z]+|TZ|TERM|CI|NODE_ENV)$/;
@@ -26,7 +27,10 @@ export function variableNameFault(name: string): string | null {
 export type Functions = Readonly<Record<string, string>>;
 
 export const FUNCTION_NAME = /^[\p{L}\d_.:@+][\p{L}\d_.:@+-]{0,254}$/u;
-/** The variable in which bash exports a function. Red Hat's and Apple's builds have used other spellings. */
+/**
+ * The variable in which bash exports a function. Red Hat's and Apple's builds have used other
+ * spellings.
+ */
 const EXPORTED = /^(?:BASH_FUNC_(.+)(?:%%|\(\))|__BASH_FUNC<(.+)>\(\))$/;
 export const variableOfFunction = (name: string): string => `BASH_FUNC_${name}%%`;
 
@@ -36,14 +40,20 @@ export function functionIn(variable: string): string {
   return usual ?? ofApple ?? '';
 }
 
-/** Whether a function hands the program of its own name to meshwork: `make() { meshwork run -- make "$@"; }`. */
+/**
+ * Whether a function hands the program of its own name to meshwork:
+ * `make() { meshwork run -- make "$@"; }`.
+ */
 function isWrapper(name: string, body: string): boolean {
   const words = body.split(/[\s;&|()"']+/);
   const at = words.findIndex((word) => word === 'meshwork' || word.endsWith('/meshwork'));
   return at >= 0 && words.slice(at + 1).some((word) => word === name || word.includes('FUNCNAME'));
 }
 
-/** Drops wrapper functions, which would hand a command to meshwork again and again and never start the program. */
+/**
+ * Drops wrapper functions, which would hand a command to meshwork again and again and never start
+ * the program.
+ */
 export function withoutWrappers<T extends Variables>(variables: T): T {
   const kept = Object.entries(variables).filter(([variable, body = '']) => {
     const name = functionIn(variable);
@@ -66,9 +76,11 @@ const MAKE_VARIABLES = ['MAKEFLAGS', 'MFLAGS', 'GNUMAKEFLAGS', 'CARGO_MAKEFLAGS'
 const JOB_SERVER = /(?:^| )--jobserver-(?:auth|fds|style)=(?:\\.|[^ ])*/g;
 
 /**
- * Removes the job server of a make that called meshwork: no job inherits the server's descriptors, and no other node
- * has its pipe. The `-j` that remains makes an inner make start a server of its own.
- * @param cpus gives the number for a bare `-j`, which would mean no limit. Cargo and make before 4.2 pass no number
+ * Removes the job server of a make that called meshwork: no job inherits the server's descriptors,
+ * and no other node has its pipe. The `-j` that remains makes an inner make start a server of its
+ * own.
+ * @param cpus gives the number for a bare `-j`, which would mean no limit. Cargo and make before
+ *   4.2 pass no number
  */
 export function withoutJobServer<T extends Variables>(variables: T, cpus: () => number): T {
   const changed = MAKE_VARIABLES.flatMap((name) => {

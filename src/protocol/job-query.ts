@@ -1,5 +1,5 @@
-// Requests ("questions") to another node, mostly about its jobs, on the link's control socket. Only nodes with the role
-// `submit` or `admin` get answers.
+// Requests ("questions") to another node, mostly about its jobs, on the link's control socket. Only
+// nodes with the role `submit` or `admin` get answers.
 import { z } from 'zod';
 import { onlyCopiesSchema, TREES_REPORTED_MAX } from './sync/only-copies.ts';
 import { projectKeySchema } from './sync/tree-session.ts';
@@ -39,7 +39,10 @@ const reportedLoadSchema = z.object({
 });
 export type LoadHistoryReport = z.infer<typeof reportedLoadSchema>;
 
-/** Asks for the jobs that are unfinished, or ended since a time on the asked node's clock. The newest come first. */
+/**
+ * Asks for the jobs that are unfinished, or ended since a time on the asked node's clock. The
+ * newest come first.
+ */
 export const watchShape = {
   since_ms: wallMsSchema,
   /** For the next page: only jobs with smaller ids. */
@@ -51,15 +54,24 @@ export const watchShape = {
 };
 
 export const jobQuestionSchema = z.discriminatedUnion('kind', [
-  /** Answered with `records` of jobs submitted or run there, unfinished first. Without `all`, few finished ones. */
+  /**
+   * Answered with `records` of jobs submitted or run there, unfinished first. Without `all`, few
+   * finished ones.
+   */
   z.object({ kind: z.literal('list'), all: z.boolean() }),
-  /** Answered with `records` whose ids begin with `prefix`. If such a job was dropped, `dropped_ms` says when. */
+  /**
+   * Answered with `records` whose ids begin with `prefix`. If such a job was dropped, `dropped_ms`
+   * says when.
+   */
   z.object({ kind: z.literal('find'), prefix }),
   /** Sent to the origin. Answered with the job once it has finished, or after `wait_ms`. */
   z.object({ kind: z.literal('wait'), job: jobIdSchema, wait_ms: z.int().min(0).max(60_000) }),
   /** Sent to the origin or, if that can't be reached, to the executor. Answered with the job. */
   z.object({ kind: z.literal('cancel'), job: jobIdSchema }),
-  /** Sent to an executor. Output from `offset` on goes into the asker's bulk stream; the answer comes at its end. */
+  /**
+   * Sent to an executor. Output from `offset` on goes into the asker's bulk stream; the answer
+   * comes at its end.
+   */
   z.object({
     kind: z.literal('read'),
     ...attemptShape,
@@ -73,24 +85,41 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('steer'), ...attemptShape, steering: steeringSchema }),
   /** Since version 3. Answered with `records`, `now_ms` and, if asked for, `load`. */
   z.object({ kind: z.literal('watch'), ...watchShape }),
-  /** The asker leaves for good. Answered without records once its jobs, output and files are gone. Since version 2. */
+  /**
+   * The asker leaves for good. Answered without records once its jobs, output and files are gone.
+   * Since version 2.
+   */
   z.object({
     kind: z.literal('forget'),
     /** Since version 5, trees with only copies stay, unless the asker gives these up. */
     gives_up: z.boolean().optional(),
   }),
-  /** Since version 5: which files exist only in the asker's trees there. Answered by `only_copies`. */
+  /**
+   * Since version 5: which files exist only in the asker's trees there. Answered by `only_copies`.
+   */
   z.object({ kind: z.literal('only_copies') }),
-  /** Since version 5: where the shared tree of this project of the asker lies there. Answered by `tree_root`. */
+  /**
+   * Since version 5: where the shared tree of this project of the asker lies there. Answered by
+   * `tree_root`.
+   */
   z.object({ kind: z.literal('tree_root'), project: projectKeySchema }),
-  /** Since version 5: look afresh for these programs, which a command needs. Answered by `tools`, as in the facts. */
+  /**
+   * Since version 5: look afresh for these programs, which a command needs. Answered by `tools`, as
+   * in the facts.
+   */
   z.object({
     kind: z.literal('tools'),
     names: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
   }),
-  /** Sent by an admin, since version 2: take no new jobs of others (`drain`), or take them again. Answered by `drain`. */
+  /**
+   * Sent by an admin, since version 2: take no new jobs of others (`drain`), or take them again.
+   * Answered by `drain`.
+   */
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
-  /** Since version 2: how many jobs that wait there could only run on this node. Answered by `stranded`. */
+  /**
+   * Since version 2: how many jobs that wait there could only run on this node. Answered by
+   * `stranded`.
+   */
   z.object({ kind: z.literal('stranded'), node: nodeIdSchema }),
   /** Sent by an admin, since version 4. Answered by `upgrade`. */
   z.object({ kind: z.literal('upgrade'), step: upgradeStepSchema }),
@@ -107,7 +136,10 @@ export type PlainQuestion = Exclude<
   | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'tools' | 'tree_root' | 'upgrade' }
 >;
 
-/** How a read ended. It stops at a gap of dropped output. If it starts in a gap, both offsets lie after that gap. */
+/**
+ * How a read ended. It stops at a gap of dropped output. If it starts in a gap, both offsets lie
+ * after that gap.
+ */
 export const logReadSchema = z.object({
   from: z.int().nonnegative(),
   /** Where to read on. Lies beyond the bytes that came if a gap follows them. */
@@ -155,5 +187,8 @@ export const queryMessageSchema = z.discriminatedUnion('t', [
 ]);
 export type QueryMessage = z.infer<typeof queryMessageSchema>;
 
-/** A client reads a log's size from these words of a refusal. Earlier releases send them, too, so they must stay. */
+/**
+ * A client reads a log's size from these words of a refusal. Earlier releases send them, too, so
+ * they must stay.
+ */
 export const sizeText = (bytes: number): string => `has ${countOf(bytes, 'byte')};`;

@@ -23,7 +23,10 @@ export const ROUTE_CHARS_MAX = 4 * NOTICE_CHARS_MAX;
 export const ERROR_CHARS_MAX = 8 * REASON_CHARS_MAX;
 export const TOOLS_MAX = 64;
 export const WAITS_AT_MAX = 16;
-/** The variables by which venv and conda name the active environment. A venv within conda comes first in the PATH. */
+/**
+ * The variables by which venv and conda name the active environment. A venv within conda comes
+ * first in the PATH.
+ */
 export const VENV_VARIABLES = ['VIRTUAL_ENV', 'CONDA_PREFIX'] as const;
 /** The last moment that a Date can hold (ECMA-262 §21.4.1.1). */
 const WALL_MS_MAX = 8.64e15;
@@ -36,7 +39,10 @@ export const wallMsSchema = ms;
 
 const spentMs = ms.optional();
 
-/** How long a job was in each step, all attempts together, on its origin's clock. Steps that it skipped are absent. */
+/**
+ * How long a job was in each step, all attempts together, on its origin's clock. Steps that it
+ * skipped are absent.
+ */
 export const jobTraceSchema = z.object({
   /** Time to inspect the command and its project. */
   reading_ms: spentMs,
@@ -56,7 +62,10 @@ export type JobTrace = z.infer<typeof jobTraceSchema>;
 type StepKey<K> = K extends `${infer Step}_ms` ? Step : never;
 export type TracedStep = StepKey<keyof JobTrace>;
 
-/** A tunnel between `port` on the origin's localhost and `port_there` at `node`. `leads` names the server's side. */
+/**
+ * A tunnel between `port` on the origin's localhost and `port_there` at `node`. `leads` names the
+ * server's side.
+ */
 const jobPortSchema = z.object({
   port: portSchema,
   port_there: portSchema,
@@ -66,7 +75,8 @@ const jobPortSchema = z.object({
 export type JobPort = z.infer<typeof jobPortSchema>;
 
 /**
- * Describes a job whose node is out of reach. `fate` says what happens in `in_ms` if the node stays away:
+ * Describes a job whose node is out of reach. `fate` says what happens in `in_ms` if the node stays
+ * away:
  * - `ends`: the foreground command is ended on that node;
  * - `given_up`: the origin stops waiting for the foreground command;
  * - `unknown`: the outcome of the background command counts as unknown;
@@ -77,7 +87,10 @@ const awaySchema = z.object({
   node: z.string().max(63),
   fate: z.enum(['ends', 'given_up', 'unknown', 'not_begun', 'changes_wait']),
   in_ms: ms,
-  /** Its daemon has said that another one follows, as at `restart` and `upgrade`, and that is not overdue yet. */
+  /**
+   * Its daemon has said that another one follows, as at `restart` and `upgrade`, and that is not
+   * overdue yet.
+   */
   restarting: z.literal(true).optional(),
 });
 export type NodeAway = z.infer<typeof awaySchema>;
@@ -124,7 +137,10 @@ const resultShape = mapFields(RESULT_FIELDS, (field) => fieldSchema(field, TYPES
   [Name in ResultName]: SchemaOf<ResultFields[Name], (typeof TYPES)[ResultFields[Name]['type']]>;
 };
 
-/** What a node reports of a job: the run object without output. The executor answers if the origin is out of reach. */
+/**
+ * What a node reports of a job: the run object without output. The executor answers if the origin
+ * is out of reach.
+ */
 export const jobRecordSchema = z.object({
   job: jobIdSchema,
   origin_id: nodeIdSchema,
@@ -152,9 +168,15 @@ export const jobRecordSchema = z.object({
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
   /** An unfinished job that takes no slot, so that no other job waits for it. */
   slotless: z.literal(true).optional(),
-  /** Why a job that its node has started still waits in that node's cluster. Only that node knows it. */
+  /**
+   * Why a job that its node has started still waits in that node's cluster. Only that node knows
+   * it.
+   */
   cluster_wait: text.optional(),
-  /** The mesh in which it was submitted. Absent in answers of the first release, and when it is not known. */
+  /**
+   * The mesh in which it was submitted. Absent in answers of the first release, and when it is not
+   * known.
+   */
   mesh: meshIdSchema.optional(),
   /** Absent until the job has finished, and if its origin's daemon restarted meanwhile. */
   trace: jobTraceSchema.optional(),
@@ -162,7 +184,10 @@ export const jobRecordSchema = z.object({
   batch: jobIdSchema.optional(),
   /** The group in which it ran. A group's own record names itself. */
   group: jobIdSchema.optional(),
-  /** What is needed to repeat `command`. Absent if the job had input, or options that the record does not keep. */
+  /**
+   * What is needed to repeat `command`. Absent if the job had input, or options that the record
+   * does not keep.
+   */
   again: z
     .object({
       cwd: z.string().max(PATH_CHARS_MAX),
@@ -178,7 +203,10 @@ export const jobRecordSchema = z.object({
   stopped: z.literal(true).optional(),
   /** Absent while its node is in reach. */
   away: awaySchema.optional(),
-  /** The job's result came late, and no later command of its project has reported that to the user yet. */
+  /**
+   * The job's result came late, and no later command of its project has reported that to the user
+   * yet.
+   */
   untold: z.literal(true).optional(),
 });
 export type JobRecord = z.infer<typeof jobRecordSchema>;

@@ -7,9 +7,15 @@ import { LOCK_NAME, LOCKS_MAX, PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } 
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { nodeIdSchema } from './trust.ts';
 
-/** Longer than any real command line, but below the frame limit of 1 MiB. Linux allows 128 KiB in one argument. */
+/**
+ * Longer than any real command line, but below the frame limit of 1 MiB. Linux allows 128 KiB in
+ * one argument.
+ */
 export const COMMAND_CHARS_MAX = 120_000;
-/** Enough for many short words. The frame limits their total length, and so does the executor's system. */
+/**
+ * Enough for many short words. The frame limits their total length, and so does the executor's
+ * system.
+ */
 export const ARGV_MAX = 65_536;
 export const ENV_NAMES_MAX = 256;
 export const ENV_VALUE_CHARS_MAX = 65_536;
@@ -28,7 +34,9 @@ const noNul = (text: string): boolean => !text.includes('\0');
 const NO_NUL = { message: 'holds a NUL byte, which no command can' };
 const path = z.string().min(1).max(PATH_CHARS_MAX).refine(noNul, NO_NUL);
 
-/** One argument is a shell line (`bash -c`, else `sh -c`). Several are an argv that no shell sees. */
+/**
+ * One argument is a shell line (`bash -c`, else `sh -c`). Several are an argv that no shell sees.
+ */
 export const commandSchema = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('line'),
@@ -52,7 +60,10 @@ export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
 export const groupField = { group: groupSchema.optional() };
 
-/** Strict requirements for a node. `os`, `arch`: `any` allows all; automatic routing reads null as the origin's. */
+/**
+ * Strict requirements for a node. `os`, `arch`: `any` allows all; automatic routing reads null as
+ * the origin's.
+ */
 export const requirementsSchema = z.object({
   os: z.enum([...OS_NAMES, 'any']).nullable(),
   arch: z.enum([...ARCH_NAMES, 'any']).nullable(),
@@ -64,9 +75,14 @@ export const requirementsSchema = z.object({
 export type Requirements = z.infer<typeof requirementsSchema>;
 
 export const targetSchema = z.discriminatedUnion('kind', [
-  /** Routed as by the MCP tool `cluster_bash`, which keeps commands of the classes `light` and `other` here. */
+  /**
+   * Routed as by the MCP tool `cluster_bash`, which keeps commands of the classes `light` and
+   * `other` here.
+   */
   z.object({ kind: z.literal('bash') }),
-  /** On any capable node, except for commands of the class `bound`, which are tied to this machine. */
+  /**
+   * On any capable node, except for commands of the class `bound`, which are tied to this machine.
+   */
   z.object({ kind: z.literal('any') }),
   z.object({ kind: z.literal('local') }),
   /** The job runs on the named node or not at all. */
@@ -82,7 +98,10 @@ const variablesSchema = (name: RegExp) =>
     });
 export const envSchema = variablesSchema(ENV_NAME);
 
-/** A client's whole environment without meshwork's own variables. Bash may export functions, whose names are odd. */
+/**
+ * A client's whole environment without meshwork's own variables. Bash may export functions, whose
+ * names are odd.
+ */
 export const clientEnvironmentSchema = z.record(
   z.string().min(1),
   z.string().refine(noNul, NO_NUL),
@@ -116,7 +135,10 @@ export const identitySchema = z.object({
 export const PORTS_MAX = 32;
 export const portSchema = z.int().min(1).max(PORT_MAX);
 
-/** What a command inherits besides `env` and `umask`. See `ITEMS` in src/commands/environment/job-context.ts. */
+/**
+ * What a command inherits besides `env` and `umask`. See `ITEMS` in
+ * src/commands/environment/job-context.ts.
+ */
 const contextSchema = z
   .object({
     /** Resource limits, keyed by the option letter of `ulimit`, in the units of getrlimit(2). */
@@ -124,14 +146,19 @@ const contextSchema = z
       z.string().regex(/^[A-Za-z]$/),
       z.object({ soft: amount, hard: amount.optional() }),
     ),
-    /** As nice(1) counts it. Only a lowered priority goes along, since it takes root to raise one. */
+    /**
+     * As nice(1) counts it. Only a lowered priority goes along, since it takes root to raise one.
+     */
     niceness: z.int().min(1).max(NICENESS_MAX),
     functions: z
       .record(z.string().regex(FUNCTION_NAME), z.string().startsWith('() {').refine(noNul, NO_NUL))
       .refine(
         (functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX,
       ),
-    /** The time zone. `rule` is a TZ value that needs no zone database. `name` is null if the zone's file has none. */
+    /**
+     * The time zone. `rule` is a TZ value that needs no zone database. `name` is null if the zone's
+     * file has none.
+     */
     zone: z.object({
       name: z.string().regex(ZONE_NAME).nullable(),
       rule: z.string().regex(ZONE_RULE),
@@ -142,24 +169,35 @@ const contextSchema = z
     stty: z.array(z.string().regex(STTY_WORD)).max(STTY_WORDS_MAX),
     /** Git's `user.name` and `user.email`. */
     identity: identitySchema,
-    /** Ports of localhost that are to lead back to the origin. If `required`, a node that can't open one refuses. */
+    /**
+     * Ports of localhost that are to lead back to the origin. If `required`, a node that can't open
+     * one refuses.
+     */
     ports: z.object({ back: z.array(portSchema).max(PORTS_MAX), required: z.boolean() }),
   })
   .partial();
 export type JobContext = z.infer<typeof contextSchema>;
 export const contextField = { context: contextSchema.optional() };
 
-/** Options of every attempt of a job. A new one must be `.optional()` and needs an entry in LATER_FIELDS. */
+/**
+ * Options of every attempt of a job. A new one must be `.optional()` and needs an entry in
+ * LATER_FIELDS.
+ */
 export const executionSchema = z.object({
   command: commandSchema,
-  /** Variables that the submitter names, which win over all others: LANG, LC_*, TZ, TERM, CI, NODE_ENV and --env. */
+  /**
+   * Variables that the submitter names, which win over all others: LANG, LC_*, TZ, TERM, CI,
+   * NODE_ENV and --env.
+   */
   env: envSchema,
   umask: z.int().min(0).max(0o777),
   /** Limits only the command's running time, not the wait before it; null = no limit. */
   timeout_ms: z.int().positive().nullable(),
   /** stdout and stderr share one pipe, which keeps their order. All of it counts as stdout. */
   merge: z.boolean(),
-  /** The size of the pseudo-terminal that replaces the pipes, or null. All output is stdout then. */
+  /**
+   * The size of the pseudo-terminal that replaces the pipes, or null. All output is stdout then.
+   */
   terminal: terminalSizeSchema.nullable(),
   /** The job goes on without its client and its origin (`--background`). */
   durable: z.boolean(),
@@ -175,10 +213,16 @@ const globs = z.array(z.string().min(1).max(1024).refine(noNul, NO_NUL)).max(SYN
 export const syncSpecSchema = z.object({
   /** The root that `--sync` names, absolute. Null: the project in which `cwd` lies, if any. */
   root: path.nullable(),
-  /** Patterns relative to the root: files to send although a rule excludes them, and files to leave out. */
+  /**
+   * Patterns relative to the root: files to send although a rule excludes them, and files to leave
+   * out.
+   */
   include: globs,
   exclude: globs,
-  /** Those patterns of `exclude` whose files the job hands over in its output, so that no notice names them. */
+  /**
+   * Those patterns of `exclude` whose files the job hands over in its output, so that no notice
+   * names them.
+   */
   handed_over: globs.optional(),
   /** Patterns relative to `cwd` for ignored products that come back. */
   outputs: globs,
@@ -186,13 +230,19 @@ export const syncSpecSchema = z.object({
   returns: z.boolean(),
   /** Removes ignored products that earlier jobs left at the executor. */
   clean: z.boolean(),
-  /** `--live`: files move both ways while the job runs. Earlier releases neither send nor keep this field. */
+  /**
+   * `--live`: files move both ways while the job runs. Earlier releases neither send nor keep this
+   * field.
+   */
   live: z.boolean().optional(),
 });
 export type SyncSpec = z.infer<typeof syncSpecSchema>;
 
 const locksSchema = z.array(z.string().regex(LOCK_NAME)).max(2 * LOCKS_MAX);
-/** Names of locks. On each node, one job holds a lock at a time. A job and its project may name LOCKS_MAX each. */
+/**
+ * Names of locks. On each node, one job holds a lock at a time. A job and its project may name
+ * LOCKS_MAX each.
+ */
 export const locksField = { locks: locksSchema.optional() };
 
 export const jobSpecSchema = z.object({
@@ -207,7 +257,10 @@ export const jobSpecSchema = z.object({
   target: targetSchema,
   /** Whether the client will send stdin. Otherwise the command reads an empty one. */
   stdin: z.boolean(),
-  /** How often the job may run again elsewhere after an attempt with unknown outcome. Only for repeatable commands. */
+  /**
+   * How often the job may run again elsewhere after an attempt with unknown outcome. Only for
+   * repeatable commands.
+   */
   retries: z.int().min(0).max(RETRIES_MAX),
   /** Whether the job may run twice at once. The last job of a batch may then get a second copy. */
   idempotent: z.boolean(),
@@ -217,27 +270,43 @@ export const jobSpecSchema = z.object({
   sync: syncSpecSchema.nullable(),
   /** Nodes that automatic routing avoids, because another copy of the job runs there. */
   avoid: z.array(nodeIdSchema).max(AVOID_MAX),
-  /** The `map` or `parallel_execute` that the job is an item of. `diff`, `undo` and `apply` accept this id, too. */
+  /**
+   * The `map` or `parallel_execute` that the job is an item of. `diff`, `undo` and `apply` accept
+   * this id, too.
+   */
   batch: z.string().refine(isJobId).optional(),
-  /** Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both directions. */
+  /**
+   * Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both
+   * directions.
+   */
   ports: z.enum(['none', 'back']).optional(),
   /**
-   * The command is the user's shell. It syncs as with `--live`, and needs no slot or preparation. If no project is
-   * sent, it starts in the home directory.
+   * The command is the user's shell. It syncs as with `--live`, and needs no slot or preparation.
+   * If no project is sent, it starts in the home directory.
    */
   shell: z.boolean().optional(),
   /** If no project is sent, the command starts in the home directory of its node. */
   in_home: z.literal(true).optional(),
-  /** The meshwork command whose work the job does, such as `cp a tower:`. Lists show it, and the job needs no slot. */
+  /**
+   * The meshwork command whose work the job does, such as `cp a tower:`. Lists show it, and the job
+   * needs no slot.
+   */
   serves: z.string().max(COMMAND_CHARS_MAX).optional(),
-  /** `ports open`: while the job runs, `port` here leads to `port_there`. Without `port`, a free one is chosen. */
+  /**
+   * `ports open`: while the job runs, `port` here leads to `port_there`. Without `port`, a free one
+   * is chosen.
+   */
   forward: z.object({ port_there: portSchema, port: portSchema.optional() }).optional(),
   /**
-   * The command was typed without meshwork. Processes that it leaves running on the origin are not ended. If it leaves
-   * some on another node, it is marked to stay on the origin in future (jobs/origin/command-marks.ts).
+   * The command was typed without meshwork. Processes that it leaves running on the origin are not
+   * ended. If it leaves some on another node, it is marked to stay on the origin in future
+   * (jobs/origin/command-marks.ts).
    */
   keeps_leftovers: z.boolean().optional(),
-  /** A person typed the command at a terminal, so it survives a lost link for as long as `meshwork shell` does. */
+  /**
+   * A person typed the command at a terminal, so it survives a lost link for as long as
+   * `meshwork shell` does.
+   */
   typed: z.boolean().optional(),
   /** `shell --no-record`: the output is passed on to the origin, and written to no disk. */
   unrecorded: z.boolean().optional(),
@@ -245,7 +314,10 @@ export const jobSpecSchema = z.object({
 export type JobSpec = z.infer<typeof jobSpecSchema>;
 
 const COMMIT = /^[0-9a-f]{40,64}$/;
-/** The origin's evidence that a directory is the same at both nodes (docs/placement.md). The executor checks it. */
+/**
+ * The origin's evidence that a directory is the same at both nodes (docs/placement.md). The
+ * executor checks it.
+ */
 export const cwdEvidenceSchema = z.object({
   path,
   /** The path relative to the submitter's home; '' is the home, null a path outside. */
@@ -254,7 +326,10 @@ export const cwdEvidenceSchema = z.object({
   /** Decimal strings, because device and inode numbers exceed 2^53 on some file systems. */
   device: z.string().max(32),
   inode: z.string().max(32),
-  /** Null if `cwd` is in no git work tree, or in one with uncommitted changes or new files that are not ignored. */
+  /**
+   * Null if `cwd` is in no git work tree, or in one with uncommitted changes or new files that are
+   * not ignored.
+   */
   clean_commit: z.string().regex(COMMIT).nullable(),
   git_prefix: z.string().max(PATH_CHARS_MAX).nullable(),
 });
@@ -267,14 +342,23 @@ export const attemptSpecSchema = z.object({
   ...groupField,
   stdin: z.boolean(),
   nesting: z.int().min(0).max(NESTING_MAX),
-  /** Entries to put before the PATH of the executor's login environment: relative, or paths at the executor. */
+  /**
+   * Entries to put before the PATH of the executor's login environment: relative, or paths at the
+   * executor.
+   */
   path_first: z.array(path).max(PATH_FIRST_MAX).optional(),
   /** Variables with names that `env` does not allow, such as `app.mode`. */
   odd_env: variablesSchema(ANY_ENV_NAME).optional(),
-  /** How long the command outlives the loss of its link, in place of the executor's own `jobs.reconnect_s`. */
+  /**
+   * How long the command outlives the loss of its link, in place of the executor's own
+   * `jobs.reconnect_s`.
+   */
   reconnect_ms: z.number().positive().optional(),
   ...jobSpecSchema.pick({ shell: true, unrecorded: true, serves: true }).shape,
-  /** Locale variables that were set by `--env`. The executor keeps these even if it lacks the locale. */
+  /**
+   * Locale variables that were set by `--env`. The executor keeps these even if it lacks the
+   * locale.
+   */
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
 });
 export type AttemptSpec = z.infer<typeof attemptSpecSchema>;

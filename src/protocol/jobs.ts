@@ -49,7 +49,10 @@ const REASON_CODES = [
   'memory',
   'overloaded',
   'full',
-  /** Another job holds a lock. Only requests that name locks get this answer, so no earlier release does. */
+  /**
+   * Another job holds a lock. Only requests that name locks get this answer, so no earlier release
+   * does.
+   */
   'locked',
   'files',
   'cwd_missing',
@@ -60,7 +63,10 @@ const REASON_CODES = [
   'state',
   'unreachable',
   'draining',
-  /** About the project's files: too many, secrets that nobody decided about, products that lie on another node. */
+  /**
+   * About the project's files: too many, secrets that nobody decided about, products that lie on
+   * another node.
+   */
   'too_large',
   'secrets',
   'products',
@@ -75,7 +81,10 @@ const reasonSchema = z.object({
 });
 export type Reason = z.infer<typeof reasonSchema>;
 
-/** The ids of a job's streams on the link's bulk socket, chosen by the origin. Null if unread (background job). */
+/**
+ * The ids of a job's streams on the link's bulk socket, chosen by the origin. Null if unread
+ * (background job).
+ */
 export const streamsSchema = z.object({
   stdin: streamIdSchema.nullable(),
   stdout: streamIdSchema,
@@ -97,7 +106,10 @@ export const outcomeSchema = z.discriminatedUnion('kind', [
 ]);
 export type Outcome = z.infer<typeof outcomeSchema>;
 
-/** Whether the command ended on its own. If not, the origin holds its changes for `apply`, except ignored files. */
+/**
+ * Whether the command ended on its own. If not, the origin holds its changes for `apply`, except
+ * ignored files.
+ */
 export const endedByItself = ({ kind }: Outcome): boolean =>
   kind === 'exited' || kind === 'signaled';
 
@@ -109,19 +121,28 @@ const itemEndSchema = z.object({
   duration_ms: z.number().nonnegative(),
 });
 export type ItemEnd = z.infer<typeof itemEndSchema>;
-/** The ends of a group's items, in their order. Their outputs follow each other in those of the group. */
+/**
+ * The ends of a group's items, in their order. Their outputs follow each other in those of the
+ * group.
+ */
 export const itemEndsSchema = z.array(itemEndSchema).max(GROUP_ITEMS_MAX);
 
 export const runResultSchema = itemEndSchema.extend({
-  /** Output was dropped: by the executor's `exec.output_max_bytes`, a full disk, or a full log not read in time. */
+  /**
+   * Output was dropped: by the executor's `exec.output_max_bytes`, a full disk, or a full log not
+   * read in time.
+   */
   truncated: z.boolean(),
   /** Unread output was dropped because of a fault of the disk, not because of a limit. */
   lost: z.boolean().optional(),
-  /** Processes that the command left running and that were ended. 0 if its whole process tree was ended anyway. */
+  /**
+   * Processes that the command left running and that were ended. 0 if its whole process tree was
+   * ended anyway.
+   */
   left_running: z.int().nonnegative(),
   /**
-   * The items of a group that have begun. The others have certainly not run, unless this field is absent and `outcome`
-   * is unknown.
+   * The items of a group that have begun. The others have certainly not run, unless this field is
+   * absent and `outcome` is unknown.
    */
   items: itemEndsSchema.optional(),
 });
@@ -143,7 +164,10 @@ export const attemptResultSchema = runResultSchema.extend({
   ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),
   /** Present if the executor ended the command because its origin had been away for this long. */
   origin_away_ms: z.number().nonnegative().optional(),
-  /** A notice about changes to dependencies that the executor installed itself. Those changes are not synced back. */
+  /**
+   * A notice about changes to dependencies that the executor installed itself. Those changes are
+   * not synced back.
+   */
   changed_dependencies: z.string().max(REASON_CHARS_MAX).optional(),
 });
 
@@ -151,11 +175,16 @@ export const attemptResultSchema = runResultSchema.extend({
 export const VARIABLES_MAX = 256;
 export const VARIABLE_CHARS_MAX = 255;
 
-/** Limits for the settings of tools in a reservation: their files, and the words and keys of each. */
+/**
+ * Limits for the settings of tools in a reservation: their files, and the words and keys of each.
+ */
 export const SETTINGS_MAX = 64;
 export const SETTING_CHARS_MAX = 128;
 const settingText = z.string().max(SETTING_CHARS_MAX);
-/** One file with settings of a tool in the submitter's home. `words` of the command decide which keys count. */
+/**
+ * One file with settings of a tool in the submitter's home. `words` of the command decide which
+ * keys count.
+ */
 const toolSettingsSchema = z.object({
   file: settingText,
   words: z.array(settingText).max(SETTINGS_MAX),
@@ -165,7 +194,10 @@ const toolSettingsSchema = z.object({
 });
 export type ToolSettings = z.infer<typeof toolSettingsSchema>;
 
-/** The first signal that ends a command, as its submitter got it. SIGTERM and SIGKILL follow for what remains. */
+/**
+ * The first signal that ends a command, as its submitter got it. SIGTERM and SIGKILL follow for
+ * what remains.
+ */
 export const stopSignalSchema = z.enum(['SIGINT', 'SIGHUP', 'SIGTERM']);
 export type StopSignal = z.infer<typeof stopSignalSchema>;
 
@@ -175,42 +207,75 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     dry_run: z.boolean(),
     command: commandSchema,
     requires: requirementsSchema,
-    /** Executables that the command needs, besides those in `requires`. `node@22.1.0` chooses a version. */
+    /**
+     * Executables that the command needs, besides those in `requires`. `node@22.1.0` chooses a
+     * version.
+     */
     tools: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
     /** Names of variables that the submitter sets. An executor that does not accept one refuses. */
     variables: z.array(z.string().min(1).max(VARIABLE_CHARS_MAX)).max(VARIABLES_MAX).optional(),
-    /** An executor whose own settings differ refuses, or reports that in `differs` if the user chose it by name. */
+    /**
+     * An executor whose own settings differ refuses, or reports that in `differs` if the user chose
+     * it by name.
+     */
     settings: z.array(toolSettingsSchema).max(SETTINGS_MAX).optional(),
-    /** An executor refuses a context that its rules forbid, and says in `differs` which parts it can't give. */
+    /**
+     * An executor refuses a context that its rules forbid, and says in `differs` which parts it
+     * can't give.
+     */
     ...contextField,
     ...groupField,
     cwd: cwdEvidenceSchema,
-    /** The user named this node, so `cwd` is translated to a directory here instead of proven to be the same one. */
+    /**
+     * The user named this node, so `cwd` is translated to a directory here instead of proven to be
+     * the same one.
+     */
     explicit: z.boolean(),
-    /** The project's files will be sent (sync/tree-session.ts), so `cwd` need not exist at the executor. */
+    /**
+     * The project's files will be sent (sync/tree-session.ts), so `cwd` need not exist at the
+     * executor.
+     */
     workspace: z.boolean(),
-    /** The job that submitted this one. If it runs at this executor and no slot is free, it lends this one its slot. */
+    /**
+     * The job that submitted this one. If it runs at this executor and no slot is free, it lends
+     * this one its slot.
+     */
     parent: jobIdSchema.nullable(),
     ...ancestorsField,
     ...locksField,
-    /** How much memory earlier runs took. The executor lets the command wait while others there need that memory. */
+    /**
+     * How much memory earlier runs took. The executor lets the command wait while others there need
+     * that memory.
+     */
     memory_peak_bytes: z.number().positive().optional(),
     /** The job needs no slot, unless the executor has SLOTLESS_MAX such jobs already. */
     slotless: z.boolean().optional(),
   }),
-  /** Executor → origin: a slot is reserved for `ttl_ms`. `instance` names the present process of its runner. */
+  /**
+   * Executor → origin: a slot is reserved for `ttl_ms`. `instance` names the present process of its
+   * runner.
+   */
   attemptMessage('job.reserved', {
     lease: leaseIdSchema.nullable(),
     instance: z.string().max(64),
     ttl_ms: z.int().positive(),
     cwd: z.string().max(4096),
-    /** True if the user only named this node, and nothing proves that `cwd` has the same files as at the origin. */
+    /**
+     * True if the user only named this node, and nothing proves that `cwd` has the same files as at
+     * the origin.
+     */
     other_directory: z.boolean().optional(),
-    /** How the executor differs from the origin for this command, as phrases to follow its name in a message. */
+    /**
+     * How the executor differs from the origin for this command, as phrases to follow its name in a
+     * message.
+     */
     differs: z.array(z.string().max(REASON_CHARS_MAX)).max(SETTINGS_MAX).optional(),
     load: loadSchema,
   }),
-  /** Executor → origin: refuses, with all reasons. `full`: a slot may come free, which `job.slot_free` announces. */
+  /**
+   * Executor → origin: refuses, with all reasons. `full`: a slot may come free, which
+   * `job.slot_free` announces.
+   */
   attemptMessage('job.refused', {
     reasons: z.array(reasonSchema).min(1).max(REASONS_MAX),
     full: z.boolean(),
@@ -218,7 +283,10 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
   }),
   /** Origin → executor: the lease is not needed. */
   attemptMessage('job.release', { lease: leaseIdSchema }),
-  /** Origin → executor: start the attempt. Once this was sent, the job may have run (docs/protocol.md, "A job"). */
+  /**
+   * Origin → executor: start the attempt. Once this was sent, the job may have run
+   * (docs/protocol.md, "A job").
+   */
   attemptMessage('job.start', {
     lease: leaseIdSchema,
     spec: attemptSpecSchema,
@@ -228,26 +296,43 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     window_bytes: z.int().positive().max(STREAM_CREDIT_BYTES_MAX),
   }),
   attemptMessage('job.started', {}),
-  /** Executor → origin, repeatedly: these items of a group have ended. The next item is the last, and still runs. */
+  /**
+   * Executor → origin, repeatedly: these items of a group have ended. The next item is the last,
+   * and still runs.
+   */
   attemptMessage('job.items', { ended: itemEndsSchema }),
   /** Executor → origin: the attempt will never start, so the job may be placed elsewhere. */
   attemptMessage('job.not_started', { reason: reasonSchema }),
-  /** Executor → origin: the whole process tree is gone, and all output was written to the bulk socket. */
+  /**
+   * Executor → origin: the whole process tree is gone, and all output was written to the bulk
+   * socket.
+   */
   attemptMessage('job.ended', attemptResultSchema.shape),
-  /** Origin → executor: end the whole process tree, then answer `job.ended`. Unknown attempts are ignored. */
+  /**
+   * Origin → executor: end the whole process tree, then answer `job.ended`. Unknown attempts are
+   * ignored.
+   */
   attemptMessage('job.cancel', { signal: stopSignalSchema.optional() }),
   /** Executor → an origin that was refused as `full`: a slot may be free now, so ask again. */
   z.object({ t: z.literal('job.slot_free'), load: loadSchema }),
-  /** Origin → executor, after a lost link or a restart: asks for the outcome, and for output from these offsets on. */
+  /**
+   * Origin → executor, after a lost link or a restart: asks for the outcome, and for output from
+   * these offsets on.
+   */
   attemptMessage('job.attach', {
-    /** The runner that granted the lease. Only that one can know that the attempt was not started. */
+    /**
+     * The runner that granted the lease. Only that one can know that the attempt was not started.
+     */
     instance: z.string().max(64),
     streams: streamsSchema.nullable(),
     stdout_offset: offset,
     stderr_offset: offset,
     window_bytes: z.int().positive().max(STREAM_CREDIT_BYTES_MAX),
   }),
-  /** Executor → origin: the attempt runs, or has ended. In that case `job.ended` follows after the output. */
+  /**
+   * Executor → origin: the attempt runs, or has ended. In that case `job.ended` follows after the
+   * output.
+   */
   attemptMessage('job.attached', {
     running: z.boolean(),
     /** Bytes of stdin that arrived. The origin continues from there. */
@@ -259,7 +344,10 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     kind: z.enum(['not_started', 'unknown']),
     message: z.string().max(REASON_CHARS_MAX),
   }),
-  /** Origin → executor: the submitter stopped reading. The attempt becomes a background one; its streams close. */
+  /**
+   * Origin → executor: the submitter stopped reading. The attempt becomes a background one; its
+   * streams close.
+   */
   attemptMessage('job.detach', {}),
   /** Origin → executor: the outcome is on the origin's disk. */
   attemptMessage('job.ack', {}),

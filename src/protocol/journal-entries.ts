@@ -1,5 +1,5 @@
-// Entries of the journals from which a daemon restores its jobs after a restart. First come those of
-// `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
+// Entries of the journals from which a daemon restores its jobs after a restart. First come those
+// of `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
 import { z } from 'zod';
 import { jobRecordSchema, SHOWN_COMMAND_CHARS_MAX } from './job-record.ts';
 import {
@@ -26,7 +26,10 @@ const at_ms = z.number();
 /** The mesh in which a job was submitted. The first release did not write it. */
 const mesh = meshIdSchema.optional();
 
-/** The values of `--env` and of the environment are left out here: a file of their own has them until the job ends. */
+/**
+ * The values of `--env` and of the environment are left out here: a file of their own has them
+ * until the job ends.
+ */
 const values_apart = z.literal(true).optional();
 
 /** Where an attempt was placed. `instance` identifies the runner process on that node. */
@@ -47,7 +50,10 @@ const ofAttempt = <E extends string, Shape extends z.ZodRawShape>(e: E, shape: S
   z.strictObject({ e: z.literal(e), ...attemptShape, ...shape });
 
 export const originEntrySchema = z.discriminatedUnion('e', [
-  /** The full state of an unfinished job. Written when the job is submitted, and when the journal is rewritten. */
+  /**
+   * The full state of an unfinished job. Written when the job is submitted, and when the journal is
+   * rewritten.
+   */
   ofAttempt('open', {
     mesh,
     submitted_ms: z.number(),
@@ -56,7 +62,10 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     nesting: count,
     place: placeEntrySchema.nullable(),
     queue_ms: z.number().nonnegative(),
-    /** `reruns` has a text for each lost attempt, `avoided` their nodes, and `lost_at` the place of the last one. */
+    /**
+     * `reruns` has a text for each lost attempt, `avoided` their nodes, and `lost_at` the place of
+     * the last one.
+     */
     reruns: texts,
     avoided: z.array(nodeIdSchema).max(ATTEMPTS_MAX),
     lost_at: placeEntrySchema.nullable(),
@@ -75,7 +84,10 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   ofAttempt('started', { place: placeEntrySchema, queue_ms: z.number().nonnegative() }),
   /** The executor did not start the attempt, so the job waits again. */
   ofAttempt('requeued', {}),
-  /** The outcome is unknown and another attempt follows. `over`: the executor said that no outcome will come. */
+  /**
+   * The outcome is unknown and another attempt follows. `over`: the executor said that no outcome
+   * will come.
+   */
   ofAttempt('rerun', {
     over: z.boolean(),
     text: z.string().max(4096),
@@ -98,7 +110,10 @@ export const originEntrySchema = z.discriminatedUnion('e', [
   }),
   /** Replaces an earlier `finished`, because the outcome or a notice came late. */
   z.strictObject({ e: z.literal('late'), record: jobRecordSchema }),
-  /** The outcome is unknown, so the executor is asked once it is back. `unwanted`: it is told to end the attempt. */
+  /**
+   * The outcome is unknown, so the executor is asked once it is back. `unwanted`: it is told to end
+   * the attempt.
+   */
   ofAttempt('loose', { place: placeEntrySchema, unwanted: z.boolean() }),
   /** The origin expects no further report about an attempt that was `loose`. */
   ofAttempt('settled', {}),
@@ -109,9 +124,15 @@ export type OriginEntry = z.infer<typeof originEntrySchema>;
 export type OpenEntry = Extract<OriginEntry, { e: 'open' }>;
 export type DroppedEntry = Extract<OriginEntry, { e: 'dropped' }>;
 
-/** Entries of `jobs/executor.journal`: what an executor must know of its attempts after a restart of its daemon. */
+/**
+ * Entries of `jobs/executor.journal`: what an executor must know of its attempts after a restart of
+ * its daemon.
+ */
 export const attemptEntrySchema = z.discriminatedUnion('e', [
-  /** Written before the runner gets the attempt. `durable`: in the background. `lender`: whose slot it borrows. */
+  /**
+   * Written before the runner gets the attempt. `durable`: in the background. `lender`: whose slot
+   * it borrows.
+   */
   ofAttempt('started', {
     mesh,
     from: nodeIdSchema,
@@ -131,14 +152,20 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     unrecorded: z.boolean().optional(),
     at_ms,
   }),
-  /** `detached`: it went on in the background, as in the origin's journal. `acked`: its origin has stored the end. */
+  /**
+   * `detached`: it went on in the background, as in the origin's journal. `acked`: its origin has
+   * stored the end.
+   */
   ofAttempt('detached', {}),
   ofAttempt('ended', { ...attemptResultSchema.shape, at_ms }),
   ofAttempt('acked', {}),
   /** The output was deleted. Only this entry remains of the attempt. */
   ofAttempt('dropped', { at_ms, mesh }),
 ]);
-/** The journal lacks entries for the runner process `instance`, so attempts not listed here may have run in it. */
+/**
+ * The journal lacks entries for the runner process `instance`, so attempts not listed here may have
+ * run in it.
+ */
 export const gapEntrySchema = z.strictObject({
   e: z.literal('lacking'),
   instance: z.string().max(64),

@@ -1,9 +1,14 @@
-/** A field of a node's load. By its `kind`, `loadSchema` sets its limits and `loadChangedMuch` detects a change. */
+/**
+ * A field of a node's load. By its `kind`, `loadSchema` sets its limits and `loadChangedMuch`
+ * detects a change.
+ */
 interface LoadField {
   readonly kind: 'percent' | 'average' | 'bytes' | 'count' | 'flag' | 'text';
   /** Some systems can't measure this field. Their nodes send null. */
   readonly nullable?: true;
-  /** Status reports include the field. With `column`, `meshwork status` shows it under that heading. */
+  /**
+   * Status reports include the field. With `column`, `meshwork status` shows it under that heading.
+   */
   readonly reported?: true;
   readonly column?: string;
   /** Nodes of the first release neither send nor get this field: it is absent then. */
@@ -12,10 +17,16 @@ interface LoadField {
 
 export const LOAD_TEXT_CHARS_MAX = 600;
 
-/** A node's load, sampled at most once a second. A new field must be `later`, and be listed in LATER_FIELDS. */
+/**
+ * A node's load, sampled at most once a second. A new field must be `later`, and be listed in
+ * LATER_FIELDS.
+ */
 export const LOAD_FIELDS = {
   jobs_running: { kind: 'count', reported: true },
-  /** Those of the running jobs that take no slot. Absent if every job takes one there, as on older nodes. */
+  /**
+   * Those of the running jobs that take no slot. Absent if every job takes one there, as on older
+   * nodes.
+   */
   jobs_slotless: { kind: 'count', reported: true, later: true },
   /** Jobs submitted at this node that wait for a slot. */
   jobs_queued: { kind: 'count', reported: true },
@@ -30,9 +41,14 @@ export const LOAD_FIELDS = {
   /** Decided by the node's own limits (`overloaded.*` in config.toml). */
   overloaded: { kind: 'flag' },
   draining: { kind: 'flag', later: true },
-  /** The memory that the running commands leave for a further one. Absent if any command may start. */
+  /**
+   * The memory that the running commands leave for a further one. Absent if any command may start.
+   */
   memory_room_bytes: { kind: 'bytes', later: true },
-  /** A message on why commands wait in the node's cluster or are refused; '' if none do, absent without a cluster. */
+  /**
+   * A message on why commands wait in the node's cluster or are refused; '' if none do, absent
+   * without a cluster.
+   */
   cluster: { kind: 'text', later: true },
 } as const satisfies Record<string, LoadField>;
 

@@ -28,11 +28,17 @@ export const memberAddressSchema = z.object({
 });
 export type MemberAddress = z.infer<typeof memberAddressSchema>;
 
-/** What a member says of itself, signed. The higher incarnation wins, and within one the higher version. */
+/**
+ * What a member says of itself, signed. The higher incarnation wins, and within one the higher
+ * version.
+ */
 export const memberRecordSchema = z.object({
   mesh: meshIdSchema,
   id: nodeIdSchema,
-  /** Raised by the member at each start, on waking, and to refute a claim that it is dead. Stored, then announced. */
+  /**
+   * Raised by the member at each start, on waking, and to refute a claim that it is dead. Stored,
+   * then announced.
+   */
   incarnation,
   version,
   state_claim: z.enum(['here', 'left']),
@@ -64,10 +70,16 @@ const recordItemSchema = z.object({
 export type RecordItem = z.infer<typeof recordItemSchema>;
 
 export const memberMessageSchema = z.discriminatedUnion('t', [
-  /** Sent every 2 s, and earlier if the load changed much. Unsigned, so it counts only on its sender's own link. */
+  /**
+   * Sent every 2 s, and earlier if the load changed much. Unsigned, so it counts only on its
+   * sender's own link.
+   */
   z.object({
     t: z.literal('member.heartbeat'),
-    /** Incarnation and version of the sender's newest record, so that the receiver notices if it lacks that record. */
+    /**
+     * Incarnation and version of the sender's newest record, so that the receiver notices if it
+     * lacks that record.
+     */
     incarnation,
     version,
     /** Grows by one with each heartbeat, so that the load of an overtaken one is ignored. */
@@ -76,7 +88,10 @@ export const memberMessageSchema = z.discriminatedUnion('t', [
     /** The sender's time, in milliseconds since 1970. */
     clock_ms: z.int().nonnegative().optional(),
   }),
-  /** The sender's member table in short form. The receiver answers with records that are newer or missing in it. */
+  /**
+   * The sender's member table in short form. The receiver answers with records that are newer or
+   * missing in it.
+   */
   z.object({
     t: z.literal('member.digest'),
     reply: z.boolean(),
@@ -86,7 +101,10 @@ export const memberMessageSchema = z.discriminatedUnion('t', [
     t: z.literal('member.records'),
     items: z.array(recordItemSchema).min(1).max(RECORDS_PER_MESSAGE_MAX),
   }),
-  /** Tells a member that the sender lists it as suspect or dead. The member refutes that with a higher incarnation. */
+  /**
+   * Tells a member that the sender lists it as suspect or dead. The member refutes that with a
+   * higher incarnation.
+   */
   z.object({
     t: z.literal('member.accuse'),
     incarnation,
@@ -97,6 +115,9 @@ export type MemberMessage = z.infer<typeof memberMessageSchema>;
 export type MemberMessageOf<T extends MemberMessage['t']> = Extract<MemberMessage, { t: T }>;
 
 export interface DialAddress extends MemberAddress {
-  /** `host` and `port` are those of ssh (0: as its settings say). Such an address is never sent to other nodes. */
+  /**
+   * `host` and `port` are those of ssh (0: as its settings say). Such an address is never sent to
+   * other nodes.
+   */
   readonly ssh?: true;
 }

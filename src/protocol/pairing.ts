@@ -47,8 +47,9 @@ export interface TokenError {
 }
 
 /**
- * Writes `mw1` and the base64url of `version u8 | mesh 32 | inviter 32 | invite 8 | secret 16 | count u8 | addresses |
- * crc32`. An address is `length u8 | host (ASCII) | port u16`. Malformed and surplus addresses are left out.
+ * Writes `mw1` and the base64url of `version u8 | mesh 32 | inviter 32 | invite 8 | secret 16 |
+ * count u8 | addresses | crc32`. An address is `length u8 | host (ASCII) | port u16`. Malformed and
+ * surplus addresses are left out.
  */
 export function encodeToken(token: InviteToken): string {
   const addresses = token.addresses
@@ -140,7 +141,10 @@ const peerSchema = z.object({
 });
 const protocolSchema = z.int().min(0).max(0xffff);
 
-/** Read first, so that a joiner of another version is told about that, not about a malformed message. */
+/**
+ * Read first, so that a joiner of another version is told about that, not about a malformed
+ * message.
+ */
 export const pairHeadSchema = z.object({ t: z.literal('pair.request'), protocol: protocolSchema });
 
 /** The joiner's only message. `node` must be the id of its TLS key. `name` is just a label. */
@@ -150,7 +154,10 @@ export const pairRequestSchema = z.object({
   invite: z.string().refine(isInviteId, 'is not an invite id'),
   node: nodeIdSchema,
   name: z.string().regex(/^[A-Za-z0-9._-]{1,63}$/),
-  /** The roles that the joiner accepts, of those that are offered. `join --submit-only` leaves out `run`. */
+  /**
+   * The roles that the joiner accepts, of those that are offered. `join --submit-only` leaves out
+   * `run`.
+   */
   wants: z.array(z.enum(ROLES)).min(1).max(ROLES.length),
   /** base64 of HMAC-SHA256(secret, exporter ‖ inviter id ‖ joiner id ‖ invite id). */
   mac: z.string().regex(/^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/),
@@ -171,7 +178,10 @@ const PAIR_REFUSALS = [
 export const pairReplySchema = z.discriminatedUnion('t', [
   z.object({
     t: z.literal('pair.granted'),
-    /** Each statement follows the grant of its signer. They prove at least that inviter and joiner are members. */
+    /**
+     * Each statement follows the grant of its signer. They prove at least that inviter and joiner
+     * are members.
+     */
     statements: z.array(statementSchema).min(1).max(PAIR_STATEMENTS_MAX),
     peers: z.array(peerSchema).max(PAIR_PEERS_MAX),
   }),

@@ -25,7 +25,9 @@ const isFamily = (name: string): name is Family => Object.hasOwn(FAMILIES, name)
 
 const ISSUE_CHARS_MAX = 200;
 
-/** Parses any control message between two linked nodes. After an error the link should be closed. */
+/**
+ * Parses any control message between two linked nodes. After an error the link should be closed.
+ */
 export function parsePeerMessage(json: string): Result<PeerMessage, string> {
   let raw: unknown;
   try {
@@ -35,7 +37,8 @@ export function parsePeerMessage(json: string): Result<PeerMessage, string> {
       `not JSON: ${error instanceof Error ? error.message.slice(0, ISSUE_CHARS_MAX) : ''}`,
     );
   }
-  // `raw.t` is used only if it is a string: converting other values could throw or exhaust the stack.
+  // `raw.t` is used only if it is a string: converting other values could throw or exhaust the
+  // stack.
   const type =
     typeof raw === 'object' && raw !== null && 't' in raw && typeof raw.t === 'string' ? raw.t : '';
   const family = type.slice(0, type.indexOf('.'));

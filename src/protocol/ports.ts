@@ -1,15 +1,22 @@
-// Messages about the TCP ports of jobs, and about connections through them (docs/protocol.md, "Ports").
+// Messages about the TCP ports of jobs, and about connections through them (docs/protocol.md,
+// "Ports").
 import { z } from 'zod';
 import { PORTS_MAX, portSchema } from './job-spec.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
 
 /** The first protocol version that has these messages. */
 export const TUNNELS_PROTOCOL = 3;
-/** The limit for jobs in one `port.ask`. The ports of further jobs stay closed until earlier jobs have ended. */
+/**
+ * The limit for jobs in one `port.ask`. The ports of further jobs stay closed until earlier jobs
+ * have ended.
+ */
 export const JOBS_ASKED_MAX = 512;
 /** Bytes of one connection that may be under way in each direction. */
 export const TUNNEL_WINDOW_BYTES = 256 * 1024;
-/** The same limit for a `wide` connection. It fills 50 Mbit/s at a round trip of 100 ms, or 1 Gbit/s at 5 ms. */
+/**
+ * The same limit for a `wide` connection. It fills 50 Mbit/s at a round trip of 100 ms, or 1 Gbit/s
+ * at 5 ms.
+ */
 export const WIDE_TUNNEL_WINDOW_BYTES = 1024 * 1024;
 
 const ports = z.array(portSchema).max(PORTS_MAX);
@@ -17,8 +24,9 @@ const tunnelId = z.string().min(1).max(64);
 
 export const tunnelMessageSchema = z.discriminatedUnion('t', [
   /**
-   * Origin → executor, repeatedly: asks for the ports of these attempts. `back` lists the ports that may still lead to
-   * the origin. `forward` is a port of the executor that the user asked for with `ports open`, whoever listens on it.
+   * Origin → executor, repeatedly: asks for the ports of these attempts. `back` lists the ports
+   * that may still lead to the origin. `forward` is a port of the executor that the user asked for
+   * with `ports open`, whoever listens on it.
    */
   z.object({
     t: z.literal('port.ask'),
@@ -27,8 +35,9 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
       .max(JOBS_ASKED_MAX),
   }),
   /**
-   * Executor → origin: the ports on which each attempt listens, and those that lead back to the origin. `listens`
-   * includes an accepted `forward`. `unlisted` is the lowest port that did not fit into the list.
+   * Executor → origin: the ports on which each attempt listens, and those that lead back to the
+   * origin. `listens` includes an accepted `forward`. `unlisted` is the lowest port that did not
+   * fit into the list.
    */
   z.object({
     t: z.literal('port.list'),
@@ -38,24 +47,33 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
       )
       .max(JOBS_ASKED_MAX),
   }),
-  /** Sent by the node that has accepted a connection, and again over each later link. The other node dials the port. */
+  /**
+   * Sent by the node that has accepted a connection, and again over each later link. The other node
+   * dials the port.
+   */
   z.object({
     t: z.literal('port.connect'),
     id: tunnelId,
     job: jobIdSchema,
     port: portSchema,
     /**
-     * Streams from and to the sender. `back` begins with a 64-bit float: how many bytes the other node has received.
-     * Only then does the sender write to `forth`.
+     * Streams from and to the sender. `back` begins with a 64-bit float: how many bytes the other
+     * node has received. Only then does the sender write to `forth`.
      */
     forth: streamIdSchema,
     back: streamIdSchema,
     /** How much the sender has received; null if it has never had an answer. */
     received: z.int().nonnegative().nullable(),
-    /** Selects the larger window. Fixed for a connection, since a node can resend no more than its window. */
+    /**
+     * Selects the larger window. Fixed for a connection, since a node can resend no more than its
+     * window.
+     */
     wide: z.boolean().optional(),
   }),
-  /** The sender is done with a connection: it has received all bytes and their end, or the connection has failed. */
+  /**
+   * The sender is done with a connection: it has received all bytes and their end, or the
+   * connection has failed.
+   */
   z.object({ t: z.literal('port.done'), id: tunnelId, is_whole: z.boolean() }),
 ]);
 export type TunnelMessage = z.infer<typeof tunnelMessageSchema>;

@@ -1,7 +1,8 @@
 /**
- * The fields of a job's result. The record's schema, the run object, the schemas and reports of the MCP tools and the
- * page's list of facts are all made from this table. For a new field, add a row here, give it a value where records are
- * made (a measured one: where the executor reports the end), and name it in LATER_FIELDS of version.ts.
+ * The fields of a job's result. The record's schema, the run object, the schemas and reports of the
+ * MCP tools and the page's list of facts are all made from this table. For a new field, add a row
+ * here, give it a value where records are made (a measured one: where the executor reports the
+ * end), and name it in LATER_FIELDS of version.ts.
  *
  * The table is plain data, because the command line reads it and does not load zod.
  */
@@ -21,7 +22,9 @@ export type JobReason = (typeof JOB_REASONS)[number];
 export interface ResultField {
   /** The name of its schema, in job-record.ts and in mcp/result-schemas.ts. */
   readonly type: string;
-  /** The field's value in a new job. Null makes the field nullable; no `initial` makes it optional. */
+  /**
+   * The field's value in a new job. Null makes the field nullable; no `initial` makes it optional.
+   */
   readonly initial?: unknown;
   /** What the MCP tools tell a model about it. */
   readonly about?: string;
@@ -29,7 +32,9 @@ export interface ResultField {
   readonly label?: string;
 }
 
-/** Numbers that the executor measures. They go from its report of the end into the record unchanged. */
+/**
+ * Numbers that the executor measures. They go from its report of the end into the record unchanged.
+ */
 export const MEASURED_FIELDS = {
   memory_peak_bytes: {
     type: 'bytes',
@@ -83,7 +88,10 @@ export type ResultFields = typeof RESULT_FIELDS;
 export type ResultName = keyof ResultFields;
 export type ResultType = ResultFields[ResultName]['type'];
 
-/** Makes an object with a value for each field of a table, in the table's order. Undefined values are left out. */
+/**
+ * Makes an object with a value for each field of a table, in the table's order. Undefined values
+ * are left out.
+ */
 export function mapFields<Name extends string, Field, Value>(
   table: Readonly<Record<Name, Field>>,
   valueOf: (field: Field & ResultField, name: Name) => Value,

@@ -1,7 +1,8 @@
-// Messages between a daemon and its runner on `runner.sock`. The daemon's requests are called "orders". In StreamMux
-// the daemon is the side `first`, and only it opens streams, by naming them in orders. The methods of `Runner`
-// (src/processes/runner-client.ts) explain the orders of the same names. The runner imports only types from here and
-// checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
+// Messages between a daemon and its runner on `runner.sock`. The daemon's requests are called
+// "orders". In StreamMux the daemon is the side `first`, and only it opens streams, by naming them
+// in orders. The methods of `Runner` (src/processes/runner-client.ts) explain the orders of the
+// same names. The runner imports only types from here and checks orders by hand
+// (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './job-query.ts';
 import {
@@ -25,37 +26,61 @@ const ORDER_CHARS_MAX = 40;
 const userId = z.int().min(0).max(0xffff_fffe);
 
 export const toRunnerSchema = z.discriminatedUnion('t', [
-  /** The first order, with the content of `runner.key` from MESHWORK_HOME. Without it the runner answers nothing. */
+  /**
+   * The first order, with the content of `runner.key` from MESHWORK_HOME. Without it the runner
+   * answers nothing.
+   */
   z.object({ t: z.literal('runner.connect'), key: z.string().max(256) }),
-  /** Runs an attempt. A durable (background) one goes on without the daemon; any other pauses for a slow reader. */
+  /**
+   * Runs an attempt. A durable (background) one goes on without the daemon; any other pauses for a
+   * slow reader.
+   */
   attemptMessage('runner.run', {
     ...executionSchema.shape,
     cwd: z.string().min(1).max(PATH_CHARS_MAX),
-    /** The whole environment. The runner adds MESHWORK_JOB_ID, by which it recognises the processes later. */
+    /**
+     * The whole environment. The runner adds MESHWORK_JOB_ID, by which it recognises the processes
+     * later.
+     */
     env: z.record(z.string(), z.string()),
     /** Null: stdin is empty. The stream starts without credit. */
     stdin_stream: streamIdSchema.nullable(),
-    /** Null if nobody reads now. Else it acts as a `runner.read` from 0 with `follow` and, unless durable, `holds`. */
+    /**
+     * Null if nobody reads now. Else it acts as a `runner.read` from 0 with `follow` and, unless
+     * durable, `holds`.
+     */
     stdout_stream: streamIdSchema.nullable(),
     stderr_stream: streamIdSchema.nullable(),
     window_bytes: z.int().positive(),
-    /** Limit of each output stream. What exceeds it is dropped, and the attempt is `truncated`. Null: none. */
+    /**
+     * Limit of each output stream. What exceeds it is dropped, and the attempt is `truncated`.
+     * Null: none.
+     */
     output_bytes_max: z.int().nonnegative().nullable(),
     /** 0: no output is written to the disk. Runners of earlier releases refuse that. */
     log_bytes_max: z.int().nonnegative(),
     /** Whether the attempt gets a control group, if the runner can make one. */
     contain: z.boolean(),
-    /** Processes that the command leaves running go on. A runner of an earlier release ends them. */
+    /**
+     * Processes that the command leaves running go on. A runner of an earlier release ends them.
+     */
     keeps_leftovers: z.boolean().optional(),
-    /** The command starts only if each `path` leads to the folder `real`. A runner of an earlier release starts it anyway. */
+    /**
+     * The command starts only if each `path` leads to the folder `real`. A runner of an earlier
+     * release starts it anyway.
+     */
     links: z.array(z.object({ path: z.string().min(1), real: z.string().min(1) })).optional(),
     user: z.object({ uid: userId, gid: userId, groups: z.array(userId).max(1024) }).nullable(),
     /**
-     * The items of a group, which run in place of `command`. A runner of an earlier release runs `command`, which does
-     * nothing, and reports no items. The field `group` of earlier daemons is ignored likewise.
+     * The items of a group, which run in place of `command`. A runner of an earlier release runs
+     * `command`, which does nothing, and reports no items. The field `group` of earlier daemons is
+     * ignored likewise.
      */
     items: groupField.group,
-    /** If set, `command` and `env` above start a launcher. It runs a script in `folder` that becomes the command. */
+    /**
+     * If set, `command` and `env` above start a launcher. It runs a script in `folder` that becomes
+     * the command.
+     */
     launch: z
       .object({
         folder: z.string().min(1),
@@ -75,8 +100,9 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     /** The read ends at this offset, which the log has reached. */
     until: z.int().nonnegative().optional(),
     /**
-     * Unread output is kept for this reader, and the command waits if it is too far ahead. If this reader aborts its
-     * stream, the command's output is closed (SIGPIPE), unless `runner.park` or `runner.detach` came first.
+     * Unread output is kept for this reader, and the command waits if it is too far ahead. If this
+     * reader aborts its stream, the command's output is closed (SIGPIPE), unless `runner.park` or
+     * `runner.detach` came first.
      */
     holds: z.boolean(),
     /** Opened by the daemon with `window_bytes` granted. It ends with the read. */
@@ -104,13 +130,19 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
     instance: z.string().regex(/^[0-9a-f]{32}$/),
     pid: z.int().positive(),
   }),
-  /** Sent between `runner.hello` and `runner.ready`: this attempt of an earlier connection still runs. */
+  /**
+   * Sent between `runner.hello` and `runner.ready`: this attempt of an earlier connection still
+   * runs.
+   */
   attemptMessage('runner.kept', { durable: z.boolean(), stdin_bytes: z.int().nonnegative() }),
   /** All attempts of earlier connections were reported, by `runner.kept` or `runner.ended`. */
   z.object({ t: z.literal('runner.ready') }),
   /** The process was started. Not sent if that failed (126, 127, spawn_failed). */
   attemptMessage('runner.started', { pid: z.int().positive() }),
-  /** The search for the program hangs, and the output says so. This counts as a start, so that the output is read. */
+  /**
+   * The search for the program hangs, and the output says so. This counts as a start, so that the
+   * output is read.
+   */
   attemptMessage('runner.waits', {}),
   /** See `job.items`. */
   attemptMessage('runner.items', { pid: z.int().positive().optional(), ended: itemEndsSchema }),
@@ -134,16 +166,23 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
       z.object({ ok: z.literal(true), ...logReadSchema.shape }),
       z.object({
         ok: z.literal(false),
-        /** `unknown`: there is no log of that attempt. `past_end`: the log ends at `end`, before the offset. */
+        /**
+         * `unknown`: there is no log of that attempt. `past_end`: the log ends at `end`, before the
+         * offset.
+         */
         kind: z.enum(['unknown', 'past_end', 'io']),
         end: z.int().nonnegative(),
         message: z.string(),
       }),
     ]),
   }),
-  /** The process tree is gone, and all output is in the log. Repeated until `runner.acknowledge`. */
+  /**
+   * The process tree is gone, and all output is in the log. Repeated until `runner.acknowledge`.
+   */
   attemptMessage('runner.ended', runResultSchema.shape),
-  /** The runner ignored an order that it does not know, because the daemon is of a later release. */
+  /**
+   * The runner ignored an order that it does not know, because the daemon is of a later release.
+   */
   z.object({
     t: z.literal('runner.refused'),
     order: z.string().max(ORDER_CHARS_MAX),

@@ -1,17 +1,26 @@
-// Frames of streams: `u8 kind | u32 stream id (big endian) | payload`. Links, control socket and runner use them.
+// Frames of streams: `u8 kind | u32 stream id (big endian) | payload`. Links, control socket and
+// runner use them.
 export const STREAM_HEADER_BYTES = 5;
 /** Largest DATA payload. It limits how long one stream can delay the others on its socket. */
 export const STREAM_CHUNK_BYTES_MAX = 64 * 1024;
-/** Largest DATA payload of sync calls and of streams that `widens`. Nodes of the first release refuse such frames. */
+/**
+ * Largest DATA payload of sync calls and of streams that `widens`. Nodes of the first release
+ * refuse such frames.
+ */
 export const STREAM_LARGE_CHUNK_BYTES_MAX = 256 * 1024;
 export const STREAM_ID_MAX = 0x7fff_ffff;
 
 export const FRAME_DATA = 1;
-/** Payload: u32, how many more bytes the sender of DATA may send. A credit of 0 allows that sender large frames. */
+/**
+ * Payload: u32, how many more bytes the sender of DATA may send. A credit of 0 allows that sender
+ * large frames.
+ */
 export const FRAME_CREDIT = 2;
 /** The stream is complete. No payload. */
 export const FRAME_END = 3;
-/** The stream ended early. No payload; a control message has the reason. Either side may send it. */
+/**
+ * The stream ended early. No payload; a control message has the reason. Either side may send it.
+ */
 export const FRAME_ABORT = 4;
 
 export type StreamFrameKind =

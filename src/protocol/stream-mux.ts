@@ -1,4 +1,5 @@
-// Multiplexes byte streams over one socket, with flow control. A receiver grants "credit": bytes that may be sent.
+// Multiplexes byte streams over one socket, with flow control. A receiver grants "credit": bytes
+// that may be sent.
 import { assert } from '../util/index.ts';
 import {
   creditOf,
@@ -20,16 +21,24 @@ export const STREAM_WINDOW_BYTES = 1024 * 1024;
 /** Most credit that a sender accepts: several windows. A receiver that grants more is at fault. */
 export const STREAM_CREDIT_BYTES_MAX = 4 * STREAM_WINDOW_BYTES;
 export const STREAMS_MAX = 8192;
-/** Credit is returned in steps of this size, to save frames on small reads, or sooner if the sender runs low. */
+/**
+ * Credit is returned in steps of this size, to save frames on small reads, or sooner if the sender
+ * runs low.
+ */
 const CREDIT_STEP_BYTES = STREAM_WINDOW_BYTES / 4;
-/** A stream with `widens` gets its larger window after this many bytes, so short ones need no extra frame or memory. */
+/**
+ * A stream with `widens` gets its larger window after this many bytes, so short ones need no extra
+ * frame or memory.
+ */
 export const WIDENS_AFTER_BYTES = 4 * STREAM_WINDOW_BYTES;
 
 /** Writes one frame to the socket. It must not throw; a closed socket drops the frame. */
 export type SendFrame = (header: Uint8Array, payload: Uint8Array | null) => void;
 
 export interface OutgoingHandlers {
-  /** Called when this many bytes were handed to the socket, so the source may produce as many again. */
+  /**
+   * Called when this many bytes were handed to the socket, so the source may produce as many again.
+   */
   readonly onSent?: (bytes: number) => void;
   /** The last byte and the end were handed to the socket. */
   readonly onEnded?: () => void;
@@ -38,7 +47,9 @@ export interface OutgoingHandlers {
 }
 
 export interface IncomingHandlers {
-  /** Call the stream's `consumed` once the bytes are processed, or the sender runs out of credit. */
+  /**
+   * Call the stream's `consumed` once the bytes are processed, or the sender runs out of credit.
+   */
   readonly onData: (bytes: Uint8Array) => void;
   /** Whether the stream gets large frames and twice the window after WIDENS_AFTER_BYTES. */
   readonly widens?: boolean;
@@ -98,7 +109,10 @@ abstract class StreamEnd<Handlers extends { readonly onAbort?: () => void }> {
   }
 }
 
-/** The sending end of a stream. Bytes beyond the credit wait here, so sources should wait for `onSent`. */
+/**
+ * The sending end of a stream. Bytes beyond the credit wait here, so sources should wait for
+ * `onSent`.
+ */
 export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
   chunkBytesMax = STREAM_CHUNK_BYTES_MAX;
   #queue: Uint8Array[] = [];
@@ -125,7 +139,10 @@ export class OutgoingStream extends StreamEnd<OutgoingHandlers> {
     this.#flush();
   }
 
-  /** @internal the receiver allows more bytes, so waiting ones are sent. @returns false if that is too much credit */
+  /**
+   * @internal the receiver allows more bytes, so waiting ones are sent.
+   * @returns false if that is too much credit
+   */
   addCredit(bytes: number): boolean {
     if (this.credit + bytes > STREAM_CREDIT_BYTES_MAX) return false;
     if (bytes === 0) this.chunkBytesMax = STREAM_LARGE_CHUNK_BYTES_MAX;
@@ -177,7 +194,8 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
     this.#bytesUntilWide -= bytes;
     if (this.#bytesUntilWide <= 0) this.#widen();
     if (this.#ungrantedBytes < this.#stepBytes && this.credit >= CREDIT_STEP_BYTES) return;
-    // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window syndrome, RFC 813).
+    // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window
+    // syndrome, RFC 813).
     if (this.#ungrantedBytes < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
     this.grant(this.#ungrantedBytes);
     this.#ungrantedBytes = 0;
@@ -189,7 +207,10 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
     this.send(FRAME_CREDIT, creditPayload(bytes));
   }
 
-  /** @internal @returns false if the sender exceeded its credit */
+  /**
+   * @internal
+   * @returns false if the sender exceeded its credit
+   */
   receive(bytes: Uint8Array): boolean {
     if (bytes.byteLength > this.credit) return false;
     this.credit -= bytes.byteLength;
@@ -204,7 +225,10 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
     this.handlers.onEnd();
   }
 
-  /** Grants a second window, and allows large frames by a credit of 0, which a sender of the first release ignores. */
+  /**
+   * Grants a second window, and allows large frames by a credit of 0, which a sender of the first
+   * release ignores.
+   */
   #widen(): void {
     this.#bytesUntilWide = Number.POSITIVE_INFINITY;
     this.#ungrantedBytes += STREAM_WINDOW_BYTES;
@@ -214,9 +238,10 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
 }
 
 /**
- * All streams of one socket. A sender never has more bytes under way than its receiver granted (as in RFC 9113 §5.2),
- * so a slow reader delays only its own stream. The side that opens a stream names its id in a control message. Frames
- * of unknown streams are dropped, since they belong to streams that were just closed here.
+ * All streams of one socket. A sender never has more bytes under way than its receiver granted (as
+ * in RFC 9113 §5.2), so a slow reader delays only its own stream. The side that opens a stream
+ * names its id in a control message. Frames of unknown streams are dropped, since they belong to
+ * streams that were just closed here.
  */
 export class StreamMux {
   readonly #outgoing = new Map<number, OutgoingStream>();
@@ -235,7 +260,10 @@ export class StreamMux {
     return this.#outgoing.size + this.#incoming.size;
   }
 
-  /** True once the socket is closed. Streams aborted for that reason were not ended by the other side. */
+  /**
+   * True once the socket is closed. Streams aborted for that reason were not ended by the other
+   * side.
+   */
   get isDead(): boolean {
     return this.#dead;
   }
@@ -248,7 +276,10 @@ export class StreamMux {
     return this.#lastId;
   }
 
-  /** @param creditBytes credit that the receiver gave in advance; with 0 the stream waits for a grant */
+  /**
+   * @param creditBytes credit that the receiver gave in advance; with 0 the stream waits for a
+   *   grant
+   */
   openOutgoing(id: number, creditBytes: number, handlers: OutgoingHandlers): OutgoingStream {
     this.#assertFree(id);
     const stream = new OutgoingStream(id, creditBytes, this.#send, handlers, () =>
@@ -270,13 +301,18 @@ export class StreamMux {
     return stream;
   }
 
-  /** Whether a peer may open streams with all these ids: they are free, and the limit allows them. */
+  /**
+   * Whether a peer may open streams with all these ids: they are free, and the limit allows them.
+   */
   canOpen(ids: readonly number[]): boolean {
     if (new Set(ids).size !== ids.length || this.size + ids.length > STREAMS_MAX) return false;
     return ids.every((id) => !this.#outgoing.has(id) && !this.#incoming.has(id));
   }
 
-  /** Handles a frame. @returns null, or the sender's protocol violation, after which the socket should be closed */
+  /**
+   * Handles a frame.
+   * @returns null, or the sender's protocol violation, after which the socket should be closed
+   */
   receive(bytes: Uint8Array): string | null {
     const frame = decodeStreamFrame(bytes);
     if (typeof frame === 'string') return frame;
@@ -304,7 +340,9 @@ export class StreamMux {
     }
   }
 
-  /** Aborts all streams, because the socket was closed. Streams opened later are aborted at once. */
+  /**
+   * Aborts all streams, because the socket was closed. Streams opened later are aborted at once.
+   */
   close(): void {
     this.#dead = true;
     for (const stream of this.#outgoing.values()) stream.aborted();
@@ -330,7 +368,8 @@ export type JoinSink = {
 export type JoinOutcome = 'ended' | 'source_lost' | 'sink_lost';
 
 /**
- * Joins an incoming stream to an outgoing one on another socket. The writer gets credit only as the reader takes bytes.
+ * Joins an incoming stream to an outgoing one on another socket. The writer gets credit only as the
+ * reader takes bytes.
  * @param onClosed called exactly once, even if a socket is closed already
  * @param beforeAbort called when one side was lost, before the other is aborted
  */

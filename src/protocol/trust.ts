@@ -1,17 +1,27 @@
-// Signed statements about who may do what in a mesh (docs/protocol.md). Every node keeps and verifies all of them. The
-// first is the genesis, in which a node grants itself all roles. Its hash is the mesh's id, so its own `mesh` is ''.
+// Signed statements about who may do what in a mesh (docs/protocol.md). Every node keeps and
+// verifies all of them. The first is the genesis, in which a node grants itself all roles. Its hash
+// is the mesh's id, so its own `mesh` is ''.
 import { z } from 'zod';
 import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 
-/** `submit` may send jobs, `run` may run those of others, and `admin` may invite, promote, revoke, drain, upgrade. */
+/**
+ * `submit` may send jobs, `run` may run those of others, and `admin` may invite, promote, revoke,
+ * drain, upgrade.
+ */
 export const ROLES = ['submit', 'run', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** How many grants a revocation may keep valid (`kept`). With this many, a statement stays below 60 KiB. */
+/**
+ * How many grants a revocation may keep valid (`kept`). With this many, a statement stays below 60
+ * KiB.
+ */
 export const KEPT_MAX = 1024;
 export const STATEMENTS_MAX = 4096;
 export const STATEMENTS_PER_PAGE_MAX = 512;
-/** Characters of a statement's hash in a digest: 80 bits, enough to tell statements apart, but no proof. */
+/**
+ * Characters of a statement's hash in a digest: 80 bits, enough to tell statements apart, but no
+ * proof.
+ */
 export const DIGEST_CHARS = 16;
 const WALL_MS_MAX = 8_640_000_000_000_000;
 
@@ -40,12 +50,17 @@ const grantSchema = z.object({
   kind: z.literal('grant'),
   mesh: z.union([z.literal(''), meshIdSchema]),
   node: nodeIdSchema,
-  /** The public key of `node`: base64 of its SubjectPublicKeyInfo. The id is the SHA-256 of that. */
+  /**
+   * The public key of `node`: base64 of its SubjectPublicKeyInfo. The id is the SHA-256 of that.
+   */
   spki: z.string().regex(ED25519_SPKI_BASE64),
   name: nodeNameSchema.optional(),
   roles: rolesSchema,
   by: nodeIdSchema,
-  /** Milliseconds since 1970 on the signer's clock. It picks the newest name and a renewal's length, never a right. */
+  /**
+   * Milliseconds since 1970 on the signer's clock. It picks the newest name and a renewal's length,
+   * never a right.
+   */
   at: wallMs,
   /** Milliseconds since 1970. Receivers check it by their own clock, with a day of tolerance. */
   expires: wallMs.optional(),
@@ -71,11 +86,17 @@ export type UnsignedGrant = Omit<Grant, 'sig'>;
 export type UnsignedRevoke = Omit<Revoke, 'sig'>;
 export type UnsignedStatement = UnsignedGrant | UnsignedRevoke;
 
-/** First line of each signed text, so that a signature made for one purpose is not valid for another. */
+/**
+ * First line of each signed text, so that a signature made for one purpose is not valid for
+ * another.
+ */
 const GRANT_DOMAIN = 'meshwork/grant/1\n';
 const REVOKE_DOMAIN = 'meshwork/revoke/1\n';
 
-/** What a signature covers: a domain line, and JSON with keys and roles in fixed order, and null for absent fields. */
+/**
+ * What a signature covers: a domain line, and JSON with keys and roles in fixed order, and null for
+ * absent fields.
+ */
 export function signedText(statement: UnsignedStatement): string {
   if (statement.kind === 'revoke') {
     const { mesh, node, by, at, kept = null } = statement;
@@ -95,12 +116,18 @@ const trustDigestSchema = z.object({
   t: z.literal('trust.digest'),
   mesh: meshIdSchema,
   have: z.array(z.string().regex(/^[a-z2-7]{16}$/)).max(STATEMENTS_MAX),
-  /** Whether the receiver should answer with its own digest if the sender lists statements that it lacks. */
+  /**
+   * Whether the receiver should answer with its own digest if the sender lists statements that it
+   * lacks.
+   */
   exchange: z.boolean(),
 });
 export type TrustDigest = z.infer<typeof trustDigestSchema>;
 
-/** Statements that the receiver lacks, each after the grant of its signer. At most 256 KiB in a message. */
+/**
+ * Statements that the receiver lacks, each after the grant of its signer. At most 256 KiB in a
+ * message.
+ */
 const trustStatementsSchema = z.object({
   t: z.literal('trust.statements'),
   mesh: meshIdSchema,

@@ -1,5 +1,6 @@
-// The steps by which an admin node installs its build of meshwork on another node. They are sent as requests of
-// job-query.ts, since version 4. Later releases must not change them: every upgrade runs between two different builds.
+// The steps by which an admin node installs its build of meshwork on another node. They are sent as
+// requests of job-query.ts, since version 4. Later releases must not change them: every upgrade
+// runs between two different builds.
 import { z } from 'zod';
 import { KIB } from '../util/index.ts';
 
@@ -11,7 +12,10 @@ const sha256 = z.string().regex(/^[0-9a-f]{64}$/);
 /** Chosen by the sender. It tells the steps of one upgrade from those of another. */
 const id = z.uuid();
 
-/** `pending`: take the next step, or ask again. `refused`: nothing changed. `went_back`: the new daemon failed. */
+/**
+ * `pending`: take the next step, or ask again. `refused`: nothing changed. `went_back`: the new
+ * daemon failed.
+ */
 export const upgradeAnswerSchema = z.object({
   kind: z.literal('upgrade'),
   outcome: z.enum(['pending', 'upgraded', 'same', 'newer', 'refused', 'went_back', 'failed']),
@@ -39,7 +43,9 @@ export const upgradeStepSchema = z.discriminatedUnion('step', [
 ]);
 export type UpgradeStep = z.infer<typeof upgradeStepSchema>;
 
-/** The result that the installing process reports to its node's daemon. `by` is the admin's node. */
+/**
+ * The result that the installing process reports to its node's daemon. `by` is the admin's node.
+ */
 export const upgradeEndSchema = upgradeAnswerSchema
   .omit({ kind: true })
   .extend({ id, by: z.string().max(64) });

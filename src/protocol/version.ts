@@ -1,7 +1,10 @@
 // The protocol versions that this release speaks, and how messages are trimmed for older nodes.
 import { cliCommand } from '../util/index.ts';
 
-/** Version of the messages within one MESHWORK_HOME. It stays at 1: each side ignores fields that it does not know. */
+/**
+ * Version of the messages within one MESHWORK_HOME. It stays at 1: each side ignores fields that it
+ * does not know.
+ */
 export const PROTOCOL_VERSION = 1;
 
 export interface ProtocolRange {
@@ -10,15 +13,21 @@ export interface ProtocolRange {
 }
 
 /**
- * The versions that this node speaks. Each side sends its range in an HTTP header; the newest common version is used.
- * - 1: the first release. It sends no such header, and closes a link over a field that it does not know.
+ * The versions that this node speaks. Each side sends its range in an HTTP header; the newest
+ * common version is used.
+ * - 1: the first release. It sends no such header, and closes a link over a field that it does not
+ *   know.
  * - 2: the header; unknown fields are ignored.
  * - 3: project files are exchanged in rounds, and ports of jobs are tunnelled through the link.
- * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as such.
+ * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as
+ *   such.
  * - 5: a tree keeps a record of what was agreed, and answers the calls of `workspaces check`.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 5 };
-/** Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has no version. */
+/**
+ * Before version 4, nodes accept no `odd_env` and compare fewer tool settings. A link to itself has
+ * no version.
+ */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
@@ -39,7 +48,10 @@ export function commonProtocol(theirs: ProtocolRange): number | null {
   return newest >= Math.max(theirs.oldest, PROTOCOLS.oldest) ? newest : null;
 }
 
-/** Says which protocols both nodes speak, and which node to update. Users read it after the other node's name. */
+/**
+ * Says which protocols both nodes speak, and which node to update. Users read it after the other
+ * node's name.
+ */
 export function mismatchText(theirs: ProtocolRange): string {
   const older =
     theirs.newest < PROTOCOLS.oldest
@@ -54,13 +66,16 @@ const updateAdvice = (
 ): string =>
   `install the newest meshwork ${place}, then run \`${command('restart')}\`; jobs run on`;
 
-/** For nodes that claim version 1 but refuse its messages, because they were built before the first release. */
+/**
+ * For nodes that claim version 1 but refuse its messages, because they were built before the first
+ * release.
+ */
 export const UNRELEASED_TEXT = `does not understand the messages of the protocol that it says it speaks; it is the older one: ${updateAdvice('there')}`;
 
 /**
- * Fields that messages got after the first release, by protocol version and message. A dot leads into a field or list.
- * Nodes of earlier versions don't get them, so each must be optional, and code that relies on one must check the link's
- * version.
+ * Fields that messages got after the first release, by protocol version and message. A dot leads
+ * into a field or list. Nodes of earlier versions don't get them, so each must be optional, and
+ * code that relies on one must check the link's version.
  */
 export type LaterFields = Readonly<Record<number, Readonly<Record<string, readonly string[]>>>>;
 

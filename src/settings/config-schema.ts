@@ -29,7 +29,10 @@ const CONFIG_LIST_MAX = 1000;
 const PATTERN_CHARS_MAX = 200;
 const SECONDS_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
 
-/** What messages say about a setting, and how a text, such as that of an environment variable, becomes its value. */
+/**
+ * What messages say about a setting, and how a text, such as that of an environment variable,
+ * becomes its value.
+ */
 export interface SettingNote {
   /** Completes the sentence "must be …" with type, unit and range. */
   readonly accepts: string;
@@ -59,7 +62,10 @@ function asTable(text: string): unknown {
   return Object.fromEntries(pairs.map(([key, value = '']) => [key.trim(), value.trim()]));
 }
 
-/** Units that people may write in a setting. The first word of a setting's description selects the entry. */
+/**
+ * Units that people may write in a setting. The first word of a setting's description selects the
+ * entry.
+ */
 const UNITS: Readonly<
   Record<string, { readonly example: string; readonly read: (text: string) => number | null }>
 > = {
@@ -91,7 +97,10 @@ function numberNote(kind: string, min: number, max: number, what: string): Setti
   };
 }
 
-/** The schema of a whole number. If `what` begins with a key of UNITS, a text such as `"10min"` is accepted, too. */
+/**
+ * The schema of a whole number. If `what` begins with a key of UNITS, a text such as `"10min"` is
+ * accepted, too.
+ */
 const integer = (min: number, max: number, fallback: number, what: string) =>
   withNote(
     z.int().min(min).max(max).default(fallback),
@@ -135,7 +144,10 @@ const pattern = z
     for (const message of patternFaults([text])) context.addIssue({ code: 'custom', message });
   });
 const patterns = (what: string) => list(pattern, CONFIG_LIST_MAX, what);
-/** The default is also the maximum: other timeouts, as for a cancelled job or a stopping daemon, rely on it. */
+/**
+ * The default is also the maximum: other timeouts, as for a cancelled job or a stopping daemon,
+ * rely on it.
+ */
 const STOP_GRACE_S_MAX = DEFAULT_TIMEOUTS.stopGraceMs / MS_PER_SECOND;
 const LAUNCHER_WORDS_MAX = 64;
 const launcherWord = z.string().regex(/^\P{Cc}{1,1024}$/u);
@@ -306,7 +318,10 @@ function settingOf(path: Setting['path'], schema: z.ZodType): Setting {
   return { path, accepts: note?.accepts ?? '', fromText: note?.fromText ?? asText };
 }
 
-/** Reads `HOST:PORT`, `[IPV6]:PORT`, or a host alone, which gets the default port. An error says what is accepted. */
+/**
+ * Reads `HOST:PORT`, `[IPV6]:PORT`, or a host alone, which gets the default port. An error says
+ * what is accepted.
+ */
 export function parseHostPort(text: string): Result<DialAddress, string> {
   const match = /^(?:\[([^[\]]+)\]|([^\s:[\]/]{1,253}))(?::(\d{1,5}))?$/.exec(text.trim());
   const host = match?.[1] ?? match?.[2];
@@ -316,7 +331,10 @@ export function parseHostPort(text: string): Result<DialAddress, string> {
   return ok({ host, port });
 }
 
-/** Reads what `parseHostPort` reads, or `ssh://[USER@]HOST[:PORT]` for a node whose port is reached through ssh. */
+/**
+ * Reads what `parseHostPort` reads, or `ssh://[USER@]HOST[:PORT]` for a node whose port is reached
+ * through ssh.
+ */
 export function parsePeerAddress(text: string): Result<DialAddress, string> {
   if (!isSshUrl(text.trim())) return parseHostPort(text);
   const parsed = parseSshDestination(text.trim());

@@ -2,23 +2,31 @@
 import type { Home } from './home-paths.ts';
 
 /**
- * A small young generation is collected often, which frees relayed buffers before they add up to the heap's limit. With
- * 4 MB, full collections cost a forwarded port a third of its rate. It also saves memory during a sync (measured).
+ * A small young generation is collected often, which frees relayed buffers before they add up to
+ * the heap's limit. With 4 MB, full collections cost a forwarded port a third of its rate. It also
+ * saves memory during a sync (measured).
  */
 const YOUNG_SPACE = '--max-semi-space-size=1';
 /**
- * First limit of the heap, in MB. About 25 MB of it are live. With a limit near that, the collector took a fifth of the
- * processor time of a first sync (measured).
+ * First limit of the heap, in MB. About 25 MB of it are live. With a limit near that, the collector
+ * took a fifth of the processor time of a first sync (measured).
  */
 const OLD_SPACE = '--initial-old-space-size=48';
-/** Without this, V8 lets the heap grow to four times its live size: 60 MB after 2,000 jobs (measured). */
+/**
+ * Without this, V8 lets the heap grow to four times its live size: 60 MB after 2,000 jobs
+ * (measured).
+ */
 const GROWTH = '--heap-growing-percent=60';
 /**
- * V8 counts buffers as part of the heap until they are swept. If another thread does that later, relayed output seems
- * to fill the heap, and causes up to ten times as many full collections (measured).
+ * V8 counts buffers as part of the heap until they are swept. If another thread does that later,
+ *    relayed output seems to fill the heap, and causes up to ten times as many full collections
+ *    (measured).
  */
 const SWEEPING = '--no-concurrent-array-buffer-sweeping';
-/** Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large project (measured). */
+/**
+ * Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large
+ * project (measured).
+ */
 export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
 
 /** What Node.js is given to run a daemon, by `up` or by the system's service manager. */
@@ -44,10 +52,16 @@ export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {
   );
 }
 
-/** Options of which only the last occurrence counts. For `--label`, the last occurrence of each key counts. */
+/**
+ * Options of which only the last occurrence counts. For `--label`, the last occurrence of each key
+ * counts.
+ */
 const SINGLE_VALUE_FLAGS: readonly string[] = ['--name', '--listen', '--slots'];
 
-/** Merges the options of an earlier `up` and of a later one, which wins. `--peer` and labels of other keys add up. */
+/**
+ * Merges the options of an earlier `up` and of a later one, which wins. `--peer` and labels of
+ * other keys add up.
+ */
 export function mergedFlags(earlier: readonly string[], later: readonly string[]): string[] {
   const merged = new Map<string, readonly string[]>();
   const words = [...earlier, ...later];

@@ -17,11 +17,12 @@ import { ifThere, UNREADABLE } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 
 /**
- * Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid, start time, boot and
- * pid namespace, so that a process that got the same pid later is not taken for the holder.
- * L1: A lock file appears whole. It is written under another name and hard-linked, which fails if the name is taken.
- * L2: Only the holder of a second lock, named after the nonce of a dead holder's file, may remove that file
- * (`takeOver`). So nobody removes a file that a newcomer has just put there.
+ * Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid,
+ * start time, boot and pid namespace, so that a process that got the same pid later is not taken
+ * for the holder. L1: A lock file appears whole. It is written under another name and hard-linked,
+ * which fails if the name is taken. L2: Only the holder of a second lock, named after the nonce of
+ * a dead holder's file, may remove that file (`takeOver`). So nobody removes a file that a newcomer
+ * has just put there.
  * L3: A holder releases only its own file (`release`).
  */
 export interface Lock {
@@ -30,9 +31,9 @@ export interface Lock {
 
 export interface LockOptions {
   /**
-   * Whether the holder answers on its socket. This is asked only if its pid belongs to another pid namespace, as after
-   * a container was replaced, or to another boot under another host name. Without this option, a holder in another pid
-   * namespace counts as alive.
+   * Whether the holder answers on its socket. This is asked only if its pid belongs to another pid
+   * namespace, as after a container was replaced, or to another boot under another host name.
+   * Without this option, a holder in another pid namespace counts as alive.
    */
   readonly holderAnswers?: () => Promise<boolean>;
 }
@@ -43,18 +44,29 @@ const holderSchema = z.object({
   boot: z.string(),
   host: z.string(),
   pid_namespace: z.string(),
-  /** The holder saw the folder on a disk that other machines may share. Earlier releases do not say. */
+  /**
+   * The holder saw the folder on a disk that other machines may share. Earlier releases do not say.
+   */
   is_shared: z.boolean().optional(),
   nonce: z.string().regex(/^[0-9a-f]{16}$/),
 });
 type Holder = z.infer<typeof holderSchema>;
 
-/** How often to try while other processes keep taking the lock first. After that, the lock counts as held. */
+/**
+ * How often to try while other processes keep taking the lock first. After that, the lock counts as
+ * held.
+ */
 const TRIES_MAX = 20;
-/** How deep the locks of L2 may nest. Each level is reached only by one more crash within a few microseconds. */
+/**
+ * How deep the locks of L2 may nest. Each level is reached only by one more crash within a few
+ * microseconds.
+ */
 const DEPTH_MAX = 4;
 
-/** The pid of the process of this machine that holds the lock; null if there is none. @throws MeshError `io` */
+/**
+ * The pid of the process of this machine that holds the lock; null if there is none.
+ * @throws MeshError `io`
+ */
 export function holderOf(path: string): number | null {
   const holder = readHolder(path);
   const isHere =
@@ -66,7 +78,8 @@ export function holderOf(path: string): number | null {
 
 /**
  * Takes the lock, also from a holder that no longer runs. Does not wait for a living one.
- * @param depth above 0 for locks that protect the removal of locks @throws MeshError `already_running`, `io`
+ * @param depth above 0 for locks that protect the removal of locks
+ * @throws MeshError `already_running`, `io`
  */
 export async function acquireLock(
   path: string,
@@ -152,8 +165,8 @@ function mayBeShared(path: string): boolean {
 /** A holder that can't be looked up from here counts as alive, unless `holderAnswers` denies it. */
 async function isHeld(holder: Holder, self: Holder, options: LockOptions): Promise<boolean> {
   if (self.boot !== '' && holder.boot !== '' && holder.boot !== self.boot) {
-    // After a reboot the holder is dead. A Mac changes its host name with the network, so another name means another
-    // machine only if the disk may be shared.
+    // After a reboot the holder is dead. A Mac changes its host name with the network, so another
+    // name means another machine only if the disk may be shared.
     if (holder.host === self.host) return false;
     return (
       holder.is_shared === true ||

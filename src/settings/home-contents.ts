@@ -1,12 +1,17 @@
-// Tells meshwork's files in MESHWORK_HOME from the user's, since that may be a folder which is used for more.
+// Tells meshwork's files in MESHWORK_HOME from the user's, since that may be a folder which is used
+// for more.
 //
-// Two rules work together. A node begins only in a folder in which none of the names below is taken, so whatever bears
-// one later was written by it. And nothing is removed that does not bear one. A new file of a node needs its name here.
+// Two rules work together. A node begins only in a folder in which none of the names below is
+// taken, so whatever bears one later was written by it. And nothing is removed that does not bear
+// one. A new file of a node needs its name here.
 import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere } from '../platform/if-there.ts';
 
-/** Folders whose names the user may use, too. Each entry is judged by itself, and the folder goes only once it is empty. */
+/**
+ * Folders whose names the user may use, too. Each entry is judged by itself, and the folder goes
+ * only once it is empty.
+ */
 export const SHARED_FOLDERS: readonly string[] = [
   'conflicts',
   'identity',
@@ -90,10 +95,16 @@ const NAMED_BY_ID = [
   /^runner\.lock\.\d+(\.stale)?$/,
 ];
 
-/** These are there before a node's first start has ended. Their readers refuse a file that somebody else has written. */
+/**
+ * These are there before a node's first start has ended. Their readers refuse a file that somebody
+ * else has written.
+ */
 const OF_A_START =
   /^(service\.json(\.tmp)?|daemon\.lock(\.[0-9a-f]{16})*|daemon\.lock(\.[0-9a-f]{16})+\.new)$/;
-/** Clients write these without a node: the report of a start that failed, the record of folders, and the shims. */
+/**
+ * Clients write these without a node: the report of a start that failed, the record of folders, and
+ * the shims.
+ */
 const OF_CLIENTS =
   /^((daemon\.start|made-folders)(\.tmp)?|shims\/meshwork-shim(\.\d+|s-[0-9a-f]{12})?)$/;
 /** `audit.segments` allows a thousand. */
@@ -112,7 +123,10 @@ const isNamedById = (path: string): boolean => NAMED_BY_ID.some((form) => form.t
 const isNodePath = (path: string): boolean =>
   isNodeFile(path) || NODE_FOLDERS.has(path) || isNamedById(path) || AUDIT_SEGMENT.test(path);
 
-/** Whether this path, which a node has written, holds the trees of an origin or the shelf of a project. */
+/**
+ * Whether this path, which a node has written, holds the trees of an origin or the shelf of a
+ * project.
+ */
 export const isTreeOrShelf = (path: string): boolean => /^workspaces\/(for|projects)\//.test(path);
 
 /** The names at the top of the home that a node has to read and write. */
@@ -125,7 +139,10 @@ export const topNamesInUse = (home: string): string[] =>
       OF_CLIENTS.test(name),
   );
 
-/** Lists the entries of the home, with those of each shared folder in its place. All are relative to the home. */
+/**
+ * Lists the entries of the home, with those of each shared folder in its place. All are relative to
+ * the home.
+ */
 function entriesOf(home: string, folder = ''): string[] {
   return namesIn(join(home, folder))
     .map((name) => join(folder, name))
@@ -136,19 +153,26 @@ function entriesOf(home: string, folder = ''): string[] {
 
 const canList = (folder: string): boolean => ifThere(() => readdirSync(folder), MISSING) !== null;
 
-/** Whether a node has run in this folder. A key alone proves nothing: it may be that of another program. */
+/**
+ * Whether a node has run in this folder. A key alone proves nothing: it may be that of another
+ * program.
+ */
 export function hasRunIn(home: string): boolean {
   const has = (path: string): boolean => existsSync(join(home, path));
   return JOURNALS.some(has) || (has(KEY) && ['state.json', 'trust.json'].some(has));
 }
 
-/** What a new node would overwrite, or take for its own, in a folder that has not been a home yet. */
+/**
+ * What a new node would overwrite, or take for its own, in a folder that has not been a home yet.
+ */
 export function takenPaths(home: string): string[] {
   const isEmptyFolder = (path: string): boolean => isFolder(path) && namesIn(path).length === 0;
   return entriesOf(home).filter((path) => isNodePath(path) && !isEmptyFolder(join(home, path)));
 }
 
-/** Rotation numbers the segments from 1 and leaves no gap, so a file behind a gap is none of them. */
+/**
+ * Rotation numbers the segments from 1 and leaves no gap, so a file behind a gap is none of them.
+ */
 function auditSegments(entries: readonly string[]): string[] {
   const segments: string[] = [];
   while (entries.includes(`audit.log.${segments.length + 1}`))
@@ -157,8 +181,9 @@ function auditSegments(entries: readonly string[]): string[] {
 }
 
 /**
- * The paths that meshwork has written, relative to the home, in the order in which to remove them: the key first, so
- * that it is gone even if the rest fails, and the journals last, so that a second try still knows the home.
+ * The paths that meshwork has written, relative to the home, in the order in which to remove them:
+ * the key first, so that it is gone even if the rest fails, and the journals last, so that a second
+ * try still knows the home.
  * @param isOfNode false if no node has run there. Then the names that a node would use mean nothing
  */
 export function writtenPaths(home: string, isOfNode: boolean): string[] {

@@ -1,4 +1,5 @@
-// Names the files in MESHWORK_HOME, a node's data folder, and creates, checks and removes that folder safely.
+// Names the files in MESHWORK_HOME, a node's data folder, and creates, checks and removes that
+// folder safely.
 import {
   accessSync,
   closeSync,
@@ -36,7 +37,10 @@ import {
 } from './home-contents.ts';
 import { missingFolders, noteMadeFolders } from './made-folders.ts';
 
-/** A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it is never removed. */
+/**
+ * A node's files, by their paths within MESHWORK_HOME. `home-contents.ts` has to know each, or it
+ * is never removed.
+ */
 const HOME_PATHS = {
   config: 'config.toml',
   /** The key and the certificate; mode 0700. */
@@ -98,7 +102,10 @@ export function homeAt(path: string): Home {
   return { path: root, ...Object.fromEntries(places) } as Home;
 }
 
-/** `--home`, else MESHWORK_HOME, else the platform's folder for data, such as `~/.local/share/meshwork`. */
+/**
+ * `--home`, else MESHWORK_HOME, else the platform's folder for data, such as
+ * `~/.local/share/meshwork`.
+ */
 export function resolveHome(
   flag: string | undefined,
   env: Readonly<Record<string, string | undefined>>,
@@ -117,8 +124,10 @@ export const isDefaultHome = ({ path }: Pick<Home, 'path'>): boolean =>
 const WRITABLE_BY_OTHERS = 0o002;
 
 /**
- * Makes the folder (0700) if it does not exist. An existing one keeps its mode, because it may be named by mistake.
- * @throws MeshError `home_not_writable`, also if all may write in it or others could replace a new one; `io` if full
+ * Makes the folder (0700) if it does not exist. An existing one keeps its mode, because it may be
+ * named by mistake.
+ * @throws MeshError `home_not_writable`, also if all may write in it or others could replace a new
+ *   one; `io` if full
  */
 export function ensureHome(home: Home): void {
   try {
@@ -138,7 +147,8 @@ export function ensureHome(home: Home): void {
       );
     }
     accessSync(home.path, constants.R_OK | constants.W_OK | constants.X_OK);
-    // config.toml is not among them. It may belong to somebody else, for example where an administrator provides it.
+    // config.toml is not among them. It may belong to somebody else, for example where an
+    // administrator provides it.
     for (const name of topNamesInUse(home.path)) requireAccess(join(home.path, name));
     requireDiskSpace(home);
     noteMadeFolders(home, missingAbove);
@@ -168,8 +178,10 @@ export const hasNode = ({ identity }: Home): boolean => existsSync(join(identity
 const isOfNode = (home: Home): boolean => isDefaultHome(home) || hasRunIn(home.path);
 
 /**
- * Call this before a daemon writes to its home. A key that is there already has to load before that, too.
- * @throws MeshError `home_not_writable` if a new node would overwrite files, or take them for its own
+ * Call this before a daemon writes to its home. A key that is there already has to load before
+ * that, too.
+ * @throws MeshError `home_not_writable` if a new node would overwrite files, or take them for its
+ *   own
  */
 export function requireFreeNames(home: Home): void {
   const taken = hasNode(home) || isOfNode(home) ? [] : takenPaths(home.path);
@@ -180,10 +192,16 @@ export function requireFreeNames(home: Home): void {
     );
 }
 
-/** The paths that meshwork has written, relative to MESHWORK_HOME, which may be a folder of the user's. */
+/**
+ * The paths that meshwork has written, relative to MESHWORK_HOME, which may be a folder of the
+ * user's.
+ */
 export const nodeOwnedPaths = (home: Home): string[] => writtenPaths(home.path, isOfNode(home));
 
-/** Call this for a home without a key. @returns why removing it may lose work; null if it has no tree and no shelf */
+/**
+ * Call this for a home without a key.
+ * @returns why removing it may lose work; null if it has no tree and no shelf
+ */
 export function uncheckedWork(home: Home): string | null {
   if (!nodeOwnedPaths(home).some(isTreeOrShelf)) return null;
   const what = `${home.workspaces} holds files of projects, which may be only copies`;
@@ -193,7 +211,10 @@ export function uncheckedWork(home: Home): string | null {
 const isUsersHome = ({ path }: Home): boolean =>
   ifThere(() => realpathSync(path) === realpathSync(homedir())) === true;
 
-/** Removes what meshwork has written, the key first. @returns why the folder itself stays; null if it is gone, too */
+/**
+ * Removes what meshwork has written, the key first.
+ * @returns why the folder itself stays; null if it is gone, too
+ */
 export function removeHome(home: Home): string | null {
   const faults: MeshError[] = [];
   const remove = (act: () => void): void => {
@@ -236,7 +257,10 @@ export function removeHome(home: Home): string | null {
   }
 }
 
-/** Removes a folder with everything in it. A mount point can't be removed, so it is emptied and stays. */
+/**
+ * Removes a folder with everything in it. A mount point can't be removed, so it is emptied and
+ * stays.
+ */
 function removeTree(path: string): void {
   try {
     rmSync(path, { recursive: true, force: true });
@@ -246,7 +270,10 @@ function removeTree(path: string): void {
   }
 }
 
-/** Also makes the parents. `recursive` of Node.js never returns if `mkdir` wrongly says ENOENT, as in /proc. */
+/**
+ * Also makes the parents. `recursive` of Node.js never returns if `mkdir` wrongly says ENOENT, as
+ * in /proc.
+ */
 function makeFolder(path: string): void {
   if (existsSync(path)) return;
   const parent = dirname(path);
@@ -255,7 +282,10 @@ function makeFolder(path: string): void {
   ifThere(() => mkdirSync(path, { mode: 0o700 }), ['EEXIST']);
 }
 
-/** Checks that a file can be read and written. It may have gone meanwhile, like the socket of a daemon that ends. */
+/**
+ * Checks that a file can be read and written. It may have gone meanwhile, like the socket of a
+ * daemon that ends.
+ */
 function requireAccess(path: string): void {
   explainingFaults(path, () => ifThere(() => accessSync(path, constants.R_OK | constants.W_OK)));
 }
@@ -265,14 +295,23 @@ function notWritable(home: Home, what: string, cause?: unknown): MeshError {
   return new MeshError('home_not_writable', `MESHWORK_HOME ${home.path} ${what}. ${remedy}`, cause);
 }
 
-/** Size of `sun_path` (unix(7)) without its closing NUL. Some systems silently cut off a longer path. */
+/**
+ * Size of `sun_path` (unix(7)) without its closing NUL. Some systems silently cut off a longer
+ * path.
+ */
 export const SOCKET_PATH_BYTES_MAX = system.socketPathBytesMax;
 
-/** Open descriptors of folders with long socket paths. They stay open while their sockets may be used. */
+/**
+ * Open descriptors of folders with long socket paths. They stay open while their sockets may be
+ * used.
+ */
 const openFolders = new Map<string, number>();
 const OPEN_FOLDERS_MAX = 16;
 
-/** The address of a Unix socket. On Linux, a path that is too long is replaced by a descriptor of its folder. */
+/**
+ * The address of a Unix socket. On Linux, a path that is too long is replaced by a descriptor of
+ * its folder.
+ */
 export function socketAddress(path: string): string {
   if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
   const remedy = 'Give a shorter folder with --home or MESHWORK_HOME.';
@@ -296,7 +335,8 @@ function folderDescriptor(folder: string): number {
     if (open !== undefined) {
       const then = fstatSync(open);
       if (then.ino === now.ino && then.dev === now.dev) return open;
-      // The folder was removed and made again (`leave --purge`), so the descriptor belongs to the old one.
+      // The folder was removed and made again (`leave --purge`), so the descriptor belongs to the
+      // old one.
       openFolders.delete(folder);
       closeSync(open);
     }
@@ -320,7 +360,10 @@ function folderDescriptor(folder: string): number {
 }
 
 const ROOT_UID = 0;
-/** Linux shows this owner when a container knows no name for the real one, as for folders of its host. */
+/**
+ * Linux shows this owner when a container knows no name for the real one, as for folders of its
+ * host.
+ */
 const UNMAPPED_UID = 65_534;
 const STICKY = 0o1000;
 const BY_GROUP = 0o020;
@@ -349,8 +392,9 @@ export function riskNotice(path: string, risk: HomeRisk): string {
 }
 
 /**
- * Finds another account that could replace MESHWORK_HOME, now or once it is made; null if there is none. Anyone who may
- * write to a parent folder can rename its entries, except in a sticky folder such as /tmp, where only owners can.
+ * Finds another account that could replace MESHWORK_HOME, now or once it is made; null if there is
+ * none. Anyone who may write to a parent folder can rename its entries, except in a sticky folder
+ * such as /tmp, where only owners can.
  */
 export function homeRisk(path: string): HomeRisk | null {
   const uid = process.getuid?.() ?? ROOT_UID;
@@ -388,7 +432,9 @@ function realPath(path: string): string {
   );
 }
 
-/** Whether the group has other members than this account and root. Outside Linux, that is assumed. */
+/**
+ * Whether the group has other members than this account and root. Outside Linux, that is assumed.
+ */
 function isSharedGroup(gid: number, uid: number): boolean {
   // macOS keeps its accounts elsewhere, and has them all in one group.
   if (!system.hasAccountFiles) return true;
@@ -401,7 +447,8 @@ function isSharedGroup(gid: number, uid: number): boolean {
     accounts.filter(([, , id]) => [uid, ROOT_UID].includes(Number(id))).map(([name]) => name),
   );
   const group = lines('/etc/group').find(([, , id]) => id === String(gid));
-  // The group may come from a directory service such as LDAP. There, a user's private group has the user's number.
+  // The group may come from a directory service such as LDAP. There, a user's private group has the
+  // user's number.
   if (group === undefined) return gid !== uid;
   const members = (group[3] ?? '').split(',').filter((name) => name !== '');
   return (

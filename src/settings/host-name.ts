@@ -6,7 +6,10 @@ import { ifThere, NO_ACCESS } from '../platform/if-there.ts';
 import { replaceFile } from '../platform/replace-file.ts';
 import type { Home } from './home-paths.ts';
 
-/** The host name at the node's first start. A Mac's host name changes with the network; the node's name must not. */
+/**
+ * The host name at the node's first start. A Mac's host name changes with the network; the node's
+ * name must not.
+ */
 export const firstHostName = (home: Home, ignoredCodes?: string[]): string =>
   ifThere(() => readFileSync(home.hostName, 'utf8'), ignoredCodes)?.trim() || hostname();
 

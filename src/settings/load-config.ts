@@ -1,10 +1,11 @@
 // What has the user set, and what lies where in MESHWORK_HOME?
 //
-// `config-schema.ts` has every setting of a node with its range, default and unit. This file reads them from
-// config.toml, the environment and the flags of `up`, and explains a wrong value. `daemon-flags.ts` keeps those flags
-// for the next start. `rules/command-pattern.ts` is the language in which settings name commands.
-// `home-paths.ts` names every file of a node, and `daemon-lock.ts` lets one daemon at a time use them.
-// The settings of a project, in .meshwork.toml, are read by `src/sync/origin/project-settings.ts`.
+// `config-schema.ts` has every setting of a node with its range, default and unit. This file reads
+// them from config.toml, the environment and the flags of `up`, and explains a wrong value.
+// `daemon-flags.ts` keeps those flags for the next start. `rules/command-pattern.ts` is the
+// language in which settings name commands. `home-paths.ts` names every file of a node, and
+// `daemon-lock.ts` lets one daemon at a time use them. The settings of a project, in
+// .meshwork.toml, are read by `src/sync/origin/project-settings.ts`.
 
 import { isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import {
@@ -45,9 +46,10 @@ export interface ConfigFlags {
 }
 
 /**
- * Reads the settings of a node. Flags win over the environment (`MESHWORK_KEY`, `MESHWORK_SECTION_KEY`; lists and
- * tables with commas), and that wins over config.toml, which may be absent. Peers and labels of flags are added.
- * `warnings` name variables that look like settings but are none, and so are ignored.
+ * Reads the settings of a node. Flags win over the environment (`MESHWORK_KEY`,
+ * `MESHWORK_SECTION_KEY`; lists and tables with commas), and that wins over config.toml, which may
+ * be absent. Peers and labels of flags are added. `warnings` name variables that look like settings
+ * but are none, and so are ignored.
  */
 export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFlags = {}) {
   const read = readSettingsFile(file);
@@ -61,7 +63,10 @@ export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFl
   return { config: check(merged, (key) => FLAG_NAMES[key] ?? key), warnings };
 }
 
-/** The node's name: the setting, else the host name without its domain, with other characters replaced. */
+/**
+ * The node's name: the setting, else the host name without its domain, with other characters
+ * replaced.
+ */
 export function nodeName(config: Config, host: string): string {
   if (config.name !== '') return config.name;
   const fit = (host.split('.')[0] ?? '')
@@ -158,7 +163,10 @@ function mergeFlags(values: Table, flags: ConfigFlags): Table {
   return merged;
 }
 
-/** Fills in the defaults. @throws MeshError `bad_config` about one fault, at the place that `placeOf` names */
+/**
+ * Fills in the defaults.
+ * @throws MeshError `bad_config` about one fault, at the place that `placeOf` names
+ */
 function check(values: Table, placeOf: (key: string) => string): Config {
   const parsed = configSchema.safeParse(values);
   if (parsed.success) return parsed.data;

@@ -1,5 +1,6 @@
-// The record of the folders that meshwork has made around its files, such as ~/.local/share for the node's home or
-// ~/.codex for `setup`. Only these are ever removed, and only while they are empty: any other one is the user's.
+// The record of the folders that meshwork has made around its files, such as ~/.local/share for the
+// node's home or ~/.codex for `setup`. Only these are ever removed, and only while they are empty:
+// any other one is the user's.
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
 import { dirname, isAbsolute } from 'node:path';
 import { isAtOrBelow } from '../util/index.ts';
@@ -30,14 +31,20 @@ export function readMadeFolders({ madeFolders }: WithRecord): string[] {
   return [...new Set(text.split('\n'))].filter((line) => isAbsolute(line));
 }
 
-/** Removes those that are empty, the deepest first. @returns those that stay */
+/**
+ * Removes those that are empty, the deepest first.
+ * @returns those that stay
+ */
 export function removeEmptyFolders(folders: readonly string[]): string[] {
   for (const folder of folders.toSorted((a, b) => b.length - a.length))
     ifThere(() => rmdirSync(folder), STAYS);
   return folders.filter((folder) => existsSync(folder));
 }
 
-/** Removes the recorded folders that are empty. The record goes, too, once it alone keeps the last of them in use. */
+/**
+ * Removes the recorded folders that are empty. The record goes, too, once it alone keeps the last
+ * of them in use.
+ */
 export function tidyMadeFolders(home: WithRecord): void {
   const made = readMadeFolders(home);
   if (made.length === 0) return;

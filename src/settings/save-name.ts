@@ -1,4 +1,5 @@
-// Changes one setting of config.toml, the node's name, and leaves the user's other lines as they are.
+// Changes one setting of config.toml, the node's name, and leaves the user's other lines as they
+// are.
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { MeshError, normalisedText } from '../util/index.ts';
@@ -9,8 +10,10 @@ import { parseSettingsBytes } from './toml-file.ts';
 const UTF8_MARK = '\xef\xbb\xbf';
 
 /**
- * Writes a node's name into its settings, so that each later start has it. A file in UTF-16 becomes UTF-8.
- * @throws MeshError `bad_config` if the file has a fault, or if no change of a single line sets the name
+ * Writes a node's name into its settings, so that each later start has it. A file in UTF-16 becomes
+ * UTF-8.
+ * @throws MeshError `bad_config` if the file has a fault, or if no change of a single line sets the
+ *   name
  */
 export function saveName(file: string, name: string): void {
   const bytes = ifThere(() => readFileSync(file, 'latin1')) ?? '';
@@ -29,7 +32,10 @@ export function saveName(file: string, name: string): void {
   throw notSaved(`${file} sets the name on several lines`, name);
 }
 
-/** The text with the setting as a new first line, then with it in place of each line that may be the old setting. */
+/**
+ * The text with the setting as a new first line, then with it in place of each line that may be the
+ * old setting.
+ */
 function* editsOf(text: string, setting: string): Generator<string> {
   const line = text.includes('\r\n') ? `${setting}\r` : setting;
   yield `${line}\n${text}`;

@@ -26,7 +26,10 @@ export type Table = { readonly [key: string]: unknown };
 
 type ReadResult = Result<Table | null, string>;
 
-/** Reads a TOML file. @returns null if there is none, or a message that names the file and the place of the fault */
+/**
+ * Reads a TOML file.
+ * @returns null if there is none, or a message that names the file and the place of the fault
+ */
 export function readSettingsFile(file: string): ReadResult {
   let start: FileStart | null;
   try {
@@ -50,7 +53,10 @@ export const readUserSettingsFile = (file: string): Promise<ReadResult> =>
     (error: unknown) => readFailure(file, error),
   );
 
-/** Whether a file may set this top-level key. If it can't be parsed, it may unless the word is nowhere in it. */
+/**
+ * Whether a file may set this top-level key. If it can't be parsed, it may unless the word is
+ * nowhere in it.
+ */
 export async function maySet(file: string, key: string): Promise<boolean> {
   const start = await whenThere(userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX), UNREADABLE);
   if (start?.isWhole !== true) return true;
@@ -71,7 +77,10 @@ function parseSettings(file: string, start: FileStart | null): ReadResult {
   return parseSettingsBytes(file, start.bytes.toString('latin1'));
 }
 
-/** The one parser of meshwork's settings. @param bytes the content of `file`, with one character for each byte */
+/**
+ * The one parser of meshwork's settings.
+ * @param bytes the content of `file`, with one character for each byte
+ */
 export function parseSettingsBytes(file: string, bytes: string): Result<Table, string> {
   const text = textOfBytes(normalisedText(bytes));
   if (text.includes('\0')) return err(`${file} is not saved as UTF-8`);
@@ -91,7 +100,10 @@ export function parseSettingsBytes(file: string, bytes: string): Result<Table, s
 /** Word processors write these in the place of plain quotes. */
 const TYPOGRAPHIC_QUOTES = /^[“”„‟«»‘’‚‹›]+|[“”„‟«»‘’‚‹›]+$/g;
 
-/** If a line's value lacks quotes, gives the end of an error message with the corrected line; otherwise ''. */
+/**
+ * If a line's value lacks quotes, gives the end of an error message with the corrected line;
+ * otherwise ''.
+ */
 function quotesRemedy(line: string): string {
   const [, key, value] = BARE_VALUE.exec(line) ?? [];
   if (key === undefined || value === undefined) return '';
@@ -103,7 +115,9 @@ const BARE_VALUE = /^(\s*[\w.-]+\s*=\s*)([^\s"'[\]{}#,=][^"'[\]{}#,=]*?)\s*(?:#.
 /** How many lines `parseLines` corrects. After each one the whole file is parsed again. */
 const FIXED_LINES_MAX = 50;
 
-/** Parses TOML, and also accepts `False` as in Python, and `10min` without quotes. Throws TomlError. */
+/**
+ * Parses TOML, and also accepts `False` as in Python, and `10min` without quotes. Throws TomlError.
+ */
 function parseLines(lines: readonly string[], fixedCount = 0): Table {
   try {
     return parseToml(lines.join('\n'));
@@ -135,7 +149,10 @@ export interface KnownSettings {
   readonly kind: string;
 }
 
-/** Describes one fault of the settings. @param placeOf names a setting by the place where it was given */
+/**
+ * Describes one fault of the settings.
+ * @param placeOf names a setting by the place where it was given
+ */
 export function describeFault(
   issues: readonly z.core.$ZodIssue[],
   values: Table,
@@ -160,18 +177,23 @@ export function describeFault(
   return `${placeOf(name)} = ${given}: must be ${accepts.get(name)}${detail}`;
 }
 
-/** Builds the end of a message that suggests the most similar valid name, however much it differs. */
+/**
+ * Builds the end of a message that suggests the most similar valid name, however much it differs.
+ */
 export function didYouMean(given: string, valid: readonly string[]): string {
   const nearest = nearestOf(given, valid);
   return nearest === null ? '' : `; did you mean ${nearest}?`;
 }
 
-/** The valid name with the fewest edits to the given one, however many; null if `valid` is empty. */
+/**
+ * The valid name with the fewest edits to the given one, however many; null if `valid` is empty.
+ */
 export function nearestOf(given: string, valid: readonly string[]): string | null {
   let best: string | null = null;
   let bestScore = Infinity;
   for (const name of valid) {
-    // If at least half of the last part matches, the key may be in the wrong section, which counts as one edit.
+    // If at least half of the last part matches, the key may be in the wrong section, which counts
+    // as one edit.
     const inKey = editDistance(lastPart(given), lastPart(name));
     const score = Math.min(
       editDistance(given, name),

@@ -1,13 +1,15 @@
 // How do a project's files move?
 //
-// A command that runs elsewhere gets a tree there: a copy of the user's project. A round compares project and tree with
-// the state that they last agreed on, and carries the changes both ways, git's commits and index included. Whatever a
-// round replaces, deletes or holds back goes to the shelf (`shelf/`), from which `undo` and `apply` take it.
-// `origin/` decides when rounds run for this node's projects. `executor/` gets a tree ready for another node's job, and
-// installs its dependencies. Both run in the daemon's main thread, and touch no project file themselves.
-// All other folders run in a thread of their own (`thread/`), since file calls may block: `scan/` lists a folder,
-// `round/` has the steps, `endpoint/` places files, `repository/` does git's part, and `trees/` serves an origin's calls.
-// Begin with the table above `reconcile` in `rules/round/reconcile.ts`. docs/files.md has the user's view.
+// A command that runs elsewhere gets a tree there: a copy of the user's project. A round compares
+// project and tree with the state that they last agreed on, and carries the changes both ways,
+// git's commits and index included. Whatever a round replaces, deletes or holds back goes to the
+// shelf (`shelf/`), from which `undo` and `apply` take it. `origin/` decides when rounds run for
+// this node's projects. `executor/` gets a tree ready for another node's job, and installs its
+// dependencies. Both run in the daemon's main thread, and touch no project file themselves. All
+// other folders run in a thread of their own (`thread/`), since file calls may block: `scan/` lists
+// a folder, `round/` has the steps, `endpoint/` places files, `repository/` does git's part, and
+// `trees/` serves an origin's calls. Begin with the table above `reconcile` in
+// `rules/round/reconcile.ts`. docs/files.md has the user's view.
 
 export { DependencyInstaller } from './executor/dependency-installer.ts';
 export type { ProjectPlace } from './executor/project-path.ts';

@@ -1,10 +1,15 @@
 // Byte strings hold one character (U+0000 to U+00FF) per byte, for paths that may not be UTF-8.
 const ASCII = /^[\0-\x7f]*$/;
 
-/** Decodes a UTF-8 byte string for display. Invalid bytes become U+FFFD, as in the WHATWG decoder. */
+/**
+ * Decodes a UTF-8 byte string for display. Invalid bytes become U+FFFD, as in the WHATWG decoder.
+ */
 export const textOfBytes = (bytes: string): string => decoded(bytes, () => '\uFFFD');
 
-/** Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's `surrogateescape`. */
+/**
+ * Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's
+ * `surrogateescape`.
+ */
 export const losslessText = (bytes: string): string =>
   decoded(bytes, (broken) =>
     String.fromCharCode(...[...broken].map((byte) => 0xdc00 + byte.charCodeAt(0))),
@@ -34,7 +39,10 @@ export function bytesOfText(text: string): string {
   );
 }
 
-/** Converts a text file to UTF-8 without a byte-order mark. If its lines end with CR alone, they get LF instead. */
+/**
+ * Converts a text file to UTF-8 without a byte-order mark. If its lines end with CR alone, they get
+ * LF instead.
+ */
 export function normalisedText(bytes: string): string {
   const isLittleEndian = bytes.startsWith('\xff\xfe');
   const isUtf16 = isLittleEndian || bytes.startsWith('\xfe\xff');
@@ -55,7 +63,10 @@ function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
   return text;
 }
 
-/** Decodes the code point at `at`. If it is invalid, `size` covers its valid start (Unicode 15, table 3-7). */
+/**
+ * Decodes the code point at `at`. If it is invalid, `size` covers its valid start (Unicode 15,
+ * table 3-7).
+ */
 function sequenceAt(
   bytes: string,
   at: number,

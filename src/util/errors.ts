@@ -1,4 +1,7 @@
-/** Codes for programs. An error's `message` tells people what is wrong, what changed (mostly nothing), what to do. */
+/**
+ * Codes for programs. An error's `message` tells people what is wrong, what changed (mostly
+ * nothing), what to do.
+ */
 export type ErrorCode =
   // input
   | 'bad_argument'
@@ -59,7 +62,10 @@ export type ErrorCode =
   | 'timeout'
   | 'internal';
 
-/** The error for expected failures that other modules handle. Bugs throw AssertionError or a plain Error instead. */
+/**
+ * The error for expected failures that other modules handle. Bugs throw AssertionError or a plain
+ * Error instead.
+ */
 export class MeshError extends Error {
   override readonly name = 'MeshError';
   readonly code: ErrorCode;

@@ -4,12 +4,18 @@ const BUFFER_BYTES_MIN = 1024;
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
-/** Keeps the first and the last bytes of a stream, so that output of any length takes limited memory. */
+/**
+ * Keeps the first and the last bytes of a stream, so that output of any length takes limited
+ * memory.
+ */
 export class HeadAndTail {
   readonly #headBytesMax: number;
   readonly #tailBytesMax: number;
   #head: Bytes = new Uint8Array(0);
-  /** Holds up to twice `#tailBytesMax`, so that old bytes are rarely moved. Only the last `#tailBytesMax` count. */
+  /**
+   * Holds up to twice `#tailBytesMax`, so that old bytes are rarely moved. Only the last
+   * `#tailBytesMax` count.
+   */
   #tail: Bytes = new Uint8Array(0);
   #headBytes = 0;
   #tailBytes = 0;
@@ -65,7 +71,10 @@ export class HeadAndTail {
   }
 }
 
-/** @returns `buffer` if `more` bytes fit behind the `used` ones, else a larger copy of at most `bytesMax` */
+/**
+ * @returns `buffer` if `more` bytes fit behind the `used` ones, else a larger copy of at most
+ *   `bytesMax`
+ */
 function withCapacity(buffer: Bytes, used: number, more: number, bytesMax: number): Bytes {
   if (used + more <= buffer.byteLength) return buffer;
   const size = Math.min(bytesMax, Math.max(BUFFER_BYTES_MIN, used + more, 2 * buffer.byteLength));

@@ -1,12 +1,19 @@
-// Identifiers with a type for each kind, so that none is mistaken for another. Text is checked where it comes in.
+// Identifiers with a type for each kind, so that none is mistaken for another. Text is checked
+// where it comes in.
 declare const brand: unique symbol;
 type Branded<K extends string> = string & { readonly [brand]: K };
 
-/** base32 (RFC 4648, lower case, no padding) of the SHA-256 of a node's SubjectPublicKeyInfo: 52 characters. */
+/**
+ * base32 (RFC 4648, lower case, no padding) of the SHA-256 of a node's SubjectPublicKeyInfo: 52
+ * characters.
+ */
 export type NodeId = Branded<'NodeId'>;
 /** base32 of the SHA-256 of a mesh's signed genesis grant: 52 characters. */
 export type MeshId = Branded<'MeshId'>;
-/** Names a job. 26 characters in Crockford base32, like a ULID: 48 bits of milliseconds and 80 random bits. */
+/**
+ * Names a job. 26 characters in Crockford base32, like a ULID: 48 bits of milliseconds and 80
+ * random bits.
+ */
 export type JobId = Branded<'JobId'>;
 /** Names a slot that an executor granted. */
 export type LeaseId = Branded<'LeaseId'>;
@@ -15,7 +22,10 @@ export type InviteId = Branded<'InviteId'>;
 
 /** How much of a node's id messages show. */
 export const ID_CHARS_SHOWN = 8;
-/** How many characters of a job's id are shown. They tell jobs of one millisecond apart, and commands accept them. */
+/**
+ * How many characters of a job's id are shown. They tell jobs of one millisecond apart, and
+ * commands accept them.
+ */
 export const JOB_ID_CHARS = 14;
 export const NODE_NAME_CHARS_MAX = 63;
 export const NODE_ID_PREFIX_CHARS_MIN = 4;

@@ -1,9 +1,10 @@
 // Small pure helpers.
 //
-// Code that any subject may use, and that knows none of them: ids (`ids.ts`), the error of expected failures
-// (`errors.ts`), results, units, escaping for terminals and shells, seeded random numbers, and collections with a bound.
-// Nothing here uses Node.js, a clock, I/O or a package, so the pure rules of every subject may import it, and even the
-// shortest command can afford to load all of it. A helper that only one subject needs belongs to that subject.
+// Code that any subject may use, and that knows none of them: ids (`ids.ts`), the error of expected
+// failures (`errors.ts`), results, units, escaping for terminals and shells, seeded random numbers,
+// and collections with a bound. Nothing here uses Node.js, a clock, I/O or a package, so the pure
+// rules of every subject may import it, and even the shortest command can afford to load all of it.
+// A helper that only one subject needs belongs to that subject.
 
 export * from './assert.ts';
 export * from './byte-text.ts';

@@ -1,4 +1,7 @@
-/** @returns undefined if the text is no JSON. Every schema refuses that, so callers have one failure to handle. */
+/**
+ * @returns undefined if the text is no JSON. Every schema refuses that, so callers have one failure
+ *   to handle.
+ */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -1,4 +1,7 @@
-/** Runs pieces of work with the same name one after the other, in the order in which they came, even if one fails. */
+/**
+ * Runs pieces of work with the same name one after the other, in the order in which they came, even
+ * if one fails.
+ */
 export class KeyedQueue {
   readonly #last = new Map<string, Promise<unknown>>();
 
@@ -16,8 +19,9 @@ export class KeyedQueue {
 }
 
 /**
- * Coalesces calls of slow work whose result must be fresh: each caller gets a run that begins after its call. Runs with
- * the same name never overlap, and all callers that arrive during one run share the next.
+ * Coalesces calls of slow work whose result must be fresh: each caller gets a run that begins after
+ * its call. Runs with the same name never overlap, and all callers that arrive during one run share
+ * the next.
  */
 export function sharedRuns<T>(work: (name: string) => Promise<T>): (name?: string) => Promise<T> {
   const queue = new KeyedQueue();

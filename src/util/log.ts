@@ -1,6 +1,7 @@
 import { messageOf } from './errors.ts';
 
-// The daemon logs through this interface; pure rules never log. Fields are flat and hold no secrets.
+// The daemon logs through this interface; pure rules never log. Fields are flat and hold no
+// secrets.
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
 
 export interface Logger {
@@ -17,7 +18,10 @@ export const silentLogger: Logger = {
   error: () => undefined,
 };
 
-/** Does something that may fail without harm to the caller. A failure is logged as a warning, and gives undefined. */
+/**
+ * Does something that may fail without harm to the caller. A failure is logged as a warning, and
+ * gives undefined.
+ */
 export function tryOrWarn<T>(
   log: Logger,
   message: string,

@@ -1,6 +1,10 @@
-// How version managers, such as asdf and mise, group programs into "families" that are installed together. A node
-// reports each version that these managers have installed as one of its tools, with a name such as `node@22.1.0`.
-/** The programs that share a version number, by the name of their family. Any other program is a family by itself. */
+// How version managers, such as asdf and mise, group programs into "families" that are installed
+// together. A node reports each version that these managers have installed as one of its tools,
+// with a name such as `node@22.1.0`.
+/**
+ * The programs that share a version number, by the name of their family. Any other program is a
+ * family by itself.
+ */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
   ['node', ['node']],
   ['python', ['python3', 'python']],

@@ -3,7 +3,10 @@ import { JOB_ID_CHARS } from './ids.ts';
 
 let commandHome: string | null = null;
 
-/** Sets the MESHWORK_HOME that suggested commands name. `folder` is already shell-quoted, or null for the default. */
+/**
+ * Sets the MESHWORK_HOME that suggested commands name. `folder` is already shell-quoted, or null
+ * for the default.
+ */
 export function setCommandHome(folder: string | null): void {
   commandHome = folder;
 }
@@ -11,10 +14,16 @@ export function setCommandHome(folder: string | null): void {
 /** Returns what `setCommandHome` has set, so that it can be passed on to another thread. */
 export const getCommandHome = (): string | null => commandHome;
 
-/** Builds `meshwork WORDS` for a message, with `--home` if this node does not use the default MESHWORK_HOME. */
+/**
+ * Builds `meshwork WORDS` for a message, with `--home` if this node does not use the default
+ * MESHWORK_HOME.
+ */
 export const cliCommand = (words: string): string =>
   `meshwork ${commandHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${commandHome}${end}`)}`;
 
-/** Shortens the job's id in each suggested command of a text for people. Records and JSON keep whole ids. */
+/**
+ * Shortens the job's id in each suggested command of a text for people. Records and JSON keep whole
+ * ids.
+ */
 export const withShortIds = (text: string): string =>
   text.replaceAll(/(?<=`meshwork [a-z -]+ )[0-9A-Z]{26}\b/g, (id) => id.slice(0, JOB_ID_CHARS));

@@ -1,8 +1,12 @@
-// pnpm and Volta keep installed packages in stores of their own, which only their own commands may change.
+// pnpm and Volta keep installed packages in stores of their own, which only their own commands may
+// change.
 
 export interface PackageManager {
   readonly name: string;
-  /** The line that installs a version in place of an earlier one, from the package file in the current folder. */
+  /**
+   * The line that installs a version in place of an earlier one, from the package file in the
+   * current folder.
+   */
   readonly install: (version: string) => string;
   readonly remove: string;
 }
@@ -30,6 +34,9 @@ const STORES: readonly (readonly [folder: RegExp, manager: PackageManager])[] = 
   [/\/tools\/image\/packages\/meshwork\//, VOLTA],
 ];
 
-/** The manager in whose store a path of this package lies; null for any other place. @param realPath has no links */
+/**
+ * The manager in whose store a path of this package lies; null for any other place.
+ * @param realPath has no links
+ */
 export const managerOf = (realPath: string): PackageManager | null =>
   STORES.find(([folder]) => folder.test(realPath))?.[1] ?? null;

@@ -1,19 +1,31 @@
-/** Whether a path is the folder itself or lies below it. Both are absolute and normalised. Links are not followed. */
+/**
+ * Whether a path is the folder itself or lies below it. Both are absolute and normalised. Links are
+ * not followed.
+ */
 export const isAtOrBelow = (folder: string, path: string): boolean =>
   folder === '/' || path === folder || path.startsWith(`${folder}/`);
 
-/** Makes a glob for this path. Braces become `?`, as a `\` does not quote them, so other names may fit, too. */
+/**
+ * Makes a glob for this path. Braces become `?`, as a `\` does not quote them, so other names may
+ * fit, too.
+ */
 export function literalGlob(path: string): string {
   const escaped = path.replaceAll(/[*?[\\]/g, String.raw`\$&`).replaceAll(/[{}]/g, '?');
   return escaped.startsWith('!') ? `\\${escaped}` : escaped;
 }
 
-/** Every folder of shims has a name with this prefix, so it is recognised in any PATH, whichever node made it. */
+/**
+ * Every folder of shims has a name with this prefix, so it is recognised in any PATH, whichever
+ * node made it.
+ */
 export const SHIM_FOLDER_PREFIX = 'meshwork-shims-';
 
 export const isShimFolder = (entry: string): boolean => entry.includes(`/${SHIM_FOLDER_PREFIX}`);
 
-/** Removes the shims from a job's PATH. The job has a slot already, so it must run the real programs. */
+/**
+ * Removes the shims from a job's PATH. The job has a slot already, so it must run the real
+ * programs.
+ */
 export function withoutShims<Value extends string | undefined>(
   variables: Readonly<Record<string, Value>>,
 ): Record<string, Value | string> {

@@ -1,10 +1,16 @@
-/** Pure rules and simulations get their random numbers from this, not Math.random, so that a seed repeats a run. */
+/**
+ * Pure rules and simulations get their random numbers from this, not Math.random, so that a seed
+ * repeats a run.
+ */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;
 }
 
-/** mulberry32, with 32 bits of state. Good for jitter, tie-breaking and simulations, never for secrets. */
+/**
+ * mulberry32, with 32 bits of state. Good for jitter, tie-breaking and simulations, never for
+ * secrets.
+ */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   return {

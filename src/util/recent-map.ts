@@ -1,4 +1,7 @@
-/** A map with a limited number of entries. When it is full, a new entry evicts the one that was set longest ago. */
+/**
+ * A map with a limited number of entries. When it is full, a new entry evicts the one that was set
+ * longest ago.
+ */
 export class RecentMap<K, V> extends Map<K, V> {
   readonly #max: number;
 
@@ -14,7 +17,10 @@ export class RecentMap<K, V> extends Map<K, V> {
     return super.set(key, value);
   }
 
-  /** Returns the value of a key, calling `make` if there is none, and marks the entry as the most recent. */
+  /**
+   * Returns the value of a key, calling `make` if there is none, and marks the entry as the most
+   * recent.
+   */
   getOrCreate(key: K, make: () => V): V {
     const value = this.get(key) ?? make();
     this.set(key, value);

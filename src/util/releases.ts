@@ -1,8 +1,12 @@
-// The releases before 1.0.0, and what `status`, `doctor` and `upgrade` say of a node that is older than this one.
+// The releases before 1.0.0, and what `status`, `doctor` and `upgrade` say of a node that is older
+// than this one.
 import { cliCommand } from './meshwork-command.ts';
 import { isOlderVersion, VERSION } from './version.ts';
 
-/** These all report version 0.1.0, so only the protocol tells them apart. Each also lacks what later ones lack. */
+/**
+ * These all report version 0.1.0, so only the protocol tells them apart. Each also lacks what later
+ * ones lack.
+ */
 const EARLIER_RELEASES = [
   { protocol: 1, commit: '7c0b640', lacks: '`drain`, ignored files' },
   { protocol: 2, commit: 'c745746f', lacks: 'merged edits, `--live`, ports, `attach`' },
@@ -29,7 +33,10 @@ interface LinkedNode {
   readonly protocol?: number | null;
 }
 
-/** Null unless the node is older than this one. `found` follows its name, and `remedy` is the command in `advice`. */
+/**
+ * Null unless the node is older than this one. `found` follows its name, and `remedy` is the
+ * command in `advice`.
+ */
 export function olderNodeReport(
   node: LinkedNode,
 ): Record<'found' | 'advice' | 'remedy', string> | null {

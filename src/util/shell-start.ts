@@ -1,4 +1,5 @@
-// Wraps a command in a small /bin/sh script, so that setup lines can run in its process before it starts.
+// Wraps a command in a small /bin/sh script, so that setup lines can run in its process before it
+// starts.
 import FIND_PROGRAM from './find-program.sh' with { type: 'text' };
 import FIND_SHELL from './find-shell.sh' with { type: 'text' };
 import { fillScript, quoted } from './shell-text.ts';
@@ -7,10 +8,16 @@ type Command =
   | { readonly kind: 'line'; readonly line: string }
   | { readonly kind: 'argv'; readonly argv: readonly string[] };
 
-/** Matches the variables of macOS's dynamic loader, which the system strips when it starts /bin/sh, bash or env. */
+/**
+ * Matches the variables of macOS's dynamic loader, which the system strips when it starts /bin/sh,
+ * bash or env.
+ */
 export const isDyldVariable = (name: string): boolean => /^DYLD_\w+$/.test(name);
 
-/** Variables that a shell may drop, as NAME=VALUE. Dash drops those with unusual names, such as exported functions. */
+/**
+ * Variables that a shell may drop, as NAME=VALUE. Dash drops those with unusual names, such as
+ * exported functions.
+ */
 export const droppedByShell = (env: Readonly<Record<string, string | undefined>>): string[] =>
   Object.keys(env).flatMap((name) =>
     /^[A-Za-z_]\w*$/.test(name) && !isDyldVariable(name) ? [] : `${name}=${env[name]}`,
@@ -31,7 +38,8 @@ export function wrapInShell(
   { first = [], last = [], carried = [] }: ShellSteps,
 ): string[] {
   const isLine = command.kind === 'line';
-  // The shell that runs a line would lose the loader's variables again, so the line itself sets them.
+  // The shell that runs a line would lose the loader's variables again, so the line itself sets
+  // them.
   const exports = carried.flatMap((one) =>
     isDyldVariable(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : [],
   );

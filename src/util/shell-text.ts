@@ -7,7 +7,10 @@ export const quoted = (text: string): string => `'${text.replaceAll("'", String.
 export const quoteWord = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
 
-/** Quotes an argument for a POSIX shell (XCU 2.2.2), or for bash if lone surrogates stand for bytes that are not UTF-8. */
+/**
+ * Quotes an argument for a POSIX shell (XCU 2.2.2), or for bash if lone surrogates stand for bytes
+ * that are not UTF-8.
+ */
 export function quoteArgument(text: string): string {
   if (/^[A-Za-z0-9_./:@%+,-]+$/.test(text)) return text;
   if (!/\p{Surrogate}/u.test(text)) return quoted(text);
@@ -16,8 +19,9 @@ export function quoteArgument(text: string): string {
 }
 
 /**
- * Fills in a shell script template: each `@name@` becomes its value, which the caller must have quoted if it is a
- * word. Lines of comment are dropped, since scripts are given on command lines and show in lists of processes.
+ * Fills in a shell script template: each `@name@` becomes its value, which the caller must have
+ * quoted if it is a word. Lines of comment are dropped, since scripts are given on command lines
+ * and show in lists of processes.
  */
 export const fillScript = (
   script: string,
@@ -28,7 +32,10 @@ export const fillScript = (
     .trimEnd()
     .replaceAll(/@(\w+)@/g, (mark, name: string) => String(values[name] ?? mark));
 
-/** A relative path as an argument that people can paste: quoted only if need be, and never taken for an option. */
+/**
+ * A relative path as an argument that people can paste: quoted only if need be, and never taken for
+ * an option.
+ */
 export function pathWord(path: string): string {
   const word = path.startsWith('-') ? `./${path}` : path;
   return /^[\w@%+:,./-]+$/.test(word) ? word : quoted(word);

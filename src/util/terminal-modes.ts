@@ -9,7 +9,9 @@ const privateMode = (number: number): [string, Mode] => [
 ];
 
 const SCREENS: readonly number[] = [47, 1047, 1049];
-/** Cursor keys, reports of mouse and focus, and bracketed paste, as xterm's ctlseqs numbers them. */
+/**
+ * Cursor keys, reports of mouse and focus, and bracketed paste, as xterm's ctlseqs numbers them.
+ */
 const INPUTS: readonly number[] = [1, 1000, 1002, 1003, 1004, 1005, 1006, 1015, 2004];
 const CURSOR = '25';
 const MODES: ReadonlyMap<string, Mode> = new Map([
@@ -21,13 +23,19 @@ const SEQUENCE = new RegExp(`${ESC}(?:\\[\\?([\\d;]{1,40})([hl])|([=>]))`, 'g');
 const UNFINISHED = new RegExp(`${ESC}(?:\\[(?:\\?[\\d;]{0,40})?)?$`);
 const UNFINISHED_CHARS_MAX = 43;
 
-/** Tracks the terminal modes that a program's output sets, so that a terminal can attach and detach while it runs. */
+/**
+ * Tracks the terminal modes that a program's output sets, so that a terminal can attach and detach
+ * while it runs.
+ */
 export class TerminalModes {
   altScreenExits = 0;
   readonly #set: Set<string>;
   #unfinished = '';
 
-  /** @param names the modes that are set already. Unknown names are ignored, since they may come from another node */
+  /**
+   * @param names the modes that are set already. Unknown names are ignored, since they may come
+   *   from another node
+   */
   constructor(names: readonly string[] = []) {
     this.#set = new Set(names.filter((name) => MODES.has(name)));
   }
@@ -36,7 +44,10 @@ export class TerminalModes {
     return [...this.#set];
   }
 
-  /** Whether the program seems to draw the whole screen: it uses the alternate screen, or has hidden the cursor. */
+  /**
+   * Whether the program seems to draw the whole screen: it uses the alternate screen, or has hidden
+   * the cursor.
+   */
   get isFullScreen(): boolean {
     return this.names.some((name) => isScreen(name) || name === CURSOR);
   }
@@ -45,13 +56,19 @@ export class TerminalModes {
     return this.names.map((name) => MODES.get(name)?.[0]).join('');
   }
 
-  /** The sequences that reset these modes, and the colours and scrolling region that an alternate screen leaves. */
+  /**
+   * The sequences that reset these modes, and the colours and scrolling region that an alternate
+   * screen leaves.
+   */
   get resetSequence(): string {
     const plain = this.names.some(isScreen) ? `${ESC}[m${ESC}[r` : '';
     return plain + this.names.map((name) => MODES.get(name)?.[1]).join('');
   }
 
-  /** Updates the modes from the next piece of the program's output. @param output has one character per byte */
+  /**
+   * Updates the modes from the next piece of the program's output.
+   * @param output has one character per byte
+   */
   read(output: string): void {
     const text = this.#unfinished + output;
     for (const [, numbers, letter, keypad] of text.matchAll(SEQUENCE)) {

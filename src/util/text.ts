@@ -24,7 +24,10 @@ function shownName(name: string): string {
   return `${text.slice(0, half)}…${text.slice(-half)}`;
 }
 
-/** The Levenshtein distance: how many characters must be inserted, deleted or replaced to turn `a` into `b`. */
+/**
+ * The Levenshtein distance: how many characters must be inserted, deleted or replaced to turn `a`
+ * into `b`.
+ */
 export function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, column) => column);
   for (let i = 1; i <= a.length; i++) {

@@ -1,6 +1,9 @@
 import { MS_PER_SECOND } from './units.ts';
 
-/** Limits a rate to `perS` a second, with up to `burst` at once. The caller gives the time in milliseconds. */
+/**
+ * Limits a rate to `perS` a second, with up to `burst` at once. The caller gives the time in
+ * milliseconds.
+ */
 export class TokenBucket {
   readonly #perS: number;
   readonly #burst: number;
@@ -19,7 +22,10 @@ export class TokenBucket {
     return this.#tokens >= 1;
   }
 
-  /** Whether the bucket is full. The caller may then discard it, since a new bucket would behave the same. */
+  /**
+   * Whether the bucket is full. The caller may then discard it, since a new bucket would behave the
+   * same.
+   */
   isFull(nowMs: number): boolean {
     this.#refill(nowMs);
     return this.#tokens >= this.#burst;

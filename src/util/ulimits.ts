@@ -1,11 +1,15 @@
-// Carries the resource limits (`ulimit`) of the submitter's shell over to a command that runs on another node.
+// Carries the resource limits (`ulimit`) of the submitter's shell over to a command that runs on
+// another node.
 import { KIB, MIB } from './units.ts';
 
 /** Stands for no limit, since JSON has no infinity. */
 export const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** The unit of file sizes in `ulimit` of sh(1), in bytes. */
 const BLOCK = 512;
-/** Shell code that sets `mw_block` to that unit. Bash uses 1,024, except in POSIX mode from version 4 (macOS: 3.2). */
+/**
+ * Shell code that sets `mw_block` to that unit. Bash uses 1,024, except in POSIX mode from version
+ * 4 (macOS: 3.2).
+ */
 const BLOCK_OF_SHELL = `case \${BASH_VERSION-}:\${SHELLOPTS-} in :* | [!3]*:posix*) mw_block=${BLOCK};; *) mw_block=${KIB};; esac; `;
 const MAC_STACK_BYTES = 8176 * KIB;
 
@@ -40,9 +44,12 @@ export type Limits = Readonly<Record<string, { readonly soft: number; readonly h
 export type CarriedLimits = Record<string, { soft: number; hard?: number | undefined }>;
 
 /**
- * Picks from this process's limits (`own`) those that the user has set, as opposed to the machine's defaults.
- * @param parent the parent's limits. They have the soft limit of open files, which Node.js has raised in `own`
- * @param session the limits with which the session began. If null, a limit counts as set if soft and hard are equal
+ * Picks from this process's limits (`own`) those that the user has set, as opposed to the machine's
+ * defaults.
+ * @param parent the parent's limits. They have the soft limit of open files, which Node.js has
+ *   raised in `own`
+ * @param session the limits with which the session began. If null, a limit counts as set if soft
+ *   and hard are equal
  */
 export function limitsToCarry(
   own: Limits,
@@ -55,7 +62,8 @@ export function limitsToCarry(
     const before = session?.[option];
     const isHardSet =
       before === undefined ? soft === hard && hard !== UNLIMITED : hard !== before.hard;
-    // Programs such as npm raise the limit of open files as far as they can, as the runner does. No user chose that.
+    // Programs such as npm raise the limit of open files as far as they can, as the runner does. No
+    // user chose that.
     const isRaised = option === 'n' && soft === hard;
     const isSoftSet = before !== undefined && soft !== before.soft && !isRaised;
     if (isHardSet) carried[option] = { soft, hard };
@@ -66,8 +74,9 @@ export function limitsToCarry(
 }
 
 /**
- * Fits a command's limits under the hard limits of the node that runs it. `lines` for sh(1) set those that differ from
- * the node's. `unmet` has a text for each that the node can't give, to be shown after the node's name.
+ * Fits a command's limits under the hard limits of the node that runs it. `lines` for sh(1) set
+ * those that differ from the node's. `unmet` has a text for each that the node can't give, to be
+ * shown after the node's name.
  */
 export function fitLimits(
   wanted: Readonly<CarriedLimits>,

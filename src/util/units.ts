@@ -19,7 +19,10 @@ const DURATION_UNITS: readonly (readonly [name: RegExp, ms: number])[] = [
 /** The longest duration that a 32-bit timer can hold. */
 export const DURATION_MS_MAX = 2 ** 31 - 1;
 
-/** Reads `90`, `250ms`, `1h30m` or `10 min` as milliseconds. A bare number is seconds, as in timeout(1). */
+/**
+ * Reads `90`, `250ms`, `1h30m` or `10 min` as milliseconds. A bare number is seconds, as in
+ * timeout(1).
+ */
 export function parseDuration(text: string): Result<number, string> {
   const ms = durationMs(text);
   if (ms === null)
@@ -34,7 +37,10 @@ export function parseDuration(text: string): Result<number, string> {
   return err(`"${text}" is ${fault}, such as 1h30m`);
 }
 
-/** Like `parseDuration`, but allows any length and zero. @returns milliseconds, or null if it is no duration */
+/**
+ * Like `parseDuration`, but allows any length and zero.
+ * @returns milliseconds, or null if it is no duration
+ */
 export function durationMs(text: string): number | null {
   const trimmed = text.trim();
   if (/^\d+(\.\d+)?$/.test(trimmed)) return Number(trimmed) * MS_PER_SECOND;
@@ -55,7 +61,9 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
   t: 1024 * GIB,
 };
 
-/** Reads `512M`, `1.5GiB` or `1000` as bytes. Units are powers of 1024, as in docker run --memory. */
+/**
+ * Reads `512M`, `1.5GiB` or `1000` as bytes. Units are powers of 1024, as in docker run --memory.
+ */
 export function parseSize(text: string): Result<number, string> {
   const [, count, unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgt]?)(?:i?b)?$/i.exec(text.trim()) ?? [];
   const bytes = Number(count) * (SIZE_UNITS[unit.toLowerCase()] ?? Number.NaN);

@@ -6,7 +6,9 @@ declare const BUILD_COMMIT: string | undefined;
 export const VERSION = typeof BUILD_VERSION === 'string' ? BUILD_VERSION : '0.0.0';
 export const COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown';
 
-/** Compares versions by their numbers. A prerelease, such as 1.1.0-rc.1, is older than its release. */
+/**
+ * Compares versions by their numbers. A prerelease, such as 1.1.0-rc.1, is older than its release.
+ */
 export function isOlderVersion(one: string, other: string): boolean {
   const sortable = (version: string): string =>
     version.includes('-') ? version.replace('-', '.0.') : `${version}.1`;

@@ -1,5 +1,6 @@
-// The requests that the page of `meshwork ui` sends, and how its server answers them. A record's `again` has what is
-// needed to repeat its command: the folder, the node if one was named, the time limit, and the `activated` venv.
+// The requests that the page of `meshwork ui` sends, and how its server answers them. A record's
+// `again` has what is needed to repeat its command: the folder, the node if one was named, the time
+// limit, and the `activated` venv.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { KIB, MeshError, namesOf, sharedRuns, withoutShims } from '../util/index.ts';
@@ -18,7 +19,10 @@ export type Connect = () => Promise<ApiClient>;
 export type Examine = () => Promise<readonly Check[]>;
 export type Handler = (question: unknown) => Promise<object>;
 
-/** A job's id is not checked here. A user may type any into the address, and the daemon says what is wrong with it. */
+/**
+ * A job's id is not checked here. A user may type any into the address, and the daemon says what is
+ * wrong with it.
+ */
 const job = z.string();
 
 const actSchema = z.object({
@@ -28,7 +32,10 @@ const actSchema = z.object({
   path: z.string().optional(),
 });
 
-/** Hashes all that "Run again" would run, so that the server can check that the page has shown the same. */
+/**
+ * Hashes all that "Run again" would run, so that the server can check that the page has shown the
+ * same.
+ */
 const digestOf = ({ command, again }: JobRecord): string =>
   createHash('sha256')
     .update(JSON.stringify([command, again?.cwd, again?.node, again?.timeout_ms, again?.activated]))
@@ -48,7 +55,10 @@ const checked =
     );
   };
 
-/** Answers the requests of the page. @param api gives the connection to the daemon */
+/**
+ * Answers the requests of the page.
+ * @param api gives the connection to the daemon
+ */
 export function createHandlers(
   api: Connect,
   examine: Examine,
@@ -84,7 +94,8 @@ export function createHandlers(
 
 async function readOutput(api: ApiClient, id: string, asked: number | undefined): Promise<Output> {
   const known = asked === undefined ? await api.call('job', { job: id }) : null;
-  // Output of earlier attempts may be counted, too, so only a single attempt is read from near its end.
+  // Output of earlier attempts may be counted, too, so only a single attempt is read from near its
+  // end.
   const size = known?.attempts === 1 ? known.stdout_bytes + known.stderr_bytes : 0;
   const offset = asked ?? Math.max(0, size - OUTPUT_BYTES_MAX);
   let kept = Buffer.alloc(0);
@@ -138,7 +149,8 @@ function variablesOf(
 }
 
 /**
- * Submits a job again. The command and folder come from this node's record, since another node could forge them.
+ * Submits a job again. The command and folder come from this node's record, since another node
+ * could forge them.
  * @param seen the digest of the record that the page has shown
  */
 async function runAgain(api: ApiClient, id: string, seen: string): Promise<string> {
@@ -158,8 +170,9 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
       `job ${id} is not what this page shows: reload the page; nothing was run`,
     );
   const { command, again, executed_on_id: ranOn } = own;
-  // The record does not say which rules placed the job. Unless it ran elsewhere, the kind `bash` is taken, which keeps
-  // commands that are not heavy here, while `any` sends them. A `durable` job goes on without this process.
+  // The record does not say which rules placed the job. Unless it ran elsewhere, the kind `bash` is
+  // taken, which keeps commands that are not heavy here, while `any` sends them. A `durable` job
+  // goes on without this process.
   const kind = ranOn === null || ranOn === self ? 'bash' : 'any';
   const target =
     again.node === null ? ({ kind } as const) : ({ kind: 'node', node: again.node } as const);

@@ -1,4 +1,5 @@
-// The messages between the server of `meshwork ui` and its page. The server escapes control characters in texts.
+// The messages between the server of `meshwork ui` and its page. The server escapes control
+// characters in texts.
 import type { Check } from '../protocol/doctor.ts';
 import type { DiffReport, NodeReport } from '../protocol/control-socket.ts';
 import type { JobRecord } from '../protocol/job-record.ts';
@@ -26,27 +27,41 @@ export interface Row {
   readonly slotless?: true;
   /** Its place in the queue of its origin, with the nodes that could run it. */
   readonly queue?: { readonly position: number; readonly nodes: readonly string[] };
-  /** Set if the job is part of a split test suite: `run` is the suite's batch, and `command` the suite's command. */
+  /**
+   * Set if the job is part of a split test suite: `run` is the suite's batch, and `command` the
+   * suite's command.
+   */
   readonly split?: { readonly run: string; readonly command: string };
   /** The job has conflicts, or changes that were held back. */
   readonly needsLook?: true;
-  /** The job belongs in the banner of failures: it failed, and not by a mistyped name or because its user ended it. */
+  /**
+   * The job belongs in the banner of failures: it failed, and not by a mistyped name or because its
+   * user ended it.
+   */
   readonly isFailure?: true;
 }
 
 export type Machine = NodeReport & { readonly isOnBattery: boolean };
 
-/** The answer to the page's poll: the jobs that changed since its last poll, and the state of all nodes. */
+/**
+ * The answer to the page's poll: the jobs that changed since its last poll, and the state of all
+ * nodes.
+ */
 export interface MeshUpdate {
   /** The page sends this with its next request, and then gets only what has changed since. */
   readonly version: number;
   /** There are more changed rows than one answer holds. */
   readonly hasMore: boolean;
-  /** The page must discard the rows of earlier answers, for example after this node has joined another mesh. */
+  /**
+   * The page must discard the rows of earlier answers, for example after this node has joined
+   * another mesh.
+   */
   readonly isNew: boolean;
   readonly rows: readonly Row[];
   readonly gone: readonly string[];
-  /** The load samples of the whole last hour, by node id. Only nodes with new samples are included. */
+  /**
+   * The load samples of the whole last hour, by node id. Only nodes with new samples are included.
+   */
   readonly samples: Readonly<Record<string, readonly LoadSample[]>>;
   readonly self: string;
   readonly machines: readonly Machine[];

@@ -17,7 +17,10 @@ import { hasSucceeded } from '../jobs/rules/run-object.ts';
 /** The most jobs that are kept. Beyond that, the oldest are dropped. */
 const ROWS_MAX = 20_000;
 const ROWS_PER_ANSWER_MAX = 2500;
-/** An answer to the page waits this long for the nodes. A slower node's data goes into the next answer. */
+/**
+ * An answer to the page waits this long for the nodes. A slower node's data goes into the next
+ * answer.
+ */
 const NODES_MS_MAX = 150;
 /** This is the least time between two requests to a node, however many pages are open. */
 const POLL_MS_MIN = 250;
@@ -25,9 +28,15 @@ const POLL_MS_MIN = 250;
 const ANSWERS_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
 const VERSIONS_PER_MS_MAX = 1000;
-/** Requests to a node overlap by this time, since a job's end may be recorded a moment after the time that it names. */
+/**
+ * Requests to a node overlap by this time, since a job's end may be recorded a moment after the
+ * time that it names.
+ */
 const OVERLAP_MS = 2000;
-/** A node is asked for its load samples every SAMPLES_MS. Each request covers the last SAMPLED_S seconds. */
+/**
+ * A node is asked for its load samples every SAMPLES_MS. Each request covers the last SAMPLED_S
+ * seconds.
+ */
 const SAMPLES_MS = 10_000;
 const SAMPLED_S = 3600;
 /** The start of a running job is worked out from two clocks, and so differs a little each time. */
@@ -54,14 +63,20 @@ interface NodeState {
   fault: string | null;
 }
 
-/** Collects the jobs and the load of all nodes while a page polls, and gives each page the changes it has not seen. */
+/**
+ * Collects the jobs and the load of all nodes while a page polls, and gives each page the changes
+ * it has not seen.
+ */
 export class Feed {
   readonly #api: () => Promise<FeedApi>;
   /** In the order of their versions. A null row stands for a job that pages are to forget. */
   readonly #rows = new Map<string, StoredRow>();
   readonly #nodes = new Map<string, NodeState>();
   #status: StatusReport | null = null;
-  /** Counts changes. It begins above those of an earlier `meshwork ui` on this port, whose pages may still be open. */
+  /**
+   * Counts changes. It begins above those of an earlier `meshwork ui` on this port, whose pages may
+   * still be open.
+   */
   #version = Date.now() * VERSIONS_PER_MS_MAX;
   #firstVersion = 0;
 
@@ -101,12 +116,18 @@ export class Feed {
     };
   }
 
-  /** Updates a row from a record that the page fetched. The daemon's `watch` does not repeat a job after `apply`. */
+  /**
+   * Updates a row from a record that the page fetched. The daemon's `watch` does not repeat a job
+   * after `apply`.
+   */
   note(record: JobRecord): void {
     if (this.#rows.has(record.job)) this.#store(record, record.origin_id, Date.now());
   }
 
-  /** Makes one notice for each reason why nodes don't list their jobs. An older daemon here is one reason for all. */
+  /**
+   * Makes one notice for each reason why nodes don't list their jobs. An older daemon here is one
+   * reason for all.
+   */
   #faultNotices(): string[] {
     const names = new Map<string, string[]>();
     for (const { id, name, reachable } of this.#status?.nodes ?? []) {
@@ -119,7 +140,10 @@ export class Feed {
     );
   }
 
-  /** Fetches the status, and the jobs of each node. @returns why the daemon does not answer; null if it does */
+  /**
+   * Fetches the status, and the jobs of each node.
+   * @returns why the daemon does not answer; null if it does
+   */
   async #refresh(): Promise<string | null> {
     try {
       const api = await this.#api();
@@ -206,10 +230,14 @@ export class Feed {
     this.#forgetOldest();
   }
 
-  /** Stores a record from node `by`. The executor's counts only until the origin reports one, or while that is away. */
+  /**
+   * Stores a record from node `by`. The executor's counts only until the origin reports one, or
+   * while that is away.
+   */
   #store(record: JobRecord, by: string, nowMs: number): void {
     const known = this.#rows.get(record.job);
-    // No member can take over another's job by naming its id. Only this node's own record may change a job's origin.
+    // No member can take over another's job by naming its id. Only this node's own record may
+    // change a job's origin.
     const isOwn = by === this.#status?.local_node && by === record.origin_id;
     if (!isOwn && (known?.row?.origin ?? record.origin_id) !== record.origin_id) return;
     const isOfOrigin = by === record.origin_id;
@@ -217,10 +245,12 @@ export class Feed {
       this.#status?.nodes.find(({ id }) => id === record.origin_id)?.reachable !== true;
     if (known?.isOfOrigin === true && !isOfOrigin && !(isOriginAway && known.row?.endMs === null))
       return;
-    // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items are known.
+    // Lists leave out ended jobs of `doctor --try`, and an ended group if the outcomes of its items
+    // are known.
     if (!isListed(record))
       return known?.row == null ? undefined : this.#set(record.job, null, isOfOrigin);
-    // A queued job has no position while it asks for a slot. Its row is kept then, so that the page does not flicker.
+    // A queued job has no position while it asks for a slot. Its row is kept then, so that the page
+    // does not flicker.
     if (
       record.state === 'queued' &&
       record.queue_position === null &&
@@ -241,7 +271,10 @@ export class Feed {
     this.#rows.set(job, { row, isOfOrigin, version: ++this.#version });
   }
 
-  /** Drops the oldest ended jobs beyond ROWS_MAX; ids sort by age. Pages apply the same limit themselves. */
+  /**
+   * Drops the oldest ended jobs beyond ROWS_MAX; ids sort by age. Pages apply the same limit
+   * themselves.
+   */
   #forgetOldest(): void {
     if (this.#rows.size <= ROWS_MAX) return;
     const ended = [...this.#rows].flatMap(([id, { row }]) => (row?.endMs === null ? [] : id));
@@ -255,7 +288,10 @@ const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHAR
 
 /** Exit codes after Ctrl-C, and after the reader of the output has gone, as with `| head`. */
 const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
-/** The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped path. */
+/**
+ * The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped
+ * path.
+ */
 const MISTYPED = 127;
 const NO_SUCH_NAME: ReadonlySet<string> = new Set([
   'unknown_node',
@@ -264,7 +300,10 @@ const NO_SUCH_NAME: ReadonlySet<string> = new Set([
   'cwd_missing',
 ]);
 
-/** Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has already seen. */
+/**
+ * Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has
+ * already seen.
+ */
 const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
   error === null ? code === MISTYPED || command === 'shell' : NO_SUCH_NAME.has(error.code);
 
@@ -285,7 +324,10 @@ function textOf({ reason, return_code: code, signal, error, detail, state }: Job
   return reason ?? (detail === '' ? state : detail);
 }
 
-/** Makes the page's row for a job. @param nowMs the time on the clock of the node that reported the record */
+/**
+ * Makes the page's row for a job.
+ * @param nowMs the time on the clock of the node that reported the record
+ */
 export function rowOf(record: JobRecord, nowMs: number): Row {
   const {
     finished_ms: finishedMs,

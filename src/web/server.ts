@@ -12,7 +12,10 @@ const HOST = '127.0.0.1';
 const SECRET_BYTES = 24;
 const REQUEST_BYTES_MAX = 4096;
 const CONNECTIONS_MAX = 512;
-/** The most connections that have not authenticated. Any local user can open them, so the oldest is closed first. */
+/**
+ * The most connections that have not authenticated. Any local user can open them, so the oldest is
+ * closed first.
+ */
 const ANONYMOUS_MAX = 256;
 
 const HEADERS = {
@@ -47,8 +50,9 @@ function isSecret(given: unknown, secret: string | null): boolean {
 }
 
 /**
- * Serves the page only to the first browser that presents the token in its URL. It gets a cookie and a key, and
- * needs both: browsers send a cookie to every port of localhost, while only pages of this port can read the key.
+ * Serves the page only to the first browser that presents the token in its URL. It gets a cookie
+ * and a key, and needs both: browsers send a cookie to every port of localhost, while only pages of
+ * this port can read the key.
  */
 export class PageServer {
   /** Resolves once a browser has used the one-time token. */
@@ -82,7 +86,11 @@ export class PageServer {
     this.whenTokenUsed = new Promise((resolve) => this.#server.once('entered', resolve));
   }
 
-  /** @param port 0 picks a free one @returns the URL with the one-time token @throws MeshError `port_in_use` */
+  /**
+   * @param port 0 picks a free one
+   * @returns the URL with the one-time token
+   * @throws MeshError `port_in_use`
+   */
   async listen(port: number): Promise<string> {
     try {
       await once(this.#server.listen(port, HOST), 'listening');
@@ -112,7 +120,8 @@ export class PageServer {
       send(status, 'text/plain; charset=utf-8', text);
     const { method, url = '', headers } = request;
     const { host = '', origin } = headers;
-    // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L` may change it.
+    // The host check stops DNS rebinding by other sites. The port is not checked, since `ssh -L`
+    // may change it.
     if (!/^(?:127\.0\.0\.1|localhost)(?::\d{1,5})?$/.test(host))
       return refuse(403, 'This page is only for localhost.\n');
     if (origin !== undefined && origin !== `http://${host}`)
@@ -126,8 +135,8 @@ export class PageServer {
     ) {
       this.#token = null;
       this.#server.emit('entered');
-      // With SameSite=Strict, Firefox would omit the cookie on a reload, as the visit began at a file. Lax gives the
-      // links of other sites only the page without its key.
+      // With SameSite=Strict, Firefox would omit the cookie on a reload, as the visit began at a
+      // file. Lax gives the links of other sites only the page without its key.
       const cookie = { 'set-cookie': `${name}=${this.#cookie}; HttpOnly; SameSite=Lax; Path=/` };
       return send(200, 'text/html; charset=utf-8', pageWith(this.#key), cookie);
     }

@@ -1,10 +1,11 @@
 // The page of `meshwork ui`.
 //
-// The command runs a small HTTP server on localhost (`server.ts`), which admits only the browser that brings the token
-// of its address. The server is a client of the daemon like any other. While a page is open, `feed.ts` gathers the jobs
-// and the load of all nodes, and sends the page what is new to it; `api-routes.ts` answers its other requests.
-// `page/` runs in the browser, and has its own tsconfig.json. It is written with Preact, and begins at `page/main.tsx`.
-// `api-types.ts` is all that server and page share. docs/ui.md has the user's view.
+// The command runs a small HTTP server on localhost (`server.ts`), which admits only the browser
+// that brings the token of its address. The server is a client of the daemon like any other. While
+// a page is open, `feed.ts` gathers the jobs and the load of all nodes, and sends the page what is
+// new to it; `api-routes.ts` answers its other requests. `page/` runs in the browser, and has its
+// own tsconfig.json. It is written with Preact, and begins at `page/main.tsx`. `api-types.ts` is
+// all that server and page share. docs/ui.md has the user's view.
 
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -27,7 +28,10 @@ interface UiOptions {
   readonly port: number;
 }
 
-/** Serves the page of the mesh until `close`. @throws MeshError `port_in_use` */
+/**
+ * Serves the page of the mesh until `close`.
+ * @throws MeshError `port_in_use`
+ */
 export async function startUi(options: UiOptions) {
   let client: ApiClient | undefined;
   let connecting: Promise<ApiClient> | null = null;
@@ -45,10 +49,14 @@ export async function startUi(options: UiOptions) {
   void server.whenTokenUsed.then(removeFolder);
   return {
     address,
-    /** Opens the page in the user's browser. @param onFailure is called with the reason if that fails */
+    /**
+     * Opens the page in the user's browser.
+     * @param onFailure is called with the reason if that fails
+     */
     open(onFailure: (why: string) => void): void {
-      // Other accounts can read a browser's arguments, so the address goes into a file that only the user can read.
-      // It lies in the home directory, since snap browsers, as on Ubuntu, can read neither /tmp nor hidden folders.
+      // Other accounts can read a browser's arguments, so the address goes into a file that only
+      // the user can read. It lies in the home directory, since snap browsers, as on Ubuntu, can
+      // read neither /tmp nor hidden folders.
       const made = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
       folder = ifThere(() => made(homedir()), NOT_WRITABLE) ?? made(tmpdir());
       const file = join(folder, 'open.html');

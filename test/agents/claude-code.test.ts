@@ -6,7 +6,10 @@ import { scriptedModel, type ToolCall, type ToolResult } from '../fixtures/messa
 import { buildAt, hasCommit, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { readTree, writeTree } from '../fixtures/temporary-folder.ts';
 
-/** The real Claude Code with the plugin, and a model that asks for commands. `scripts/test --agents` installs it. */
+/**
+ * The real Claude Code with the plugin, and a model that asks for commands. `scripts/test --agents`
+ * installs it.
+ */
 const CLAUDE = process.env['MESHWORK_CLAUDE'] ?? '';
 const SESSION_MS_MAX = 200_000;
 
@@ -170,7 +173,9 @@ async function expectAllOnTower(session: Session): Promise<void> {
   expect(await expectOnTower(Object.keys(LINES), session)).toEqual(withoutMeshwork);
 }
 
-/** The hooks of a person who approves whatever Claude Code asks, and notes the questions in a file. */
+/**
+ * The hooks of a person who approves whatever Claude Code asks, and notes the questions in a file.
+ */
 function approving(file: string): object {
   const yes = {
     hookSpecificOutput: { hookEventName: 'PermissionRequest', decision: { behavior: 'allow' } },
@@ -234,7 +239,8 @@ it('the model reads that a command stays here from now on, and why', async () =>
 
 it('the model reads what a command waits for', async () => {
   const cwd = join(machine.home, 'queue');
-  // An undecided secret keeps the commands here. Four others have all slots until `make` has spoken.
+  // An undecided secret keeps the commands here. Four others have all slots until `make` has
+  // spoken.
   writeTree(cwd, { '.meshwork.toml': '', '.env': 'A=1', Makefile: 'all:\n\t@true\n' });
   const full = `for slot in 1 2 3 4; do meshwork run --local --background -- 'make; until [ -s said ]; do sleep 0.1; done' >/dev/null; done`;
   const [ran] = await call([`${full}; make 2>&1 | tee said`], {

@@ -21,7 +21,10 @@ interface ReportedRecord {
   readonly tools: readonly object[];
 }
 
-/** Has Codex run one command. @returns what its model was told of it, and the tools that it was offered */
+/**
+ * Has Codex run one command.
+ * @returns what its model was told of it, and the tools that it was offered
+ */
 async function runSession(command: string, options: readonly string[]): Promise<ReportedRecord> {
   const session = [
     process.execPath,

@@ -11,7 +11,10 @@ const SUBJECTS =
   'util protocol platform settings commands processes mesh sync ports jobs client compat daemon agents'.split(
     ' ',
   );
-/** The ways to use the product. They do not know each other, and reach the daemon only through its socket. */
+/**
+ * The ways to use the product. They do not know each other, and reach the daemon only through its
+ * socket.
+ */
 const INTERFACES = ['cli', 'mcp', 'web'];
 const FOR_INTERFACES = [
   'util',
@@ -36,7 +39,10 @@ function mayImport(from: string, target: string): boolean {
 
 /** Other subjects use these only through their index.ts and their pure rules. */
 const WITH_INDEX = 'util commands processes mesh sync ports jobs compat'.split(' ');
-/** Code in the process of a client, or in the sync thread, takes single files: an index would load the whole daemon. */
+/**
+ * Code in the process of a client, or in the sync thread, takes single files: an index would load
+ * the whole daemon.
+ */
 const TAKES_SINGLE_FILES = [
   'client',
   'daemon/doctor',
@@ -61,7 +67,10 @@ function bypassesIndex(from: string, target: string): boolean {
   );
 }
 
-/** The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a higher one. */
+/**
+ * The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a
+ * higher one.
+ */
 const SYNC_THREAD =
   'thread trees packages audit round shelf endpoint scan repository git files patterns'.split(' ');
 

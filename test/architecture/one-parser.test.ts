@@ -1,4 +1,5 @@
-// A second reader of a settings file sooner or later reads it differently, and then skips a setting without a word.
+// A second reader of a settings file sooner or later reads it differently, and then skips a setting
+// without a word.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -20,7 +21,10 @@ const filesWith = (pattern: RegExp): string[] =>
 const SETTINGS_PATH =
   /['"/](?:\.meshwork|config)\.toml['"`]|\bPROJECT_SETTINGS_NAME\b|\bsettingsFileOf\b|\bhome\.config\b(?!\})/;
 
-/** Each file that has such a path, with what it does there. None may look into the text, except through the parser. */
+/**
+ * Each file that has such a path, with what it does there. None may look into the text, except
+ * through the parser.
+ */
 const USES: Readonly<Record<string, string>> = {
   'agents/codex-hook.sh': 'asks whether it exists and is not empty',
   'agents/project-locks.ts': 'has it parsed',

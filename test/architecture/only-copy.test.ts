@@ -1,4 +1,6 @@
-/** Keeps all code but `src/sync/endpoint/only-copy.ts` from removing or replacing a project's files. */
+/**
+ * Keeps all code but `src/sync/endpoint/only-copy.ts` from removing or replacing a project's files.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';

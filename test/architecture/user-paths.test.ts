@@ -5,8 +5,9 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 /**
- * The files on the main threads of daemon and runner that may use `node:fs`, by what they touch. No path that a user or a
- * peer names is among that: such a call may never return, and goes through `src/platform/user-files.ts`.
+ * The files on the main threads of daemon and runner that may use `node:fs`, by what they touch. No
+ * path that a user or a peer names is among that: such a call may never return, and goes through
+ * `src/platform/user-files.ts`.
  */
 const MAY_TOUCH: Record<string, string> = {
   'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*

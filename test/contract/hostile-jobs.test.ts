@@ -51,7 +51,10 @@ function ask(link: HostileLink, question: object): number {
 }
 
 let gates = 0;
-/** A foreground job of an honest node on another one, which has said `1`; it says `2` and ends once `end` is called. */
+/**
+ * A foreground job of an honest node on another one, which has said `1`; it says `2` and ends once
+ * `end` is called.
+ */
 async function innocent([from, on] = [friend, 'target']) {
   gates += 1;
   const gate = join(hostile.set.folder, `gate-${gates}`);
@@ -333,8 +336,8 @@ describe.runIf(thorough)('answers', () => {
         ['logs', job.id],
       ]) {
         const { stdout, stderr } = await target.cli(...words);
-        // oxlint-disable-next-line no-control-regex -- these are what is looked for
         expect(stdout + stderr, words.join(' ')).not.toMatch(
+          // oxlint-disable-next-line no-control-regex -- these are what is looked for
           /[\u0000-\u0009\u000B-\u001F\u007F-\u009F\u202E]/,
         );
       }

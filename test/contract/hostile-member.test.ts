@@ -29,10 +29,16 @@ const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
 const FLOOD = sized(10_000, 1000);
 const LOG_LINES_MAX = 80;
-/** Of one key at the target, one after the other; up, malformed, down, and what else happens meanwhile. */
+/**
+ * Of one key at the target, one after the other; up, malformed, down, and what else happens
+ * meanwhile.
+ */
 const LINKS = 40;
 const LINES_PER_LINK_MAX = 5;
-/** Questions that are answered, one after the other, while a flood is read that costs signatures to check. */
+/**
+ * Questions that are answered, one after the other, while a flood is read that costs signatures to
+ * check.
+ */
 const ANSWERS_MIN = 3;
 const FLOODS_MAX = 5;
 
@@ -352,7 +358,8 @@ describe('jobs', () => {
     async () => {
       const link = await open();
       const flood = async (count: number): Promise<void> => {
-        // In pieces: a link whose answers pile up unread is closed, and this process shares the machine with the daemon.
+        // In pieces: a link whose answers pile up unread is closed, and this process shares the
+        // machine with the daemon.
         for (let i = 0; i < count; i++) {
           link.send(reserve(newJob(), line(`touch ${marker('flood')}`)));
           if (i % 1000 === 999) await link.settled();
@@ -610,7 +617,8 @@ describe('membership and trust', () => {
         return answers;
       };
       for (const flood of [statementsTwice, [records]]) {
-        // A daemon that reads all of it in one go answers once or twice, however often; who asks may be slow himself.
+        // A daemon that reads all of it in one go answers once or twice, however often; who asks
+        // may be slow himself.
         let answers = 0;
         for (let floods = 0; floods < FLOODS_MAX && answers <= ANSWERS_MIN; floods += 1)
           answers = await answersDuring(flood);

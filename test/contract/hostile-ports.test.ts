@@ -1,4 +1,7 @@
-/** A member sends odd messages about ports and keys. It reaches no port that none of its jobs has, and harms nothing. */
+/**
+ * A member sends odd messages about ports and keys. It reaches no port that none of its jobs has,
+ * and harms nothing.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';

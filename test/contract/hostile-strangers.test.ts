@@ -20,7 +20,10 @@ import { makeTestIdentity, type TestIdentity } from '../fixtures/test-certificat
 
 const MIB = 1024 * 1024;
 const GROWTH_BYTES_MAX = 20 * MIB;
-/** Of a normal life; and of each kind of refusal one each 10 s, however long a slow machine takes for the attack. */
+/**
+ * Of a normal life; and of each kind of refusal one each 10 s, however long a slow machine takes
+ * for the attack.
+ */
 const OTHER_LINES_MAX = 60;
 const KINDS_MAX = 10;
 const REFUSALS_EVERY_MS = 10_000;

@@ -441,7 +441,8 @@ describe('streams of files', () => {
     await session.next('ws.base');
     await session.credit();
     session.raw(Buffer.alloc(8 * STREAM_CREDIT_BYTES_MAX, 1));
-    // Which comes first, more than the credit or the end of a manifest that is none, is up to how it is read.
+    // Which comes first, more than the credit or the end of a manifest that is none, is up to how
+    // it is read.
     const hasFailed = (): boolean => session.said().some(({ t }) => t === 'ws.failed');
     await until(
       'the link or the session has ended',

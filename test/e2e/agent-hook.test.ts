@@ -5,7 +5,9 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { run, TestMesh } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** Both ways in which Claude Code asks about a Bash call: a tool of the MCP server, and a program. */
+/**
+ * Both ways in which Claude Code asks about a Bash call: a tool of the MCP server, and a program.
+ */
 let mesh: TestMesh;
 let session: McpSession;
 let env: Record<string, string>;

@@ -1,4 +1,7 @@
-/** `attach`, `run --background --tty` and Ctrl-Z at a real terminal. Jobs are submitted at `desk` and run on `tower`. */
+/**
+ * `attach`, `run --background --tty` and Ctrl-Z at a real terminal. Jobs are submitted at `desk`
+ * and run on `tower`.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -263,7 +266,8 @@ describe('Ctrl-Z', () => {
   it.runIf(thorough)(
     'lets `cancel` end a job whose last output waits for its stopped client',
     async () => {
-      // This is more than the daemon here takes for its client, and little enough to have left the runner.
+      // This is more than the daemon here takes for its client, and little enough to have left the
+      // runner.
       const line =
         'echo $MESHWORK_JOB_ID; until [ -e go ]; do sleep 0.1; done; head -c 2600000 /dev/zero; echo; echo written; sleep 600';
       const client = mesh.node('desk').start(['run', '--on', 'tower', '--', line], { cwd });

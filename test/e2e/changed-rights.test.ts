@@ -1,4 +1,7 @@
-/** What `tower` writes into its audit log, and what is left of a node's reach once `tower` has changed its mind. */
+/**
+ * What `tower` writes into its audit log, and what is left of a node's reach once `tower` has
+ * changed its mind.
+ */
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';

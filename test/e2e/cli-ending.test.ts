@@ -11,7 +11,9 @@ import {
 } from '../fixtures/nodes.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
-/** Waits for nodes that are gone, and for commands that ignore SIGTERM, are a fifth of the usual. */
+/**
+ * Waits for nodes that are gone, and for commands that ignore SIGTERM, are a fifth of the usual.
+ */
 const HASTE = { MESHWORK_JOBS_RECONNECT_S: '12', MESHWORK_EXEC_STOP_GRACE_S: '1' };
 
 /** However a job ends, nothing of its tree stays. */
@@ -28,8 +30,8 @@ afterAll(() => mesh.stop());
 interface Tree {
   readonly words: string;
   /**
-   * Its shell, a child, a grandchild in a session of its own, and a shell in between that may ignore TERM. Whoever sees one
-   * of them knows that `up` was written.
+   * Its shell, a child, a grandchild in a session of its own, and a shell in between that may
+   * ignore TERM. Whoever sees one of them knows that `up` was written.
    */
   readonly line: string;
 }

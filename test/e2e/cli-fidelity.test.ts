@@ -16,7 +16,10 @@ import {
 } from '../fixtures/nodes.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
-/** The promise: a command run on a peer gives the bytes, the exit code and the files that it gives when run here. */
+/**
+ * The promise: a command run on a peer gives the bytes, the exit code and the files that it gives
+ * when run here.
+ */
 let mesh: TestMesh;
 let folder: string;
 

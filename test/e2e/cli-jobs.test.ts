@@ -403,7 +403,8 @@ describe.runIf(thorough)("map's log", () => {
 
   it('--halt now,fail=1 stops the rest; --resume-failed runs exactly the failures and what never ran', async () => {
     const args = Array.from({ length: 30 }, (_, index) => String(index + 1));
-    // Those behind the failure wait: however late it is told, no more of them can have ended than were beside it.
+    // Those behind the failure wait: however late it is told, no more of them can have ended than
+    // were beside it.
     const line =
       'echo ran {}; [ {} -lt 3 ] || until [ {} = 3 ] || [ -e fixed ]; do sleep 0.05; done; [ {} != 3 ] || [ -e fixed ]';
     const map = (...flags: string[]): Promise<Ran> =>

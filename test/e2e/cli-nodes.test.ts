@@ -1,4 +1,6 @@
-/** The commands that name a node as ssh, scp and docker do. The other node has a disk of its own. */
+/**
+ * The commands that name a node as ssh, scp and docker do. The other node has a disk of its own.
+ */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -13,7 +13,9 @@ import {
 } from '../fixtures/nodes.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
-/** What the commands print: the JSON shapes of docs/cli.md, what a person reads, and map's order. */
+/**
+ * What the commands print: the JSON shapes of docs/cli.md, what a person reads, and map's order.
+ */
 let mesh: TestMesh;
 let folder: string;
 
@@ -33,7 +35,10 @@ beforeAll(async () => {
 
 afterAll(() => mesh.stop());
 
-/** A node that is too busy to be heard for some seconds is suspect, and then not: what is asked of it waits for that. */
+/**
+ * A node that is too busy to be heard for some seconds is suspect, and then not: what is asked of
+ * it waits for that.
+ */
 const peerIsAlive = () =>
   mesh.node('origin').sees('the peer', ({ nodes }) =>
     nodes.some(({ name, state, reachable, status }) => {

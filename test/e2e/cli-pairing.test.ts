@@ -16,7 +16,10 @@ import {
 } from '../fixtures/nodes.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
-/** invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in this order. */
+/**
+ * invite, join and leave, as people meet them: one story from five strangers to a mesh and back, in
+ * this order.
+ */
 let mesh: TestMesh;
 let folder: string;
 const node = (name: string): TestNode => mesh.node(name);
@@ -98,7 +101,8 @@ describe.runIf(thorough)('an invitation', () => {
     const token = await node('admin').token();
     for (const fill of [1, 2, 3, 4, 5])
       await expectRefused('second', withSecret(token, fill), 'bad_token', /token/);
-    // A guesser never learns that the invitation exists; who has the right secret is told what became of it.
+    // A guesser never learns that the invitation exists; who has the right secret is told what
+    // became of it.
     await expectRefused('second', withSecret(token, 6), 'bad_token', /does not know this token/);
     await expectRefused('second', token, 'token_guesses_exhausted', /guessed at wrongly/);
     expect((await node('admin').status()).nodes).toHaveLength(1);

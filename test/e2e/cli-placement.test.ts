@@ -21,7 +21,10 @@ let folder: string;
 const node = (name: string): TestNode => mesh.node(name);
 const NAMES = ['origin', 'calm', 'busy'] as const;
 
-/** Equal machines: what each says of itself is set, so that the machine that runs the test does not matter. */
+/**
+ * Equal machines: what each says of itself is set, so that the machine that runs the test does not
+ * matter.
+ */
 const TOOLS = {
   bash: '5.2.15',
   sh: '',
@@ -109,7 +112,10 @@ async function explain(words: readonly string[], options: RunOptions = {}): Prom
   return JSON.parse(ran.stdout.toString()) as ExplainJson;
 }
 
-/** Who is asked first and says nothing for so long, as on a machine with too much to do, is passed over (RESERVE_TIMEOUT_MS). */
+/**
+ * Who is asked first and says nothing for so long, as on a machine with too much to do, is passed
+ * over (RESERVE_TIMEOUT_MS).
+ */
 const SILENT_MS = 2000;
 const wasPassedOver = ({ queue_ms: waitedMs }: RunJson): boolean => waitedMs >= SILENT_MS;
 
@@ -323,7 +329,10 @@ describe.runIf(thorough)('the same platform', () => {
   });
 });
 
-/** Another machine has other files at the same paths: here, a daemon in a mount namespace of its own. */
+/**
+ * Another machine has other files at the same paths: here, a daemon in a mount namespace of its
+ * own.
+ */
 
 describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same path', () => {
   let base = '';
@@ -358,7 +367,10 @@ describe.skipIf(!thorough || lacks('mount namespaces'))('other files at the same
     return JSON.parse(ran.stdout.toString()) as RunJson;
   };
 
-  /** With its only slot taken: what the far one may take waits for that one's answer, however late it comes. */
+  /**
+   * With its only slot taken: what the far one may take waits for that one's answer, however late
+   * it comes.
+   */
   async function fromFullNode(words: readonly string[], cwd: string): Promise<RunJson> {
     const gate = join(mkdtempSync(join(base, 'gate-')), 'open');
     const line = `echo up; until [ -e ${gate} ]; do sleep 0.1; done`;

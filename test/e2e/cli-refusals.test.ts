@@ -46,8 +46,9 @@ afterEach(() => {
 });
 
 /**
- * What a node owns and what only its owner's word changes. Load and addresses of peers move by themselves, and so does the
- * incarnation (state.json), by which a node that was too busy to be heard contradicts its suspicion.
+ * What a node owns and what only its owner's word changes. Load and addresses of peers move by
+ * themselves, and so does the incarnation (state.json), by which a node that was too busy to be
+ * heard contradicts its suspicion.
  */
 const LASTING = ['trust.json', 'config.toml', 'identity'];
 
@@ -70,7 +71,10 @@ interface Refusal {
 
 let refusals = 0;
 
-/** Runs a command as it is or with --json, in turns (both with --soak), and checks everything that every refusal has. */
+/**
+ * Runs a command as it is or with --json, in turns (both with --soak), and checks everything that
+ * every refusal has.
+ */
 async function expectRefusal(
   args: readonly string[],
   refusal: Refusal,

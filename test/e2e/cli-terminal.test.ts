@@ -6,7 +6,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran, type Running } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** `run` as a person types it. `bare` is a node for whose platform the package has no pseudo-terminals. */
+/**
+ * `run` as a person types it. `bare` is a node for whose platform the package has no
+ * pseudo-terminals.
+ */
 const withoutTerminals = mkdtempSync(join(tmpdir(), 'mw-bare-'));
 let mesh: TestMesh;
 let folder: string;
@@ -35,7 +38,10 @@ const quoted = (words: readonly string[]): string =>
 const meshwork = (...args: readonly string[]): string =>
   quoted([process.execPath, CLI, '--home', mesh.node('origin').home, ...args]);
 
-/** util-linux's script(1) runs the line on a pseudo-terminal of its own. What is written to `child.stdin` is typed there. */
+/**
+ * util-linux's script(1) runs the line on a pseudo-terminal of its own. What is written to
+ * `child.stdin` is typed there.
+ */
 const atTerminal = (line: string, env: Record<string, string> = {}): Running =>
   startProgram('script', ['-qec', `stty rows 33 cols 77; ${line}`, '/dev/null'], {
     cwd: folder,
@@ -117,7 +123,8 @@ describe.runIf(thorough)('a command that is typed at a terminal', () => {
   });
 
   it('is told of another size of the window', async () => {
-    // stty sets rows and columns one after the other, so the command may be told of a size in between.
+    // stty sets rows and columns one after the other, so the command may be told of a size in
+    // between.
     const isReported = '[ -n "$told" ] && [ "$(stty size)" = "44 99" ]';
     const command = `trap told=yes WINCH; touch ready; until ${isReported}; do sleep 0.05; done; stty size`;
     const resize = '(until [ -e ready ]; do sleep 0.05; done; stty rows 44 cols 99 < /dev/tty) &';

@@ -13,7 +13,10 @@ import {
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** The words that people try first. The last tests change the mesh, each from where the one before ended. */
+/**
+ * The words that people try first. The last tests change the mesh, each from where the one before
+ * ended.
+ */
 let mesh: TestMesh;
 let desk: TestNode;
 let laptop: TestNode;
@@ -36,7 +39,10 @@ async function said(node: TestNode, ...args: readonly string[]) {
   return { code, out: stdout.toString(), err: stderr.toString() };
 }
 
-/** Runs a command of desk at a pseudo-terminal, and types `answer` once it asks. @returns what the terminal shows */
+/**
+ * Runs a command of desk at a pseudo-terminal, and types `answer` once it asks.
+ * @returns what the terminal shows
+ */
 async function atTerminal(words: string, answer?: string): Promise<string> {
   const line = `'${process.execPath}' '${CLI}' --home '${desk.home}' ${words}; echo "exit $?"`;
   const running = startProgram('script', ['-qec', line, '/dev/null'], {

@@ -5,7 +5,10 @@ import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** What a project is besides the contents of its files: modes of folders, holes, other work trees, a place in the home. */
+/**
+ * What a project is besides the contents of its files: modes of folders, holes, other work trees, a
+ * place in the home.
+ */
 const machines = new ForeignPeer();
 const ON_TOWER = '--on tower';
 const ROOM_KIB_MAX = 2048;

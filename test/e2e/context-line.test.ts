@@ -2,7 +2,10 @@ import { expect, it } from 'vitest';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** What the words of a command write, remove or change outside of its project belongs to the machine where it was typed. */
+/**
+ * What the words of a command write, remove or change outside of its project belongs to the machine
+ * where it was typed.
+ */
 const machines = new ForeignPeer();
 
 const FILES = {

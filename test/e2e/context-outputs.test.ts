@@ -4,7 +4,10 @@ import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
-/** What variables and the settings of tools say about a command: its places of output, its programs, its repository. */
+/**
+ * What variables and the settings of tools say about a command: its places of output, its programs,
+ * its repository.
+ */
 const machines = new ForeignPeer();
 
 const HERE_AND_NOT_THERE = { desk: 0, tower: 1 };
@@ -15,7 +18,10 @@ const readerFor = async (path: string) => ({
 });
 
 describe.runIf(thorough)('a place of output outside the project', () => {
-  /** The machine's own tools would take long, so both get a `tsc` and a `go` that only write where they are told to. */
+  /**
+   * The machine's own tools would take long, so both get a `tsc` and a `go` that only write where
+   * they are told to.
+   */
   beforeAll(() => {
     for (const home of Object.values(machines.homes)) {
       writeScript(

@@ -3,7 +3,9 @@ import { ForeignPeer, type Routed } from '../fixtures/foreign-peer.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** What a command inherits besides variables goes along with it, to the tower and with `--local`. */
+/**
+ * What a command inherits besides variables goes along with it, to the tower and with `--local`.
+ */
 const machines = new ForeignPeer({ upFlags: { tower: ['--slots', '1'] } });
 const PLACES = ['--on tower', '--local'];
 

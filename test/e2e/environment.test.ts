@@ -197,7 +197,9 @@ describe('automatic routing', () => {
       readonly reasons: readonly { readonly text: string }[];
     }[];
   }
-  /** With this node overloaded, so that the other one is better wherever it may take the command. */
+  /**
+   * With this node overloaded, so that the other one is better wherever it may take the command.
+   */
   const explained = async (
     line: string,
     command: string,

@@ -10,10 +10,14 @@ import { TestMesh } from '../fixtures/nodes.ts';
 import { secluded, TypedLine } from '../fixtures/same-line.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
-/** Lines that people type every day do the same in a shell, through meshwork, and on a node that has nothing of this machine. */
+/**
+ * Lines that people type every day do the same in a shell, through meshwork, and on a node that has
+ * nothing of this machine.
+ */
 let mesh: TestMesh;
 beforeAll(async () => {
-  // A virtual environment tells the true version of its Python, so the node must not claim another one.
+  // A virtual environment tells the true version of its Python, so the node must not claim another
+  // one.
   const asked = ['-c', 'import platform; print(platform.python_version(), end="")'];
   const tools = {
     ...MACHINE_TOOLS,
@@ -151,7 +155,10 @@ test-%:
     project = new TypedLine(mesh, 'build', MAKE);
   });
 
-  /** Runs that many tests, each of which goes on when all have begun: none waits for another one's slot. */
+  /**
+   * Runs that many tests, each of which goes on when all have begun: none waits for another one's
+   * slot.
+   */
   async function testAll(
     count: number,
     options: readonly string[],

@@ -9,7 +9,9 @@ import { someOf, thorough } from '../fixtures/soak.ts';
 const small = (folder: string, size: string): string =>
   `mkdir -p ${folder} && mount -t tmpfs -o size=${size} tmpfs ${folder}`;
 
-/** Words that run the line in a mount namespace of their own, and then start the words that follow. */
+/**
+ * Words that run the line in a mount namespace of their own, and then start the words that follow.
+ */
 const after = (line: string): string[] => [
   'unshare',
   '--mount',
@@ -163,7 +165,8 @@ describe.runIf(thorough)('a submitter whose MESHWORK_HOME is on a full disk', ()
       mesh.folder(name + what.replaceAll(' ', '').slice(0, 4)),
     );
     writeFileSync(join(project, '.meshworkignore'), '');
-    // The control socket lies on that disk, so the daemon and its clients share one mount namespace.
+    // The control socket lies on that disk, so the daemon and its clients share one mount
+    // namespace.
     const script = `set -e; ${small(home, '4m,mode=700')}
       mw() { '${process.execPath}' '${CLI}' --home ${home} "$@"; }
       mw up --name here$$ --listen 127.0.0.1:0 --no-mdns >&2

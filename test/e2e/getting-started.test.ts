@@ -8,13 +8,19 @@ import { npmSettings } from '../fixtures/npm-settings.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { SshMachine } from '../fixtures/ssh-machine.ts';
 
-/** Runs the commands of docs/getting-started.md in an empty home, once for each way to a second node. */
+/**
+ * Runs the commands of docs/getting-started.md in an empty home, once for each way to a second
+ * node.
+ */
 const BLOCKS = [
   ...readFileSync('docs/getting-started.md', 'utf8').matchAll(/^```sh\n(.*?)^```/gms),
 ].map(([, block = '']) => block);
 const BY_SSH = 'meshwork add';
 const ON_THIS_MACHINE = '--home ~/tower';
-/** The nodes keep to loopback. Other tests may overload the machine, and `status` then says so of both. */
+/**
+ * The nodes keep to loopback. Other tests may overload the machine, and `status` then says so of
+ * both.
+ */
 const SETTINGS = {
   MESHWORK_LISTEN: '127.0.0.1:0',
   MESHWORK_MDNS: 'off',

@@ -1,4 +1,7 @@
-/** A clone in an ignored folder is a repository on both sides. Where its `.git` can't follow, the command is told. */
+/**
+ * A clone in an ignored folder is a repository on both sides. Where its `.git` can't follow, the
+ * command is told.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** Work trees of one repository share its stashes and refs. A round loses none that others make while it is at work. */
+/**
+ * Work trees of one repository share its stashes and refs. A round loses none that others make
+ * while it is at work.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +22,10 @@ const FORMATS = recentGit === null ? ['files'] : ['files', 'reftable'];
 let mesh: TestMesh;
 let projects = 0;
 
-/** Just before a round moves refs on the node that the file `meddler` names, this git makes a stash and a tag there. */
+/**
+ * Just before a round moves refs on the node that the file `meddler` names, this git makes a stash
+ * and a tag there.
+ */
 const MEDDLING_GIT = `#!/bin/sh
 case " $* " in *' update-ref -m meshwork: '*' --stdin '*)
   case "$2" in "$(cat ${home}/meddler 2>/dev/null || echo none)"*)

@@ -8,7 +8,10 @@ import type { Grant } from '../../src/protocol/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** Grants that end or say more than was asked for, as they are after some weeks: no test waits for that. */
+/**
+ * Grants that end or say more than was asked for, as they are after some weeks: no test waits for
+ * that.
+ */
 const DAY_MS = 86_400_000;
 let mesh: TestMesh;
 const node = (name: string): TestNode => mesh.node(name);
@@ -34,7 +37,9 @@ const grantOf = (name: string): Grant => {
   return latest;
 };
 
-/** All nodes start with a grant of the laptop that was made so many days ago, and know no later one. */
+/**
+ * All nodes start with a grant of the laptop that was made so many days ago, and know no later one.
+ */
 async function afterDays(days: number): Promise<void> {
   const { identity } = await loadOrCreateIdentity(join(node('admin').home, 'identity'), Date.now());
   const { sig: _, ...grant } = grantOf('admin');

@@ -160,7 +160,8 @@ describe.runIf(thorough)('short items of a batch go in groups', () => {
     ]);
   });
 
-  // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and begins at least one.
+  // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and
+  // begins at least one.
   it('and one that a client sends is run item by item, each with a record, log and line in the audit log', async () => {
     const commands = ['a', 'b', 'c'].map(
       (word) => ({ kind: 'line', line: `echo sent-${word}` }) as const,

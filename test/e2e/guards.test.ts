@@ -1,4 +1,7 @@
-/** What a node's settings promise its owner: `desk` submits, and `tower`, which has a disk of its own, is hardened. */
+/**
+ * What a node's settings promise its owner: `desk` submits, and `tower`, which has a disk of its
+ * own, is hardened.
+ */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, linkSync, readFileSync, statSync, writeFileSync } from 'node:fs';

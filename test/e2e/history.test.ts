@@ -44,7 +44,8 @@ describe.runIf(thorough)('a heavy command', () => {
       executed_on: wasPassedOver(first.document) ? 'origin' : 'peer',
       return_code: 0,
     });
-    // On a machine that stands still for a moment the first run was not short: the median of some is.
+    // On a machine that stands still for a moment the first run was not short: the median of some
+    // is.
     const explained = await until('it is known to be short', async () => {
       const known = await explain('make quick');
       expect(known.expected.source).toBe('history');

@@ -17,7 +17,10 @@ afterEach(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** @returns what each line of the script said, with its exit code, in a shell that has a disk of 20 MiB at `$H` */
+/**
+ * @returns what each line of the script said, with its exit code, in a shell that has a disk of 20
+ *   MiB at `$H`
+ */
 async function said(...lines: readonly string[]): Promise<string[]> {
   const mount = 'mkdir -p "$H" && mount -t tmpfs -o mode=700,size=20m tmpfs "$H"';
   const steps = lines.map((line) => `{ ${line}; } 2>&1; echo " → $?"; printf '\\0'`);

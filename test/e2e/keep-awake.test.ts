@@ -7,7 +7,10 @@ import { barePath } from '../fixtures/bare-machine.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
-/** A machine that falls asleep would take the jobs of others with it. Its real programs are stood in for. */
+/**
+ * A machine that falls asleep would take the jobs of others with it. Its real programs are stood in
+ * for.
+ */
 let mesh: TestMesh;
 const bin = mkdtempSync(join(tmpdir(), 'mw-awake-'));
 const pidFile = join(bin, 'pid');

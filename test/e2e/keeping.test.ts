@@ -4,7 +4,10 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { run, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** What people meet while they keep a mesh: daemons that start anew, machines that are gone, joins that fail. */
+/**
+ * What people meet while they keep a mesh: daemons that start anew, machines that are gone, joins
+ * that fail.
+ */
 let mesh: TestMesh;
 const node = (name: string): TestNode => mesh.node(name);
 

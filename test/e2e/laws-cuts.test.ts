@@ -1,4 +1,7 @@
-/** What was placed is known after any cut, and a home that was restored from a backup changes nothing unasked. */
+/**
+ * What was placed is known after any cut, and a home that was restored from a backup changes
+ * nothing unasked.
+ */
 import { cpSync, lstatSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -15,7 +18,10 @@ const mesh = new RoundsMesh(['n1'], {
 
 const wordsOf = (text: string | null): string | null => text?.trim().replaceAll('\n', ' ') ?? null;
 
-/** The node's daemon is killed straight after `cause` has made it give the file that text, or remove it. */
+/**
+ * The node's daemon is killed straight after `cause` has made it give the file that text, or remove
+ * it.
+ */
 async function diesAt(
   name: Name,
   path: string,
@@ -29,7 +35,10 @@ async function diesAt(
   await until(`the daemon ${name} has died`, () => pid === null || !isAlive(pid));
 }
 
-/** Runs a command that does nothing. @returns all that it was told */
+/**
+ * Runs a command that does nothing.
+ * @returns all that it was told
+ */
 async function nextCommand(p: PlayedProject): Promise<string> {
   const { code, stderr } = await p.cli('run', '--on', 'n1', '--', 'true');
   expect(code, stderr).toBe(0);

@@ -1,4 +1,7 @@
-/** A commit and its files arrive together, and a repository is left as git expects it, whatever happens meanwhile. */
+/**
+ * A commit and its files arrive together, and a repository is left as git expects it, whatever
+ * happens meanwhile.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +20,10 @@ let desk: TestNode;
 let project: string;
 let projects = 0;
 
-/** All use this git. It stops before `update-ref` while the file `stop` exists, and then writes its id into `stopped`. */
+/**
+ * All use this git. It stops before `update-ref` while the file `stop` exists, and then writes its
+ * id into `stopped`.
+ */
 const GIT = `#!/bin/sh
 case " $* " in *' update-ref '*) if [ -e "$(cat ${home}/stop 2>/dev/null)" ] && [ "$2" -ef "$(cat ${home}/stop)" ]; then
   cat > ${home}/input; echo $$ > ${home}/stopped; exec sleep 60
@@ -45,7 +51,10 @@ afterAll(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-/** Runs a line in the project. @returns its stdout and stderr */
+/**
+ * Runs a line in the project.
+ * @returns its stdout and stderr
+ */
 function here(line: string): string {
   const env = cleanEnv({ HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` });
   return execFileSync('sh', ['-ec', `exec 2>&1; ${line}`], { cwd: project, env, encoding: 'utf8' });
@@ -67,7 +76,10 @@ async function run(line: string): Promise<RunObject> {
   return result;
 }
 
-/** Starts a job that has done `first` when this returns. `open` lets it do `then`, and `end` also waits for it. */
+/**
+ * Starts a job that has done `first` when this returns. `open` lets it do `then`, and `end` also
+ * waits for it.
+ */
 async function begin(first: string, then = 'true') {
   const gate = join(mesh.root, `gate-${projects}`);
   const line = `${first}; echo begun; until [ -e '${gate}' ]; do sleep 0.05; done; ${then}`;

@@ -1,4 +1,7 @@
-/** What a command wrote and did not bring home has a name and a way home, and `--out` loses nothing here. */
+/**
+ * What a command wrote and did not bring home has a name and a way home, and `--out` loses nothing
+ * here.
+ */
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

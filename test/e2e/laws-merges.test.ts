@@ -1,4 +1,7 @@
-/** A merge neither doubles nor swallows lines, and no cache makes a command run a version that was replaced. */
+/**
+ * A merge neither doubles nor swallows lines, and no cache makes a command run a version that was
+ * replaced.
+ */
 import { describe, expect, it } from 'vitest';
 import { lacks } from '../fixtures/needs.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';

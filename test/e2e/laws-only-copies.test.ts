@@ -1,4 +1,6 @@
-/** A tree on another node goes only once a fresh walk has proved that it holds nothing but copies. */
+/**
+ * A tree on another node goes only once a fresh walk has proved that it holds nothing but copies.
+ */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -59,7 +61,10 @@ class TwoNodes {
     return workspaces.find((workspace) => workspace.root === root);
   }
 
-  /** Removes all spare trees. @returns the only copies for which the project's tree stays, or `gone` */
+  /**
+   * Removes all spare trees.
+   * @returns the only copies for which the project's tree stays, or `gone`
+   */
   async cleanUp(root: string): Promise<readonly string[] | 'gone'> {
     await this.there.must(['workspaces', 'rm']);
     return (await this.listed(root))?.only_copies ?? 'gone';
@@ -70,7 +75,10 @@ function shell(cwd: string | null, line: string): void {
   expect(sh(cwd ?? '/nonexistent', `set -e; ${line}`).status, line).toBe(0);
 }
 
-/** Each test ends with `workspaces check`, for which an edit by hand is a difference without a reason. */
+/**
+ * Each test ends with `workspaces check`, for which an edit by hand is a difference without a
+ * reason.
+ */
 const takeBackEdit = (tree: string | null): void => shell(tree, 'echo one > source');
 
 async function refusalOf(node: TestNode, words: string): Promise<string> {

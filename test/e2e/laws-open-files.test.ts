@@ -170,7 +170,10 @@ describe.skipIf(lacks('sqlite3'))('a database that was written in place', () => 
     'create table t(x); insert into t select hex(randomblob(200)) from generate_series(1, 3000)';
   const CHANGE = `sqlite3 store 'delete from t where rowid > 100; vacuum'`;
 
-  /** Begins a transaction in a reader that keeps little in memory. @returns what asks it for the rows and the health */
+  /**
+   * Begins a transaction in a reader that keeps little in memory.
+   * @returns what asks it for the rows and the health
+   */
   async function beginReading({ shell }: Place, file: string): Promise<() => Promise<string>> {
     await shell.inside(`coproc DB { exec sqlite3 -readonly ${file} 2>&1 3>&-; }`);
     const ask = async (sql: string): Promise<string> =>

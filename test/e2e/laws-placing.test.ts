@@ -1,4 +1,7 @@
-/** How files are put in place: on any disk, never over an only copy, and as the kind of change that was made. */
+/**
+ * How files are put in place: on any disk, never over an only copy, and as the kind of change that
+ * was made.
+ */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -147,7 +150,10 @@ describe('a change arrives as the kind of change that it was', () => {
     },
   );
 
-  /** Starts a program in the background. @returns what waits until it has printed a text */
+  /**
+   * Starts a program in the background.
+   * @returns what waits until it has printed a text
+   */
   async function follow(place: Place, line: string): Promise<(text: string) => Promise<unknown>> {
     const [output, pid] = (await place.only(`f=$(mktemp); ${line} > $f 2>&1 & echo $f $!`))
       .trim()

@@ -1,4 +1,7 @@
-/** Products are never lost to a unit or a bound, and a tool's record of them is never older than they are. */
+/**
+ * Products are never lost to a unit or a bound, and a tool's record of them is never older than
+ * they are.
+ */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,7 @@
-/** A rename arrives as a rename, and what no round sees in a folder that moves or goes is not destroyed. */
+/**
+ * A rename arrives as a rename, and what no round sees in a folder that moves or goes is not
+ * destroyed.
+ */
 import { existsSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

@@ -84,7 +84,10 @@ const CMAKE = `cmake_minimum_required(VERSION 3.10)
 project(app NONE)
 add_custom_target(say ALL cmake -E cat \${CMAKE_SOURCE_DIR}/main.c VERBATIM)
 `;
-/** Large means over the budget for ignored files, so a small budget saves sending hundreds of megabytes. */
+/**
+ * Large means over the budget for ignored files, so a small budget saves sending hundreds of
+ * megabytes.
+ */
 const SMALL_BUDGET = { MESHWORK_SYNC_IGNORED_BYTES_MAX: String(16 * MIB) };
 const LARGE_BYTES = 20 * MIB;
 const CLONE = 'rm -f "$0"; mkdir "$0"; echo clone > "$0/main.c"';

@@ -34,7 +34,8 @@ function block(mac: ImitatedMac): () => void {
 
 /** The variables with which a daemon and its runner obey `block`. */
 function blockable(mac: ImitatedMac, library: string): Record<string, string> {
-  // The runner gets none of the daemon's variables. So it is started through a script that sets them.
+  // The runner gets none of the daemon's variables. So it is started through a script that sets
+  // them.
   const node = join(mac.folder, 'node');
   const preload = join(mac.folder, 'as-script.cjs');
   writeScript(

@@ -76,7 +76,10 @@ describe.skipIf(lacks('mount namespaces'))(
   () => {
     const NO_VIEWS = 'echo 0 > /proc/sys/user/max_mnt_namespaces';
 
-    /** Runs a job in each of three projects below `src`, and uninstalls the builder. @returns what is left on its disk */
+    /**
+     * Runs a job in each of three projects below `src`, and uninstalls the builder.
+     * @returns what is left on its disk
+     */
     async function leftAfterUninstall(
       prepare: string,
       meanwhile: (disk: string) => void,

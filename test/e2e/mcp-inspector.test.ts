@@ -7,7 +7,10 @@ import { CLI, run, startProgram } from '../fixtures/nodes.ts';
 import { npmSettings } from '../fixtures/npm-settings.ts';
 import { soak } from '../fixtures/soak.ts';
 
-/** A second, independent client: MCP Inspector's command line. It is no dependency: npm fetches it for this test. */
+/**
+ * A second, independent client: MCP Inspector's command line. It is no dependency: npm fetches it
+ * for this test.
+ */
 const INSPECTOR = '@modelcontextprotocol/inspector@0.15.0';
 const INSTALL_MS_MAX = 200_000;
 

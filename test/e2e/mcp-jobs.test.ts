@@ -13,7 +13,10 @@ import { soak, thorough } from '../fixtures/soak.ts';
 
 /** Jobs that outlive their call, over the official client library, on two real nodes. */
 const RESULT_CHARS_MAX = 45_000;
-/** Longer than any wait of a command for what lets it go on: only a test that has failed sees its end. */
+/**
+ * Longer than any wait of a command for what lets it go on: only a test that has failed sees its
+ * end.
+ */
 const GIVE_UP_S = 200;
 /** So long calls wait whose end is looked at: the client itself waits 120 s. */
 const CALL_S = 110;
@@ -310,7 +313,8 @@ describe.runIf(thorough)('parallel_execute', () => {
     const [up, begun] = ['up', 'begun'].map((name) => join(folder, name));
     const job = held(`touch ${up}`, 'true');
     const failing = `touch ${begun}; until [ -e ${up} ]; do sleep 0.1; done; exit 3`;
-    // In which order they get their slots is not said: one that comes before both of these run makes room for them.
+    // In which order they get their slots is not said: one that comes before both of these run
+    // makes room for them.
     const other = `[ ! -e ${begun} ] || [ ! -e ${up} ] || sleep ${GIVE_UP_S}`;
     const commands = [job.line, failing, ...Array.from({ length: 100 }, () => other)];
     const { document } = await session.call('parallel_execute', {

@@ -6,7 +6,10 @@ import { PATIENT_LIMIT_S, TestMesh, until } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { sized, thorough } from '../fixtures/soak.ts';
 
-/** The tools over the official client library, on two real nodes. Every result is checked against its outputSchema. */
+/**
+ * The tools over the official client library, on two real nodes. Every result is checked against
+ * its outputSchema.
+ */
 const RESULT_CHARS_MAX = 45_000;
 const HEAVY = 'node --test a.test.mjs';
 

@@ -9,7 +9,10 @@ import { cleanEnv, type Ran, startProgram, TestMesh, until } from '../fixtures/n
 import { TestSlurm } from '../fixtures/slurm.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
-/** One line after the other, each in a local shell or on the other node; the project looks the same to all of them. */
+/**
+ * One line after the other, each in a local shell or on the other node; the project looks the same
+ * to all of them.
+ */
 type Step = readonly ['here' | 'there' | 'edit' | 'begin there' | 'end', string, string?];
 
 const ENV = cleanEnv({
@@ -217,7 +220,10 @@ describe.runIf(thorough).each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['
     const locally = (line: string, root: string) =>
       startProgram('bash', ['-c', line], { cwd: root, env }).done;
 
-    /** Runs the steps; where `isShared`, those that are to be there on the other node. @returns what each line printed */
+    /**
+     * Runs the steps; where `isShared`, those that are to be there on the other node.
+     * @returns what each line printed
+     */
     async function play(
       root: string,
       steps: readonly Step[],

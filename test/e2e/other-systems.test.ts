@@ -13,7 +13,10 @@ import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const BUSYBOX = '/usr/bin/busybox';
 
-/** The words that start a daemon for which /usr/bin has only BusyBox's `programs`, git and Node.js, and /usr/sbin nothing. */
+/**
+ * The words that start a daemon for which /usr/bin has only BusyBox's `programs`, git and Node.js,
+ * and /usr/sbin nothing.
+ */
 function withOnly(folder: string, programs: readonly string[], path = '/usr/bin'): string[] {
   mkdirSync(folder, { recursive: true });
   for (const file of [BUSYBOX, '/usr/bin/git'])

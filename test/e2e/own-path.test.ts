@@ -4,7 +4,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { someOf, thorough } from '../fixtures/soak.ts';
 
-/** The peer sees neither this machine's projects nor its home: an empty file system lies over them in its own namespace. */
+/**
+ * The peer sees neither this machine's projects nor its home: an empty file system lies over them
+ * in its own namespace.
+ */
 const hidden = (folder: string): readonly string[] => [
   'unshare',
   '--mount',
@@ -16,7 +19,10 @@ const hidden = (folder: string): readonly string[] => [
   'sh',
 ];
 
-/** Nothing that this starts can make a mount namespace: the kernel counts them for each user namespace. */
+/**
+ * Nothing that this starts can make a mount namespace: the kernel counts them for each user
+ * namespace.
+ */
 const WITHOUT_VIEWS = [
   'unshare',
   '--user',

@@ -1,4 +1,7 @@
-/** The terminal stays the user's: keys typed ahead, its settings, a closed window, and what is recorded. */
+/**
+ * The terminal stays the user's: keys typed ahead, its settings, a closed window, and what is
+ * recorded.
+ */
 import { spawnSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

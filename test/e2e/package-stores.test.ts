@@ -79,7 +79,10 @@ class User {
     return stdout.toString().trim();
   }
 
-  /** Installs a build by pnpm. As a new version would, each `mark` gets a place of its own in the store. */
+  /**
+   * Installs a build by pnpm. As a new version would, each `mark` gets a place of its own in the
+   * store.
+   */
   async addByPnpm(cli: string, mark: string): Promise<void> {
     const folder = join(this.home, mark);
     copyBuild(cli, join(folder, 'package'), mark);
@@ -87,7 +90,10 @@ class User {
     await this.must(`cd ${mark}; ${PNPM_ADD} --offline`);
   }
 
-  /** Joins the mesh of desk for the time of an `upgrade` from there. @returns what that printed */
+  /**
+   * Joins the mesh of desk for the time of an `upgrade` from there.
+   * @returns what that printed
+   */
   async upgradeFromDesk(): Promise<string> {
     const desk = mesh.node('desk');
     await this.must(`meshwork join ${await desk.token()}`);

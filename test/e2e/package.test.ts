@@ -22,8 +22,8 @@ import { npmSettings } from '../fixtures/npm-settings.ts';
 import { sized, thorough } from '../fixtures/soak.ts';
 
 /**
- * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes, which needs no
- * network, and, under --soak, a git URL, whose last commit npm builds itself.
+ * Two ways to install meshwork, each with nothing of the checkout: the file that `npm pack` makes,
+ * which needs no network, and, under --soak, a git URL, whose last commit npm builds itself.
  */
 const INSTALL_MS_MAX = 400_000;
 const FLAGS = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
@@ -35,7 +35,10 @@ const packed = join(folder, 'packed');
 const clone = join(folder, 'clone');
 const fromGit = join(folder, 'from-git');
 
-/** Starts a program that is looked for in `bin`, beside the Node.js that runs these tests, and on the PATH. */
+/**
+ * Starts a program that is looked for in `bin`, beside the Node.js that runs these tests, and on
+ * the PATH.
+ */
 const startIn = (
   bin: string,
   program: string,
@@ -62,7 +65,8 @@ async function installPacked(): Promise<void> {
     process.cwd(),
   );
   const file = readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '';
-  // As the README says it: with a prefix of the user's own, since npm's global folder may belong to root.
+  // As the README says it: with a prefix of the user's own, since npm's global folder may belong to
+  // root.
   const [, words = ''] =
     /^npm ci .* npm (install .*~\/\.local) /m.exec(readFileSync('README.md', 'utf8')) ?? [];
   const install = words.split(' ').map((word) => (word === '~/.local' ? packed : word));
@@ -142,7 +146,8 @@ describe.each(
   );
 
   it.runIf(ARM_NODE !== undefined)('then runs on another processor, in qemu', async () => {
-    // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script is its program.
+    // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script is
+    // its program.
     const node = join(folder, 'arm-node');
     const preload = join(folder, 'arm-node.cjs');
     writeFileSync(preload, `process.execPath = '${node}';`);

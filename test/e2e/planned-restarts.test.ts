@@ -1,4 +1,7 @@
-/** What users see of a restart that was asked for: the times of jobs run on, and the node is not called unreachable. */
+/**
+ * What users see of a restart that was asked for: the times of jobs run on, and the node is not
+ * called unreachable.
+ */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

@@ -6,7 +6,10 @@ import { isLacking } from '../fixtures/needs.ts';
 import { cleanEnv, TestMesh, TREE_GONE_MS_MAX, until, type StatusJson } from '../fixtures/nodes.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
-/** Dependencies that are not sent are made there, by the project's package manager, as often as it takes. */
+/**
+ * Dependencies that are not sent are made there, by the project's package manager, as often as it
+ * takes.
+ */
 let mesh: TestMesh;
 
 beforeAll(async () => {

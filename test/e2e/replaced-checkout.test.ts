@@ -1,4 +1,5 @@
-// A node may have a checkout of its own at the project's path, and replace it at any time. Commands never get that one.
+// A node may have a checkout of its own at the project's path, and replace it at any time. Commands
+// never get that one.
 import { execFileSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,7 +7,10 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type Ran, TestMesh, until } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** The node has an empty disk where this machine has its projects, and a home of its own on that disk. */
+/**
+ * The node has an empty disk where this machine has its projects, and a home of its own on that
+ * disk.
+ */
 function apart(root: string): string[] {
   const work = join(root, 'work');
   const script = `mkdir -p ${work} && mount -t tmpfs tmpfs ${work} && mkdir ${work}/bob && HOME=${work}/bob exec "$@"`;

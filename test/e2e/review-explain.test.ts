@@ -23,7 +23,10 @@ interface Reason {
   readonly text: string;
 }
 
-/** Once it has said what it alone can tell, that it has no such tool: one that does not answer within 2 s is not heard. */
+/**
+ * Once it has said what it alone can tell, that it has no such tool: one that does not answer
+ * within 2 s is not heard.
+ */
 async function reasonsAgainstOther(...words: string[]): Promise<readonly Reason[]> {
   return until('the other has answered', async () => {
     const { stdout } = await mesh.node('origin').run(['explain', '--json', ...words]);

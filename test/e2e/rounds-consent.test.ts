@@ -3,7 +3,9 @@ import type { PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** What came from a node never decides what is sent, where git pushes to, or what tools here obey. */
+/**
+ * What came from a node never decides what is sent, where git pushes to, or what tools here obey.
+ */
 const mesh = new RoundsMesh(['n1']);
 const FILES = {
   '.env.example': 'A=example\n',

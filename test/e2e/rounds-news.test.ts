@@ -1,4 +1,7 @@
-/** What happens to a project while a job runs is told at once, and can be dealt with while the job goes on. */
+/**
+ * What happens to a project while a job runs is told at once, and can be dealt with while the job
+ * goes on.
+ */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -19,7 +22,10 @@ async function withBranch(): Promise<PlayedProject> {
   return project;
 }
 
-/** Changes a file on both sides. The job keeps it open meanwhile, so that no round carries either version too early. */
+/**
+ * Changes a file on both sides. The job keeps it open meanwhile, so that no round carries either
+ * version too early.
+ */
 async function conflict(
   project: PlayedProject,
   job: DrivenJob,

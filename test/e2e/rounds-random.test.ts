@@ -1,7 +1,7 @@
 /**
- * Random sequences, judged against one folder or by a ledger of all that was written. MESHWORK_SEED=N repeats one, and
- * `node scripts/sequences.mjs FIRST COUNT` runs many. A seed does not fix the moments at which rounds run, so a fault may
- * take several runs to show.
+ * Random sequences, judged against one folder or by a ledger of all that was written.
+ * MESHWORK_SEED=N repeats one, and `node scripts/sequences.mjs FIRST COUNT` runs many. A seed does
+ * not fix the moments at which rounds run, so a fault may take several runs to show.
  */
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { Accounts } from '../fixtures/random-accounts.ts';

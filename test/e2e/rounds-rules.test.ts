@@ -33,7 +33,10 @@ const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 const sortedLines = (text: string | null): string[] =>
   (text ?? '').split('\n').slice(0, -1).toSorted();
 
-/** A long command begins, a short one begins and ends in the same tree, and the long one goes on and ends. */
+/**
+ * A long command begins, a short one begins and ends in the same tree, and the long one goes on and
+ * ends.
+ */
 async function meanwhile(p: PlayedProject, long: readonly string[], short: string): Promise<void> {
   const job = await p.start('n1');
   await p.run('n1', short);
@@ -164,7 +167,8 @@ describe.runIf(thorough)('commands at the same time', () => {
     expect(sortedLines(p.text('new.txt'))).toEqual(lines.toSorted());
   });
 
-  // A round leaves this state if it has merged a log here, and the log grows there before the merged one is placed.
+  // A round leaves this state if it has merged a log here, and the log grows there before the
+  // merged one is placed.
   it('keep what they append to a log that has gained lines in its middle here', async () => {
     const p = await mesh.project(LETTERS);
     await p.here.only('echo one > run.log');

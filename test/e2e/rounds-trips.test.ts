@@ -104,7 +104,8 @@ describe.skipIf(!thorough || lacks('make'))('round trips', () => {
     expect(ran.stderr.toString()).toContain('blocked is not a folder');
   });
 
-  // The sizes of groups depend on measured times, so a busy machine changes them. `dispatch.test.ts` holds them exactly.
+  // The sizes of groups depend on measured times, so a busy machine changes them.
+  // `dispatch.test.ts` holds them exactly.
   it.skipIf(!soak)('`map` of 40 × `true` on two slots waits for at most 12', async () => {
     const words = ['map', '--on', 'there', '--', 'true', ':::', ...'x'.repeat(40)];
     expect(await link.fewest(12, () => link.count(words, { cwd: root }))).toBeLessThanOrEqual(12);

@@ -1,4 +1,7 @@
-/** Nothing of meshwork's overwrites or joins a command's output. The screens are those of tmux, 80 columns wide. */
+/**
+ * Nothing of meshwork's overwrites or joins a command's output. The screens are those of tmux, 80
+ * columns wide.
+ */
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -23,7 +23,10 @@ import { CLI, until, type StatusJson } from '../fixtures/nodes.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
-/** A node that starts with its machine, from `service install` to `leave --purge`: each test goes on where the last one ended. */
+/**
+ * A node that starts with its machine, from `service install` to `leave --purge`: each test goes on
+ * where the last one ended.
+ */
 const isReal = await canRunManager();
 isLacking(
   'a real systemd',

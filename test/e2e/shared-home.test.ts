@@ -1,4 +1,5 @@
-// MESHWORK_HOME may be a folder that the user has other uses for. What meshwork has not written there stays.
+// MESHWORK_HOME may be a folder that the user has other uses for. What meshwork has not written
+// there stays.
 import { existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
@@ -42,7 +43,10 @@ function makeBlog(files: Readonly<Record<string, string>>): void {
   writeTree(blog, files);
 }
 
-/** Runs a command on `blog` for an account of its own, since `uninstall` also looks at the account's home. */
+/**
+ * Runs a command on `blog` for an account of its own, since `uninstall` also looks at the account's
+ * home.
+ */
 async function meshwork(
   ...words: readonly string[]
 ): Promise<{ code: number | null; text: string }> {

@@ -1,4 +1,6 @@
-/** `meshwork shell` between two machines that share no folder, at a real terminal and without one. */
+/**
+ * `meshwork shell` between two machines that share no folder, at a real terminal and without one.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';

@@ -13,7 +13,9 @@ import {
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** `meshwork shims` in real shells. `desk` has no slots, so whatever becomes a job runs on `tower`. */
+/**
+ * `meshwork shims` in real shells. `desk` has no slots, so whatever becomes a job runs on `tower`.
+ */
 let mesh: TestMesh;
 let project: string;
 const SHELLS = ['bash', 'zsh', 'fish'] as const;
@@ -172,7 +174,8 @@ describe('a heavy command', () => {
       const goals = 'echo all; until [ -s ../first ]; do sleep 0.05; done; echo all';
       const loop = 'while read -r goal; do make $goal >> ../first; echo $goal; done';
       expect((await typed(`{ ${goals}; } | ${loop}`)).out).toBe('all\nall\n');
-      // Whether a job takes the late line is a matter of chance, so there must be no job before it has come.
+      // Whether a job takes the late line is a matter of chance, so there must be no job before it
+      // has come.
       expect(readFileSync(join(project, '../first'), 'utf8').split('\n')[0]).not.toContain('tower');
     },
   );

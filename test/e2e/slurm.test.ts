@@ -129,7 +129,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it('gives a terminal, which can be attached to', async () => {
-    // A `read` whose time runs out drops what it has read of a line. With a time of 0 it only looks.
+    // A `read` whose time runs out drops what it has read of a line. With a time of 0 it only
+    // looks.
     const ask = 'until read -t 0; do printf "ready?"; sleep 0.2; done';
     const line = `test -t 0 && test -t 2 && ${ask} && read a && echo "got $a"; exit 4`;
     const { job_id: job } = await record(line, ['--background', '--tty']);
@@ -212,7 +213,8 @@ describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   });
 
   it('lets a command that is cancelled end by itself, and leaves nothing', async () => {
-    // The loops that run beside the command must outlast a signal to all its processes, as for a checkpoint.
+    // The loops that run beside the command must outlast a signal to all its processes, as for a
+    // checkpoint.
     const running = there(
       'trap : USR1; kill -USR1 0; trap "test -e $MW_VIEW/enter && echo bye; exit" TERM; echo $SLURM_JOB_NAME; sleep 600 & wait',
     );

@@ -1,4 +1,7 @@
-/** `timeout` gives its command a process group of its own. macOS lacks the program, so these tests have their own file. */
+/**
+ * `timeout` gives its command a process group of its own. macOS lacks the program, so these tests
+ * have their own file.
+ */
 import { expect, it } from 'vitest';
 import { thorough } from '../fixtures/soak.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh } from '../fixtures/split-mesh.ts';

@@ -1,4 +1,7 @@
-/** The steps before a split suite build only here, and machine code does not travel to a node of another platform. */
+/**
+ * The steps before a split suite build only here, and machine code does not travel to a node of
+ * another platform.
+ */
 import { describe, expect, it } from 'vitest';
 import { thorough } from '../fixtures/soak.ts';
 import { nodesOf, SPLIT_MS_MAX, SplitMesh, type SplitProject } from '../fixtures/split-mesh.ts';

@@ -30,7 +30,10 @@ const projectOf = (files: Files): SplitProject =>
     ...files,
   });
 
-/** Each of the programs `a` and `b` has the test `works` and these, so that the other node gets one of them. */
+/**
+ * Each of the programs `a` and `b` has the test `works` and these, so that the other node gets one
+ * of them.
+ */
 const projectWith = (tests: string, files: Files = {}): SplitProject =>
   projectOf({
     'Cargo.toml': manifest('shop'),

@@ -30,7 +30,10 @@ var _, _, _ = fmt.Print, os.Exit, exec.Command
 const hooked = (name: string): string =>
   `func TestWorks(t *testing.T) { if exec.Command("../hook", "${name}").Run() != nil { t.Fail() } }\n`;
 
-/** Each of the packages `a` and `b` has the test `TestWorks` and these, so that the other node gets one of them. */
+/**
+ * Each of the packages `a` and `b` has the test `TestWorks` and these, so that the other node gets
+ * one of them.
+ */
 function projectWith(tests = '', files: Files = {}): SplitProject {
   const packages = ['a', 'b'].map(
     (name) => [`${name}/p_test.go`, `${HEADER}${hooked(name)}${tests}\n`] as const,

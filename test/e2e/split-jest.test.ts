@@ -53,7 +53,9 @@ function jestProject(files: Files, settings = '', script = NEWEST): SplitProject
 
 const namesIn = (ran: readonly string[]): string[] => ran.map((line) => line.split(' ')[0] ?? '');
 
-/** The runner is installed outside of these projects, of which the other node's parts take notice. */
+/**
+ * The runner is installed outside of these projects, of which the other node's parts take notice.
+ */
 const noticesOf = ({ notices }: SplitRan): string[] =>
   notices.filter((one) => !one.includes('outside the project'));
 

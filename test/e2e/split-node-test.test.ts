@@ -1,4 +1,7 @@
-/** `run --split` with the test runner of Node.js, on the version that runs these tests and on the newest. */
+/**
+ * `run --split` with the test runner of Node.js, on the version that runs these tests and on the
+ * newest.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** `run --split` with the real Playwright Test, compared with the plain run. Only one case needs a browser. */
+/**
+ * `run --split` with the real Playwright Test, compared with the plain run. Only one case needs a
+ * browser.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -59,7 +62,9 @@ function playwrightProject(files: Files, settings = '', installed = NEWEST): Spl
   });
 }
 
-/** The runner is installed outside of these projects, of which the other node's parts take notice. */
+/**
+ * The runner is installed outside of these projects, of which the other node's parts take notice.
+ */
 const noticesOf = ({ notices }: SplitRan): string[] =>
   notices.filter((one) => !one.includes('outside the project'));
 

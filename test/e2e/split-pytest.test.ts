@@ -1,4 +1,7 @@
-/** `run --split` with the real pytest: Debian's is the oldest, and the newest and the plugins come from conda-forge. */
+/**
+ * `run --split` with the real pytest: Debian's is the oldest, and the newest and the plugins come
+ * from conda-forge.
+ */
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';

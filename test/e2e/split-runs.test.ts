@@ -1,4 +1,7 @@
-/** What holds for `run --split` with any runner. `node --test` and a project's own runner stand for them all here. */
+/**
+ * What holds for `run --split` with any runner. `node --test` and a project's own runner stand for
+ * them all here.
+ */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import { commandHistory } from '../../src/client/split/suite-history.ts';
@@ -19,8 +22,9 @@ const mesh = new SplitMesh();
 const UNITS = ['a', 'b', 'c', 'd'];
 
 /**
- * A project whose runner is a shell script. The unit `b` fails if FAIL is set, and each unit writes a snapshot. With
- * SKIP, units skip themselves without SHOP_API_KEY. With PICKY, the runner fails unless it is given no unit.
+ * A project whose runner is a shell script. The unit `b` fails if FAIL is set, and each unit writes
+ * a snapshot. With SKIP, units skip themselves without SHOP_API_KEY. With PICKY, the runner fails
+ * unless it is given no unit.
  */
 function ownProject(): SplitProject {
   const script = `#!/bin/sh

@@ -9,7 +9,10 @@ import { toolFolder } from '../fixtures/real-tools.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** Dependencies go to a node of this platform as they are installed. `peer` sees none of the folders here. */
+/**
+ * Dependencies go to a node of this platform as they are installed. `peer` sees none of the folders
+ * here.
+ */
 let mesh: TestMesh;
 const [pnpm, uv, python] = ['pnpm', 'uv', 'python3'].map(toolFolder);
 const PATH = [barePath, pnpm, uv, python].filter(Boolean).join(':');
@@ -61,7 +64,9 @@ function project(name: string, files: Readonly<Record<string, string>>): string 
   return root;
 }
 
-/** A project whose package `dep` comes from a tarball. That stays here if its name is `here.tgz`. */
+/**
+ * A project whose package `dep` comes from a tarball. That stays here if its name is `here.tgz`.
+ */
 function installed(
   name: string,
   install: string,

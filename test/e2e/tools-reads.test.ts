@@ -241,7 +241,10 @@ it.runIf(thorough)('keeps a command with a git dependency by ssh where the agent
   expect((await run(cwd, 'npm test', ON_PEER, agent)).notices).toEqual(noticeWith('ssh agent'));
 });
 
-/** Plays a version that a manager has installed: a program that tells its version and its home. @returns its folder */
+/**
+ * Plays a version that a manager has installed: a program that tells its version and its home.
+ * @returns its folder
+ */
 function install(node: 'here' | 'peer', path: string, version: string): string {
   writeTree(homes[node], { [path]: `#!/bin/sh\necho v${version} of ${node}\n` });
   chmodSync(join(homes[node], path), 0o755);

@@ -9,7 +9,10 @@ import { toolFolder } from '../fixtures/real-tools.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** Nodes of another platform make dependencies anew. What they get is what is installed here, or the user is told. */
+/**
+ * Nodes of another platform make dependencies anew. What they get is what is installed here, or the
+ * user is told.
+ */
 const uv = toolFolder('uv');
 const pnpm = toolFolder('pnpm');
 const npm12 = toolFolder('npm-12');

@@ -1,4 +1,7 @@
-/** Servers that run outside of a command's view, on a peer whose owner has other files at the paths of the projects. */
+/**
+ * Servers that run outside of a command's view, on a peer whose owner has other files at the paths
+ * of the projects.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +22,9 @@ const home = folderOfRun('owner-');
 const bin = join(home, 'bin');
 const checkouts = join(home, 'checkouts');
 const PATH = [bin, barePath, sccache].filter((one) => typeof one === 'string').join(':');
-/** The owner's servers lie in this home, so no client finds one of the machine that runs the tests. */
+/**
+ * The owner's servers lie in this home, so no client finds one of the machine that runs the tests.
+ */
 const OWNER = [
   `HOME=${home}`,
   `PATH=${PATH}`,
@@ -30,7 +35,10 @@ let mesh: TestMesh;
 let docker: DockerStandIn;
 let projects = 0;
 
-/** Runs a program as the peer's owner, an ordinary account that has its own checkouts where the projects lie. */
+/**
+ * Runs a program as the peer's owner, an ordinary account that has its own checkouts where the
+ * projects lie.
+ */
 function asOwner(root: string): string[] {
   const steps = `mkdir -p ${root}/work ${checkouts}; mount --bind ${checkouts} ${root}/work
     exec unshare --user --map-user=1000 --map-group=1000 env "$@"`;
@@ -43,7 +51,8 @@ function ownerRuns(line: string): string {
 }
 
 beforeAll(async () => {
-  // Like the real ones, these fail where the accounts are not those of the node: in a view, 1000 stands for 1000.
+  // Like the real ones, these fail where the accounts are not those of the node: in a view, 1000
+  // stands for 1000.
   for (const name of ['sudo', 'podman']) {
     const check =
       'read -r _ outer _ < /proc/self/uid_map; [ "$outer" = 0 ] || { echo "no accounts" >&2; exit 1; }';
@@ -86,7 +95,10 @@ async function run(
   return JSON.parse(ran.stdout.toString()) as RunObject;
 }
 
-/** Runs a line that must succeed on the peer. @returns its stdout */
+/**
+ * Runs a line that must succeed on the peer.
+ * @returns its stdout
+ */
 async function said(cwd: string, line: string, flags?: readonly string[]): Promise<string> {
   const ran = await run(cwd, line, flags);
   expect(ran, ran.stderr).toMatchObject({ executed_on: 'peer', return_code: 0 });
@@ -291,7 +303,8 @@ it.runIf(thorough)(
   'ends a server with the node, but keeps it for a command that outlives the daemon',
   async () => {
     const root = project({});
-    // Like a real client, this waits for its server. One that is not yet a server when the command ends would be ended.
+    // Like a real client, this waits for its server. One that is not yet a server when the command
+    // ends would be ended.
     const start = `setsid -f sh -c 'echo $$; exec >/dev/null; while sleep 1; do :; done' A-server.jar 2>/dev/null | head -n 1`;
     const first = Number(await said(root, start));
     expect(isAlive(first)).toBe(true);

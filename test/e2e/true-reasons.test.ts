@@ -1,4 +1,7 @@
-/** What meshwork says of where a command runs and how long it takes, and how it finds tools that are installed later. */
+/**
+ * What meshwork says of where a command runs and how long it takes, and how it finds tools that are
+ * installed later.
+ */
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

@@ -26,9 +26,15 @@ import {
 import { sized, soak, thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
-/** A server lasts through all tests of this file, which a busy machine makes longer than the usual limit of a command. */
+/**
+ * A server lasts through all tests of this file, which a busy machine makes longer than the usual
+ * limit of a command.
+ */
 const SERVER_MS_MAX = 3_600_000;
-/** In so many steps the long list is scrolled to its end. Under --soak, they are enough to measure the frame rate. */
+/**
+ * In so many steps the long list is scrolled to its end. Under --soak, they are enough to measure
+ * the frame rate.
+ */
 const FRAMES = sized(100, 5);
 const MARKUP = '<img src=x onerror=alert(1)>';
 

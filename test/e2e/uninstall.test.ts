@@ -17,10 +17,16 @@ import { CLI, processesAt, startProgram, until } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
-/** Two ordinary users with a HOME each. npm has installed meshwork for `desk`, and `add` for `tower`. */
+/**
+ * Two ordinary users with a HOME each. npm has installed meshwork for `desk`, and `add` for
+ * `tower`.
+ */
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'mwu-')));
 const isRoot = process.getuid?.() === 0;
-/** The accounts `news` and `uucp`, which no other test uses: so their code caches are those of this one. */
+/**
+ * The accounts `news` and `uucp`, which no other test uses: so their code caches are those of this
+ * one.
+ */
 const IDS = { desk: 9, tower: 10 };
 type User = keyof typeof IDS;
 const UP = 'up --listen 127.0.0.1:0 --no-mdns --name';
@@ -53,7 +59,10 @@ async function must(user: User, line: string): Promise<string> {
 const disk = async (user: User): Promise<string[]> =>
   (await must(user, 'find . -path ./app/.git/objects -prune -o -print')).split('\n').toSorted();
 
-/** Uninstalls `desk`. When git is called with these words, Ctrl-C reaches both programs, as at a terminal. */
+/**
+ * Uninstalls `desk`. When git is called with these words, Ctrl-C reaches both programs, as at a
+ * terminal.
+ */
 function uninstallUntilGit(words: string): ReturnType<typeof sh> {
   const interrupt = `case "$*" in *'${words}'*) kill -INT $PPID $$;; esac`;
   writeScript(join(root, 'ending/git'), interrupt, `PATH='${barePath}' exec git "$@"`);

@@ -22,7 +22,10 @@ let mesh: TestMesh;
 
 const packageOf = (name: string): string => join(folder, name, 'meshwork');
 
-/** Starts `desk` with the build under test and `tower` with another one, each from a package of its own. */
+/**
+ * Starts `desk` with the build under test and `tower` with another one, each from a package of its
+ * own.
+ */
 function withTowerOf(towerCli: () => string): void {
   beforeAll(async () => {
     folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
@@ -41,7 +44,10 @@ function withTowerOf(towerCli: () => string): void {
   });
 }
 
-/** Runs `upgrade` while a file of desk's package has this text, or is missing. @returns the exit code and the output */
+/**
+ * Runs `upgrade` while a file of desk's package has this text, or is missing.
+ * @returns the exit code and the output
+ */
 async function upgradeWith(file: string, text: string | null): Promise<string> {
   const path = join(packageOf('desk'), 'dist', file);
   const aside = join(folder, 'aside');

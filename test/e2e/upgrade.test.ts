@@ -24,12 +24,18 @@ import { mockedAccount, realAccount } from '../fixtures/service-managers.ts';
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 const OLD = '0.9.0';
-/** Has the new build's daemon, and its proof, run the file `fault` of its home first, if there is one. */
+/**
+ * Has the new build's daemon, and its proof, run the file `fault` of its home first, if there is
+ * one.
+ */
 const PRELUDE = `if (process.argv.includes('--foreground') || process.argv.includes('--prove')) {
   const fault = process.argv[3] + '/fault';
   if (require('fs').existsSync(fault)) eval(require('fs').readFileSync(fault, 'utf8'));
 }`;
-/** Kills the installing process when it has moved the old package away, and the new one is not yet in its place. */
+/**
+ * Kills the installing process when it has moved the old package away, and the new one is not yet
+ * in its place.
+ */
 const CUT = `if (process.argv.includes('--install')) {
   const fs = require('fs'), rename = fs.renameSync;
   fs.renameSync = (from, to) => (from.endsWith('.upgrade/new') ? process.kill(process.pid, 9) : rename(from, to));
@@ -41,7 +47,10 @@ let desk: TestNode;
 
 const packageOf = (name: string): string => join(folder, name, 'meshwork');
 
-/** Installs the build under test outside the checkout: as an older version, or as the new one with PRELUDE. */
+/**
+ * Installs the build under test outside the checkout: as an older version, or as the new one with
+ * PRELUDE.
+ */
 function install(name: string, isOld: boolean): string {
   const dist = join(packageOf(name), 'dist');
   copyPackage(resolve(CLI, '../..'), dirname(dist));
@@ -80,7 +89,10 @@ const auditOf = (home: string): string[] =>
     .map((line) => JSON.parse(line) as { event: string; outcome: string })
     .flatMap(({ event, outcome }) => (event === 'upgrade' ? outcome : []));
 
-/** Starts a job there. @returns a function that lets it end, and expects that it ran through */
+/**
+ * Starts a job there.
+ * @returns a function that lets it end, and expects that it ran through
+ */
 async function jobOn(name: string): Promise<() => Promise<void>> {
   const gate = join(mesh.root, randomUUID());
   const line = `echo begun; until [ -e ${gate} ]; do sleep 0.1; done; echo ended`;

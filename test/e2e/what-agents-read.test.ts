@@ -6,7 +6,9 @@ import { CLI, isAlive, startProgram, TestMesh, until } from '../fixtures/nodes.t
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** What a coding agent reads of its commands. `desk` is busy, so whatever may leave runs on `tower`. */
+/**
+ * What a coding agent reads of its commands. `desk` is busy, so whatever may leave runs on `tower`.
+ */
 let mesh: TestMesh;
 let shims: string;
 

@@ -1,4 +1,7 @@
-/** `meshwork workspaces check` walks a project and its trees afresh, and gives each difference its reason. */
+/**
+ * `meshwork workspaces check` walks a project and its trees afresh, and gives each difference its
+ * reason.
+ */
 import {
   linkSync,
   mkdirSync,

@@ -21,7 +21,10 @@ const node = (index: number): TestNode => {
   return found;
 };
 let lastMark = 0;
-/** A command whose tree has a child in its group and one that left it, all with a mark of their own; it says `up`. */
+/**
+ * A command whose tree has a child in its group and one that left it, all with a mark of their own;
+ * it says `up`.
+ */
 function tree(): { readonly mark: string; readonly command: string } {
   lastMark += 1;
   // Padded, so that no other's begins like it.
@@ -36,7 +39,10 @@ async function runs(mark: string, out: () => string): Promise<void> {
 const treeGone = async (mark: string, timeoutMs = WAIT_MS_MAX): Promise<void> => {
   await until(`the tree of ${mark} is gone`, timeoutMs, () => processesWith(mark).length === 0);
 };
-/** The command goes on without its daemon; the next one hears from the origin that nobody waits for it any more. */
+/**
+ * The command goes on without its daemon; the next one hears from the origin that nobody waits for
+ * it any more.
+ */
 async function endedOnceBack(of: TestNode, mark: string): Promise<void> {
   expect(processesWith(mark)).not.toEqual([]);
   await of.up();

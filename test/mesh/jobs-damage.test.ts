@@ -84,7 +84,10 @@ describe.runIf(thorough).each(JOURNALS)('%s damaged while the daemon is down', (
   );
 });
 
-/** A cut between two lines is no damage that anybody could see; neither is the loss of a newline alone, which is put back. */
+/**
+ * A cut between two lines is no damage that anybody could see; neither is the loss of a newline
+ * alone, which is put back.
+ */
 const isCutBetween = (damaged: Buffer, bytes: Buffer): boolean =>
   damaged.length < bytes.length &&
   (damaged.length === 0 || damaged.at(-1) === NEWLINE || bytes[damaged.length] === NEWLINE);

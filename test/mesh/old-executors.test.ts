@@ -63,7 +63,10 @@ async function runOld(line: string, flags: readonly string[] = []): Promise<RunO
   return JSON.parse(ran.stdout.toString()) as RunObject;
 }
 
-/** Starts a job that has done `first` when this returns, and does `then` once the gate of that name is open. */
+/**
+ * Starts a job that has done `first` when this returns, and does `then` once the gate of that name
+ * is open.
+ */
 async function begin(first: string, name: string, then: string): Promise<string> {
   const line = `${first}; echo begun; ${waitFor(name)}; ${then}`;
   const job = (
@@ -201,7 +204,8 @@ describe.runIf(thorough).each(RELEASES)('an executor of release %s', (release) =
     );
     expect(all.map(({ return_code }) => return_code)).toEqual([0, 0, 0, 0]);
     expect(names.map((name) => read(`${name}.out`).trim())).toEqual(names);
-    // A shared tree can lose a line and get it back with a later manifest, so that it comes home twice.
+    // A shared tree can lose a line and get it back with a later manifest, so that it comes home
+    // twice.
     expect(new Set(read('a.txt').slice(LINES.length).trim().split('\n'))).toEqual(new Set(names));
   });
 
@@ -349,7 +353,8 @@ describe.runIf(thorough).each(RELEASES)('an origin that is updated from release 
   const startOldMesh = (): Promise<void> =>
     startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
 
-  // One update serves these tests. Each has a project of its own, and leaves the mesh as the next one needs it.
+  // One update serves these tests. Each has a project of its own, and leaves the mesh as the next
+  // one needs it.
   describe('while jobs run and changes are held', () => {
     const FATES = ['stays old', 'is updated, too'];
     const running: { readonly root: string; readonly job: string }[] = [];

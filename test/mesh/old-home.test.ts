@@ -23,8 +23,9 @@ import { someOf, thorough } from '../fixtures/soak.ts';
 const RELEASES = someOf([RELEASED, SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1);
 
 /**
- * What users of the released version have and cannot make again is there after an update in place: changes that wait for
- * `apply`, versions kept aside, decisions about secrets, ended jobs, identity, mesh, history and settings.
+ * What users of the released version have and cannot make again is there after an update in place:
+ * changes that wait for `apply`, versions kept aside, decisions about secrets, ended jobs,
+ * identity, mesh, history and settings.
  */
 describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) => {
   const released = buildAt(release);

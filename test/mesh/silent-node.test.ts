@@ -57,7 +57,8 @@ async function begun(...flags: string[]): Promise<Running & { readonly mark: str
 describe('a node whose runner does not answer', () => {
   it('ends what its time limit or its user ends, and takes nothing new until it answers', async () => {
     const cancelled = await begun();
-    // Long enough that the runner stands still before it could end the command itself, also on a busy machine.
+    // Long enough that the runner stands still before it could end the command itself, also on a
+    // busy machine.
     const limited = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop(runnerOfThere());
     cancelled.child.kill('SIGINT');

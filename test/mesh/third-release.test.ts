@@ -8,8 +8,9 @@ import { buildAt, hasCommit, THIRD_RELEASE } from '../fixtures/other-builds.ts';
 import { thorough } from '../fixtures/soak.ts';
 
 /**
- * The third release has rounds, but no counts, receipts, renames or writes in place. One project lives through all four
- * pairings of it with this build. Each node changes its build while a live job runs, forwards and back.
+ * The third release has rounds, but no counts, receipts, renames or writes in place. One project
+ * lives through all four pairings of it with this build. Each node changes its build while a live
+ * job runs, forwards and back.
  */
 describe.runIf(thorough && hasCommit(THIRD_RELEASE))('nodes and homes of the third release', () => {
   let released: string;

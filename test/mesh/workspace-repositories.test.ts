@@ -15,7 +15,10 @@ import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { thorough } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
-/** Repositories of each kind, asked and changed at another node: what git says there is what it says here. */
+/**
+ * Repositories of each kind, asked and changed at another node: what git says there is what it says
+ * here.
+ */
 const set = new NodeSet();
 let made = 0;
 

@@ -276,7 +276,10 @@ describe.runIf(thorough)('automatic routing', () => {
   /** Longer than a node that was passed over has to have been heard of again to be asked. */
   const ASKED_AGAIN_MS = 500;
 
-  /** Where b is too busy to answer at once, a takes the job: then it is run again, once b was heard of. */
+  /**
+   * Where b is too busy to answer at once, a takes the job: then it is run again, once b was heard
+   * of.
+   */
   const answered = (line: string, root: string): Promise<RunEnd> =>
     until('b answers in time', END_MS_MAX, async () => {
       const end = await node('a').run(line, automatic(root));
@@ -301,7 +304,8 @@ describe.runIf(thorough)('automatic routing', () => {
       expect(await answered('make', root)).toMatchObject({ executed_on: 'b', auto_routed: true });
       expect(read(root, 'made.txt')).toBe('made\n');
       write(root, { '.env': 'SECRET=1\n' });
-      // With the same words as before, the command could stay here merely because it is known to be short.
+      // With the same words as before, the command could stay here merely because it is known to be
+      // short.
       const undecided = await node('a').run('make all', automatic(root));
       expect(undecided).toMatchObject({ executed_on: 'a' });
       expect(undecided.route).toContain('meshwork secrets send .env');

@@ -1,4 +1,7 @@
-/** The origin is frozen and cut off, as a laptop with a closed lid. Under --soak for five minutes, with Vite and a browser. */
+/**
+ * The origin is frozen and cut off, as a laptop with a closed lid. Under --soak for five minutes,
+ * with Vite and a browser.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +23,10 @@ const source = (word: string): string => `document.body.textContent = '${word}';
 
 const peer = new ForeignPeer({ hasLan: true });
 
-/** Stops all processes of the desk. Neither tmux nor bash may see its child stop, so they stop first and go on last. */
+/**
+ * Stops all processes of the desk. Neither tmux nor bash may see its child stop, so they stop first
+ * and go on last.
+ */
 function freezeDesk(): () => void {
   const listed = execFileSync('ip', ['netns', 'pids', peer.lan.host(0).namespace], {
     encoding: 'utf8',
@@ -46,7 +52,10 @@ function freezeDesk(): () => void {
   return () => signal('CONT', pids.toReversed());
 }
 
-/** Opens the server's page at the desk. @returns what reads the page's text */
+/**
+ * Opens the server's page at the desk.
+ * @returns what reads the page's text
+ */
 async function openPage(root: string): Promise<() => Promise<string | null>> {
   const fetched = `node -e 'fetch("http://localhost:5173").then((answer) => answer.text()).then(console.log)'`;
   if (!soak) return async () => (await peer.type('desk', root, fetched)).stdout;

@@ -154,7 +154,8 @@ describe('discovery between network namespaces', () => {
       const a = lan.host(0);
       const b = lan.host(1);
       for (const host of [a, b]) {
-        // Stands for a container bridge: up, with an address that every machine has, and no other node on it.
+        // Stands for a container bridge: up, with an address that every machine has, and no other
+        // node on it.
         await lan.execOk(host, [
           'ip',
           'link',

@@ -110,7 +110,8 @@ describe.runIf(thorough)('the link is cut for so long that each holds the other 
       for (const command of [shown, kept, after]) await command.started();
       const cutAt = performance.now();
       await pair.silenceWhile(async () => {
-        // A daemon that did not run for a while accuses nobody of what it did not hear: that may take longer than the cut.
+        // A daemon that did not run for a while accuses nobody of what it did not hear: that may
+        // take longer than the cut.
         await until('each holds the other dead', END_MS_MAX, async () => {
           const rows = await Promise.all([a.row(b), b.row(a)]);
           return rows.every((row) => row?.state === 'dead');

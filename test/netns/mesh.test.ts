@@ -7,7 +7,10 @@ import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
-/** Some rounds of mDNS questions, 10 to 30 s each, since any of them may be lost; the longest wait before a dial. */
+/**
+ * Some rounds of mDNS questions, 10 to 30 s each, since any of them may be lost; the longest wait
+ * before a dial.
+ */
 const END_MS_MAX = 120_000;
 const NAMES = ['a', 'b', 'c'] as const;
 /** Longer than silence and suspicion together (9 s), so that each side holds the other dead. */
@@ -51,7 +54,10 @@ async function forgetAddresses(nodes: readonly TestNode[]): Promise<void> {
 const stateOf = async (at: TestNode, of: TestNode): Promise<string | undefined> =>
   (await at.row(of))?.state;
 
-/** How `at` last came to hold `of` to be in that state, and when (ms of the Unix time), as its log says. */
+/**
+ * How `at` last came to hold `of` to be in that state, and when (ms of the Unix time), as its log
+ * says.
+ */
 function cameToBe(
   at: TestNode,
   of: TestNode,

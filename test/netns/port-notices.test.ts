@@ -1,4 +1,7 @@
-/** What a command is told when a port of localhost is not what it expects. Each machine has a network of its own. */
+/**
+ * What a command is told when a port of localhost is not what it expects. Each machine has a
+ * network of its own.
+ */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';

@@ -26,7 +26,10 @@ const POSTGRES = existsSync('/usr/lib/postgresql')
   ? `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql')[0]}/bin`
   : null;
 
-/** How much a daemon may grow for all connections through ports, and how much of that may stay: see docs/measurements.md. */
+/**
+ * How much a daemon may grow for all connections through ports, and how much of that may stay: see
+ * docs/measurements.md.
+ */
 const PORTS_MIB_MAX = 400;
 const KEPT_MIB_MAX = 150;
 /** Megabytes through one connection, and the number of downloads of 10 MB each. */

@@ -24,7 +24,10 @@ const LAST_POINT = 0.9;
 const PRODUCT_BYTES = 32 * MIB;
 /** TCP alone gets over it. */
 const PAUSE_MS = 1000;
-/** Headers of frames, of TLS and of TCP, acknowledgements, the manifest of each new beginning, heartbeats. */
+/**
+ * Headers of frames, of TLS and of TCP, acknowledgements, the manifest of each new beginning,
+ * heartbeats.
+ */
 const OVERHEAD = 1.1;
 /** A cut loses at most the pieces that are under way, and on average half of one. */
 const LOST_BYTES_PER_CUT = PIECES_AHEAD_MAX * BATCH_BYTES;
@@ -38,7 +41,9 @@ const { set } = pair;
 console.log(`cuts of a transfer: seed ${seed}`);
 if (!soak) console.log('no cut is so long that the link is given up; two of ten are under --soak');
 
-/** Connections reset at both ends · silence that TCP gets over · silence until the link is given up. */
+/**
+ * Connections reset at both ends · silence that TCP gets over · silence until the link is given up.
+ */
 type CutKind = 'reset' | 'pause' | 'silence';
 
 /** Bytes that nothing compresses, the same for the same seed. */
@@ -48,7 +53,10 @@ function noise(bytes: number): Buffer {
   return createCipheriv('aes-128-ctr', key, Buffer.alloc(16)).update(Buffer.alloc(bytes));
 }
 
-/** A git work tree of a few thousand files and some large ones. @returns its bytes */
+/**
+ * A git work tree of a few thousand files and some large ones.
+ * @returns its bytes
+ */
 function makeProject(root: string, random: Random): number {
   const content = noise(LARGE_FILES * LARGE_BYTES + SMALL_FILES * SMALL_BYTES_MAX);
   let at = 0;
@@ -105,8 +113,8 @@ interface Transfer {
 }
 
 /**
- * Cuts a transfer at ten points, each anywhere in another tenth of it. What is sent stops there by itself: by the time
- * that somebody looks, all of it could have crossed.
+ * Cuts a transfer at ten points, each anywhere in another tenth of it. What is sent stops there by
+ * itself: by the time that somebody looks, all of it could have crossed.
  *
  * @returns bytes that crossed so far
  */

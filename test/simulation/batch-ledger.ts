@@ -3,7 +3,9 @@ import type { JobId } from '../../src/util/ids.ts';
 import { ranToEnd, type RunReport } from '../../src/client/run-reports.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 
-/** `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun. */
+/**
+ * `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun.
+ */
 export type ItemKind =
   | 'short'
   | 'slow'
@@ -56,13 +58,19 @@ export const lineOf = ({ index }: Item): string => `make ${index}`;
 const isUnknown = ({ reason }: RunReport): boolean => reason === 'unknown' || reason === 'lost';
 
 /**
- * What the items of a batch really did, against what its front was told. Each broken rule becomes a violation.
+ * What the items of a batch really did, against what its front was told. Each broken rule becomes a
+ * violation.
  *
- * B1 No item runs twice, or begins after it was told to have ended. At most `width` run at once; with 1, in order.
- * B2 An item gets one result. An exit code is the item's own, and what is told to have never run never ran.
- * B3 An item gets its own bytes and no others. It gets all, unless its result says that some are missing.
- * B4 An item is unknown only if its job was under way at a fault of its node, and at most one job for each slot is.
- * B5 An item is cancelled only if its batch was stopped or its job was cancelled. Otherwise every item gets a result.
+ * B1 No item runs twice, or begins after it was told to have ended. At most `width` run at once;
+ *    with 1, in order.
+ * B2 An item gets one result. An exit code is the item's own, and what is told to have never run
+ *    never ran.
+ * B3 An item gets its own bytes and no others. It gets all, unless its result says that some are
+ *    missing.
+ * B4 An item is unknown only if its job was under way at a fault of its node, and at most one job
+ *    for each slot is.
+ * B5 An item is cancelled only if its batch was stopped or its job was cancelled. Otherwise every
+ *    item gets a result.
  */
 export class BatchLedger {
   readonly violations: string[] = [];
@@ -160,7 +168,10 @@ export class BatchLedger {
     this.seen.add(`${run.reason} ${(fate.job?.items.length ?? 0) > 1 ? 'in a group' : 'alone'}`);
   }
 
-  /** Call this when the batch has ended and nothing runs any more. @param slots of each node */
+  /**
+   * Call this when the batch has ended and nothing runs any more.
+   * @param slots of each node
+   */
   checkEnd(slots: readonly number[]): void {
     const unknown = slots.map(() => new Set<SentJob>());
     for (const item of this.#items) {

@@ -56,7 +56,10 @@ function setupOf(random: Random): BatchWorldSetup {
   return { nodes, lostShare: oneOf(random, [0, 0.5]), hasRounds: random.next() < 0.5 };
 }
 
-/** Most items are short. One writes much and, if two may run at once, two neighbours wait for each other. */
+/**
+ * Most items are short. One writes much and, if two may run at once, two neighbours wait for each
+ * other.
+ */
 function itemsOf(random: Random, width: number): Item[] {
   const length = 50 + below(random, 50);
   const wordy = below(random, 2 * length);
@@ -160,7 +163,10 @@ function strike(
   clock.after(lastsMs, () => (mishap === 'cut' ? world.heal(node) : world.start(node)));
 }
 
-/** Plays one batch to its end. Each mishap comes soon after a certain number of results, so that it hits work. */
+/**
+ * Plays one batch to its end. Each mishap comes soon after a certain number of results, so that it
+ * hits work.
+ */
 async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<BatchLedger> {
   const { mishaps, halt, setup = setupOf(random), width = oneOf(random, [1, 2, 4, 16]) } = plot;
   const items = itemsOf(random, width);

@@ -65,7 +65,9 @@ interface Machine {
   readonly processes: Map<string, ItemProcesses>;
   runner: SimulatedRunner;
   executor: SimulatedExecutor | null;
-  /** Its end of the link to the origin, and the origin's end. Each side notices a loss by itself. */
+  /**
+   * Its end of the link to the origin, and the origin's end. Each side notices a loss by itself.
+   */
   toOrigin: JobLink | null;
   fromOrigin: JobLink | null;
   links: number;
@@ -90,8 +92,9 @@ const RULES = { compatible: () => true, pinSatisfied: () => true, isCatalogued: 
 const MESH = 'm'.repeat(52) as MeshId;
 
 /**
- * The machines that one batch runs on. The client, the origin's whole service, the executors' machines, the journals and
- * the streams are real. Sockets, links and processes are played. It needs virtual timers.
+ * The machines that one batch runs on. The client, the origin's whole service, the executors'
+ * machines, the journals and the streams are real. Sockets, links and processes are played. It
+ * needs virtual timers.
  */
 export class BatchWorld {
   readonly api: ApiClient;
@@ -148,7 +151,10 @@ export class BatchWorld {
     return this.#home?.service.openJobs.length === 0 && this.#machines.every(isFree);
   }
 
-  /** As `meshwork cancel`. @returns whether the daemon knew the job */
+  /**
+   * As `meshwork cancel`.
+   * @returns whether the daemon knew the job
+   */
   cancel(job: JobId): boolean {
     return this.#home?.service.cancel(job) ?? false;
   }

@@ -7,7 +7,10 @@ export interface JobFacts {
   readonly retries: number;
   readonly durable: boolean;
   readonly cpus: number;
-  /** The job that it was submitted from: where both run on one node, that one's slot and cpus are for both. */
+  /**
+   * The job that it was submitted from: where both run on one node, that one's slot and cpus are
+   * for both.
+   */
   readonly parent: JobId | null;
   /** It runs beside the slots, and has none to lend. */
   readonly slotless?: boolean;
@@ -36,17 +39,20 @@ interface Execution extends AttemptKey {
 }
 
 /**
- * What really happened, seen from above, against what was told: each rule that is broken becomes a violation, with the
- * time at which it was.
+ * What really happened, seen from above, against what was told: each rule that is broken becomes a
+ * violation, with the time at which it was.
  *
  * L1 An attempt is executed at most once, and a job at most `1 + retries` times.
- * L2 Two attempts of one job never run at once, unless `retries` allowed it and the first's outcome was not known.
+ * L2 Two attempts of one job never run at once, unless `retries` allowed it and the first's outcome
+ *    was not known.
  * L3 A job has one outcome. `unknown` may become one late result.
  * L4 What is told of an end is how that attempt ended; what is told to have never run never ran.
- * L5 No node runs more than its slots, nor more cpus than it has. A job inside another one may use its slot.
+ * L5 No node runs more than its slots, nor more cpus than it has. A job inside another one may use
+ *    its slot.
  * L7 What has files runs where they are in place (told by the executors themselves).
  * L8 Of two jobs that run on a node with the same lock, the later one is nested in the other.
- * L6 Once everything is repaired, an end that somebody knows is told: nothing stays unknown without need.
+ * L6 Once everything is repaired, an end that somebody knows is told: nothing stays unknown without
+ *    need.
  */
 export class JobLedger {
   readonly jobs = new Map<JobId, JobFacts>();
@@ -139,7 +145,10 @@ export class JobLedger {
     this.#running.get(node)?.delete(execution);
   }
 
-  /** What origins there know may be older from now: a last line that was not on the disk is told again. */
+  /**
+   * What origins there know may be older from now: a last line that was not on the disk is told
+   * again.
+   */
   onPowerCut(node: number): void {
     for (const [job, { origin }] of this.jobs) if (origin === node) this.#forgetful.add(job);
     for (const execution of this.executions)
@@ -156,7 +165,8 @@ export class JobLedger {
       this.#violation(`${job} is late and was not unknown`);
     this.outcomes.set(job, told);
     if (told.kind === 'ended') return this.#checkEnd(job, told);
-    // A job that waited to be run again had been run; one whose origin lost its power may not know that it was.
+    // A job that waited to be run again had been run; one whose origin lost its power may not know
+    // that it was.
     const mayHaveRun = (this.jobs.get(job)?.retries ?? 0) > 0 || this.#forgetful.has(job);
     if (told.kind !== 'unknown' && this.executionsOf(job).length > 0 && !mayHaveRun) {
       this.#violation(`${job} is ${told.kind} and ran`);

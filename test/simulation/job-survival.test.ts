@@ -204,7 +204,10 @@ describe.runIf(thorough)('executors that keep little', () => {
 });
 
 describe('journals that are damaged while a daemon is down', () => {
-  /** With this seed, a job asks for the lock of an attempt that the journal has lost and that ignores SIGTERM. */
+  /**
+   * With this seed, a job asks for the lock of an attempt that the journal has lost and that
+   * ignores SIGTERM.
+   */
   const LOST_LOCK_SEED = 2_061_617_470;
 
   test.each([LOST_LOCK_SEED, ...shareOfSeeds(0.2)])(

@@ -100,9 +100,9 @@ const CLIENT_BACK_MS_MAX = 3000;
 const RUNNER_LOST_MS_MAX = 500;
 
 /**
- * A deterministic world of machines with real origins and executors and real journals: links that are cut and come back,
- * daemons, runners and machines that die and start again, clients that go. All follows from the seed; what is
- * not as it has to be is in `ledger.violations`.
+ * A deterministic world of machines with real origins and executors and real journals: links that
+ * are cut and come back, daemons, runners and machines that die and start again, clients that go.
+ * All follows from the seed; what is not as it has to be is in `ledger.violations`.
  */
 export class JobWorld {
   readonly clock = new VirtualClock();
@@ -257,7 +257,9 @@ export class JobWorld {
     }
   }
 
-  /** Bits of a journal flip while no daemon runs there: what it knew may be gone, and nothing else. */
+  /**
+   * Bits of a journal flip while no daemon runs there: what it knew may be gone, and nothing else.
+   */
   damage(index: number, which: 'originFile' | 'executorFile', flips: number): void {
     const machine = this.machine(index);
     assert(machine.daemon === null, 'the journal of a daemon that runs');
@@ -445,7 +447,10 @@ export class JobWorld {
     );
   }
 
-  /** The process calls meshwork on its machine; where no daemon answers it gives up, and so does its client later. */
+  /**
+   * The process calls meshwork on its machine; where no daemon answers it gives up, and so does its
+   * client later.
+   */
   #submitChild(index: number, parent: AttemptKey, child: JobSetup): void {
     const { runner } = this.machine(index);
     if (

@@ -1,4 +1,5 @@
-// That no two jobs hold a lock at once, whatever fails, is rule L8 of the ledger, which job-survival.test.ts tries.
+// That no two jobs hold a lock at once, whatever fails, is rule L8 of the ledger, which
+// job-survival.test.ts tries.
 import { expect, test } from 'vitest';
 import { assert } from '../../src/util/assert.ts';
 import type { JobId } from '../../src/util/ids.ts';
@@ -191,7 +192,8 @@ test.each(SEEDS)(
   (seed) => {
     const { pass, submit, on, hasRun, world, expectSound } = worldOf(seed, 4, 1);
     const here = (...locks: string[]): JobSetup => ({ ...withLocks(...locks), target: on(0) });
-    // The child in the middle waits for the slot of the other node, so the queue has formed when the last one asks.
+    // The child in the middle waits for the slot of the other node, so the queue has formed when
+    // the last one asks.
     submit({ ...PLAIN, target: on(1), durationMs: 2000 });
     const parent = submit({ ...here('a'), child: { ...PLAIN, target: on(1), child: here('c') } });
     const waiting = [submit(here('a', 'b')), submit(here('b', 'c'))];
@@ -212,7 +214,8 @@ test.each(SEEDS)(
       target: on(node),
     });
     submit({ ...PLAIN, target: on(2), durationMs: 2000 });
-    // The holder of x needs a, which is kept for `both`. That waits for the holder of b, which needs x.
+    // The holder of x needs a, which is kept for `both`. That waits for the holder of b, which
+    // needs x.
     submit({ ...at(1, 'x'), child: { ...PLAIN, target: on(2), child: at(0, 'a') } });
     pass(200);
     submit({ ...at(0, 'b'), child: at(1, 'x') });

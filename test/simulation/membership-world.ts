@@ -21,9 +21,14 @@ import { MembershipWatch } from './membership-watch.ts';
 const MESH = 'm'.repeat(52) as MeshId;
 const HANDSHAKE_TIMEOUT_MS = 5000;
 const DIAL_TIMEOUT_MS = 6000;
-/** A node has something to do every 2 s, and notices that it froze when it does that more than 2 s late. */
+/**
+ * A node has something to do every 2 s, and notices that it froze when it does that more than 2 s
+ * late.
+ */
 const FREEZE_NOTICED_MS = HEARTBEAT_MS + FREEZE_LATE_MS;
-/** Every n-th message is checked against its schema: all would cost more than the simulation itself. */
+/**
+ * Every n-th message is checked against its schema: all would cost more than the simulation itself.
+ */
 const SCHEMA_SAMPLE = 25;
 
 /** What the virtual network does to messages; times are in milliseconds. */
@@ -85,7 +90,9 @@ export class World {
   readonly weather: Weather = { loss: 0, duplication: 0, delayMinMs: 1, delayMaxMs: 5 };
   readonly watch: MembershipWatch;
   nowMs = 0;
-  /** Two nodes whose sides differ, or that are cut one from the other, hear nothing of each other. */
+  /**
+   * Two nodes whose sides differ, or that are cut one from the other, hear nothing of each other.
+   */
   readonly sides = new Map<NodeId, number>();
   readonly cuts = new Set<string>();
   readonly #queue = new EventQueue();
@@ -159,7 +166,8 @@ export class World {
     this.watch.started(node.id);
     this.step(node, { kind: 'trust_changed', trusted: new Set(this.nodes.map(({ id }) => id)) });
     this.step(node, { kind: 'local_changed', facts: simFacts(node, 0), addresses: [node.address] });
-    // Static peers and last-known addresses: the first node, its neighbour and one at random. Records tell the rest.
+    // Static peers and last-known addresses: the first node, its neighbour and one at random.
+    // Records tell the rest.
     const hints = [
       this.node(0),
       this.node((node.index + 1) % this.nodes.length),
@@ -200,7 +208,8 @@ export class World {
       if (asleep) this.step(node, { kind: 'woke', gapMs: ms });
       for (const run of waiting) if (node.process === process) run();
       if (node.process === process) this.step(node, { kind: 'timer' });
-      // A real process dials late what fell due while it was frozen; here those events found it frozen and passed.
+      // A real process dials late what fell due while it was frozen; here those events found it
+      // frozen and passed.
       this.#pump(node);
     });
   }

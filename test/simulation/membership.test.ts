@@ -6,7 +6,10 @@ import { World, type SimNode } from './membership-world.ts';
 import { runSeed, shareOfSeeds } from './seeds.ts';
 
 const CHAOS_MS = 40_000;
-/** After heal: the longest back-off, a dial that is still timing out, two rounds of anti-entropy, a refutation. */
+/**
+ * After heal: the longest back-off, a dial that is still timing out, two rounds of anti-entropy, a
+ * refutation.
+ */
 const AGREE_MS = 75_000;
 const CALM_MS = 25_000;
 
@@ -93,8 +96,9 @@ function chaosThenHeal(seed: number): void {
 }
 
 /**
- * Seeds that once failed: a node that froze while its dials fell due never dialled again (the simulator's own fault); one
- * that froze just after it woke from sleep, for longer than it waits then, did not catch up before it accused.
+ * Seeds that once failed: a node that froze while its dials fell due never dialled again (the
+ * simulator's own fault); one that froze just after it woke from sleep, for longer than it waits
+ * then, did not catch up before it accused.
  */
 const FOUND_SEEDS = [2_511_497_652, 3_569_272_628];
 

@@ -18,8 +18,9 @@ import { EventQueue } from './event-queue.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 
 /**
- * A deterministic world for real Origin and Executor cores: one virtual clock, ordered links with delays that can be
- * cut, heartbeats with stale load, processes that take time, nodes that crash. Everything follows from the seed.
+ * A deterministic world for real Origin and Executor cores: one virtual clock, ordered links with
+ * delays that can be cut, heartbeats with stale load, processes that take time, nodes that crash.
+ * Everything follows from the seed.
  */
 export interface NodeSetup {
   readonly slots: number;
@@ -276,7 +277,9 @@ export class SchedulingSimulator {
     return this.#slowShare > 0 && this.random.next() < this.#slowShare;
   }
 
-  /** As if the origin had been suspended just then; not at all where the link went down meanwhile. */
+  /**
+   * As if the origin had been suspended just then; not at all where the link went down meanwhile.
+   */
   #sendLate(node: SimulatedNode, to: NodeId, send: () => void): void {
     const target = this.nodes.find(({ id }) => id === to) ?? node;
     const key = linkKey(node, target);

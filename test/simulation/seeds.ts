@@ -1,8 +1,8 @@
 const SEEDS_DEFAULT = 12;
 
 /**
- * The seeds of a run: half fixed, so that what passed goes on passing, half new each time. MESHWORK_SEEDS says how many,
- * MESHWORK_SEED runs one alone (a failure prints it).
+ * The seeds of a run: half fixed, so that what passed goes on passing, half new each time.
+ * MESHWORK_SEEDS says how many, MESHWORK_SEED runs one alone (a failure prints it).
  */
 export function simulationSeeds(): number[] {
   const one = process.env['MESHWORK_SEED'];
@@ -14,7 +14,10 @@ export function simulationSeeds(): number[] {
   );
 }
 
-/** A share of the run's seeds, at least two: from both ends, since the fixed ones are first and the new ones last. */
+/**
+ * A share of the run's seeds, at least two: from both ends, since the fixed ones are first and the
+ * new ones last.
+ */
 export function shareOfSeeds(share: number): number[] {
   const all = simulationSeeds();
   const count = Math.min(all.length, Math.max(2, Math.ceil(all.length * share)));

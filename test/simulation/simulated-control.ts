@@ -15,7 +15,9 @@ const DELAY_MS_MAX = 2;
 
 type OnEvent = (event: JobEvent | GroupEvent) => void;
 
-/** A socket within one machine: it keeps the order, and what is under way is lost when it closes. */
+/**
+ * A socket within one machine: it keeps the order, and what is under way is lost when it closes.
+ */
 export class LocalSocket {
   readonly first: StreamMux;
   readonly second: StreamMux;
@@ -50,7 +52,10 @@ export const framesTo =
   (header, payload) =>
     send(payload === null ? header : Buffer.concat([header, payload]));
 
-/** The control socket between a front and one life of its daemon, with the requests that a batch makes. */
+/**
+ * The control socket between a front and one life of its daemon, with the requests that a batch
+ * makes.
+ */
 export class SimulatedControl implements Omit<ApiConnection, 'onMessage' | 'onClose'> {
   readonly daemon = { pid: 1, version: '0.1.0' };
   readonly canReconnect = true;

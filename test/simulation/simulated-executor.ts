@@ -46,7 +46,10 @@ export interface ExecutorSurroundings {
 const SLOW_MS = 14_000;
 const STREAMS_END_MS_MAX = 20;
 
-/** One life of a daemon's executor: the real machine, with what the daemon does for it on a virtual clock. */
+/**
+ * One life of a daemon's executor: the real machine, with what the daemon does for it on a virtual
+ * clock.
+ */
 export class SimulatedExecutor {
   readonly machine: Executor;
   readonly sync: SimulatedExecutorSync;
@@ -146,7 +149,10 @@ export class SimulatedExecutor {
     }
   }
 
-  /** The end of an attempt is told once its streams have ended, and only over the link that they were on. */
+  /**
+   * The end of an attempt is told once its streams have ended, and only over the link that they
+   * were on.
+   */
   #send(to: NodeId, message: JobMessage): void {
     const { linkTo, send, random } = this.#around;
     if (message.t !== 'job.ended' || this.#around.hasStreams === true) return send(to, message);

@@ -27,7 +27,9 @@ const NOT_FOUND: Outcome = { kind: 'spawn_failed', message: 'there is no such pr
 
 type Start = JobMessageOf<'job.start'>;
 
-/** One output of an attempt. It is kept as the runner's log keeps it, and has at most one reader. */
+/**
+ * One output of an attempt. It is kept as the runner's log keeps it, and has at most one reader.
+ */
 class OutputLog {
   bytes = 0;
   readonly #chunks: Buffer[] = [];

@@ -2,7 +2,9 @@ import { assert } from '../../src/util/assert.ts';
 import type { Random } from '../../src/util/random.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** One daemon's ends of its links, by index of the other node. Only called while that daemon is up. */
+/**
+ * One daemon's ends of its links, by index of the other node. Only called while that daemon is up.
+ */
 export interface LinkEnds<M> {
   onUp(peer: number): void;
   onDown(peer: number): void;
@@ -18,7 +20,10 @@ export interface LinkTimes {
   readonly redialMsMax: number;
 }
 
-/** A connection that was made once. What was under way on it is lost with it, unless it arrived before. */
+/**
+ * A connection that was made once. What was under way on it is lost with it, unless it arrived
+ * before.
+ */
 interface Session {
   broken: boolean;
   /** Which sides hold it for their link to the other. */
@@ -36,8 +41,9 @@ interface Pair {
 }
 
 /**
- * Links between all nodes: in order within a link, lost with it. A cut is noticed by each side at another time, and a new
- * link takes the place of one that a side still holds: `onDown` comes before `onUp`, always in turn.
+ * Links between all nodes: in order within a link, lost with it. A cut is noticed by each side at
+ * another time, and a new link takes the place of one that a side still holds: `onDown` comes
+ * before `onUp`, always in turn.
  */
 export class SimulatedLinks<M> {
   readonly #clock: VirtualClock;
@@ -112,7 +118,10 @@ export class SimulatedLinks<M> {
     this.#dial(a, b);
   }
 
-  /** Lost where the link is; to itself it always arrives, in order, unless the daemon dies (the caller sees to that). */
+  /**
+   * Lost where the link is; to itself it always arrives, in order, unless the daemon dies (the
+   * caller sees to that).
+   */
   send(from: number, to: number, message: M): void {
     assert(from !== to, 'a link to itself');
     const session = this.#pair(from, to).held.get(from);

@@ -50,7 +50,10 @@ const SYNC_MS_MAX = 5;
 const CLIENT_GRACE_MS = 15_000;
 const RULES = { compatible: () => true, pinSatisfied: () => true, isCatalogued: () => true };
 
-/** One life of a daemon's origin: the real machine and the real book, with what the daemon does on a virtual clock. */
+/**
+ * One life of a daemon's origin: the real machine and the real book, with what the daemon does on a
+ * virtual clock.
+ */
 export class SimulatedOrigin {
   readonly machine: Origin;
   readonly sync: SimulatedOriginSync;
@@ -98,7 +101,9 @@ export class SimulatedOrigin {
     return [...this.#waiting];
   }
 
-  /** @param onAccepted the job's id goes to the client: for a durable job once the journal has it */
+  /**
+   * @param onAccepted the job's id goes to the client: for a durable job once the journal has it
+   */
   submit(job: JobId, spec: JobSpec, parent: JobId | null, onAccepted: () => void): void {
     const entry = openEntryOf(
       job,
@@ -145,7 +150,10 @@ export class SimulatedOrigin {
     return true;
   }
 
-  /** A job that waits to be sent until its book is on the disk may have been detached, cancelled or lost meanwhile. */
+  /**
+   * A job that waits to be sent until its book is on the disk may have been detached, cancelled or
+   * lost meanwhile.
+   */
   step(input: OriginInput): void {
     if (this.#isOver) return;
     for (const effect of this.machine.step(input, this.#around.clock.nowMs)) this.#perform(effect);
@@ -215,7 +223,10 @@ export class SimulatedOrigin {
     }
   }
 
-  /** A slow one is as if the origin had been suspended just then; where the link went meanwhile it is never sent. */
+  /**
+   * A slow one is as if the origin had been suspended just then; where the link went meanwhile it
+   * is never sent.
+   */
   #start({ job, attempt, place }: Extract<OriginEffect, { kind: 'start' }>): void {
     const { random, slowShare, linkTo, send } = this.#around;
     const link = linkTo(place.node);

@@ -49,8 +49,9 @@ const NO_DAEMON_GRACE_MS = 60_000;
 const KILL_MS_MAX = 5500;
 
 /**
- * The companion process, which outlives its daemon: attempts run on, results are kept until they are acknowledged and
- * told to the next daemon as `kept`. What it loses when it is killed is what a real one loses.
+ * The companion process, which outlives its daemon: attempts run on, results are kept until they
+ * are acknowledged and told to the next daemon as `kept`. What it loses when it is killed is what a
+ * real one loses.
  */
 export class SimulatedRunner {
   readonly instance: string;

@@ -66,7 +66,9 @@ export async function withVirtualTimers<T>(
   }
 }
 
-/** As `clock.run`, but the promises and streams that an event has woken go on before the next event. */
+/**
+ * As `clock.run`, but the promises and streams that an event has woken go on before the next event.
+ */
 export async function runWithPromises(
   clock: VirtualClock,
   untilMs: number,

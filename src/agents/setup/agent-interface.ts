@@ -1,4 +1,5 @@
-// The interface that `meshwork setup` needs for each coding agent: planned changes to files, and a test of the hook.
+// The interface that `meshwork setup` needs for each coding agent: planned changes to files, and a
+// test of the hook.
 import { MS_PER_SECOND } from '../../util/index.ts';
 
 /** How long a hook or a shell may take when setup tests it. */
@@ -24,10 +25,19 @@ interface Plan {
 export interface AgentClient {
   readonly name: string;
   readonly isSetUp: () => boolean;
-  /** Works out the changes without making them. @throws MeshError if setup is impossible; nothing is changed */
+  /**
+   * Works out the changes without making them.
+   * @throws MeshError if setup is impossible; nothing is changed
+   */
   readonly plan: (isRemoval: boolean) => Plan;
-  /** What the user still has to do before the agent will run the hook; null if nothing is left to do. */
+  /**
+   * What the user still has to do before the agent will run the hook; null if nothing is left to
+   * do.
+   */
   readonly todo: () => string | null;
-  /** Whether the agent's installed hook routes a heavy command to meshwork. Throws if the hook can't be run. */
+  /**
+   * Whether the agent's installed hook routes a heavy command to meshwork. Throws if the hook can't
+   * be run.
+   */
   readonly intercepts: (command: string) => Promise<boolean>;
 }

@@ -1,6 +1,9 @@
 import { basename } from 'node:path';
 
-/** The agents for which `setup` changes nothing and only prints instructions, with the place of their MCP servers. */
+/**
+ * The agents for which `setup` changes nothing and only prints instructions, with the place of
+ * their MCP servers.
+ */
 const BY_HAND = {
   cursor: { name: 'Cursor', file: '~/.cursor/mcp.json' },
   gemini: { name: 'Gemini CLI', file: '~/.gemini/settings.json' },
@@ -11,7 +14,10 @@ const BY_HAND = {
 export type AgentByHand = keyof typeof BY_HAND;
 export const AGENTS_BY_HAND = Object.keys(BY_HAND) as AgentByHand[];
 
-/** Files in the user's home to which users add meshwork by hand: startup files of shells, and settings of agents. */
+/**
+ * Files in the user's home to which users add meshwork by hand: startup files of shells, and
+ * settings of agents.
+ */
 export const FILES_BY_HAND = [
   ...'.bashrc .bash_profile .profile .zshrc .zprofile .config/fish/config.fish .claude.json'.split(
     ' ',
@@ -19,7 +25,10 @@ export const FILES_BY_HAND = [
   ...Object.values(BY_HAND).map(({ file }) => file.slice('~/'.length)),
 ];
 
-/** The line that puts the shims first in the user's `shell`, and the start file that it belongs into. */
+/**
+ * The line that puts the shims first in the user's `shell`, and the start file that it belongs
+ * into.
+ */
 export function startLine(shell: string | undefined): {
   readonly line: string;
   readonly file: string;
@@ -31,7 +40,10 @@ export function startLine(shell: string | undefined): {
   return { line: `eval "$(meshwork shims ${known})"`, file: `~/.${known}rc` };
 }
 
-/** Instructions for adding meshwork to an agent by hand, or removing it. Each is followed by the text to copy. */
+/**
+ * Instructions for adding meshwork to an agent by hand, or removing it. Each is followed by the
+ * text to copy.
+ */
 export function stepsByHand(
   agent: AgentByHand,
   {

@@ -37,8 +37,9 @@ const statusLineEntry: Entry = {
 };
 
 /**
- * Sets up Claude Code, which loads every plugin in the `skills` folder of its settings. Setup puts a symlink to the
- * installed package there, so the plugin always has the same version as the program that it calls.
+ * Sets up Claude Code, which loads every plugin in the `skills` folder of its settings. Setup puts
+ * a symlink to the installed package there, so the plugin always has the same version as the
+ * program that it calls.
  * @param plugin the plugin's folder, as a path that stays valid after an upgrade of the package
  */
 export function claudeClient(
@@ -113,7 +114,10 @@ function whyWithoutHooks(file: string): string | null {
 const textOf = (file: string): string => withoutBom(textOrEmpty(file));
 const readJson = (file: string): unknown => JSON.parse(withoutBom(readFileSync(file, 'utf8')));
 
-/** Whether a symlink's target is this plugin. Only the path is checked, since the package may have been deleted. */
+/**
+ * Whether a symlink's target is this plugin. Only the path is checked, since the package may have
+ * been deleted.
+ */
 const isPlugin = (target: string | null): target is string =>
   target?.endsWith('/integrations/claude') === true;
 
@@ -157,14 +161,19 @@ function conflictNotices(
   ];
 }
 
-/** Prints $MESHWORK and $PATH on a line with a prefix that tells it apart from the output of startup files. */
+/**
+ * Prints $MESHWORK and $PATH on a line with a prefix that tells it apart from the output of startup
+ * files.
+ */
 const PRINT_ENV = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
 const PRINTED_LINE = /^planted (\S*) (.*)$/gm;
 
 /**
- * Tests the shims as Claude Code would use them: runs the plugin's hook, then a login shell that reads the user's start
- * file and what the hook wrote. The program is a stand-in and the home is empty, so no job is started.
- * @param config Claude Code's settings folder. The test's files go there, since /tmp may forbid running programs.
+ * Tests the shims as Claude Code would use them: runs the plugin's hook, then a login shell that
+ * reads the user's start file and what the hook wrote. The program is a stand-in and the home is
+ * empty, so no job is started.
+ * @param config Claude Code's settings folder. The test's files go there, since /tmp may forbid
+ *   running programs.
  * @returns whether the command reached its program through a shim
  */
 async function hitsShim(
@@ -217,7 +226,8 @@ async function hitsShim(
     const [before, within] = stdout.matchAll(PRINTED_LINE);
     if (within?.[1] === 'off')
       throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
-    // A shim removes its folder from the PATH, and nothing else does. So this shows that the call went through a shim.
+    // A shim removes its folder from the PATH, and nothing else does. So this shows that the call
+    // went through a shim.
     return (
       isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '')
     );

@@ -28,7 +28,9 @@ const PROGRAM = 'dist/codex-hook';
 const isOwnProgram = (command: string): boolean =>
   command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 
-/** Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package. */
+/**
+ * Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package.
+ */
 export function codexClient(
   env: NodeJS.ProcessEnv,
   packageFolder: string,
@@ -99,7 +101,9 @@ function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): str
     : null;
 }
 
-/** Codex recognises a hook by the hash of its JSON, with the keys sorted and the defaults filled in. */
+/**
+ * Codex recognises a hook by the hash of its JSON, with the keys sorted and the defaults filled in.
+ */
 function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): string {
   const seconds = timeout ?? CODEX_TIMEOUT_S;
   const handler = {
@@ -135,7 +139,10 @@ const HOOKS_PATH = ['hooks', 'PreToolUse'] as const;
 
 type IsOurs = (command: string) => boolean;
 
-/** Adds or removes our `PreToolUse` hook in hooks.json. Hooks of other installations (see `isOurs`) are replaced. */
+/**
+ * Adds or removes our `PreToolUse` hook in hooks.json. Hooks of other installations (see `isOurs`)
+ * are replaced.
+ */
 export function hookEntry(
   { matcher, command }: { matcher: string; command: string },
   isOurs: IsOurs,
@@ -180,7 +187,10 @@ function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
   return handlers.find(({ command }) => isOurs(command)) ?? null;
 }
 
-/** Notices about other hooks for Bash calls, since two hooks that change a call interfere with each other. */
+/**
+ * Notices about other hooks for Bash calls, since two hooks that change a call interfere with each
+ * other.
+ */
 export function otherHookNotices(file: string, text: string, isOurs: IsOurs): string[] {
   return groupsIn(text)
     .filter(({ matcher = '' }) => matcher === '' || matcher === '*' || matcher.includes('Bash'))
@@ -197,7 +207,10 @@ function groupsIn(text: string): readonly Group[] {
   return (read.ok ? read.value.hooks?.PreToolUse : undefined) ?? [];
 }
 
-/** What to cut out next to remove our hooks: a handler, or the group or object that holds nothing else. */
+/**
+ * What to cut out next to remove our hooks: a handler, or the group or object that holds nothing
+ * else.
+ */
 function placeToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
   const groups = file.hooks?.PreToolUse ?? [];
   for (const [at, { hooks = [] }] of groups.entries()) {
@@ -238,7 +251,10 @@ interface Settings {
   readonly hooks?: { readonly state?: Readonly<Record<string, HookState>> };
 }
 
-/** Adds or removes the table of meshwork's server in Codex's `config.toml`. The rest of the text is not changed. */
+/**
+ * Adds or removes the table of meshwork's server in Codex's `config.toml`. The rest of the text is
+ * not changed.
+ */
 export function serverEntry(args: readonly string[]): Entry {
   const lines = [NOTE, `[${TABLE}]`, 'command = "meshwork"', `args = ${JSON.stringify(args)}`, ''];
   return {
@@ -267,7 +283,10 @@ export function serverEntry(args: readonly string[]): Entry {
   };
 }
 
-/** Whether the user has trusted and enabled a hook. @param key the hook's file, event and indexes, joined by colons */
+/**
+ * Whether the user has trusted and enabled a hook.
+ * @param key the hook's file, event and indexes, joined by colons
+ */
 function hookState(configText: string, key: string): HookState {
   const read = readToml(configText);
   return (read.ok ? read.value.hooks?.state?.[key] : undefined) ?? {};
@@ -289,7 +308,10 @@ function withoutOurServer({ mcp_servers: servers = {}, ...rest }: Settings): obj
   return { ...rest, others };
 }
 
-/** Removes our TOML table and its subtables. Comments after its last key stay: they belong to the next table. */
+/**
+ * Removes our TOML table and its subtables. Comments after its last key stay: they belong to the
+ * next table.
+ */
 function withoutTable(text: string): string {
   const kept: string[] = [];
   let isInside = false;

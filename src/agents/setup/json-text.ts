@@ -28,7 +28,10 @@ export function readObject(text: string): Result<Readonly<Record<string, unknown
   return isTable(value) ? ok(value) : err('holds no JSON object');
 }
 
-/** Agents ignore a whole settings file that has a syntax error or a comment. @returns why; null if the file is fine */
+/**
+ * Agents ignore a whole settings file that has a syntax error or a comment.
+ * @returns why; null if the file is fine
+ */
 export function whyIgnored(file: string, text: string, agent: string): string | null {
   if (text.startsWith(BYTE_ORDER_MARK)) {
     return `${agent} ignores all of ${file}, since it begins with a byte order mark: save it as UTF-8 without one`;
@@ -41,7 +44,10 @@ export function whyIgnored(file: string, text: string, agent: string): string | 
   }
 }
 
-/** Adds a value, with the text's indentation and line ends. @param path ends with -1 to append to an array */
+/**
+ * Adds a value, with the text's indentation and line ends.
+ * @param path ends with -1 to append to an array
+ */
 export function withValue(text: string, path: JSONPath, value: object): string {
   const start = text.trim() === '' ? '{}\n' : text;
   const indent = /^([ \t]+)\S/m.exec(start)?.[1] ?? '  ';
@@ -56,7 +62,10 @@ export function withValue(text: string, path: JSONPath, value: object): string {
   );
 }
 
-/** Removes one value, with its key and one comma. jsonc-parser's removal would also delete the comments before it. */
+/**
+ * Removes one value, with its key and one comma. jsonc-parser's removal would also delete the
+ * comments before it.
+ */
 export function withoutValue(text: string, path: JSONPath): string {
   const root = parseTree(text, [], OPTIONS);
   const value = root && findNodeAtLocation(root, path);

@@ -1,4 +1,5 @@
-// Plans and applies changes to the settings files of coding agents, with a backup copy and a way to undo them.
+// Plans and applies changes to the settings files of coding agents, with a backup copy and a way to
+// undo them.
 import {
   chmodSync,
   copyFileSync,
@@ -17,9 +18,15 @@ import { ifThere } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 import type { Change } from './agent-interface.ts';
 
-/** An entry that setup adds to an agent's settings file, or removes. The empty text stands for a missing file. */
+/**
+ * An entry that setup adds to an agent's settings file, or removes. The empty text stands for a
+ * missing file.
+ */
 export interface Entry {
-  /** Returns the text with the entry added (unchanged if it is there already), or why that is impossible. */
+  /**
+   * Returns the text with the entry added (unchanged if it is there already), or why that is
+   * impossible.
+   */
   readonly add: (text: string) => Result<string, string>;
   readonly remove: (text: string) => Result<string, string>;
 }
@@ -43,7 +50,10 @@ const keepingBom =
 export const unreadable = (file: string, error: string): string =>
   `${file} ${error}. Nothing was changed: correct the file and try again`;
 
-/** How an entry changes a file; null if nothing changes. Throws MeshError `bad_config` if the file is malformed. */
+/**
+ * How an entry changes a file; null if nothing changes. Throws MeshError `bad_config` if the file
+ * is malformed.
+ */
 export function fileChange(
   file: string,
   { add, remove }: Entry,
@@ -74,7 +84,9 @@ export function fileChange(
   };
 }
 
-/** The exact text of the file before setup changed it. Null if somebody has changed the file since. */
+/**
+ * The exact text of the file before setup changed it. Null if somebody has changed the file since.
+ */
 function originalOf(file: string, text: string, { add, remove }: Entry): string | null {
   const original = [textOf(backupOf(file)), ''].find((earlier) => {
     const added = add(earlier);
@@ -93,7 +105,10 @@ function unifiedDiff(before: string, after: string): string[] {
   return patch.slice(patch.indexOf('@@')).trimEnd().split('\n');
 }
 
-/** Replaces a file atomically, keeping its mode; an empty text deletes it. For a symlink, acts on its target. */
+/**
+ * Replaces a file atomically, keeping its mode; an empty text deletes it. For a symlink, acts on
+ * its target.
+ */
 function writeOrDelete(file: string, text: string): void {
   const target = targetOf(file);
   if (text === '') return rmSync(target, { force: true });

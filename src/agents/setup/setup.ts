@@ -1,4 +1,5 @@
-// The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how it tests them.
+// The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how
+// it tests them.
 import { readlinkSync, existsSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { MeshError, messageOf, MS_PER_SECOND, isShimFolder } from '../../util/index.ts';
@@ -13,7 +14,9 @@ import { codexClient } from './codex.ts';
 import { startLine } from './by-hand.ts';
 
 const LOOKUP_MS_MAX = 10 * MS_PER_SECOND;
-/** A test command that the built-in lists call heavy, and that nobody's permission rules mention. */
+/**
+ * A test command that the built-in lists call heavy, and that nobody's permission rules mention.
+ */
 const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 
 interface SetupOptions {
@@ -25,7 +28,10 @@ interface SetupOptions {
   readonly wantsStatusLine?: boolean;
 }
 
-/** Returns the agents that `meshwork setup` can configure, by name, and the path of the `meshwork` that they start. */
+/**
+ * Returns the agents that `meshwork setup` can configure, by name, and the path of the `meshwork`
+ * that they start.
+ */
 export async function agentClients(options: SetupOptions) {
   const { env, packageFolder, serverArgs = ['mcp'], wantsStatusLine = false } = options;
   const program = await pathOfProgram(env);
@@ -54,7 +60,10 @@ async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
   return found?.trim() || null;
 }
 
-/** The package's path that survives upgrades: via the symlink `program` if that leads here, else `packageFolder`. */
+/**
+ * The package's path that survives upgrades: via the symlink `program` if that leads here, else
+ * `packageFolder`.
+ */
 function stablePath(program: string, packageFolder: string): string {
   const target = ifThere(() => readlinkSync(program), ['ENOENT', 'EINVAL']);
   const folder = target === null ? null : dirname(dirname(resolve(dirname(program), target)));
@@ -63,7 +72,10 @@ function stablePath(program: string, packageFolder: string): string {
     : packageFolder;
 }
 
-/** Makes all changes. If one fails, undoes the others. @throws MeshError `io` then, which names what can't be undone */
+/**
+ * Makes all changes. If one fails, undoes the others.
+ * @throws MeshError `io` then, which names what can't be undone
+ */
 export function makeChanges(changes: readonly Change[]): void {
   const made: Change[] = [];
   for (const change of changes) {
@@ -83,7 +95,10 @@ export function makeChanges(changes: readonly Change[]): void {
   }
 }
 
-/** Undoes a change. @returns a message for the user if that failed; else an empty list */
+/**
+ * Undoes a change.
+ * @returns a message for the user if that failed; else an empty list
+ */
 function tryUndo({ path, undo }: Change): string[] {
   try {
     undo();
@@ -93,7 +108,10 @@ function tryUndo({ path, undo }: Change): string[] {
   }
 }
 
-/** Tests an agent's hook with a heavy command; null if it works. `isMended`: running setup again should fix it. */
+/**
+ * Tests an agent's hook with a heavy command; null if it works. `isMended`: running setup again
+ * should fix it.
+ */
 export async function testHook({
   name,
   intercepts,
@@ -114,7 +132,10 @@ export async function testHook({
   }
 }
 
-/** For `doctor`: whether the hook of each agent that is set up still works, and whether this shell has the shims. */
+/**
+ * For `doctor`: whether the hook of each agent that is set up still works, and whether this shell
+ * has the shims.
+ */
 export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 'node'>[]> {
   const { clients } = await agentClients(options);
   const setUp = Object.entries(clients).filter(([, client]) => client.isSetUp());
@@ -132,7 +153,10 @@ export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 
 
 const NAMES_SHOWN_MAX = 5;
 
-/** Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called it. */
+/**
+ * Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called
+ * it.
+ */
 function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
   const { line, file } = startLine(env['SHELL']);
   const finding = (ok: boolean, found: string, remedy: string | null) => ({
@@ -168,7 +192,8 @@ function shimsFinding(env: NodeJS.ProcessEnv): Omit<Check, 'node'> {
   const hidden = [...new Set(earlier.flatMap(hiddenBy))];
   const shown = `${hidden.slice(0, NAMES_SHOWN_MAX).join(', ')}${hidden.length > NAMES_SHOWN_MAX ? ' and others' : ''}`;
   const found = `do not come first in this shell's PATH: ${shown} of ${earlier.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
-  // It is normal that an activated environment (venv, conda, nvm) precedes the shims, so that is not a fault.
+  // It is normal that an activated environment (venv, conda, nvm) precedes the shims, so that is
+  // not a fault.
   const activated = [`${env['VIRTUAL_ENV']}/bin`, `${env['CONDA_PREFIX']}/bin`, env['NVM_BIN']];
   const isExpected = earlier.every(
     (entry) => activated.includes(entry) || entry.endsWith('node_modules/.bin'),

@@ -1,4 +1,5 @@
-// Creates the folder of shims (scripts that send heavy calls to meshwork), and the code that puts it first in PATH.
+// Creates the folder of shims (scripts that send heavy calls to meshwork), and the code that puts
+// it first in PATH.
 import { createHash } from 'node:crypto';
 import {
   accessSync,
@@ -29,17 +30,21 @@ const PRIVATE_MODE = 0o700;
 /** Called by this name, shim.sh takes its first argument as the program. */
 const PROGRAM = 'meshwork-shim';
 /**
- * Dash, the sh of Debian, drops exported functions and variables with names such as `a.b`, so bash runs the shims on
- * Linux. With -p, bash passes these on, but does not read BASH_ENV or import functions and options itself.
+ * Dash, the sh of Debian, drops exported functions and variables with names such as `a.b`, so bash
+ * runs the shims on Linux. With -p, bash passes these on, but does not read BASH_ENV or import
+ * functions and options itself.
  */
 const BASH = '/bin/bash';
 /** Under bash, a shim reads the caller's SHELLOPTS from this file, which only Linux has. */
 const PROC_ENVIRON = '/proc/self/environ';
-/** Programs in these folders of a project are called by path, which bypasses the PATH, so they get shell functions. */
+/**
+ * Programs in these folders of a project are called by path, which bypasses the PATH, so they get
+ * shell functions.
+ */
 const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
 /**
- * These get a shell function wherever the shell starts, since it may move into a project later. Without one,
- * `./configure` would write the paths of shims into makefiles.
+ * These get a shell function wherever the shell starts, since it may move into a project later.
+ * Without one, `./configure` would write the paths of shims into makefiles.
  */
 const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '.venv/bin/python'];
 
@@ -49,7 +54,10 @@ const isProgram = (path: string): boolean =>
     UNREADABLE,
   ) === true;
 
-/** Writes a file unless it has this text already. The write is atomic, since other shells may write or read it. */
+/**
+ * Writes a file unless it has this text already. The write is atomic, since other shells may write
+ * or read it.
+ */
 function writeIfChanged(path: string, text: string): void {
   if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
   mkdirSync(dirname(path), { recursive: true, mode: PRIVATE_MODE });
@@ -58,12 +66,14 @@ function writeIfChanged(path: string, text: string): void {
 }
 
 /**
- * Creates the shims for a shell with this environment and the current directory. Only installed programs get one, or
- * `command -v` would find missing ones. Each set of programs has its own folder, so shells don't affect each other.
+ * Creates the shims for a shell with this environment and the current directory. Only installed
+ * programs get one, or `command -v` would find missing ones. Each set of programs has its own
+ * folder, so shells don't affect each other.
  */
 export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): Shims {
   const parts = JSON.parse(readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8')) as ShimParts;
-  // A program's rule is shell code that succeeds if a call may be heavy. Only programs with a rule get a shim.
+  // A program's rule is shell code that succeeds if a call may be heavy. Only programs with a rule
+  // get a shim.
   const rules = new Map(Object.entries(parts.rules));
   if (!existsSync(home.shims)) ensureHome(home);
   const locked = lockedPrograms(home, cliPath, shownFolder());
@@ -73,7 +83,8 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
     (ifThere(() => readdirSync(folder), UNREADABLE) ?? []).filter(
       (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
     );
-  // nvm finds the current version with `which node`, and would mistake a shim for the system's Node.js.
+  // nvm finds the current version with `which node`, and would mistake a shim for the system's
+  // Node.js.
   if (env['NVM_DIR']) rules.delete('node');
   const entries = [...new Set(env['PATH']?.split(':'))].filter(
     (entry) => isAbsolute(entry) && !isShimFolder(entry),
@@ -114,7 +125,10 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   return { folder, program, paths: [...new Set(paths)], command };
 }
 
-/** Reads the paths of the Node.js and the meshwork to which the shims of this folder hand heavy calls. */
+/**
+ * Reads the paths of the Node.js and the meshwork to which the shims of this folder hand heavy
+ * calls.
+ */
 export function neededByShims(folder: string): string[] {
   const script = ifThere(() => readFileSync(join(folder, PROGRAM), 'utf8'), UNREADABLE) ?? '';
   const paths = / mw_node='(.*)' mw_cli='(.*)'$/m.exec(script)?.slice(1) ?? [];
@@ -123,15 +137,24 @@ export function neededByShims(folder: string): string[] {
 
 interface Shims {
   readonly folder: string;
-  /** The path of the generic shim, whose arguments are the name or path of a program and that program's arguments. */
+  /**
+   * The path of the generic shim, whose arguments are the name or path of a program and that
+   * program's arguments.
+   */
   readonly program: string;
-  /** Programs that are called by path, such as `./gradlew`, so that a shim in the PATH can't intercept them. */
+  /**
+   * Programs that are called by path, such as `./gradlew`, so that a shim in the PATH can't
+   * intercept them.
+   */
   readonly paths: readonly string[];
   /** The command line that runs `meshwork shims` for this node, without relying on the PATH. */
   readonly command: readonly string[];
 }
 
-/** The user's shell has to print this warning, since macOS removes DYLD_* before a shim or this program starts. */
+/**
+ * The user's shell has to print this warning, since macOS removes DYLD_* before a shim or this
+ * program starts.
+ */
 const LOADER_NOTE =
   'meshwork: macOS takes your DYLD_* variables from programs that start through a shim. Call a program that needs them by its whole path';
 const COMMON = {
@@ -142,7 +165,10 @@ const COMMON = {
 
 const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, String.raw`\$&`)}'`;
 
-/** The startup code for bash and zsh. It wraps `bash` in a function, since a login shell drops the shims from PATH. */
+/**
+ * The startup code for bash and zsh. It wraps `bash` in a function, since a login shell drops the
+ * shims from PATH.
+ */
 function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const shim = quoted(program);
   const call = (name: string, when: string): string =>
@@ -152,7 +178,8 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const functions = [
     ...paths.map((path) => call(path, `-x ${path}`)),
     `typeset -f bash >/dev/null || ${call('bash', isLogin)}`,
-    // The scripts that activate an environment of Python put it first in the PATH, and then call `hash -r`.
+    // The scripts that activate an environment of Python put it first in the PATH, and then call
+    // `hash -r`.
     `typeset -f hash >/dev/null || function hash { builtin hash "$@" || return; case $PATH in "\${VIRTUAL_ENV:-:}"/bin:*/${SHIM_FOLDER_PREFIX}* | "\${CONDA_PREFIX:-:}"/bin:*/${SHIM_FOLDER_PREFIX}*) if [[ -x ${shim} ]]; then eval "$(${command.map(quoted).join(' ')} bash)"; fi ;; esac; }`,
   ];
   return `${fillScript(START, { ...COMMON, folder: quoted(folder), functions: quoted(functions.join('\n')) })}\n`;
@@ -166,5 +193,8 @@ function forFish({ folder, program, paths, command }: Shims): string {
   return `${fillScript(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations, again })}\n`;
 }
 
-/** For each shell, this writes the code that puts the shims first in its PATH, in place of earlier ones. */
+/**
+ * For each shell, this writes the code that puts the shims first in its PATH, in place of earlier
+ * ones.
+ */
 export const SHELL_CODE = { bash: forBashAndZsh, zsh: forBashAndZsh, fish: forFish } as const;

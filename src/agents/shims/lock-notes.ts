@@ -1,6 +1,7 @@
-// A shim has to know within a millisecond whether its project gives locks to a program, and a shell can't parse TOML.
-// So `meshwork shim-locks ROOT` parses the project's settings and leaves a note: one line of programs, then a copy of
-// the settings. A note counts only while that copy equals the settings. `mw_may_lock` of shim.sh reads it, too.
+// A shim has to know within a millisecond whether its project gives locks to a program, and a shell
+// can't parse TOML. So `meshwork shim-locks ROOT` parses the project's settings and leaves a note:
+// one line of programs, then a copy of the settings. A note counts only while that copy equals the
+// settings. `mw_may_lock` of shim.sh reads it, too.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -19,7 +20,10 @@ export const noteFileOf = (home: Home, root: string): string =>
 export const contentOf = (file: string): string | null =>
   ifThere(() => readFileSync(file, 'latin1'), UNREADABLE);
 
-/** The programs to which the project of this folder gives locks. If its settings have a fault, that is printed. */
+/**
+ * The programs to which the project of this folder gives locks. If its settings have a fault, that
+ * is printed.
+ */
 export function lockedPrograms(home: Home, cliPath: string, folder: string): string[] {
   const root = rootWithSettings(folder);
   if (root === null) return [];
@@ -46,7 +50,9 @@ function notedLine(home: Home, root: string): string | null {
     : null;
 }
 
-/** The parser runs in a process of its own, since each new shell would otherwise pay for loading it. */
+/**
+ * The parser runs in a process of its own, since each new shell would otherwise pay for loading it.
+ */
 function parsedLine(home: Home, cliPath: string, root: string): string {
   const words = [cliPath, 'shim-locks', home.path, root];
   const parsed = spawnSync(process.execPath, words, {

@@ -1,5 +1,5 @@
-// `meshwork shim-locks HOME ROOT`, which only shims call: prints the programs to which a project gives locks, and
-// writes the note that lock-notes.ts describes.
+// `meshwork shim-locks HOME ROOT`, which only shims call: prints the programs to which a project
+// gives locks, and writes the note that lock-notes.ts describes.
 import { mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { escapeControls } from '../../util/index.ts';
@@ -27,7 +27,8 @@ export async function noteLocksCommand([
   root = '',
 ]: readonly string[]): Promise<number> {
   const file = settingsFileOf(root);
-  // The copy is taken first. If the file changes before it is parsed, the note is then out of date rather than wrong.
+  // The copy is taken first. If the file changes before it is parsed, the note is then out of date
+  // rather than wrong.
   const copy = ifThere(() => statSync(file).isFile(), UNREADABLE) === true ? contentOf(file) : null;
   const settings = await checkProjectSettings(root);
   if (!settings.ok) {

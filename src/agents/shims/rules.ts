@@ -1,4 +1,5 @@
-// Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a call may be heavy.
+// Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a
+// call may be heavy.
 import {
   type CommandPattern,
   parsePattern,
@@ -12,9 +13,15 @@ import { projectLaunchers } from '../../commands/rules/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
 export interface ShimParts {
-  /** A rule is shell code that succeeds if a call may be heavy. Its key is the program's name in the lists. */
+  /**
+   * A rule is shell code that succeeds if a call may be heavy. Its key is the program's name in the
+   * lists.
+   */
   readonly rules: Readonly<Record<string, string>>;
-  /** The rule for `bash -lc`. Bash is wrapped by a shell function instead of a shim, so scripts start as usual. */
+  /**
+   * The rule for `bash -lc`. Bash is wrapped by a shell function instead of a shim, so scripts
+   * start as usual.
+   */
   readonly shellRule: string;
   /** This is the text of shim.sh, in which only the paths of a node are still to be filled in. */
   readonly script: string;
@@ -28,18 +35,27 @@ const patternsOf = (sources: readonly string[]): CommandPattern[] =>
 
 const HEAVY = patternsOf([...defaultClassPatterns.heavy, 'node --run']);
 const LIGHT_OR_BOUND = patternsOf([...defaultClassPatterns.light, ...defaultClassPatterns.bound]);
-/** `timeout` has a shim so that its limit counts from the command's start, without the time waited for a slot. */
+/**
+ * `timeout` has a shim so that its limit counts from the command's start, without the time waited
+ * for a slot.
+ */
 const TIMEOUT = 'timeout';
 /** The rule for a program that runs another command, which its arguments name. */
 const LAUNCHER_RULE = 'mw_names_one "$@"';
 
-/** Makes a shell `case` pattern for calls that begin like the class pattern. It expects a space around each word. */
+/**
+ * Makes a shell `case` pattern for calls that begin like the class pattern. It expects a space
+ * around each word.
+ */
 function prefixPattern({ source, ends }: CommandPattern): string {
   const words = source.split(' ').slice(1, ends ? -1 : undefined);
   return `'${['', ...words, ''].join(' ').replaceAll('*', "'*'")}'${ends ? '' : '*'}`;
 }
 
-/** Makes a `case` pattern for calls that have the class pattern's first word anywhere, since options may precede it. */
+/**
+ * Makes a `case` pattern for calls that have the class pattern's first word anywhere, since options
+ * may precede it.
+ */
 const anywhere = ({ operands, options }: CommandPattern): string =>
   `*' ${operands[0] ?? options[0]}'[' =']*`;
 
@@ -48,7 +64,8 @@ const branch = (patterns: readonly string[], command: string): string =>
 
 function ruleOf(name: string, isHeavyAlone: boolean, isLauncher: boolean): string {
   const own = (patterns: readonly CommandPattern[]): CommandPattern[] =>
-    // These patterns have more words than the name (`weight` counts them), or end in `$`: no operand may follow.
+    // These patterns have more words than the name (`weight` counts them), or end in `$`: no
+    // operand may follow.
     patterns.filter((pattern) => pattern.name === name && (pattern.weight > 1 || pattern.ends));
   const branches = [
     branch(own(HEAVY).map(isHeavyAlone ? prefixPattern : anywhere), 'true'),
@@ -65,10 +82,12 @@ const spellings = (name: string): string[] => [
 ];
 
 export function shimParts(template: string): ShimParts {
-  // `programs` may be heavy by their name alone, and `tools` only with a certain subcommand or option.
+  // `programs` may be heavy by their name alone, and `tools` only with a certain subcommand or
+  // option.
   const { programs, tools } = heavyWords();
   const launchers = new Set([...projectLaunchers(), TIMEOUT]);
-  // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH unchanged.
+  // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH
+  // unchanged.
   const without = new Set([
     ...smallSteps,
     ...ALIASES.keys(),

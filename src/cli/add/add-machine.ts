@@ -30,7 +30,10 @@ export interface AddOptions {
 }
 
 interface AddResult {
-  /** `added`: the machine was not a member. `updated`: it had another build of meshwork. `none`: it had this build. */
+  /**
+   * `added`: the machine was not a member. `updated`: it had another build of meshwork. `none`: it
+   * had this build.
+   */
   readonly change: 'added' | 'updated' | 'none';
   readonly node: string;
   readonly name: string;
@@ -40,7 +43,10 @@ interface AddResult {
   readonly notices: readonly string[];
 }
 
-/** The result of all steps. `remote` is the machine that still keeps its earlier version; null if none was replaced. */
+/**
+ * The result of all steps. `remote` is the machine that still keeps its earlier version; null if
+ * none was replaced.
+ */
 type Steps = AddResult & { readonly remote: RemoteNode | null };
 
 interface AddState {
@@ -55,13 +61,19 @@ interface AddState {
   /** The mesh before any step. */
   readonly before: StatusReport;
   readonly say: (text: string) => void;
-  /** When aborted, the step in progress ends and all steps are undone. Its reason is the error for the user. */
+  /**
+   * When aborted, the step in progress ends and all steps are undone. Its reason is the error for
+   * the user.
+   */
   readonly stop: AbortSignal;
   /** How to undo each step that was done. After a failure, the entries are run in reverse order. */
   readonly undo: { readonly what: string; readonly act: () => Promise<unknown> }[];
 }
 
-/** Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be undone. */
+/**
+ * Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be
+ * undone.
+ */
 export async function install(
   survey: MachineSurvey,
   { ssh, cliPath, host, say, undo }: AddState,
@@ -69,7 +81,8 @@ export async function install(
   const remote = remoteNode(ssh, host, survey);
   undo.push({ what: 'its copy of meshwork', act: () => remote.removeUnpacked() });
   await remote.unpack(cliPath);
-  // As with `upgrade`, no build is replaced by one that can't run a job. A first installation has nothing to lose.
+  // As with `upgrade`, no build is replaced by one that can't run a job. A first installation has
+  // nothing to lose.
   if (survey.installed !== null) await remote.proveUnpacked();
   undo.push({ what: 'its copy of meshwork', act: () => remote.restoreOld() });
   await remote.install();
@@ -80,7 +93,10 @@ export async function install(
 const ownNameIn = ({ nodes, local_node: own }: StatusReport): string | undefined =>
   nodes.find(({ id }) => id === own)?.name;
 
-/** Links this node to the new one, through ssh if its port can't be reached. @returns the address that answered */
+/**
+ * Links this node to the new one, through ssh if its port can't be reached.
+ * @returns the address that answered
+ */
 export async function link(
   id: string,
   sshUrl: string,
@@ -104,7 +120,10 @@ export async function link(
   return address;
 }
 
-/** Waits until a node's status has what `find` looks for. @throws MeshError `timeout` after STATUS_WAIT_MS_MAX */
+/**
+ * Waits until a node's status has what `find` looks for.
+ * @throws MeshError `timeout` after STATUS_WAIT_MS_MAX
+ */
 async function waitForStatus<T>(
   api: ApiClient,
   id: string,
@@ -124,7 +143,10 @@ async function waitForStatus<T>(
   );
 }
 
-/** Waits for a step unless `stop` is aborted. The step must change nothing, since an aborted one is not undone. */
+/**
+ * Waits for a step unless `stop` is aborted. The step must change nothing, since an aborted one is
+ * not undone.
+ */
 async function unlessAborted<T>(stop: AbortSignal, waited: Promise<T>): Promise<T> {
   const stopped = stop.aborted ? Promise.resolve() : once(stop, 'abort');
   return Promise.race([waited, stopped.then(() => Promise.reject<T>(stop.reason as Error))]);
@@ -134,12 +156,16 @@ async function unlessAborted<T>(stop: AbortSignal, waited: Promise<T>): Promise<
 export const withoutKey = (key: string, file: string): string =>
   `umask 077; awk -v key=${quote(key)} 'index($0, key) == 0' ${file} > ${file}.new && mv ${file}.new ${file} || { rm -f ${file}.new; exit 1; }`;
 
-/** For `meshwork add --link-key`: lets this node's ssh key log in at the machine, but only to run `meshwork link`. */
+/**
+ * For `meshwork add --link-key`: lets this node's ssh key log in at the machine, but only to run
+ * `meshwork link`.
+ */
 async function allowLinkKey({ ssh, sshKey, say, undo }: AddState): Promise<void> {
   const key = await linkKey(sshKey);
   const line = `restrict,command="~/.local/bin/meshwork link" ${key}`;
   const file = '~/.ssh/authorized_keys';
-  // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not remove it.
+  // If an earlier `add` installed the key, register no undo step: a failure of this `add` must not
+  // remove it.
   if ((await ssh.run(`grep -qF ${quote(key)} ${file}`)).code === 0) return;
   undo.push({
     what: `the key in ${file}`,
@@ -154,7 +180,10 @@ async function allowLinkKey({ ssh, sshKey, say, undo }: AddState): Promise<void>
 
 const TOKEN_MS = 10 * 60_000;
 
-/** Makes a machine that ssh reaches a node of this mesh, or updates a member. If a step fails, all are undone. */
+/**
+ * Makes a machine that ssh reaches a node of this mesh, or updates a member. If a step fails, all
+ * are undone.
+ */
 export async function addMachine(
   target: string,
   options: AddOptions,
@@ -215,7 +244,8 @@ async function takeSteps(token: string, adding: AddState): Promise<Steps> {
   const address = await unlessAborted(stop, link(id, sshUrl, adding));
   const needsAgent =
     address === sshUrl && !(await unlessAborted(stop, linksWithoutAgent(to, sshKey)));
-  // The other machine wrote these notices, and "here" in them means that machine, so each is prefixed with its name.
+  // The other machine wrote these notices, and "here" in them means that machine, so each is
+  // prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
   const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
   return { remote, change: 'added', node: id, name, host, address, notices };
@@ -256,7 +286,8 @@ async function startNode(
     undo.push({ what: 'its node', act: () => remote.command(words) });
     await remote.command(['up', ...(name === undefined ? [] : ['--name', name])]);
   } else {
-    // This undo step runs last, after the earlier version is restored. The node gets its new name when it joins.
+    // This undo step runs last, after the earlier version is restored. The node gets its new name
+    // when it joins.
     undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
     await remote.command(['restart']);
   }
@@ -267,7 +298,9 @@ async function startNode(
   return { id: status.local_node, name: own };
 }
 
-/** Has the new node join this mesh. The new node reaches this one through a port that ssh forwards. */
+/**
+ * Has the new node join this mesh. The new node reaches this one through a port that ssh forwards.
+ */
 async function joinMesh(
   remote: RemoteNode,
   { id, name }: NewNode,
@@ -297,13 +330,17 @@ async function joinMesh(
   return joined;
 }
 
-/** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
+/**
+ * Undoes the steps that were done.
+ * @returns the error for the user, with the state of the machine
+ */
 async function undoSteps(
   fault: unknown,
   adding: Pick<AddState, 'host' | 'undo' | 'stop'>,
 ): Promise<unknown> {
   const { host, undo, stop } = adding;
-  // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not that failure.
+  // Ctrl-C also kills each ssh process, which may fail the step first. Report the interruption, not
+  // that failure.
   const error: unknown = stop.aborted ? stop.reason : fault;
   const left: string[] = [];
   for (const { what, act } of undo.toReversed())
@@ -333,8 +370,9 @@ const hintsAfterAdding = (
 ];
 
 /**
- * Installs this machine's build on a member that `add` made before, if the builds differ. The member's jobs go on.
- * Also starts its node if that is down, and links it again if it can't be reached.
+ * Installs this machine's build on a member that `add` made before, if the builds differ. The
+ * member's jobs go on. Also starts its node if that is down, and links it again if it can't be
+ * reached.
  */
 async function updateMember(survey: MachineSurvey, adding: AddState): Promise<Steps> {
   const { ssh, to, host, options, before, stop, say, undo } = adding;
@@ -376,7 +414,10 @@ async function updateMember(survey: MachineSurvey, adding: AddState): Promise<St
   return { remote: isSame ? null : remote, change, node: row.id, name, host, address, notices };
 }
 
-/** @throws MeshError if `add` did not install the member's meshwork, or if that is newer than this machine's */
+/**
+ * @throws MeshError if `add` did not install the member's meshwork, or if that is newer than this
+ *   machine's
+ */
 function checkInstalled({ installed }: MachineSurvey, version: string, host: string): void {
   if (installed === null) {
     const byHand = `Where its port cannot be reached, \`${cliCommand(`restart --peer ssh://${host}`)}\` links to it through ssh`;

@@ -17,7 +17,8 @@ import { homeAt } from '../../client/home-paths.ts';
 import type { SshSession } from './ssh-session.ts';
 import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 
-// The other machine of `meshwork add`: finds out whether it can become a node, and installs and runs meshwork there.
+// The other machine of `meshwork add`: finds out whether it can become a node, and installs and
+// runs meshwork there.
 
 export interface MachineSurvey {
   /** As Node.js names them: `linux`, `x64`. */
@@ -31,7 +32,10 @@ export interface MachineSurvey {
   readonly freeBytes: number;
   /** The value of MESHWORK_HOME in a login shell on the machine; '' if it is not set. */
   readonly meshworkHome: string;
-  /** Whether MESHWORK_HOME exists already, with a node or only settings. If so, undoing `add` never removes it. */
+  /**
+   * Whether MESHWORK_HOME exists already, with a node or only settings. If so, undoing `add` never
+   * removes it.
+   */
   readonly hasHome: boolean;
   /** The path of MESHWORK_HOME, whether that is set or not. */
   readonly nodeHome: string;
@@ -45,7 +49,10 @@ export interface MachineSurvey {
   readonly findsLocalBin: boolean;
 }
 
-/** Space for the package with its dependencies, twice while it is replaced, and for the node's first files. */
+/**
+ * Space for the package with its dependencies, twice while it is replaced, and for the node's first
+ * files.
+ */
 const FREE_BYTES_MIN = 200 * MIB;
 /** A login shell that reads slow profiles takes a few seconds. */
 const SURVEY_MS_MAX = 30_000;
@@ -62,11 +69,17 @@ export async function surveyMachine(ssh: SshSession, host: string): Promise<Mach
   return readSurvey(stdout, host);
 }
 
-/** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */
+/**
+ * Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs
+ * the script.
+ */
 export const surveyCommand = (): string =>
   `MESHWORK_LOOK=${quote(fillScript(SURVEY_SCRIPT))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
-/** Reads what surveyCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
+/**
+ * Reads what surveyCommand printed.
+ * @throws MeshError `refused` if the machine cannot be a node, with the remedy
+ */
 export function readSurvey(output: string, host: string): MachineSurvey {
   const lines = output.split('\n').filter((line) => line.startsWith(MARK));
   const fields = new Map(lines.map((line) => splitAtEquals(line.slice(MARK.length))));
@@ -118,7 +131,10 @@ function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
     refuse(`has ${free}, of ${FREE_BYTES_MIN / MIB} that are needed`);
 }
 
-/** A command that installs the Node.js version of this machine in ~/.local, which needs no administrator. */
+/**
+ * A command that installs the Node.js version of this machine in ~/.local, which needs no
+ * administrator.
+ */
 function installLine({ platform, arch }: MachineSurvey): string {
   const name = `node-${process.version}-${platform}-${arch}`;
   const url = `https://nodejs.org/dist/${process.version}/${name}.tar.gz`;
@@ -132,10 +148,17 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
   const lib = `${survey.home}/.local/lib/meshwork`;
   const bin = `${survey.home}/.local/bin/meshwork`;
   const next = quote(`${lib}.new`);
-  /** Runs a function of install.sh on the machine. @param call the function's name with its arguments */
+  /**
+   * Runs a function of install.sh on the machine.
+   * @param call the function's name with its arguments
+   */
   const step = (what: string, call: string): Promise<string> =>
     ssh.mustRun(what, `${fillScript(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
-  /** Runs a meshwork command on the machine. @returns its JSON output @throws MeshError with its error code */
+  /**
+   * Runs a meshwork command on the machine.
+   * @returns its JSON output
+   * @throws MeshError with its error code
+   */
   async function command(words: readonly string[], input = ''): Promise<unknown> {
     const script = `exec ${[bin, '--json', ...words].map(quote).join(' ')}`;
     const { code, stdout, stderr } = await ssh.run(script, { input });
@@ -154,7 +177,8 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       const root = dirname(dirname(cliPath));
       requireWholePackage(root);
       copyPackage(root, folder);
-      // A Mac's tar would add a file `._NAME` for extended attributes, which would make the copy another package.
+      // A Mac's tar would add a file `._NAME` for extended attributes, which would make the copy
+      // another package.
       const env = { COPYFILE_DISABLE: '1' };
       const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], {
         env,
@@ -183,9 +207,15 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
       );
     },
     removeUnpacked: () => ssh.mustRun('removing what was copied', `rm -rf ${next}`),
-    /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
+    /**
+     * Puts the copied package in place of an earlier one, which is kept until `forgetOld` or
+     * `restoreOld`.
+     */
     install: () => step('installing', `put_in_place ${quote(launcherOf(lib, survey))}`),
-    /** Tells the machine's node which folders `add` has made, so that `uninstall` there removes them. */
+    /**
+     * Tells the machine's node which folders `add` has made, so that `uninstall` there removes
+     * them.
+     */
     async noteMadeFolders(): Promise<void> {
       if (survey.missingFolders.length === 0) return;
       const folders = survey.missingFolders.map((folder) => `${survey.home}/${folder}`);
@@ -205,7 +235,10 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
   };
 }
 
-/** The launcher script `meshwork`. It also works without Node.js in the PATH or MESHWORK_HOME, as with `ssh HOST`. */
+/**
+ * The launcher script `meshwork`. It also works without Node.js in the PATH or MESHWORK_HOME, as
+ * with `ssh HOST`.
+ */
 function launcherOf(lib: string, { node, meshworkHome: home }: MachineSurvey): string {
   return [
     '# Made by `meshwork add`.',

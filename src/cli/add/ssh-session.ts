@@ -18,14 +18,21 @@ import {
   type SshFault,
 } from '../../platform/ssh.ts';
 
-/** How long the shared ssh connection stays open if this process is killed before it can close it. */
+/**
+ * How long the shared ssh connection stays open if this process is killed before it can close it.
+ */
 const IDLE_S_MAX = 600;
 const CLOSE_MS_MAX = 5000;
-/** How long to wait for a script on the other machine after the local ssh that started it was ended. */
+/**
+ * How long to wait for a script on the other machine after the local ssh that started it was ended.
+ */
 const STEP_S_MAX = 60;
 const OUTPUT_CHARS_MAX = 1024 * 1024;
 
-/** Whether a link through ssh works without an ssh agent, which a daemon that starts with the machine does not have. */
+/**
+ * Whether a link through ssh works without an ssh agent, which a daemon that starts with the
+ * machine does not have.
+ */
 export async function linksWithoutAgent(to: SshDestination, key: string): Promise<boolean> {
   const own = [...keyWords(key), ...sshOptions('IdentityAgent=none')];
   const words = [...UNATTENDED_OPTIONS, ...own, ...destinationWords(to), REMOTE_LINK];
@@ -39,7 +46,9 @@ export async function linkKey(path: string): Promise<string> {
   return readFileSync(`${path}.pub`, 'utf8').trim();
 }
 
-/** One shared ssh connection to a machine, so that the user is asked for a password at most once. */
+/**
+ * One shared ssh connection to a machine, so that the user is asked for a password at most once.
+ */
 export class SshSession {
   /** Temporary folder of this machine. It is removed when the session ends. */
   readonly folder: string;
@@ -69,7 +78,10 @@ export class SshSession {
     return join(this.folder, 's');
   }
 
-  /** Logs in, for which ssh may ask questions at the terminal. `stop` aborts the login or a running script. */
+  /**
+   * Logs in, for which ssh may ask questions at the terminal. `stop` aborts the login or a running
+   * script.
+   */
   static async open(
     to: SshDestination,
     options: readonly string[],
@@ -86,7 +98,10 @@ export class SshSession {
     }
   }
 
-  /** Runs a script of `sh` there, with `input` on its stdin. `msMax` limits the wait; 0 sets no limit. */
+  /**
+   * Runs a script of `sh` there, with `input` on its stdin. `msMax` limits the wait; 0 sets no
+   * limit.
+   */
   async run(
     script: string,
     { input = '', msMax = 0 }: { readonly input?: string | Readable; readonly msMax?: number } = {},
@@ -117,9 +132,13 @@ export class SshSession {
     this.#stop = undefined;
   }
 
-  /** Waits at most STEP_S_MAX for a script that still runs on the other machine after its local ssh was ended. */
+  /**
+   * Waits at most STEP_S_MAX for a script that still runs on the other machine after its local ssh
+   * was ended.
+   */
   async waitForScript(): Promise<void> {
-    // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later scripts reconnect.
+    // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later
+    // scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#mark} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
     await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#words, `sh -c ${quote(wait)}`], {
       input: '',
@@ -137,7 +156,10 @@ export class SshSession {
     );
   }
 
-  /** Forwards a loopback port of the other machine to `address` here. @returns that port; null if ssh refuses */
+  /**
+   * Forwards a loopback port of the other machine to `address` here.
+   * @returns that port; null if ssh refuses
+   */
   async forward(address: string): Promise<number | null> {
     const { exitCode, stdout } = await this.#control('forward', address);
     return exitCode === 0 && Number(stdout) > 0 ? Number(stdout) : null;
@@ -162,7 +184,10 @@ export class SshSession {
     });
   }
 
-  /** Logs in. ssh then stays in the background, where Ctrl-C does not end it, because undoing needs the connection. */
+  /**
+   * Logs in. ssh then stays in the background, where Ctrl-C does not end it, because undoing needs
+   * the connection.
+   */
   async #connect(words: readonly string[]): Promise<void> {
     const background = [
       '-f',

@@ -1,4 +1,5 @@
-// `meshwork attach` follows a running job and forwards keys to it; `meshwork shell` starts a shell as such a job.
+// `meshwork attach` follows a running job and forwards keys to it; `meshwork shell` starts a shell
+// as such a job.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { homedir } from 'node:os';
@@ -36,15 +37,18 @@ import { runCommand } from '../run/run-command.ts';
 import { stateText } from '../jobs-view.ts';
 
 const TRY_AGAIN_MS = 200;
-/** When the user leaves the job, how long to wait until the keys typed before that have been delivered. */
+/**
+ * When the user leaves the job, how long to wait until the keys typed before that have been
+ * delivered.
+ */
 const LEAVE_MS_MAX = 2000;
 /** How long the line that tells how to leave is shown before a program draws over it. */
 const GREETING_MS = 1000;
 const PIECE_BYTES_MAX = 16_384;
 const COMMAND_CELLS_MAX = 24;
 /**
- * These errors mean that a link or a daemon is down and may come back. Requests are retried after them until the
- * reading of the output gives up.
+ * These errors mean that a link or a daemon is down and may come back. Requests are retried after
+ * them until the reading of the output gives up.
  */
 const TRANSIENT_CODES: readonly ErrorCode[] = [
   'job_unreachable',
@@ -72,7 +76,10 @@ export function addAttachCommand(program: CliCommand): void {
     .runs(attachCommand);
 }
 
-/** `attach`: follows a job until it ends or the user leaves. @returns the exit code of `wait`, or 0 after leaving */
+/**
+ * `attach`: follows a job until it ends or the user leaves.
+ * @returns the exit code of `wait`, or 0 after leaving
+ */
 async function attachCommand(
   context: CliContext,
   name: string | undefined,
@@ -108,7 +115,10 @@ async function attachCommand(
   });
 }
 
-/** Picks the newest detached shell, else the newest unfinished job. This node's jobs come first, queued ones last. */
+/**
+ * Picks the newest detached shell, else the newest unfinished job. This node's jobs come first,
+ * queued ones last.
+ */
 async function lastJob(api: ApiClient): Promise<JobRecord> {
   const [{ jobs, notices }, { local_node: self }] = await Promise.all([
     api.call('jobs', { all: false }),
@@ -119,10 +129,12 @@ async function lastJob(api: ApiClient): Promise<JobRecord> {
     .toSorted((a, b) => b.submitted_ms - a.submitted_ms);
   const own = open.filter(({ origin_id: origin }) => origin === self);
   const among = own.length > 0 ? own : open;
-  // A shell submitted on another node counts even if a terminal is still attached there, as on a sleeping laptop.
+  // A shell submitted on another node counts even if a terminal is still attached there, as on a
+  // sleeping laptop.
   const isLeftShell = (one: JobRecord): boolean =>
     one.command === SHELL_COMMAND && (one.background || own.length === 0);
-  // A job whose files are still being sent counts as running, since the user has probably just submitted it.
+  // A job whose files are still being sent counts as running, since the user has probably just
+  // submitted it.
   const last =
     among.find(isLeftShell) ??
     among.find(({ queue_position: position }) => position === null) ??
@@ -149,8 +161,9 @@ async function waitForStart(api: ApiClient, found: JobRecord): Promise<JobRecord
 }
 
 /**
- * Asks the job's node how the command stands; null if it has ended. `offset` is how far its output has come, `modes`
- * are those set at its terminal (null without one), and `barred` says why this client may only watch, not type.
+ * Asks the job's node how the command stands; null if it has ended. `offset` is how far its output
+ * has come, `modes` are those set at its terminal (null without one), and `barred` says why this
+ * client may only watch, not type.
  */
 async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
   try {
@@ -178,7 +191,10 @@ function greetingOf(
   return `${what}${why === undefined ? '' : `, without your keys: ${why}`}; Ctrl-C leaves it running`;
 }
 
-/** Shows the output from `offset` on, and forwards keys if the job accepts them. @returns whether the user has left */
+/**
+ * Shows the output from `offset` on, and forwards keys if the job accepts them.
+ * @returns whether the user has left
+ */
 async function follow(
   api: ApiClient,
   record: JobRecord,
@@ -202,7 +218,8 @@ async function follow(
   let hasLeft = false;
   const io: LogsIo = {
     onBytes: async (bytes) => {
-      // After leaving, this process still sends the last keys, but the terminal is the user's again.
+      // After leaving, this process still sends the last keys, but the terminal is the user's
+      // again.
       if (hasLeft) return;
       const write = (shown: Uint8Array): Promise<void> => writeJobOutput(process.stdout, shown);
       await (terminal?.showOutput(bytes, write) ?? write(bytes));
@@ -228,7 +245,10 @@ async function follow(
   }
 }
 
-/** Connects the terminal to the job and has its program redraw the screen. Resolves when the user leaves. */
+/**
+ * Connects the terminal to the job and has its program redraw the screen. Resolves when the user
+ * leaves.
+ */
 function lend(terminal: JobTerminal, steer: Steer, modes: readonly string[]): Promise<'left'> {
   return new Promise((resolve) => {
     const resize = (size: TerminalSize): void =>
@@ -238,14 +258,18 @@ function lend(terminal: JobTerminal, steer: Steer, modes: readonly string[]): Pr
         'the job has not got the size of this window',
       );
     terminal.attachTo({ steer, resize, cancel: null, leave: () => resolve('left') });
-    // Resume the job in case it is suspended: whoever did that may be gone, and a suspended program draws nothing.
+    // Resume the job in case it is suspended: whoever did that may be gone, and a suspended program
+    // draws nothing.
     void steerOrWarn(steer, { act: 'continue' }, 'the job was not told to go on');
     noteModes(modes);
     terminal.joinRunning(modes);
   });
 }
 
-/** Retries a request while a link or a daemon is down. Ctrl-Z is not retried, since it is of no use later. */
+/**
+ * Retries a request while a link or a daemon is down. Ctrl-Z is not retried, since it is of no use
+ * later.
+ */
 async function steerWithRetry(
   steer: Steer,
   steering: Steering,
@@ -262,7 +286,10 @@ async function steerWithRetry(
   }
 }
 
-/** Sends `keys` in order, numbered so that a resent piece is typed once. Their end is not passed on. Never rejects. */
+/**
+ * Sends `keys` in order, numbered so that a resent piece is typed once. Their end is not passed on.
+ * Never rejects.
+ */
 async function forwardKeys(keys: Readable, steer: Steer, stop: AbortSignal): Promise<void> {
   const typist = randomUUID();
   let count = 0;
@@ -283,7 +310,10 @@ async function forwardKeys(keys: Readable, steer: Steer, stop: AbortSignal): Pro
   }
 }
 
-/** The name of the user's shell is put into a shell line unquoted, so it is used only if it matches this. */
+/**
+ * The name of the user's shell is put into a shell line unquoted, so it is used only if it matches
+ * this.
+ */
 const SHELL_NAME = /^\w[\w.+-]*$/;
 
 export function addShellCommand(program: CliCommand): void {
@@ -319,7 +349,10 @@ export function addShellCommand(program: CliCommand): void {
     });
 }
 
-/** `shell`: runs the user's shell as a job. Without a terminal the shell reads its commands from stdin. */
+/**
+ * `shell`: runs the user's shell as a job. Without a terminal the shell reads its commands from
+ * stdin.
+ */
 async function shellCommand(
   context: CliContext,
   node: string | undefined,
@@ -342,7 +375,10 @@ async function shellCommand(
   return runCommand({ ...context, words, options: { ...options, on } });
 }
 
-/** Makes a line that starts the same shell as the user has here, or if the node lacks it, that account's shell. */
+/**
+ * Makes a line that starts the same shell as the user has here, or if the node lacks it, that
+ * account's shell.
+ */
 function shellLine(shellHere = ''): string {
   const name = basename(shellHere);
   const same = SHELL_NAME.test(name) ? `s=$(command -v ${name}) && export SHELL="$s"; ` : '';

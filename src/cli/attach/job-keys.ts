@@ -1,17 +1,27 @@
-// Keyboard handling for a job: Ctrl-Z, the keys that detach from the job, and detecting when its command reads input.
+// Keyboard handling for a job: Ctrl-Z, the keys that detach from the job, and detecting when its
+// command reads input.
 import { type ErrorCode, hasCode, MeshError, messageOf, TokenBucket } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output.ts';
 
-/** How long this process waits for confirmation that the command has stopped. The daemon keeps trying after that. */
+/**
+ * How long this process waits for confirmation that the command has stopped. The daemon keeps
+ * trying after that.
+ */
 const STOP_MS_MAX = 500;
-/** These errors are not reported: the command has ended, or `fg` came before the command could be stopped. */
+/**
+ * These errors are not reported: the command has ended, or `fg` came before the command could be
+ * stopped.
+ */
 const SILENT_CODES: readonly ErrorCode[] = ['job_finished', 'cancelled', 'lost'];
 
 export type Steer = (steering: Steering) => Promise<Steered>;
 
-/** Sends a `steer` request, and prints `failure` if that fails while the job runs. @returns null if it failed */
+/**
+ * Sends a `steer` request, and prints `failure` if that fails while the job runs.
+ * @returns null if it failed
+ */
 export async function steerOrWarn(
   steer: Steer,
   steering: Steering,
@@ -25,13 +35,19 @@ export async function steerOrWarn(
   }
 }
 
-/** Gives the terminal back to the user's shell when the job stops, and takes it again when the job continues. */
+/**
+ * Gives the terminal back to the user's shell when the job stops, and takes it again when the job
+ * continues.
+ */
 interface Lender {
   onStop(): void;
   onContinue(): void;
 }
 
-/** Implements Ctrl-Z: stops a job's command together with this process, and continues both after `fg` or `bg`. */
+/**
+ * Implements Ctrl-Z: stops a job's command together with this process, and continues both after
+ * `fg` or `bg`.
+ */
 export class Suspension {
   readonly #steer: Steer;
   readonly #lender: Lender | null;
@@ -48,7 +64,10 @@ export class Suspension {
     process.off('SIGTSTP', this.#onSignal);
   }
 
-  /** Called after Ctrl-Z was typed to the job. Unlike `stop`, `suspend` does nothing if a program uses that key. */
+  /**
+   * Called after Ctrl-Z was typed to the job. Unlike `stop`, `suspend` does nothing if a program
+   * uses that key.
+   */
   async onKey(): Promise<void> {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
@@ -66,7 +85,8 @@ export class Suspension {
   async #stopBoth(): Promise<void> {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
-    // A script that has called this process has stopped already, so `fg` may come before this process stops.
+    // A script that has called this process has stopped already, so `fg` may come before this
+    // process stops.
     let target: number | null = process.pid;
     const onContinue = (): void => void (target = null);
     process.once('SIGCONT', onContinue);
@@ -78,13 +98,17 @@ export class Suspension {
     this.#finish(target, true);
   }
 
-  /** @param target what to stop here: the id of a process, 0 for this process's group, or null for nothing */
+  /**
+   * @param target what to stop here: the id of a process, 0 for this process's group, or null for
+   *   nothing
+   */
   #finish(target: number | null, mayBeStopped: boolean): void {
     if (this.#state === 'closed') return;
     if (target !== null) {
       this.#lender?.onStop();
       process.off('SIGTSTP', this.#onSignal);
-      // This returns after `fg` or `bg`, or at once if no shell with job control is above this process.
+      // This returns after `fg` or `bg`, or at once if no shell with job control is above this
+      // process.
       process.kill(target, 'SIGTSTP');
       process.on('SIGTSTP', this.#onSignal);
     }
@@ -98,14 +122,19 @@ export class Suspension {
 export const LEAVE_KEYS = 'Ctrl-P Ctrl-Q';
 const CTRL_P = 0x10;
 const CTRL_Q = 0x11;
-/** How long a Ctrl-P is kept from the program, in case Ctrl-Q follows. A later Ctrl-Q still leaves the job. */
+/**
+ * How long a Ctrl-P is kept from the program, in case Ctrl-Q follows. A later Ctrl-Q still leaves
+ * the job.
+ */
 const HOLD_MS = 400;
 
 type KeyHandler = (keys: Uint8Array) => void;
 
 /**
- * Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all others on.
- * @param holds whether to delay Ctrl-P by HOLD_MS; false if it is in constant use, as in a shell, and must not lag
+ * Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all
+ * others on.
+ * @param holds whether to delay Ctrl-P by HOLD_MS; false if it is in constant use, as in a shell,
+ *   and must not lag
  */
 export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boolean): KeyHandler {
   let sawCtrlP = false;
@@ -133,16 +162,23 @@ export function watchLeaveKeys(pass: KeyHandler, leave: () => void, holds: boole
 const POLL_MS = 100;
 /** Output that follows a pause of this length may be a prompt, even if it is a whole line. */
 const QUIET_MS = 1000;
-/** Limits how often the job's node is asked whether the command reads input, since each request starts a process. */
+/**
+ * Limits how often the job's node is asked whether the command reads input, since each request
+ * starts a process.
+ */
 const POLLS_PER_S = 2;
 const POLL_BURST = 12;
-/** The longest delay of a possible prompt while the job's node is asked. It keeps a password from being echoed here. */
+/**
+ * The longest delay of a possible prompt while the job's node is asked. It keeps a password from
+ * being echoed here.
+ */
 const PROMPT_MS_MAX = 1000;
 const PERMANENT_CODES: readonly string[] = ['protocol_mismatch', 'not_permitted', 'bad_argument'];
 
 /**
- * Detects when a command first reads from its terminal. Until then the client reads no keys, because keys that were
- * read can't be put back: this way, a line that the user types ahead is left for the user's shell.
+ * Detects when a command first reads from its terminal. Until then the client reads no keys,
+ * because keys that were read can't be put back: this way, a line that the user types ahead is left
+ * for the user's shell.
  */
 export class ReadDetector {
   readonly #steer: Steer;
@@ -187,7 +223,8 @@ export class ReadDetector {
   async #checkReading(): Promise<void> {
     const isReading = await this.#steer({ act: 'look', asks_reading: true }).then(
       (steered) => steered.is_reading ?? true,
-      // If the node can never answer, assume that the command reads. Otherwise it has ended, or a retry may succeed.
+      // If the node can never answer, assume that the command reads. Otherwise it has ended, or a
+      // retry may succeed.
       (error: unknown) => !(error instanceof MeshError) || PERMANENT_CODES.includes(error.code),
     );
     if (isReading && !this.#abort.signal.aborted) this.#onRead();

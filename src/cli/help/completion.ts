@@ -1,4 +1,5 @@
-// Tab completion: works out what may follow in a command line, including the names of nodes and jobs.
+// Tab completion: works out what may follow in a command line, including the names of nodes and
+// jobs.
 import type { Command } from 'commander';
 import { MeshError, VERSION } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
@@ -10,11 +11,16 @@ import zsh from './complete.zsh' with { type: 'text' };
 import { CliCommand, type Connect, withApi } from '../command-context.ts';
 import { printLine, printText } from '../output.ts';
 
-/** The completion script of each shell. The scripts ask `meshwork complete` for the candidates at the cursor. */
+/**
+ * The completion script of each shell. The scripts ask `meshwork complete` for the candidates at
+ * the cursor.
+ */
 const COMPLETION_SCRIPTS = new Map(Object.entries({ bash, zsh, fish }));
 const SHELLS = [...COMPLETION_SCRIPTS.keys()];
 
-/** What may follow in a command line. The shell itself completes files, folders and other programs. */
+/**
+ * What may follow in a command line. The shell itself completes files, folders and other programs.
+ */
 type Completion =
   | { readonly kind: 'words'; readonly words: readonly Candidate[] }
   | { readonly kind: 'files' | 'folders' }
@@ -44,7 +50,10 @@ const capabilities = async (api: ApiClient): Promise<readonly Candidate[]> =>
 
 type Source = Completion | ((api: ApiClient) => Promise<readonly Candidate[]>);
 
-/** Where the values of an option or argument come from, by its name in the help, such as `node` of `--on <node>`. */
+/**
+ * Where the values of an option or argument come from, by its name in the help, such as `node` of
+ * `--on <node>`.
+ */
 const SOURCES: Readonly<Record<string, Source>> = {
   node: nodes,
   job: jobs,
@@ -58,7 +67,10 @@ const SOURCES: Readonly<Record<string, Source>> = {
   shell: oneOf(wordsOf(...SHELLS)),
 };
 
-/** Finds what can complete a command line. `words` are those after `meshwork`; the last one is empty or incomplete. */
+/**
+ * Finds what can complete a command line. `words` are those after `meshwork`; the last one is empty
+ * or incomplete.
+ */
 async function completionOf(
   program: Command,
   words: readonly string[],
@@ -103,18 +115,25 @@ function innermost(command: Command, own: readonly string[]): Command {
   return part === undefined || command.parent === null ? command : innermost(part, own);
 }
 
-/** Finds the values of an option or argument. @param flags such as `--on <node>` */
+/**
+ * Finds the values of an option or argument.
+ * @param flags such as `--on <node>`
+ */
 async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
   const source = Object.hasOwn(SOURCES, name) ? SOURCES[name] : undefined;
   if (typeof source !== 'function') return source ?? oneOf([]);
-  // Errors are ignored, as when no daemon runs: a message would appear in the middle of the user's command line.
+  // Errors are ignored, as when no daemon runs: a message would appear in the middle of the user's
+  // command line.
   return oneOf((await withApi(connect, source).catch(nullIfRefused)) ?? []);
 }
 
 const ABOUT_CHARS_MAX = 80;
 
-/** Makes a line for each candidate that begins with `last`, or one like `:files` for the shell's own completion. */
+/**
+ * Makes a line for each candidate that begins with `last`, or one like `:files` for the shell's own
+ * completion.
+ */
 function completionText(completion: Completion, last: string): string {
   if (completion.kind === 'command') return `:command ${completion.at}\n`;
   if (completion.kind !== 'words') return `:${completion.kind}\n`;
@@ -209,7 +228,10 @@ const examplesFor = (command: Command): readonly string[] =>
     '.fi',
   ]);
 
-/** Escapes characters that roff would interpret, such as a dot at the start, or a hyphen that may become a dash. */
+/**
+ * Escapes characters that roff would interpret, such as a dot at the start, or a hyphen that may
+ * become a dash.
+ */
 const escapeRoff = (plain: string): string =>
   plain
     .replaceAll('\\', '\\e')

@@ -1,6 +1,8 @@
 import { type Command, type CommanderError, Help, type HelpConfiguration } from 'commander';
 
-/** The headings of `meshwork --help`, with their commands in the order in which people need them. */
+/**
+ * The headings of `meshwork --help`, with their commands in the order in which people need them.
+ */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Daily use:': [
     'run',
@@ -28,7 +30,10 @@ const REST = 'Other:';
 const withoutAlias = (text: string, command: Command): string =>
   text.replace(`${command.name()}|${command.alias()}`, command.name());
 
-/** Commander would write `jobs|ps`, but scripts take the first word of a line of the help for a command's name. */
+/**
+ * Commander would write `jobs|ps`, but scripts take the first word of a line of the help for a
+ * command's name.
+ */
 export const HELP: HelpConfiguration = {
   showGlobalOptions: true,
   subcommandTerm: (command) => withoutAlias(new Help().subcommandTerm(command), command),
@@ -50,7 +55,10 @@ export function groupCommands(program: Command): void {
   }
 }
 
-/** Never suggested for a typo, since users follow suggestions blindly: these are hard to undo or skip a prompt. */
+/**
+ * Never suggested for a typo, since users follow suggestions blindly: these are hard to undo or
+ * skip a prompt.
+ */
 const NEVER_SUGGESTED: ReadonlySet<string> = new Set(
   `revoke leave down cancel stop kill undo apply rm uninstall close promote
   --purge --force --remove --clean --yes`.split(/\s+/),

@@ -12,7 +12,10 @@ interface Item {
 
 const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
 
-/** GNU parallel's placeholders, except that `{/}` of `dir/` is `dir`, so that `rm -r out/{/}` can't delete `out`. */
+/**
+ * GNU parallel's placeholders, except that `{/}` of `dir/` is `dir`, so that `rm -r out/{/}` can't
+ * delete `out`.
+ */
 const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{}': ({ arg }) => arg,
   '{.}': ({ arg }) => withoutExtension(arg),
@@ -22,13 +25,22 @@ const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{#}': ({ seq }) => String(seq),
   '{%}': ({ slot }) => String(slot),
 };
-/** Matches `{}` anywhere, and the other placeholders only outside of `${…}`, where they would be shell syntax. */
+/**
+ * Matches `{}` anywhere, and the other placeholders only outside of `${…}`, where they would be
+ * shell syntax.
+ */
 const PLACEHOLDER = /(\{\}|(?=\{)(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
-/** GNU parallel's placeholders that `map` does not support: `{1}`, `{2/.}`, `{= perl =}` and those of `--plus`. */
+/**
+ * GNU parallel's placeholders that `map` does not support: `{1}`, `{2/.}`, `{= perl =}` and those
+ * of `--plus`.
+ */
 const UNSUPPORTED =
   /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
 
-/** The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte for byte. */
+/**
+ * The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte
+ * for byte.
+ */
 export class CommandTemplate {
   /** Words that look like placeholders but are not supported, and so are left unchanged. */
   readonly unsupported: readonly string[];
@@ -42,7 +54,8 @@ export class CommandTemplate {
   constructor(command: readonly string[]) {
     const line = command.length === 1 ? command[0] : undefined;
     const isAdded = !command.some((word) => PLACEHOLDER.test(word));
-    // Without a placeholder, append `{}`. Trailing newlines are cut first, or the argument would run as a command.
+    // Without a placeholder, append `{}`. Trailing newlines are cut first, or the argument would
+    // run as a command.
     const words = !isAdded
       ? command
       : line === undefined
@@ -59,12 +72,18 @@ export class CommandTemplate {
     );
   }
 
-  /** Says why the item's values can't be quoted safely where their placeholders stand; null if they can. */
+  /**
+   * Says why the item's values can't be quoted safely where their placeholders stand; null if they
+   * can.
+   */
   faultOf(item: Item): string | null {
     return this.#line?.faultOf(this.#valuesInLine(item)) ?? null;
   }
 
-  /** The command with the item's values filled in. It must not be run if `faultOf` reports a fault for the item. */
+  /**
+   * The command with the item's values filled in. It must not be run if `faultOf` reports a fault
+   * for the item.
+   */
   wordsFor(item: Item): string[] {
     if (this.#line !== null) return [this.#line.filledWith(this.#valuesInLine(item))];
     return this.#words.map((parts) =>

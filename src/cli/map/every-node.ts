@@ -1,4 +1,5 @@
-// `meshwork run --on all`: runs a command on every node, and prints the output of one node after the other.
+// `meshwork run --on all`: runs a command on every node, and prints the output of one node after
+// the other.
 import { homedir } from 'node:os';
 import { escapeControls, MeshError, NEWLINE } from '../../util/index.ts';
 import type {
@@ -31,7 +32,10 @@ import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 
 const ALL = 'all';
 
-/** The status of the mesh if `--on all` means every node; else null, as when a node is really named `all`. */
+/**
+ * The status of the mesh if `--on all` means every node; else null, as when a node is really named
+ * `all`.
+ */
 export async function meshIfAll(
   connect: Connect,
   { on, isShell }: JobOptions,
@@ -43,7 +47,10 @@ export async function meshIfAll(
     : status;
 }
 
-/** `run --on all`: runs the command in parallel on each node that accepts jobs. @returns the highest exit code */
+/**
+ * `run --on all`: runs the command in parallel on each node that accepts jobs.
+ * @returns the highest exit code
+ */
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
   const other = (['tty', 'trace', 'background'] as const).find((name) => options[name] === true);
@@ -73,7 +80,10 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   return round.exitCode;
 }
 
-/** Pins the job to a node. Only ports that lead `back` here are tunnelled: the job on this node may need the others. */
+/**
+ * Pins the job to a node. Only ports that lead `back` here are tunnelled: the job on this node may
+ * need the others.
+ */
 const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
   ports: 'back',
   ...spec,
@@ -97,7 +107,10 @@ async function nodesMissingCwd(
   );
 }
 
-/** The nodes to run on: this one, then the others by name. Unreachable ones are included, so they count as failed. */
+/**
+ * The nodes to run on: this one, then the others by name. Unreachable ones are included, so they
+ * count as failed.
+ */
 function eligibleNodes({ nodes, local_node: self }: StatusReport): {
   nodes: NodeReport[];
   notices: string[];
@@ -145,7 +158,10 @@ function endOf(run: RunReport): string {
     : (run.signal ?? run.reason ?? 'unknown');
 }
 
-/** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
+/**
+ * Runs one job on each node. The output of one node at a time is shown live, and that of the others
+ * waits.
+ */
 async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   const spool = new Spool();
   const reach = new LinkReporter(printDimError);
@@ -160,7 +176,8 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
     ...plan,
     outputOf: () => new SpooledJob(spool, () => undefined, reach),
     width: plan.items.length,
-    // The jobs get no batch id, so each is treated like a job of `run`: a light command needs no slot.
+    // The jobs get no batch id, so each is treated like a job of `run`: a light command needs no
+    // slot.
     areAlone: true,
     print: async (job) => {
       const run = await (json ? withJsonOutput(job) : printOutput(job, () => end('SIGPIPE')));
@@ -191,7 +208,9 @@ async function withJsonOutput({
   return withOutput(await ended, stdout, stderr);
 }
 
-/** Prints a job's output under the name of its node, and ends the last line if the command has not. */
+/**
+ * Prints a job's output under the name of its node, and ends the last line if the command has not.
+ */
 async function printOutput(
   { item, output, ended }: BatchJob<NodeReport, SpooledJob>,
   onGone: () => void,

@@ -5,7 +5,10 @@ import type { RunReport } from '../../client/run-reports.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import { writeWhole } from '../../platform/descriptors.ts';
 
-/** The header of GNU parallel's `--joblog`. `map` writes the same format, so that the same tools can read it. */
+/**
+ * The header of GNU parallel's `--joblog`. `map` writes the same format, so that the same tools can
+ * read it.
+ */
 const HEADER = 'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand';
 const COLUMNS = HEADER.split('\t').length;
 const RUNTIME_WIDTH = 10;
@@ -27,7 +30,10 @@ interface JoblogOutcome {
   readonly command: string;
 }
 
-/** Formats one line, without its newline. Newlines in the command become NUL bytes, as in GNU parallel. */
+/**
+ * Formats one line, without its newline. Newlines in the command become NUL bytes, as in GNU
+ * parallel.
+ */
 export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntry): string {
   const start = (startMs / MS_PER_SECOND).toFixed(3);
   const runtime = (runtimeMs / MS_PER_SECOND).toFixed(3).padStart(RUNTIME_WIDTH);
@@ -47,7 +53,10 @@ export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntr
   ].join('\t');
 }
 
-/** The columns Exitval and Signal. After a signal, Exitval is 0. A cancelled job counts as ended by SIGTERM. */
+/**
+ * The columns Exitval and Signal. After a signal, Exitval is 0. A cancelled job counts as ended by
+ * SIGTERM.
+ */
 export function joblogEnd(result: RunReport): {
   readonly exitCode: number;
   readonly signal: number;
@@ -59,7 +68,10 @@ export function joblogEnd(result: RunReport): {
   return signal > 0 ? { exitCode: 0, signal } : { exitCode: exitCodeOf(result), signal: 0 };
 }
 
-/** Reads the results in a joblog of meshwork or GNU parallel, by job number. `cut` is an incomplete last line or ''. */
+/**
+ * Reads the results in a joblog of meshwork or GNU parallel, by job number. `cut` is an incomplete
+ * last line or ''.
+ */
 export function parseJoblog(
   text: string,
   path: string,
@@ -96,14 +108,20 @@ export function parseJoblog(
   return { jobs, cut };
 }
 
-/** The file of `map --joblog`: one line for each ended job, from which `--resume-failed` learns what to run again. */
+/**
+ * The file of `map --joblog`: one line for each ended job, from which `--resume-failed` learns what
+ * to run again.
+ */
 export class Joblog {
   /** How jobs ended in earlier runs, if this run resumes them; else empty. */
   readonly earlier: ReadonlyMap<number, JoblogOutcome>;
   readonly #path: string;
   readonly #fd: number;
 
-  /** Opens the log, and empties it unless `resume` is set, as GNU parallel does. Any other kind of file is refused. */
+  /**
+   * Opens the log, and empties it unless `resume` is set, as GNU parallel does. Any other kind of
+   * file is refused.
+   */
   constructor(path: string, resume: boolean) {
     this.#path = path;
     let fd: number | null = null;
@@ -120,7 +138,8 @@ export class Joblog {
       const text = size === 0 ? '' : readFileSync(path, 'utf8');
       const { jobs, cut } = parseJoblog(text, path);
       const kept = resume ? text.slice(0, text.length - cut.length) : '';
-      // Truncate an incomplete last line, left by a killed writer, or the next line would be joined to it.
+      // Truncate an incomplete last line, left by a killed writer, or the next line would be joined
+      // to it.
       if (kept !== text) ftruncateSync(fd, Buffer.byteLength(kept));
       if (kept === '') writeSync(fd, `${HEADER}\n`);
       else if (!kept.endsWith('\n')) writeSync(fd, '\n');
@@ -133,7 +152,9 @@ export class Joblog {
     }
   }
 
-  /** Appends a job's line. If writing fails, as on a full disk, the partial line is removed again. */
+  /**
+   * Appends a job's line. If writing fails, as on a full disk, the partial line is removed again.
+   */
   append(entry: JoblogEntry): void {
     const stat = fstatSync(this.#fd);
     const line = Buffer.from(`${joblogLine(entry)}\n`);

@@ -7,14 +7,16 @@ import { losslessText, KIB } from '../../util/index.ts';
 export const ARGUMENT_BYTES_MAX = 128 * KIB;
 
 /**
- * Reads arguments from a stream, no faster than they are needed. One that is too long is cut to a byte more than
- * ARGUMENT_BYTES_MAX, and the caller has to refuse it. Lines are read as text, and blank ones are skipped.
+ * Reads arguments from a stream, no faster than they are needed. One that is too long is cut to a
+ * byte more than ARGUMENT_BYTES_MAX, and the caller has to refuse it. Lines are read as text, and
+ * blank ones are skipped.
  */
 export async function* argumentsIn(
   stream: Readable,
   end: '\n' | '\0',
 ): AsyncGenerator<string, void, undefined> {
-  // If there are LFs, a CR may belong to a name. So CRs end lines only in an input whose beginning has no LF.
+  // If there are LFs, a CR may belong to a name. So CRs end lines only in an input whose beginning
+  // has no LF.
   let ends: string | RegExp | null = end === '\0' ? end : null;
   let rest = '';
   function* argumentsOf(parts: readonly string[]): Generator<string, void, undefined> {
@@ -38,7 +40,9 @@ export async function* argumentsIn(
   if (rest !== '') yield* argumentsOf(rest.split(ends ?? '\r'));
 }
 
-/** UTF-16 begins with a byte-order mark, or has a null byte beside each character of its first line. */
+/**
+ * UTF-16 begins with a byte-order mark, or has a null byte beside each character of its first line.
+ */
 const UTF16 = {
   'utf-16le': /^(\xff\xfe|([^\0]\0)*[\r\n]\0)/,
   'utf-16be': /^(\xfe\xff|(\0[^\0])*\0[\r\n])/,

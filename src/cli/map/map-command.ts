@@ -1,4 +1,5 @@
-// `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread over the mesh.
+// `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread
+// over the mesh.
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
@@ -42,10 +43,16 @@ export interface MapOptions extends JobOptions {
   readonly resumeFailed?: boolean;
 }
 
-/** How many jobs are submitted at once without `-j`. That is more than a small mesh has slots; the rest are queued. */
+/**
+ * How many jobs are submitted at once without `-j`. That is more than a small mesh has slots; the
+ * rest are queued.
+ */
 const PARALLEL_DEFAULT = 64;
 
-/** Runs `map`. The words are the command, `:::` and its arguments; without `:::`, each line of stdin is an argument */
+/**
+ * Runs `map`. The words are the command, `:::` and its arguments; without `:::`, each line of stdin
+ * is an argument
+ */
 export async function mapCommand(
   { connect, words, json }: CliContext,
   options: MapOptions,
@@ -152,7 +159,10 @@ interface Argument {
   slot: number;
 }
 
-/** The batch of one `map`: prints the output grouped by job and in the order of the arguments, and keeps the joblog. */
+/**
+ * The batch of one `map`: prints the output grouped by job and in the order of the arguments, and
+ * keeps the joblog.
+ */
 export class MapBatch {
   readonly #plan: MapPlan;
   readonly #spool: Spool;
@@ -173,14 +183,16 @@ export class MapBatch {
     this.#spool = spool;
     this.#batch = new Batch<Argument, SpooledJob>(api, {
       items: this.#arguments(),
-      // With this, the batch looks up how long each command took before, for the order and for the time left.
+      // With this, the batch looks up how long each command took before, for the order and for the
+      // time left.
       commandOf:
         width > 1 || bar !== null ? (item) => commandText(command.wordsFor(item)) : undefined,
       specOf: (item) => this.#specOf(item),
       outputOf: () => new SpooledJob(spool, (notice) => this.#announce(notice), this.#reach),
       cwd,
       width,
-      // No groups if the command uses `{%}`: more items would be under way than there are slot numbers.
+      // No groups if the command uses `{%}`: more items would be under way than there are slot
+      // numbers.
       groups: plan.groups === true && !command.hasSlot,
       halt,
       onHalt: (failed, finished) => {
@@ -193,11 +205,15 @@ export class MapBatch {
     });
   }
 
-  /** @returns the exit code: that of the signal that ended the batch, else the number of failed jobs, at most 101 */
+  /**
+   * @returns the exit code: that of the signal that ended the batch, else the number of failed
+   *   jobs, at most 101
+   */
   async run(): Promise<number> {
     const timer = setInterval(() => {
       this.#showProgress(false);
-      // The job to print next may be back in the queue. Then wake the blocked outputs, since it may need their slots.
+      // The job to print next may be back in the queue. Then wake the blocked outputs, since it may
+      // need their slots.
       if (this.#spool.mustOverflow()) this.#spool.wake();
     }, PROGRESS_MS);
     try {
@@ -219,7 +235,10 @@ export class MapBatch {
       : signalExitCode(this.#signal);
   }
 
-  /** Ends all running jobs and starts no more. Their output so far is still printed, if it has a reader. */
+  /**
+   * Ends all running jobs and starts no more. Their output so far is still printed, if it has a
+   * reader.
+   */
   end(signal: StopSignal | 'SIGPIPE'): void {
     this.#signal ??= signal;
     this.#batch.stop(signal === 'SIGPIPE' ? true : signal);
@@ -265,7 +284,8 @@ export class MapBatch {
       );
     const fault = this.#plan.command.faultOf(item);
     if (fault !== null) throw new MeshError('bad_argument', `${fault}; it was not run`);
-    // Only ports that lead `back` here are tunnelled, since a job that runs here may need to listen on the others.
+    // Only ports that lead `back` here are tunnelled, since a job that runs here may need to listen
+    // on the others.
     return { ports: 'back', ...this.#plan.specOf(this.#plan.command.wordsFor(item)) };
   }
 
@@ -290,7 +310,10 @@ export class MapBatch {
     });
   }
 
-  /** Prints a job's output when it has ended, or live from now on if the spool has no space for later jobs. */
+  /**
+   * Prints a job's output when it has ended, or live from now on if the spool has no space for
+   * later jobs.
+   */
   async #print(job: BatchJob<Argument, SpooledJob>): Promise<void> {
     const sink = this.#plan.json ? this.#jsonSink(job.item.arg) : this.#textSink(job.item.arg);
     this.#spool.mustOverflow = () => !job.hasBegun;
@@ -298,14 +321,16 @@ export class MapBatch {
       this.#spool.whenFull(resolve);
       void job.ended.then(() => resolve());
     });
-    // A slow job may run twice at once (`--idempotent`). Only one output can be printed, so the second is cancelled.
+    // A slow job may run twice at once (`--idempotent`). Only one output can be printed, so the
+    // second is cancelled.
     job.keepOneCopy();
     try {
       if (this.#signal !== 'SIGPIPE') {
         await job.output.stdout.drain(sink.stdout);
         await job.output.stderr.drain(sink.stderr);
         const run = await job.ended;
-        // An item that was cancelled before it became a job is not reported here. It counts as not started.
+        // An item that was cancelled before it became a job is not reported here. It counts as not
+        // started.
         if (run.job_id !== null || run.reason !== 'cancelled') sink.end(run);
       }
     } catch {
@@ -317,7 +342,10 @@ export class MapBatch {
     this.#spool.mustOverflow = () => false;
   }
 
-  /** Prints output at once, as text. `#print` passes a job's output on only when it is the job's turn. */
+  /**
+   * Prints output at once, as text. `#print` passes a job's output on only when it is the job's
+   * turn.
+   */
   #textSink(arg: string): Sink {
     const writerTo = (stream: OutStream): OutputHandler =>
       this.#plan.tag ? tagged(`${arg}\t`, stream) : (bytes) => writeTo(stream, bytes);

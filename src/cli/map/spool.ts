@@ -13,7 +13,10 @@ interface SpoolLimits {
 }
 
 const LIMITS: SpoolLimits = { memoryBytesMax: 16 * MIB, fileBytesMax: 2 * GIB };
-/** If the disk is full and the jobs must not be blocked, the memory limit is multiplied by this factor. */
+/**
+ * If the disk is full and the jobs must not be blocked, the memory limit is multiplied by this
+ * factor.
+ */
 const OVERFLOW_FACTOR = 32;
 const BLOCK_BYTES = 64 * KIB;
 
@@ -22,11 +25,15 @@ type Piece =
   | { readonly kind: 'block'; readonly block: number; readonly size: number };
 
 /**
- * Buffers the output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, the jobs are
- * blocked. But the job to print next may need their slots, so until it has begun, the spool exceeds its limits.
+ * Buffers the output of `map`'s jobs until it is printed, in memory or a temporary file. If both
+ * are full, the jobs are blocked. But the job to print next may need their slots, so until it has
+ * begun, the spool exceeds its limits.
  */
 export class Spool {
-  /** Set by the caller: whether the job to print next has not begun. Call `wake` when this becomes true. */
+  /**
+   * Set by the caller: whether the job to print next has not begun. Call `wake` when this becomes
+   * true.
+   */
   mustOverflow: () => boolean = () => false;
   /** Whether `keep` has run out of space, and none has been freed since. */
   full = false;
@@ -44,13 +51,19 @@ export class Spool {
     this.#limits = limits;
   }
 
-  /** Calls `listener` when the spool is full, or at once if it is already. Replaces earlier listeners. */
+  /**
+   * Calls `listener` when the spool is full, or at once if it is already. Replaces earlier
+   * listeners.
+   */
   whenFull(listener: () => void): void {
     this.#onFull = listener;
     if (this.full) listener();
   }
 
-  /** Stores a piece of output of at most BLOCK_BYTES. @returns null if there is no space */
+  /**
+   * Stores a piece of output of at most BLOCK_BYTES.
+   * @returns null if there is no space
+   */
   keep(bytes: Uint8Array): Piece | null {
     const { memoryBytesMax, fileBytesMax } = this.#limits;
     const piece =
@@ -104,7 +117,10 @@ export class Spool {
     return bytes;
   }
 
-  /** Settles when there may be space again. Rejects if even the overflow is full, since the wait might never end. */
+  /**
+   * Settles when there may be space again. Rejects if even the overflow is full, since the wait
+   * might never end.
+   */
   whenSpaceIsFree(): Promise<void> {
     if (!this.mustOverflow()) return new Promise((resolve) => this.#waiting.push(resolve));
     return Promise.reject(
@@ -130,12 +146,18 @@ function openFile(): { folder: string; fd: number } {
   return { folder, fd: openSync(join(folder, 'output'), 'wx+', 0o600) };
 }
 
-/** One output stream of a job. Its bytes are buffered until `drain` is called, and passed straight on after that. */
+/**
+ * One output stream of a job. Its bytes are buffered until `drain` is called, and passed straight
+ * on after that.
+ */
 export class SpooledOutput {
   readonly #spool: Spool;
   #pieces: Piece[] = [];
   #buffer = new HeadAndTail(BLOCK_BYTES, 0);
-  /** Set while a `push` waits for space. Later pushes wait for this promise, which keeps their order. */
+  /**
+   * Set while a `push` waits for space. Later pushes wait for this promise, which keeps their
+   * order.
+   */
   #blocked: Promise<void> | null = null;
   #write: OutputHandler | null = null;
   #discarded = false;
@@ -144,7 +166,10 @@ export class SpooledOutput {
     this.#spool = spool;
   }
 
-  /** Takes output; bytes that are kept are copied. @returns a promise if the sender must wait */
+  /**
+   * Takes output; bytes that are kept are copied.
+   * @returns a promise if the sender must wait
+   */
   push(bytes: Uint8Array): void | Promise<void> {
     if (this.#discarded) return;
     if (this.#blocked !== null) return this.#keepOrWriteLater(bytes.slice());
@@ -172,7 +197,10 @@ export class SpooledOutput {
     return waited;
   }
 
-  /** Stores as many bytes as fit. @returns how many */
+  /**
+   * Stores as many bytes as fit.
+   * @returns how many
+   */
   #keep(bytes: Uint8Array): number {
     for (let at = 0; at < bytes.byteLength;) {
       if (this.#buffer.totalBytes === BLOCK_BYTES && !this.#moveToSpool()) return at;

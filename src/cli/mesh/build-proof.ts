@@ -1,5 +1,6 @@
-// Shows that the build which runs here works: two scratch nodes of it pair on loopback, and one runs a job with files
-// for the other. They have homes and settings of their own, so the real node's slots, limits and load play no part.
+// Shows that the build which runs here works: two scratch nodes of it pair on loopback, and one
+// runs a job with files for the other. They have homes and settings of their own, so the real
+// node's slots, limits and load play no part.
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -24,7 +25,9 @@ const CONTENT = 'there and back\n';
 
 type NodeName = (typeof NODES)[number];
 
-/** The two nodes and their project, in one temporary folder that also serves as their user's home. */
+/**
+ * The two nodes and their project, in one temporary folder that also serves as their user's home.
+ */
 class ScratchMesh {
   readonly #folder = realpathSync(mkdtempSync(SCRATCH_PREFIX));
   readonly #facts = join(this.#folder, 'facts.json');
@@ -46,7 +49,11 @@ class ScratchMesh {
     }
   }
 
-  /** Runs a command of the build at one node. @returns its stdout @throws MeshError if it fails, or once `late` aborts */
+  /**
+   * Runs a command of the build at one node.
+   * @returns its stdout
+   * @throws MeshError if it fails, or once `late` aborts
+   */
   async must(
     name: NodeName,
     words: readonly string[],
@@ -110,7 +117,10 @@ class ScratchMesh {
   }
 }
 
-/** Takes a few seconds, and leaves nothing behind. @throws MeshError that says which step failed */
+/**
+ * Takes a few seconds, and leaves nothing behind.
+ * @throws MeshError that says which step failed
+ */
 export async function proveBuild(cliPath: string): Promise<void> {
   const mesh = new ScratchMesh(cliPath);
   const late = AbortSignal.timeout(PROOF_MS_MAX);

@@ -57,7 +57,10 @@ function verdictOf(checks: readonly Check[]): string {
   return advised === 0 ? 'All is well.' : 'All is well. Lines with → are advice.';
 }
 
-/** The output of `doctor`: each check under its node's name, with its remedy. Wraps to `columns`, unless null. */
+/**
+ * The output of `doctor`: each check under its node's name, with its remedy. Wraps to `columns`,
+ * unless null.
+ */
 export function doctorView(checks: readonly Check[], columns: number | null, paint: Paint): string {
   const width = Math.max(...checks.map(({ name }) => displayWidth(name)));
   const indent = ' '.repeat(width + MARK.length + GAP.length);
@@ -104,7 +107,10 @@ async function verifyCommand({ home, json, connect }: CliContext): Promise<numbe
   return ok ? 0 : EXIT_TAMPERED;
 }
 
-/** The hash of the daemon's last audit line. Null if no daemon answers; a truncated log then goes unnoticed. */
+/**
+ * The hash of the daemon's last audit line. Null if no daemon answers; a truncated log then goes
+ * unnoticed.
+ */
 const lastHash = (connect: Connect): Promise<string | null> =>
   askDaemon(connect, 'doctor', {}).then((report) => report.audit_last, nullIfRefused);
 

@@ -46,7 +46,10 @@ export function addMemberCommands(program: CliCommand): void {
     .runs(revokeCommand);
 }
 
-/** `rename`: writes the name to the settings, and to the flags of the daemon or its service, which override them. */
+/**
+ * `rename`: writes the name to the settings, and to the flags of the daemon or its service, which
+ * override them.
+ */
 async function renameCommand(context: CliContext, name: string): Promise<void> {
   const { home, cliPath } = context;
   if (!isNodeName(name))
@@ -79,7 +82,10 @@ async function renameCommand(context: CliContext, name: string): Promise<void> {
   ]);
 }
 
-/** Returns this node's present name. @throws MeshError `refused` if another node in reach has the `wanted` name */
+/**
+ * Returns this node's present name.
+ * @throws MeshError `refused` if another node in reach has the `wanted` name
+ */
 async function nameBeforeRename(api: ApiClient, wanted: string): Promise<string> {
   const { nodes, local_node: self } = await api.call('status', {});
   // `--on` ignores case, so two names that differ only in case would be mixed up.
@@ -117,7 +123,10 @@ async function revokeCommand(
   ]);
 }
 
-/** Asks the user to confirm, unless the daemon will refuse anyway. @returns the id of the node to revoke */
+/**
+ * Asks the user to confirm, unless the daemon will refuse anyway.
+ * @returns the id of the node to revoke
+ */
 async function confirmRevoke(context: CliContext, typed: string): Promise<string> {
   const status = await askDaemon(context.connect, 'status', {});
   const found = resolveNode(typed, status);
@@ -152,7 +161,10 @@ export function addDrainCommands(program: CliCommand): void {
     .runs((context, node?: string) => drainCommand(context, node, false));
 }
 
-/** `drain` and `undrain`. @param typed the node's name or id as the user typed it; undefined means this node */
+/**
+ * `drain` and `undrain`.
+ * @param typed the node's name or id as the user typed it; undefined means this node
+ */
 async function drainCommand(
   context: CliContext,
   typed: string | undefined,

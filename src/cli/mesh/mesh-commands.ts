@@ -175,7 +175,10 @@ async function requireFlags(api: ApiClient, options: UpOptions): Promise<void> {
   throw new MeshError('already_running', `${text}: ${remedy}`);
 }
 
-/** `down`: ends the daemon; `drain` lets jobs finish first. The service restarts it only at the next boot or login. */
+/**
+ * `down`: ends the daemon; `drain` lets jobs finish first. The service restarts it only at the next
+ * boot or login.
+ */
 async function downCommand(
   context: CliContext,
   { drain = false }: { readonly drain?: boolean },
@@ -196,7 +199,10 @@ async function downCommand(
   );
 }
 
-/** Warns of jobs that `down --drain` may wait for forever: those without a slot (shells, servers, `ports open`). */
+/**
+ * Warns of jobs that `down --drain` may wait for forever: those without a slot (shells, servers,
+ * `ports open`).
+ */
 async function warnOfEndlessJobs(api: ApiClient): Promise<void> {
   const [{ local_node: self }, { jobs }] = await Promise.all([
     api.call('status', {}),
@@ -211,7 +217,10 @@ async function warnOfEndlessJobs(api: ApiClient): Promise<void> {
 
 type InviteOptions = { readonly ttl?: string; readonly admin?: boolean; readonly for?: string };
 
-/** `invite`: prints just the token on stdout, and on stderr how to use it. `for` limits the membership. */
+/**
+ * `invite`: prints just the token on stdout, and on stderr how to use it. `for` limits the
+ * membership.
+ */
 async function inviteCommand(context: CliContext, options: InviteOptions): Promise<void> {
   const termMs = options.for === undefined ? undefined : termOf(options.for);
   const ttl = parseDuration(options.ttl ?? '10m');
@@ -236,7 +245,10 @@ async function inviteCommand(context: CliContext, options: InviteOptions): Promi
   if (!context.json) for (const line of [hint, ...notices]) process.stderr.write(`${line}\n`);
 }
 
-/** Reads the value of `--for`. @returns milliseconds */
+/**
+ * Reads the value of `--for`.
+ * @returns milliseconds
+ */
 function termOf(text: string): number {
   const ms = durationMs(text);
   if (ms !== null && ms >= TERM_DAYS_MIN * DAY_MS && ms <= TERM_DAYS_MAX * DAY_MS)
@@ -252,7 +264,10 @@ interface JoinOptions {
   readonly submitOnly?: boolean;
 }
 
-/** `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name` is a new name. */
+/**
+ * `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name`
+ * is a new name.
+ */
 async function joinCommand(
   context: CliContext,
   word: string | undefined,
@@ -298,10 +313,16 @@ interface LeaveOptions {
   readonly force?: boolean;
 }
 
-/** Flags for a daemon that is started only to leave the mesh: it accepts no links and connects to its peers itself. */
+/**
+ * Flags for a daemon that is started only to leave the mesh: it accepts no links and connects to
+ * its peers itself.
+ */
 export const NO_LISTEN_FLAGS = ['--listen', '127.0.0.1:0', '--no-mdns'];
 
-/** `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then removes the node. */
+/**
+ * `leave`: takes this node out of its mesh, into one of its own with a new key. `--purge` then
+ * removes the node.
+ */
 async function leaveCommand(context: CliContext, options: LeaveOptions): Promise<void> {
   const { purge = false, force = false } = options;
   if (purge && !existsSync(context.home.identity)) {
@@ -311,7 +332,8 @@ async function leaveCommand(context: CliContext, options: LeaveOptions): Promise
     return printAnswer(context, nothing, [`there is no node in ${context.home.path}`, ...rest]);
   }
   const isPassing = purge && !(await isDaemonRunning(context));
-  // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later starts.
+  // A daemon started only for this gets NO_LISTEN_FLAGS, unless a service would keep them for later
+  // starts.
   const flags = isPassing && (await installedService(context.home)) === null ? NO_LISTEN_FLAGS : [];
   const leave = (api: ApiClient) => api.call('leave', { force, purge });
   const left = await withDaemon(context, leave, { flags, isPassing, staysUp: !isPassing }).catch(
@@ -336,7 +358,10 @@ function refuseUncheckedWork({ home }: CliContext): void {
   throw new MeshError('refused', `${loss}. Nothing was changed. ${remedy}`);
 }
 
-/** Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws the error. */
+/**
+ * Lets `--purge --force` go on if the daemon can't start, such as on a full disk. Otherwise throws
+ * the error.
+ */
 async function leaveWithoutDaemon(
   context: CliContext,
   { purge, force }: LeaveOptions,
@@ -363,7 +388,10 @@ const isDaemonRunning = (context: CliContext): Promise<boolean> =>
     (error: unknown) => !hasCode(error, 'daemon_not_running'),
   );
 
-/** Ends the daemon and its service, and removes the node's files. @returns what was removed, for people */
+/**
+ * Ends the daemon and its service, and removes the node's files.
+ * @returns what was removed, for people
+ */
 export async function removeNode(context: CliContext): Promise<string> {
   const { home } = context;
   if (await isDaemonRunning(context)) await bringDown(await context.connect(), false);
@@ -381,7 +409,10 @@ export async function removeNode(context: CliContext): Promise<string> {
     : `${removed}. The service was changed by hand, so its text is kept in ${copy}`;
 }
 
-/** Copies a service's file to a new name, which no service manager reads. @returns that name */
+/**
+ * Copies a service's file to a new name, which no service manager reads.
+ * @returns that name
+ */
 function copyAside(file: string): string {
   const copy = `${file}.edited-${Date.now()}`;
   copyFileSync(file, copy, constants.COPYFILE_EXCL);
@@ -391,7 +422,10 @@ function copyAside(file: string): string {
 /** Longer than any token with all its addresses. */
 const TOKEN_CHARS_MAX = 4096;
 
-/** The token for `join`. If `word` is missing or `-`, the token is read from stdin, which other accounts can't see. */
+/**
+ * The token for `join`. If `word` is missing or `-`, the token is read from stdin, which other
+ * accounts can't see.
+ */
 export async function tokenOf(
   word: string | undefined,
   stdin: () => Readable & { isTTY?: boolean },
@@ -406,7 +440,10 @@ export async function tokenOf(
   throw new MeshError('bad_token', `the token is too long; nothing was changed. ${remedy}`);
 }
 
-/** Reads the token from stdin, asking for it at a terminal. Does not wait for the end of stdin, which may stay open. */
+/**
+ * Reads the token from stdin, asking for it at a terminal. Does not wait for the end of stdin,
+ * which may stay open.
+ */
 async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string> {
   if (stdin.isTTY === true) process.stderr.write('Token, as `meshwork invite` printed it: ');
   const { decodeToken } = await import('../../protocol/pairing.ts');
@@ -426,7 +463,10 @@ async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string>
   return tokenIn(text, isIncomplete).token;
 }
 
-/** Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while it is incomplete. */
+/**
+ * Reads the token at a text's start. A terminal may have wrapped it, so lines are joined while it
+ * is incomplete.
+ */
 function tokenIn(
   text: string,
   isIncomplete: (token: string) => boolean,
@@ -445,7 +485,10 @@ function tokenIn(
 const SUPERVISOR_MS_MAX = 30_000;
 const RECHECK_MS = 100;
 
-/** `restart`: a new daemon takes over, with the earlier flags and those given. Jobs run on in the runner meanwhile. */
+/**
+ * `restart`: a new daemon takes over, with the earlier flags and those given. Jobs run on in the
+ * runner meanwhile.
+ */
 async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
   const { api, jobs } = await restartDaemon(context, options);
   const { daemon } = api;
@@ -462,7 +505,10 @@ async function restartCommand(context: CliContext, options: UpOptions): Promise<
   );
 }
 
-/** What a daemon reports when it exits for a restart: how it was started, and how many of its jobs keep running. */
+/**
+ * What a daemon reports when it exits for a restart: how it was started, and how many of its jobs
+ * keep running.
+ */
 export type HandOver = ApiResults['restart'];
 
 /** Ends the daemon so that another one can take over. Its jobs run on. */
@@ -489,7 +535,8 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
     }
     if (isOfService) service.requireDiskSpace();
     const released = await handOver(before);
-    // `detached`: `up` started it in the background. One that is not ours is restarted by whatever started it.
+    // `detached`: `up` started it in the background. One that is not ours is restarted by whatever
+    // started it.
     return { ...released, isOurs: released.detached || isOfService };
   });
   const api = answer.isOurs
@@ -519,7 +566,10 @@ async function startAgain(
   }
 }
 
-/** Waits until a supervisor, such as systemd, has started the daemon. @throws MeshError after SUPERVISOR_MS_MAX */
+/**
+ * Waits until a supervisor, such as systemd, has started the daemon.
+ * @throws MeshError after SUPERVISOR_MS_MAX
+ */
 async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
   const api = await pollFor(
     () => context.connect().catch(nullIfDown),

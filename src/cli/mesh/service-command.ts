@@ -1,5 +1,6 @@
-// `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
-// A service `isForeign` if its file was changed by hand or is not meshwork's, and `requireOwnFile` then throws.
+// `meshwork service`: installs, shows and removes the systemd or launchd service that starts the
+// daemon. A service `isForeign` if its file was changed by hand or is not meshwork's, and
+// `requireOwnFile` then throws.
 import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
 import {
   checkSettings,
@@ -56,7 +57,10 @@ export function addServiceCommand(program: CliCommand): void {
     .runs(statusCommand);
 }
 
-/** `service install`: lets the service run the daemon from now on. If the daemon must restart, its jobs go on. */
+/**
+ * `service install`: lets the service run the daemon from now on. If the daemon must restart, its
+ * jobs go on.
+ */
 async function installCommand(
   context: CliContext,
   { system = false, force = false }: InstallOptions,
@@ -106,7 +110,10 @@ const startOf = ({ cliPath }: CliContext, service: SystemService, released: Hand
     ? { cliPath, env: { ...service.env, ...settingsOfEnv(process.env) } }
     : { cliPath, flags: released.flags, env: released.env };
 
-/** Checks that the service can be installed as asked. @throws MeshError `refused` with what to do instead */
+/**
+ * Checks that the service can be installed as asked.
+ * @throws MeshError `refused` with what to do instead
+ */
 async function requireInstallable(
   context: CliContext,
   service: SystemService,
@@ -133,7 +140,10 @@ async function requireInstallable(
   throw new MeshError('refused', `${text}. ${remedy}`);
 }
 
-/** Who started the daemon: this service, a command such as `up`, or a terminal or supervisor. Null if none runs. */
+/**
+ * Who started the daemon: this service, a command such as `up`, or a terminal or supervisor. Null
+ * if none runs.
+ */
 function runningDaemon(context: CliContext, service: SystemService): Promise<StartedBy | null> {
   return withApi(context.connect, async (api) => {
     if (service.isInstalled && (await service.host.state()).pid === api.daemon.pid)
@@ -188,7 +198,10 @@ const serviceFacts = (service: SystemService) => ({
   file: service.file,
 });
 
-/** `service uninstall`: a daemon that the service ran is restarted without the service. Its jobs keep running. */
+/**
+ * `service uninstall`: a daemon that the service ran is restarted without the service. Its jobs
+ * keep running.
+ */
 async function uninstallCommand(
   context: CliContext,
   { force: isForced = false }: InstallOptions,

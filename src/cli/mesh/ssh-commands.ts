@@ -1,4 +1,5 @@
-// `meshwork add` and `meshwork link`, by which machines that ssh reaches become nodes and stay linked.
+// `meshwork add` and `meshwork link`, by which machines that ssh reaches become nodes and stay
+// linked.
 import { connect } from 'node:net';
 import { once } from 'node:events';
 import { escapeControls, MeshError, messageOf, cliCommand } from '../../util/index.ts';
@@ -35,7 +36,10 @@ export function addAddCommand(program: CliCommand): void {
     .runs(addCommand);
 }
 
-/** `add`: makes a machine a node over ssh. After Ctrl-C all steps are undone, and the exit code is the signal's. */
+/**
+ * `add`: makes a machine a node over ssh. After Ctrl-C all steps are undone, and the exit code is
+ * the signal's.
+ */
 async function addCommand(context: CliContext, host: string, options: AddOptions): Promise<number> {
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);
@@ -82,7 +86,10 @@ export function addLinkCommand(program: CliCommand): void {
     .runs(linkCommand);
 }
 
-/** `link`: relays bytes between stdio and the daemon's port, for links through ssh. The two daemons encrypt them. */
+/**
+ * `link`: relays bytes between stdio and the daemon's port, for links through ssh. The two daemons
+ * encrypt them.
+ */
 async function linkCommand(context: CliContext): Promise<void> {
   if (process.stdin.isTTY) {
     const use = 'other nodes run `meshwork link` through ssh, and it has no use at a terminal';
@@ -92,7 +99,8 @@ async function linkCommand(context: CliContext): Promise<void> {
   const status = await askDaemon(context.connect, 'status', {});
   const [address = ''] = status.nodes.find(({ id }) => id === status.local_node)?.addresses ?? [];
   const { hostname, port } = new URL(`tcp://${address}`);
-  // The daemon drops a silent connection soon, so connect only once the other node has begun to talk.
+  // The daemon drops a silent connection soon, so connect only once the other node has begun to
+  // talk.
   const first = await new Promise<Buffer | null>((resolve) => {
     process.stdin.once('data', (bytes: Buffer) => {
       process.stdin.pause();

@@ -1,4 +1,5 @@
-// Checks the options of `meshwork up`, and compares them with the settings of a daemon that already runs.
+// Checks the options of `meshwork up`, and compares them with the settings of a daemon that already
+// runs.
 import { MeshError, NODE_NAME_CHARS_MAX, splitAtEquals } from '../../util/index.ts';
 import { mergedFlags } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
@@ -17,7 +18,10 @@ export interface UpOptions {
   readonly label?: readonly string[];
 }
 
-/** The flags as settings of the daemon. @throws MeshError `bad_argument` for a label without `=` */
+/**
+ * The flags as settings of the daemon.
+ * @throws MeshError `bad_argument` for a label without `=`
+ */
 export function daemonFlagsOf(options: UpOptions) {
   return {
     name: options.name,
@@ -39,7 +43,10 @@ function labelsOf(labels: readonly string[]): Record<string, string> {
   return Object.fromEntries(entries);
 }
 
-/** Checks `--slots` and `--label` in the client, since a running daemon never gets them. @throws `bad_argument` */
+/**
+ * Checks `--slots` and `--label` in the client, since a running daemon never gets them.
+ * @throws `bad_argument`
+ */
 export function checkUpFlags(options: UpOptions): void {
   labelsOf(options.label ?? []);
   if (options.slots !== undefined && !/^\d+$/.test(options.slots))
@@ -60,7 +67,10 @@ export function flagWords(options: UpOptions): string[] {
   ];
 }
 
-/** Merges the options into the flags of an earlier start, and returns command-line words. See `mergedFlags`. */
+/**
+ * Merges the options into the flags of an earlier start, and returns command-line words. See
+ * `mergedFlags`.
+ */
 export const withFlags = (earlier: readonly string[], options: UpOptions): string[] =>
   mergedFlags(earlier, flagWords(options));
 

@@ -1,4 +1,5 @@
-// `upgrade`: sends the package that runs here to other nodes, one after the other, and reports what became of each.
+// `upgrade`: sends the package that runs here to other nodes, one after the other, and reports what
+// became of each.
 import { randomUUID } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { Option } from 'commander';
@@ -46,7 +47,10 @@ import {
 } from '../../client/daemon-control.ts';
 import { handOver } from './mesh-commands.ts';
 
-/** Longer than a node needs to stop its daemon, give up on the new one or on its proof, and restart the old one. */
+/**
+ * Longer than a node needs to stop its daemon, give up on the new one or on its proof, and restart
+ * the old one.
+ */
 const RESULT_MS_MAX = 240_000;
 const RECHECK_MS = 250;
 const GOOD: readonly string[] = ['upgraded', 'same', 'newer'] satisfies UpgradeResult['outcome'][];
@@ -81,7 +85,10 @@ export function addUpgradeCommand(program: CliCommand): void {
     });
 }
 
-/** Upgrades the nodes that the user named in `typed`, or all others. @returns 1 if a node still has an older program */
+/**
+ * Upgrades the nodes that the user named in `typed`, or all others.
+ * @returns 1 if a node still has an older program
+ */
 function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<number> {
   return withApi(context.connect, async (api) => {
     const status = await api.call('status', {});
@@ -105,7 +112,8 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
       const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
       const result = await upgradeNode(node, program, send).catch(
         (error: unknown): UpgradeResult => {
-          // A node that is no admin still sends the request, so that the other node's audit log records the attempt.
+          // A node that is no admin still sends the request, so that the other node's audit log
+          // records the attempt.
           if (hasCode(error, 'not_permitted') && !isAdmin) throw error;
           return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
         },
@@ -122,7 +130,10 @@ function upgradeCommand(context: CliContext, typed: readonly string[]): Promise<
   });
 }
 
-/** Offers, sends and installs the package while the node answers `pending`. @throws MeshError only before any change */
+/**
+ * Offers, sends and installs the package while the node answers `pending`.
+ * @throws MeshError only before any change
+ */
 async function upgradeNode(
   { name, reachable, protocol }: NodeReport,
   { build, pack }: { readonly build: string; readonly pack: () => Buffer },
@@ -150,7 +161,8 @@ async function upgradeNode(
       bytes: packed.toString('base64', at, at + UPGRADE_PART_BYTES_MAX),
     });
   if (result.outcome !== 'pending') return result;
-  // From here on the node restarts, so a failed request counts as pending, and the result is polled for.
+  // From here on the node restarts, so a failed request counts as pending, and the result is polled
+  // for.
   const orPending = (error: unknown): UpgradeResult => ({
     outcome: 'pending',
     message: messageOf(error),
@@ -168,9 +180,10 @@ async function upgradeNode(
   return { outcome: 'failed', message };
 }
 
-// Installs a package that this node's daemon has received. The daemon starts this in a process of its own, which runs
-// the old program and outlives the daemon, so going back needs neither the new program nor another node.
-// The package keeps its path. So the link in the PATH, the service, shims and agents' settings all lead to the new one.
+// Installs a package that this node's daemon has received. The daemon starts this in a process of
+// its own, which runs the old program and outlives the daemon, so going back needs neither the new
+// program nor another node. The package keeps its path. So the link in the PATH, the service, shims
+// and agents' settings all lead to the new one.
 
 /** Leaves time to start the old daemon again before clients and other nodes give their jobs up. */
 const START_MS_MAX = 20_000;
@@ -180,7 +193,10 @@ const SOCKET_CLOSED_MS_MAX = 5000;
 
 type Report = (result: UpgradeResult) => Promise<unknown>;
 
-/** Installs the package on stdin, and tells the daemon how that ended. @param ticket `ID:ADMIN`, from the daemon */
+/**
+ * Installs the package on stdin, and tells the daemon how that ended.
+ * @param ticket `ID:ADMIN`, from the daemon
+ */
 async function installUpgrade(context: CliContext, ticket: string): Promise<number> {
   const [id = '', by = ''] = ticket.split(':');
   const report: Report = ({ outcome, message }) =>
@@ -202,7 +218,8 @@ async function installUpgrade(context: CliContext, ticket: string): Promise<numb
     const lock = await lockForUpgrade(root);
     try {
       clear();
-      // Copy the old package's permissions, so that accounts such as `exec.user` can read the new one, too.
+      // Copy the old package's permissions, so that accounts such as `exec.user` can read the new
+      // one, too.
       const umask = process.umask(~statSync(root).mode & 0o777);
       unpackProgram(packed, fresh);
       process.umask(umask);
@@ -221,7 +238,9 @@ async function installUpgrade(context: CliContext, ticket: string): Promise<numb
   }
 }
 
-/** @throws MeshError unless this process can start the next daemon, and the old one again if need be */
+/**
+ * @throws MeshError unless this process can start the next daemon, and the old one again if need be
+ */
 async function requireRestartable({ home, connect }: CliContext): Promise<void> {
   await checkSettings(home, {});
   const service = await installedService(home);
@@ -253,7 +272,10 @@ function exchange(root: string, next: string, aside: string): void {
   }
 }
 
-/** The socket of a killed daemon takes connections until the last of its threads has gone, and then cuts them off. */
+/**
+ * The socket of a killed daemon takes connections until the last of its threads has gone, and then
+ * cuts them off.
+ */
 async function whenSocketIsClosed(home: CliContext['home']): Promise<void> {
   const isSettled = (): Promise<true | null> =>
     connectDaemon(home.controlSocket, 'cli').then(
@@ -266,14 +288,18 @@ async function whenSocketIsClosed(home: CliContext['home']): Promise<void> {
   await pollFor(isSettled, RECHECK_MS, SOCKET_CLOSED_MS_MAX);
 }
 
-/** Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the old package. */
+/**
+ * Puts the new package in place and restarts the daemon. If the new daemon fails, rolls back to the
+ * old package.
+ */
 async function switchOver(
   { home, cliPath, connect }: CliContext,
   root: string,
   report: Report,
 ): Promise<void> {
   const { fresh, old } = upgradePaths(root);
-  // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile is a new one, too.
+  // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile
+  // is a new one, too.
   exchange(root, fresh, old);
   const released = await withApi(connect, handOver).catch((error: unknown) => {
     exchange(root, old, fresh);
@@ -288,7 +314,8 @@ async function switchOver(
     if (hasEnded) throw new MeshError('daemon_start_failed', 'it ended right after its start');
     const jobs =
       released.jobs_running === 0 ? '' : `; ${countOf(released.jobs_running, 'job')} ran on`;
-    // The new daemon answers this only after its build has proved itself, and with an error if that fails.
+    // The new daemon answers this only after its build has proved itself, and with an error if that
+    // fails.
     await report({
       outcome: 'upgraded',
       message: `went from version ${VERSION} to ${api.daemon.version}${jobs}`,

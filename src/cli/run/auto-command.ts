@@ -1,4 +1,5 @@
-// `run --auto`, which shims and hooks use: a command that needs no job, or can't get one, simply runs here.
+// `run --auto`, which shims and hooks use: a command that needs no job, or can't get one, simply
+// runs here.
 import { once } from 'node:events';
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -28,7 +29,10 @@ import { printError } from '../output.ts';
 import { lendScreen } from '../screen.ts';
 import { inOneLine } from './run-report.ts';
 
-/** How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter most. */
+/**
+ * How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter
+ * most.
+ */
 const ANSWER_MS_MAX = 5000;
 /** The longest explanation of why a command got no job, if stderr is not a terminal. */
 const CAUSE_CHARS_MAX = 135;
@@ -51,7 +55,10 @@ const OPTIONS_IN_PLACE: readonly string[] = [
 export const mayRunInPlace = (options: JobOptions): boolean =>
   options.auto === true && Object.keys(options).every((name) => OPTIONS_IN_PLACE.includes(name));
 
-/** Decides on `run --auto`: null to submit a job; else the reason to run the command directly, or '' to say nothing. */
+/**
+ * Decides on `run --auto`: null to submit a job; else the reason to run the command directly, or ''
+ * to say nothing.
+ */
 export async function whyInPlace({ connect, words, options }: JobCall): Promise<string | null> {
   const spec = jobSpecOf(words, options, false);
   if (process.env['MESHWORK'] === 'off') return '';
@@ -75,7 +82,10 @@ export async function whyInPlace({ connect, words, options }: JobCall): Promise<
   }
 }
 
-/** Whether the daemon says that the command `stays` here without a slot, as light and bound ones mostly do. */
+/**
+ * Whether the daemon says that the command `stays` here without a slot, as light and bound ones
+ * mostly do.
+ */
 async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
   // A daemon that is older than this program has no such request.
   return (await api.call('classify', { spec }).catch(nullOn('protocol_mismatch')))?.stays === true;
@@ -93,7 +103,10 @@ const REFUSALS: readonly string[] = [
   'protocol_mismatch',
 ];
 
-/** Why a job was refused before anything ran; null if it was not, or if it is not certain that nothing ran. */
+/**
+ * Why a job was refused before anything ran; null if it was not, or if it is not certain that
+ * nothing ran.
+ */
 export async function refusalOf(result: JobHandle['result']): Promise<string | null> {
   try {
     const { reason, error } = await result;
@@ -104,16 +117,22 @@ export async function refusalOf(result: JobHandle['result']): Promise<string | n
 }
 
 /**
- * Returns this process's environment without shims and wrappers, which would lead back to meshwork, and without make's
- * job server, whose descriptors a child lacks.
+ * Returns this process's environment without shims and wrappers, which would lead back to meshwork,
+ * and without make's job server, whose descriptors a child lacks.
  */
 const inheritedEnvironment = (): NodeJS.ProcessEnv =>
   withoutJobServer(withoutWrappers(withoutShims(process.env)), availableParallelism);
 
-/** A single word arrives as a shell line. This matches a line that is only the name or path of a program. */
+/**
+ * A single word arrives as a shell line. This matches a line that is only the name or path of a
+ * program.
+ */
 const LONE_PROGRAM = /^[\w./+-]+$/;
 
-/** The argv that runs the command here. A shim's program starts without sh if possible, since dash drops variables. */
+/**
+ * The argv that runs the command here. A shim's program starts without sh if possible, since dash
+ * drops variables.
+ */
 function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): readonly string[] {
   const words = command.kind === 'line' ? [command.line] : command.argv;
   // Node.js has raised the limit of open files for itself, and a child would inherit that.
@@ -134,8 +153,9 @@ function startWords({ command, env }: JobSpec, { nohup, shim }: JobOptions): rea
 }
 
 /**
- * Runs a command here that needs no job, or can't get one. With MESHWORK=off, the daemon is told before and after the
- * run: if the command has just failed on another node, its exit code here shows whether it needs this machine.
+ * Runs a command here that needs no job, or can't get one. With MESHWORK=off, the daemon is told
+ * before and after the run: if the command has just failed on another node, its exit code here
+ * shows whether it needs this machine.
  */
 export async function runWithoutJob(
   { connect, words, options }: JobCall,
@@ -151,9 +171,9 @@ export async function runWithoutJob(
 }
 
 /**
- * Runs the command here, as a child with the environment, terminal and streams of this process. `why` is shown unless
- * it is ''. `stdinRead` is what this process has read of its stdin already, which the command gets first. The command
- * also inherits the descriptors in `open`.
+ * Runs the command here, as a child with the environment, terminal and streams of this process.
+ * `why` is shown unless it is ''. `stdinRead` is what this process has read of its stdin already,
+ * which the command gets first. The command also inherits the descriptors in `open`.
  */
 export async function runInPlace(
   spec: JobSpec,

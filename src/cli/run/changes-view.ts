@@ -48,7 +48,10 @@ export const EMPTY_TOTALS: ChangeTotals = {
   leftCount: 0,
 };
 
-/** Adds a job's changes to the totals. @param notices the job's notices; files named in them are not listed again */
+/**
+ * Adds a job's changes to the totals.
+ * @param notices the job's notices; files named in them are not listed again
+ */
 export function addChanges(
   seen: ChangeTotals,
   changes: Changes,
@@ -81,7 +84,10 @@ function withFiles(known: SomeFiles, names: readonly string[], count: number): S
   };
 }
 
-/** `a.c came back`, or `5 files came back (a.c, b.c, c.c and 2 more)`. Nothing if there are no such files. */
+/**
+ * `a.c came back`, or `5 files came back (a.c, b.c, c.c and 2 more)`. Nothing if there are no such
+ * files.
+ */
 function clauseOf({ count, names }: SomeFiles, what: string): string[] {
   if (count === 0) return [];
   if (names.length === 0) return [`${files(count)} ${what}`];
@@ -106,7 +112,10 @@ export function returnedLine({
   return clauses.length === 0 ? null : clauses.join('; ');
 }
 
-/** Names the first files that stayed on other nodes, each with the `--out` that returns it, relative to `folder`. */
+/**
+ * Names the first files that stayed on other nodes, each with the `--out` that returns it, relative
+ * to `folder`.
+ */
 export function leftLines({ left, leftCount }: ChangeTotals, folder: string): string[] {
   const lines = left.map((one) => {
     const where = one.node === null ? 'there' : `on ${escapeControls(one.node)}`;
@@ -116,7 +125,10 @@ export function leftLines({ left, leftCount }: ChangeTotals, folder: string): st
   return rest > 0 ? [...lines, `${rest} more stayed there`] : lines;
 }
 
-/** Says on stderr which files stayed on other nodes, as a script may need them; at a terminal also what came back. */
+/**
+ * Says on stderr which files stayed on other nodes, as a script may need them; at a terminal also
+ * what came back.
+ */
 export function printChanges(seen: ChangeTotals, cwd: string, syncRoot: string | null): void {
   const returned = returnedLine(seen);
   if (process.stderr.isTTY && returned !== null) printRemarks([returned]);
@@ -143,7 +155,10 @@ function patternOf(left: LeftThere, folder: string): string {
   return quoted(escapeControls(pattern));
 }
 
-/** The path of a directory below its project's root, which is `syncRoot` or the nearest folder with a `ROOT_MARKS`. */
+/**
+ * The path of a directory below its project's root, which is `syncRoot` or the nearest folder with
+ * a `ROOT_MARKS`.
+ */
 export function folderInProject(cwd: string, syncRoot: string | null): string {
   if (syncRoot !== null) return relative(syncRoot, cwd);
   // A link may lead into another project.
@@ -153,7 +168,10 @@ export function folderInProject(cwd: string, syncRoot: string | null): string {
   return relative(withParents(realCwd).find(isRoot) ?? realCwd, realCwd);
 }
 
-/** Prints remarks on stderr: dim at a terminal, else after `meshwork:`, to tell them from the command's own output. */
+/**
+ * Prints remarks on stderr: dim at a terminal, else after `meshwork:`, to tell them from the
+ * command's own output.
+ */
 export function printRemarks(lines: readonly string[]): void {
   const paint = painter(stderrColourWanted());
   for (const line of lines) {

@@ -4,7 +4,10 @@ import { constants } from 'node:os';
 import type { RunReport, StopSignal } from '../../client/types.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
-/** meshwork itself failed, or does not know how the command ended. `docker run` and `env` use 125 in the same way. */
+/**
+ * meshwork itself failed, or does not know how the command ended. `docker run` and `env` use 125 in
+ * the same way.
+ */
 export const EXIT_MESHWORK = 125;
 const EXIT_TIMEOUT = 124;
 const EXIT_CANCELLED = 130;
@@ -29,13 +32,16 @@ export function mapExitCode(failed: number): number {
   return Math.min(failed, FAILURES_SHOWN_MAX + 1);
 }
 
-/** Closes stdio at exit. Otherwise Node.js would try to reset a terminal that is gone, and abort. */
+/**
+ * Closes stdio at exit. Otherwise Node.js would try to reset a terminal that is gone, and abort.
+ */
 function closeStdio(): void {
   for (const fd of [0, 1, 2]) ifThere(() => closeSync(fd), ['EBADF']);
 }
 
 /**
- * Calls `act` for the first signal. A second one ends this process at once, and the daemon then ends its jobs.
+ * Calls `act` for the first signal. A second one ends this process at once, and the daemon then
+ * ends its jobs.
  * @param intercept returns true if it has handled a signal itself; that signal is then not counted
  */
 export function onSignal(
@@ -57,8 +63,10 @@ export function onSignal(
 }
 
 /**
- * If the command died of SIGINT, makes this process do so, too, since only then does a shell break out of its loops.
- * @param withGroup signals the whole process group, including a calling script, as the terminal would have done
+ * If the command died of SIGINT, makes this process do so, too, since only then does a shell break
+ * out of its loops.
+ * @param withGroup signals the whole process group, including a calling script, as the terminal
+ *   would have done
  */
 export function endAsInterrupted(code: number, withGroup: boolean): void {
   if (code !== signalExitCode('SIGINT')) return;

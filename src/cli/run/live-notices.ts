@@ -1,4 +1,5 @@
-// Prints the notices of a running job between its output, without garbling the display of a full-screen program.
+// Prints the notices of a running job between its output, without garbling the display of a
+// full-screen program.
 import { MS_PER_SECOND, TerminalModes } from '../../util/index.ts';
 import { printDimError, printError, writeTo } from '../output.ts';
 import type { OutStream } from '../screen.ts';
@@ -7,7 +8,10 @@ import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.t
 import type { ApiClient, NodeAway, JobEvent } from '../../client/types.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 
-/** The most notices that wait to be printed, and the most that are remembered as shown. The oldest are dropped. */
+/**
+ * The most notices that wait to be printed, and the most that are remembered as shown. The oldest
+ * are dropped.
+ */
 const NOTICES_MAX = 64;
 
 // A process has only one terminal, so this state is global to the module.
@@ -18,7 +22,10 @@ let shown: readonly string[] = [];
 /** Whether this notice was passed to `showNotice`, so that the job's result need not repeat it. */
 export const wasShown = (notice: string): boolean => shown.includes(notice);
 
-/** Prints a notice on stderr: at once, or when the job's program gives the screen back, or when this process ends. */
+/**
+ * Prints a notice on stderr: at once, or when the job's program gives the screen back, or when this
+ * process ends.
+ */
 export function showNotice(notice: string, print = printError): void {
   if (waiting.length === 0) process.once('exit', printWaitingNotices);
   shown = [...shown, notice].slice(-NOTICES_MAX);
@@ -37,22 +44,34 @@ export function noteModes(names: readonly string[]): void {
   modes = new TerminalModes(names);
 }
 
-/** Writes a job's output as `writeTo` does, and tracks the terminal's state to know when notices can be printed. */
+/**
+ * Writes a job's output as `writeTo` does, and tracks the terminal's state to know when notices can
+ * be printed.
+ */
 export async function writeJobOutput(stream: OutStream, bytes: Uint8Array): Promise<void> {
   if (stream.isTTY && process.stderr.isTTY) modes.read(Buffer.from(bytes).toString('latin1'));
   await writeTo(stream, bytes.slice());
   if (waiting.length > 0 && !modes.isFullScreen) printWaitingNotices();
 }
 
-/** If stderr is no terminal, a lost link is reported only after this time, so that scripts don't see short hiccups. */
+/**
+ * If stderr is no terminal, a lost link is reported only after this time, so that scripts don't see
+ * short hiccups.
+ */
 const NO_TTY_DELAY_MS = 3 * MS_PER_SECOND;
-/** Each job of a batch reports the same lost link. Reports whose deadlines differ by less than this count as one. */
+/**
+ * Each job of a batch reports the same lost link. Reports whose deadlines differ by less than this
+ * count as one.
+ */
 const SAME_TIME_MS = 2 * MS_PER_SECOND;
 const ASK_AGAIN_MS = 500;
 
 interface Loss {
   readonly away: NodeAway;
-  /** When the `fate` of `away`, what becomes of the job if its node stays away, takes effect, on this process's clock. */
+  /**
+   * When the `fate` of `away`, what becomes of the job if its node stays away, takes effect, on
+   * this process's clock.
+   */
   readonly atMs: number;
   /** Null once the line was printed. */
   timer: NodeJS.Timeout | null;
@@ -64,7 +83,9 @@ function isSameNews(known: Loss, away: NodeAway, atMs: number): boolean {
   return known.away.fate === away.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS;
 }
 
-/** Says on stderr that a job's node is out of reach and what follows from that, and that it is back. */
+/**
+ * Says on stderr that a job's node is out of reach and what follows from that, and that it is back.
+ */
 export class LinkReporter {
   readonly #losses = new Map<string, Loss>();
   readonly #print: (line: string) => void;
@@ -83,7 +104,10 @@ export class LinkReporter {
       this.note(event.node, event.away);
   }
 
-  /** Records whether a node is reachable, and prints changes. @param away null if the node is reachable */
+  /**
+   * Records whether a node is reachable, and prints changes.
+   * @param away null if the node is reachable
+   */
   note(node: string, away: NodeAway | null): void {
     const known = this.#losses.get(node);
     const sinceMs = performance.now();
@@ -111,8 +135,9 @@ export class LinkReporter {
 }
 
 /**
- * Reports a job's notices, and when its node goes out of reach or comes back, until `awaited` has settled. It polls the
- * daemon, for commands that get no events of the job. @param only limits the reports to one of the two kinds
+ * Reports a job's notices, and when its node goes out of reach or comes back, until `awaited` has
+ * settled. It polls the daemon, for commands that get no events of the job.
+ * @param only limits the reports to one of the two kinds
  */
 export async function withLiveNotices<T>(
   api: ApiClient,

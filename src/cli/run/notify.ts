@@ -1,4 +1,5 @@
-// `--notify`: rings the terminal's bell, and shows a desktop notification if possible, when a long command ends.
+// `--notify`: rings the terminal's bell, and shows a desktop notification if possible, when a long
+// command ends.
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
 import { signalExitCode } from './exit-code.ts';
@@ -19,9 +20,9 @@ interface NotifyOptions {
 }
 
 /**
- * Runs `action`, and rings the terminal if that took long and the user wants it. The terminal decides what a bell means
- * while it has the focus. It is not asked to report its focus: it would do so on stdin, among the keys for the command
- * or for the next line of the shell.
+ * Runs `action`, and rings the terminal if that took long and the user wants it. The terminal
+ * decides what a bell means while it has the focus. It is not asked to report its focus: it would
+ * do so on stdin, among the keys for the command or for the next line of the shell.
  */
 export async function notifyAfter(
   { connect, words, notify }: NotifyOptions,
@@ -46,20 +47,27 @@ export async function notifyAfter(
   return code;
 }
 
-/** Reads the setting `notify`. Errors count as false: the finished command's result must not depend on the daemon. */
+/**
+ * Reads the setting `notify`. Errors count as false: the finished command's result must not depend
+ * on the daemon.
+ */
 const isWantedBySettings = (connect: Connect): Promise<boolean> =>
   askDaemon(connect, 'settings', {})
     .then(({ notify }) => notify === true)
     .catch(() => false);
 
-/** The escape sequence by which the terminal shows a text as a desktop notification; '' if it is not known to do so. */
+/**
+ * The escape sequence by which the terminal shows a text as a desktop notification; '' if it is not
+ * known to do so.
+ */
 export function notificationFor(
   env: Readonly<Record<string, string | undefined>>,
   text: string,
 ): string {
   const { TERM = '', TERM_PROGRAM: program = '', TMUX: tmux } = env;
   if (tmux !== undefined) return '';
-  // Only kitty's protocol can ask that the notification is left out while the terminal has the focus.
+  // Only kitty's protocol can ask that the notification is left out while the terminal has the
+  // focus.
   if (TERM === 'xterm-kitty') return `${ESC}]99;o=unfocused;meshwork: ${text}${ESC}\\`;
   if (/^(?:iTerm\.app|WezTerm|ghostty)$/.test(program)) return `${ESC}]9;meshwork: ${text}${ESC}\\`;
   return /^(?:foot|rxvt)/.test(TERM) ? `${ESC}]777;notify;meshwork;${text}${ESC}\\` : '';

@@ -1,5 +1,5 @@
-// A command may use another descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. A job can't have those, so
-// such a command runs as a child of this process, or is refused.
+// A command may use another descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. A job
+// can't have those, so such a command runs as a child of this process, or is refused.
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
 import { MeshError } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
@@ -11,7 +11,10 @@ import { ifThere } from '../../platform/if-there.ts';
 const NAMED =
   /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
 
-/** These options work only for a job. Those that choose the files to send are not listed, since nothing is sent. */
+/**
+ * These options work only for a job. Those that choose the files to send are not listed, since
+ * nothing is sent.
+ */
 const NEEDING_JOB = {
   background: '--background',
   timeout: '--timeout',
@@ -26,8 +29,8 @@ const NEEDING_JOB = {
 } satisfies Partial<Record<keyof JobOptions, string>>;
 
 /**
- * Finds the caller's descriptors above 2 that the words name. Call this while no connection to the daemon is open,
- * since that socket would be mistaken for an inherited descriptor.
+ * Finds the caller's descriptors above 2 that the words name. Call this while no connection to the
+ * daemon is open, since that socket would be mistaken for an inherited descriptor.
  */
 export function referencedFds(words: readonly string[]): number[] {
   const text = words.join(' ');
@@ -37,7 +40,10 @@ export function referencedFds(words: readonly string[]): number[] {
   return [...named].filter((fd) => fd > 2 && !isOpenedByLine(fd) && isInherited(fd));
 }
 
-/** Distinguishes inherited descriptors from those of Node.js, which are not files, or are pipes with both ends here. */
+/**
+ * Distinguishes inherited descriptors from those of Node.js, which are not files, or are pipes with
+ * both ends here.
+ */
 function isInherited(fd: number): boolean {
   const stats = statsOf(fd);
   if (stats === null) return false;
@@ -55,7 +61,10 @@ const statsOf = (fd: number): Stats | null => ifThere(() => fstatSync(fd), ['EBA
 export const openFilesText = ([fd]: readonly number[]): string =>
   `the command uses /dev/fd/${fd}, a file that is open only in the calling shell`;
 
-/** @param what names the thing that can't have the descriptors, such as a node or a job with some option */
+/**
+ * @param what names the thing that can't have the descriptors, such as a node or a job with some
+ *   option
+ */
 export function openFilesRefusal(open: readonly number[], what: string): MeshError {
   const remedy =
     "Put the whole line in quotes, as in 'cat <(echo one)', or use a file of the project";

@@ -1,4 +1,5 @@
-// `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and relays its I/O.
+// `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and
+// relays its I/O.
 import { resolve } from 'node:path';
 import { cliCommand, isJobId } from '../../util/index.ts';
 import {
@@ -42,7 +43,10 @@ import { WaitLine } from '../progress-bar.ts';
 import { allLocks } from '../../client/job-spec.ts';
 import { checkRunsHere, referencedFds, openFilesRefusal, openFilesText } from './open-files.ts';
 
-/** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
+/**
+ * `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends
+ * the job.
+ */
 export async function runCommand(call: JobCall): Promise<number> {
   const { connect, words, options, json } = call;
   try {
@@ -94,7 +98,10 @@ async function runWithOpenFiles(
   return runInPlace(spec, options, why, null, open);
 }
 
-/** Submits a job and prints its id. Its stdin is empty, or with `--tty` a terminal that waits for `attach`. */
+/**
+ * Submits a job and prints its id. Its stdin is empty, or with `--tty` a terminal that waits for
+ * `attach`.
+ */
 async function runInBackground(call: JobCall): Promise<number> {
   const { connect, words, options, json } = call;
   const plain = jobSpecOf(words, options, false);
@@ -139,7 +146,8 @@ async function planJob(
     options.split === true || (mayBeAutomatic && (await askSplitOffer(api, spec, null)).auto);
   if (!isSplit) return { spec, splitId: null, notices: [] };
   if (json) return asSplitRun(api, spec, call, ['--json']);
-  // With pipes, only this process knows when all output has come, and whether its last line is finished.
+  // With pipes, only this process knows when all output has come, and whether its last line is
+  // finished.
   return asSplitRun(api, spec, call, hasTerminal ? [] : ['--split-quiet']);
 }
 
@@ -164,7 +172,10 @@ async function asSplitRun(
   };
 }
 
-/** A `typed` job survives a lost link as long as a shell. With `keeps_leftovers`, processes that it leaves go on. */
+/**
+ * A `typed` job survives a lost link as long as a shell. With `keeps_leftovers`, processes that it
+ * leaves go on.
+ */
 const inForeground = (
   spec: JobSpec,
   { shim, auto }: JobOptions,
@@ -177,7 +188,10 @@ const inForeground = (
   ...(auto === true ? { keeps_leftovers: true } : {}),
 });
 
-/** Runs a job and reports its end. @param terminal null if the command gets pipes */
+/**
+ * Runs a job and reports its end.
+ * @param terminal null if the command gets pipes
+ */
 async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, words, options, json } = call;
   const stdin =
@@ -188,7 +202,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   const stdout = new JsonOutput();
   const stderr = new JsonOutput();
   const waitLine = new WaitLine(process.stderr, printError);
-  // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes still come back.
+  // If an output's reader goes away, the command gets SIGPIPE as it would locally, so its changes
+  // still come back.
   const output = outputWriters(waitLine, terminal, (name) => {
     if (terminal?.handleSignal('SIGHUP') !== true) job.closeOutput(name);
   });
@@ -215,7 +230,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
   const ownName = json || !process.stderr.isTTY ? null : ownNameOf(api);
   try {
     const refusal = mayRunInPlace(options) && !json ? await refusalOf(job.result) : null;
-    // A refused command may run directly instead, unless it needs a lock, which only a job can hold.
+    // A refused command may run directly instead, unless it needs a lock, which only a job can
+    // hold.
     const stdinRead =
       refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
     if (refusal !== null && stdinRead !== null) {
@@ -229,7 +245,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
     release();
     if (terminal !== null && result.state !== 'finished') return reportDetached(result.job_id);
     if (terminal !== null && result.error?.code === 'spawn_failed') {
-      // Nothing has run. Most likely that node can't open terminals; any other cause will show again with pipes.
+      // Nothing has run. Most likely that node can't open terminals; any other cause will show
+      // again with pipes.
       if (options.tty === true) printError(`${result.error.message} It is run with pipes instead.`);
       return await runJob(call, null);
     }
@@ -240,7 +257,8 @@ async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<numb
       printSplitSummary(await readSplitFacts(call.home, planned.splitId), spec);
       reportEnd(result, isOwnEnd);
     } else await reportToPeople(api, result, { spec, options, isOwnEnd, ownName });
-    // A job may end before it learns that its reader has gone. Run locally, the program would have died of SIGPIPE.
+    // A job may end before it learns that its reader has gone. Run locally, the program would have
+    // died of SIGPIPE.
     const isCutShort =
       result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
     if (output.isReaderGone() && isCutShort) return signalExitCode('SIGPIPE');
@@ -301,9 +319,13 @@ function outputWriters(
   };
 }
 
-/** The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is a terminal. */
+/**
+ * The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is
+ * a terminal.
+ */
 function stdinToForward({ isShell }: JobOptions): NodeJS.ReadStream | null {
   if (isStdinNull()) return null;
-  // A shell without a terminal still reads its commands from the terminal here, as in `meshwork shell | tee log`.
+  // A shell without a terminal still reads its commands from the terminal here, as in
+  // `meshwork shell | tee log`.
   return process.stdin.isTTY && isShell !== true ? null : process.stdin;
 }

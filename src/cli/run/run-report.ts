@@ -29,7 +29,10 @@ import type { JobOptions } from '../job-options.ts';
 import { painter, textTable } from '../text-table.ts';
 import { allLocks } from '../../client/job-spec.ts';
 
-/** Prints a job's last notices and errors. @param isOwnEnd true omits a cancellation, as when this process caused it */
+/**
+ * Prints a job's last notices and errors.
+ * @param isOwnEnd true omits a cancellation, as when this process caused it
+ */
 export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
   printWaitingNotices();
   const cancellation = isOwnEnd ? [] : cancellationOf(result);
@@ -37,7 +40,9 @@ export function reportEnd(result: RunObject, isOwnEnd: boolean): void {
     printError(line);
 }
 
-/** Prints the changes and last lines of a split run; nothing if its job has left no lines to print. */
+/**
+ * Prints the changes and last lines of a split run; nothing if its job has left no lines to print.
+ */
 export function printSplitSummary(facts: SplitFacts | null, { cwd, sync }: JobSpec): void {
   if (facts?.lastLines === undefined) return;
   if (facts.changes !== undefined)
@@ -45,7 +50,10 @@ export function printSplitSummary(facts: SplitFacts | null, { cwd, sync }: JobSp
   for (const line of facts.lastLines) printError(line);
 }
 
-/** If contact with a job was lost, finds the notice that names a command to recover. It is appended to the error. */
+/**
+ * If contact with a job was lost, finds the notice that names a command to recover. It is appended
+ * to the error.
+ */
 function remedyOf({ reason, notices, job_id: job }: RunObject): string | undefined {
   return reason === 'unknown' || reason === 'lost' ? adviceOf({ job, notices }) : undefined;
 }
@@ -59,7 +67,8 @@ const isExitHidden = ({ reason, error }: RunObject): boolean =>
 function failureOf(result: RunObject): string[] {
   const { error, reason, executed_on: node } = result;
   const remedy = remedyOf(result)?.replace(/^./, (first) => `. ${first.toUpperCase()}`) ?? '';
-  // meshwork itself exits with 125 in this case, so only this message tells the command's exit code.
+  // meshwork itself exits with 125 in this case, so only this message tells the command's exit
+  // code.
   const known = isExitHidden(result)
     ? `the command ended with exit ${result.return_code}, but `
     : '';
@@ -69,7 +78,10 @@ function failureOf(result: RunObject): string[] {
     : [];
 }
 
-/** The message for a cancelled job. It is needed because its exit code of 130 alone looks like a Ctrl-C here. */
+/**
+ * The message for a cancelled job. It is needed because its exit code of 130 alone looks like a
+ * Ctrl-C here.
+ */
 function cancellationOf({ error, reason, executed_on: node }: RunObject): string[] {
   if (reason !== 'cancelled' || error !== undefined) return [];
   return [`the job was cancelled${node === null ? ' before it ran' : ` on ${node}`}`];
@@ -97,7 +109,8 @@ export async function reportToPeople(
     failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
   const root = spec.sync?.root ?? null;
   const seen = addChanges(EMPTY_TOTALS, result.changes, result.executed_on, result.notices);
-  // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
+  // A refusal is printed with all its reasons, since there is no output of the command that they
+  // could displace.
   if (isTerse(options) && result.reason !== 'refused') {
     const cancellation = isOwnEnd ? [] : cancellationOf(result);
     const left = leftLines(seen, folderInProject(spec.cwd, root));
@@ -119,13 +132,19 @@ export async function reportToPeople(
   if (options.trace === true) await printTrace(api, result);
 }
 
-/** Reports why nothing was run. With `--json` that is a run object, too, so that scripts read a single shape. */
+/**
+ * Reports why nothing was run. With `--json` that is a run object, too, so that scripts read a
+ * single shape.
+ */
 export function reportRefusal(error: unknown, json: boolean, cwd: string): number {
   if (json) printJson(refusalReport(error, cwd));
   return reportFailure(error, false);
 }
 
-/** Every failure of meshwork itself ends here: its message on stderr (and JSON on stdout with `--json`), exit 125. */
+/**
+ * Every failure of meshwork itself ends here: its message on stderr (and JSON on stdout with
+ * `--json`), exit 125.
+ */
 export function reportFailure(error: unknown, json: boolean): number {
   const code = errorCodeOf(error);
   const message = messageOf(error);
@@ -136,7 +155,10 @@ export function reportFailure(error: unknown, json: boolean): number {
   return EXIT_MESHWORK;
 }
 
-/** Reports output that could not be written here. @returns the exit code; null if all was written */
+/**
+ * Reports output that could not be written here.
+ * @returns the exit code; null if all was written
+ */
 export function reportOutputError(): number | null {
   const fault = outputError();
   if (fault === null) return null;
@@ -148,11 +170,17 @@ const SAVED_MS_MIN = 1000;
 const SAVED_SHARE_MIN = 0.1;
 const WAIT_MS_MIN = 1000;
 
-/** The name of this node; null if the daemon does not answer. The job's own error then reports that problem. */
+/**
+ * The name of this node; null if the daemon does not answer. The job's own error then reports that
+ * problem.
+ */
 export const ownNameOf = (api: ApiClient): Promise<string | null> =>
   api.call('settings', {}).then(({ name }) => name, nullIfRefused);
 
-/** The other node on which the command itself failed; null if it did not fail, ran on this node or got Ctrl-C. */
+/**
+ * The other node on which the command itself failed; null if it did not fail, ran on this node or
+ * got Ctrl-C.
+ */
 async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
   const { reason, return_code: code, executed_on: node } = result;
   if (
@@ -164,7 +192,10 @@ async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<s
   return node === (await ownNameOf(api)) ? null : node;
 }
 
-/** One line on where a command ran, how long, and what that saved against earlier runs here; null if not known. */
+/**
+ * One line on where a command ran, how long, and what that saved against earlier runs here; null if
+ * not known.
+ */
 export function summaryOf(result: RunObject, ownName: string | null): string | null {
   const { executed_on: node, duration_ms: tookMs, queue_ms: queuedMs } = result;
   if (node === null || result.state !== 'finished' || result.reason === 'refused') return null;
@@ -193,7 +224,10 @@ function endOf({ reason, return_code: code, signal }: RunObject): string {
 
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;
 
-/** Tells the user who has detached from a job how to attach again. @returns the exit code */
+/**
+ * Tells the user who has detached from a job how to attach again.
+ * @returns the exit code
+ */
 export function reportDetached(job: string): number {
   printError(`job ${job} goes on; \`${cliCommand(`attach ${job}`)}\` comes back to it`);
   return 0;
@@ -203,13 +237,17 @@ const LINE_CHARS_MAX = 150;
 const COMMAND_CHARS_MAX = 200;
 
 /**
- * Whether meshwork may print at most one line. `run --auto` stands in for a command such as `make 2>&1 | tail -5`,
- * where each line of meshwork would displace one of the command's. The limit does not apply at a terminal.
+ * Whether meshwork may print at most one line. `run --auto` stands in for a command such as
+ * `make 2>&1 | tail -5`, where each line of meshwork would displace one of the command's. The limit
+ * does not apply at a terminal.
  */
 export const isTerse = (options: JobOptions): boolean =>
   options.auto === true && options.trace !== true && !process.stderr.isTTY;
 
-/** Joins remarks to a short line. If they don't fit, it ends with `whereAll`, which says where to read them. */
+/**
+ * Joins remarks to a short line. If they don't fit, it ends with `whereAll`, which says where to
+ * read them.
+ */
 export function inOneLine(
   remarks: readonly string[],
   whereAll: string,
@@ -220,7 +258,10 @@ export function inOneLine(
   return `${wholeClauses(chars.join(''), chars.slice(0, charsMax - whereAll.length - 2).join('').length)}… ${whereAll}`;
 }
 
-/** The text up to the last end of a clause that fits, or else of a word. A command in backquotes is never cut. */
+/**
+ * The text up to the last end of a clause that fits, or else of a word. A command in backquotes is
+ * never cut.
+ */
 function wholeClauses(text: string, lengthMax: number): string {
   const masked = text
     .replaceAll(/`[^`]*`/g, (command) => '`'.repeat(command.length))
@@ -229,7 +270,10 @@ function wholeClauses(text: string, lengthMax: number): string {
   return text.slice(0, kept?.length ?? lengthMax);
 }
 
-/** Says that a command failed on a node that the user did not choose, and how to run it here: the node may be why. */
+/**
+ * Says that a command failed on a node that the user did not choose, and how to run it here: the
+ * node may be why.
+ */
 export function failedThereText(
   node: string,
   command: JobSpec['command'],
@@ -238,7 +282,8 @@ export function failedThereText(
   const line = command.kind === 'line' ? command.line : commandText(command.argv);
   const fits =
     line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
-  // MESHWORK=off would bypass locks, so for a command with locks the advice is `run --local --lock …`.
+  // MESHWORK=off would bypass locks, so for a command with locks the advice is
+  // `run --local --lock …`.
   const named = locks?.map((name) => `--lock ${quote(name)}`).join(' ');
   const start =
     named === undefined ? 'MESHWORK=off' : cliCommand(`run --local ${named} -- `).trimEnd();
@@ -247,7 +292,10 @@ export function failedThereText(
   return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
 }
 
-/** The line for the end of a job; null if there is nothing to remark. Conflicts and held changes are never cut off. */
+/**
+ * The line for the end of a job; null if there is nothing to remark. Conflicts and held changes are
+ * never cut off.
+ */
 export function endLine(result: RunObject, remarks: readonly string[]): string | null {
   const { conflicts, heldBack } = changeCounts(result.changes);
   const whereAll = `\`meshwork wait ${result.job_id}\` says more`;
@@ -305,7 +353,10 @@ export function traceView(
 const files = (count: number): string =>
   count === 1 ? '1 file' : `${count.toLocaleString('en-US')} files`;
 
-/** Fetches the field `trace` for the run object of a finished job; empty if the daemon does not have it. */
+/**
+ * Fetches the field `trace` for the run object of a finished job; empty if the daemon does not have
+ * it.
+ */
 export async function traceOf(
   api: ApiClient,
   { job_id: job }: RunObject,
@@ -321,9 +372,13 @@ async function printTrace(api: ApiClient, result: RunObject): Promise<void> {
   printRemarks(trace === undefined ? [unknown] : traceView(trace, result, wholeMs).split('\n'));
 }
 
-/** For a command that prints a job's output: the exit code if that output can't be written. Throws other errors. */
+/**
+ * For a command that prints a job's output: the exit code if that output can't be written. Throws
+ * other errors.
+ */
 export function outputExitCode(error: unknown): number {
-  // The reader has gone, as in `logs … | head`. Other faults of stdout are reported when the process ends.
+  // The reader has gone, as in `logs … | head`. Other faults of stdout are reported when the
+  // process ends.
   if (systemCodeOf(error) === 'EPIPE' || outputError() !== null) return signalExitCode('SIGPIPE');
   throw error;
 }

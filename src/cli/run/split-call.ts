@@ -1,5 +1,6 @@
-// `meshwork split-call`, which only the catchers of a split run start. This process stands in for the test runner that
-// was caught: it has the runner's folder, environment and streams, and ends with the runner's exit code.
+// `meshwork split-call`, which only the catchers of a split run start. This process stands in for
+// the test runner that was caught: it has the runner's folder, environment and streams, and ends
+// with the runner's exit code.
 import { availableParallelism } from 'node:os';
 import { MeshError, setCommandHome } from '../../util/index.ts';
 import { withoutJobServer } from '../../protocol/inherited-variables.ts';
@@ -22,10 +23,16 @@ import { printDimError, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
 import { isMidLine, lendScreen, noteUnseenOutput } from '../screen.ts';
 
-/** A catcher that a signal ends can't pass it on, so this process looks this often whether its parent is still there. */
+/**
+ * A catcher that a signal ends can't pass it on, so this process looks this often whether its
+ * parent is still there.
+ */
 const PARENT_CHECK_MS = 500;
 
-/** @param words as catchers/call.sh passes them @returns the exit code */
+/**
+ * @param words as catchers/call.sh passes them
+ * @returns the exit code
+ */
 export async function splitCallCommand(words: readonly string[]): Promise<number> {
   const [folder = '', nodeOptions = '', v8Coverage = '', name = '', count = '', ...argv] = words;
   const misuse = new MeshError(
@@ -71,7 +78,8 @@ function callOf(
   given: Variables,
   orders: SessionOrders,
 ): RunnerCall {
-  // Tools such as turbo drop the job's id, by which the daemon knows that the parts are nested in that job.
+  // Tools such as turbo drop the job's id, by which the daemon knows that the parts are nested in
+  // that job.
   const withJob = { ...given, MESHWORK_JOB_ID: orders.job ?? undefined };
   const env = withoutJobServer(withoutCatchers(withJob), availableParallelism);
   const [first = '', ...rest] = program;
@@ -132,7 +140,10 @@ async function resultWithoutDaemon(
   };
 }
 
-/** Calls `stop` for each signal. They often come twice: to the process group, and passed on by a package manager. */
+/**
+ * Calls `stop` for each signal. They often come twice: to the process group, and passed on by a
+ * package manager.
+ */
 function onStop(stop: (signal: StopSignal) => void): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => stop(signal));

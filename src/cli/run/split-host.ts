@@ -1,5 +1,5 @@
-// The first process in the job of a split run. It runs the user's command unchanged, with the catchers around it, and
-// then sums up the calls of test runners that they have caught.
+// The first process in the job of a split run. It runs the user's command unchanged, with the
+// catchers around it, and then sums up the calls of test runners that they have caught.
 import { realpathSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
 import { type JobId, messageOf, MS_PER_SECOND } from '../../util/index.ts';
@@ -33,7 +33,10 @@ import { runInPlace } from './auto-command.ts';
 import { EXIT_MESHWORK, onSignal } from './exit-code.ts';
 import { printSplitSummary } from './run-report.ts';
 
-/** After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it is killed. */
+/**
+ * After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it
+ * is killed.
+ */
 const CALLS_END_MS_MAX = 4 * MS_PER_SECOND;
 const POLL_MS = 50;
 
@@ -162,7 +165,10 @@ function lastLinesOf(
   return [unsaid, failures, route ?? [], fault].flat();
 }
 
-/** Prints the summary as output of this job. Only a terminal can tell whether the command has ended its last line. */
+/**
+ * Prints the summary as output of this job. Only a terminal can tell whether the command has ended
+ * its last line.
+ */
 function printIntoLog(
   facts: Required<Pick<SplitFacts, 'lastLines'>> & SplitFacts,
   spec: JobSpec,

@@ -1,4 +1,5 @@
-// Connects the user's terminal to a job's pseudo-terminal: raw mode, keys, signals, window size and job control.
+// Connects the user's terminal to a job's pseudo-terminal: raw mode, keys, signals, window size and
+// job control.
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
@@ -25,11 +26,16 @@ const CTRL_C = 3;
 const CTRL_Z = 0x1a;
 const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
-/** So many Ctrl-C within CANCEL_WINDOW_MS cancel the job, whatever its command does with the key. */
+/**
+ * So many Ctrl-C within CANCEL_WINDOW_MS cancel the job, whatever its command does with the key.
+ */
 const CANCEL_PRESSES = 3;
 const CANCEL_WINDOW_MS = 1000;
 
-/** By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the foreground. */
+/**
+ * By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the
+ * foreground.
+ */
 export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boolean): boolean {
   if (tty !== undefined) return tty;
   if (isWithoutStdin === true || json || isStdinNull()) return false;
@@ -38,7 +44,10 @@ export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boole
   );
 }
 
-/** Whether a person has typed the command: it runs in the foreground of a terminal, and not for a coding agent. */
+/**
+ * Whether a person has typed the command: it runs in the foreground of a terminal, and not for a
+ * coding agent.
+ */
 export const isUserTyped = (): boolean =>
   (isatty(0) || isatty(2)) && agentSessionOf(process.env) === null && system.isInForeground();
 
@@ -56,7 +65,10 @@ export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): Jo
   };
 }
 
-/** Defaults of a job's terminal, for the settings that users change and that stty(1) names alike on Linux and macOS. */
+/**
+ * Defaults of a job's terminal, for the settings that users change and that stty(1) names alike on
+ * Linux and macOS.
+ */
 const NEW_KEYS =
   'intr=^C quit=^\\ erase=^? kill=^U eof=^D start=^Q stop=^S susp=^Z werase=^W lnext=^V'.split(' ');
 const NEW_FLAGS =
@@ -79,7 +91,10 @@ export function sttyWordsOf(settings: string): string[] {
   return [...keys, ...opposites.filter((flag) => present.includes(flag))];
 }
 
-/** The `stty` arguments that copy the terminal at stdin; none if stdin is no terminal, or `stty` is missing. */
+/**
+ * The `stty` arguments that copy the terminal at stdin; none if stdin is no terminal, or `stty` is
+ * missing.
+ */
 function ownSttyWords(): string[] {
   const env = { ...process.env, LC_ALL: 'C' };
   const { status, stdout } = spawnSync('stty', ['-a'], {
@@ -100,9 +115,10 @@ interface JobControls {
 }
 
 /**
- * The user's terminal as a job uses it. While the command waits for a node, Ctrl-C ends the wait. Once it runs and
- * reads keys (see `ReadDetector`), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the
- * end that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
+ * The user's terminal as a job uses it. While the command waits for a node, Ctrl-C ends the wait.
+ * Once it runs and reads keys (see `ReadDetector`), the terminal is in raw mode, so that the
+ * command gets every key, Ctrl-C too. In the end that mode is always reset. While this process is
+ * stopped or in the background, the terminal is the shell's.
  */
 export class JobTerminal {
   /** Whether the user has cancelled the job by three quick Ctrl-C. */
@@ -130,7 +146,8 @@ export class JobTerminal {
 
   private constructor({ isShell, tty, shim }: JobOptions) {
     this.#isShell = isShell === true;
-    // Until keys are read, Ctrl-C signals the whole process group. A script that calls `run` must not get that signal.
+    // Until keys are read, Ctrl-C signals the whole process group. A script that calls `run` must
+    // not get that signal.
     const maySignal = shim === true || isIdInUse(-process.pid);
     const hasUsualSignals = !this.stty.includes('intr') && !this.stty.includes('quit');
     this.#defersInput = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
@@ -152,7 +169,10 @@ export class JobTerminal {
     return this.#detector === null && this.#interruptsMs.length > 0;
   }
 
-  /** Call this before the job runs. The job then gets each new size of the terminal, and is stopped at Ctrl-Z. */
+  /**
+   * Call this before the job runs. The job then gets each new size of the terminal, and is stopped
+   * at Ctrl-Z.
+   */
   attachTo(job: JobControls): void {
     this.#job = job;
     this.#suspension = new Suspension(job.steer, this);
@@ -177,12 +197,17 @@ export class JobTerminal {
     if (!this.#isGivenBack) this.#redraw();
   }
 
-  /** Sends keys to the command only while it runs: before and after that, Ctrl-C may end the job. */
+  /**
+   * Sends keys to the command only while it runs: before and after that, Ctrl-C may end the job.
+   */
   onEvent(event: JobEvent): void {
     if (event.kind === 'state') this.#setRunning(event.state === 'running' && event.node !== null);
   }
 
-  /** Handles a signal caused by a key or a closed window. @returns false if the caller should end the job instead */
+  /**
+   * Handles a signal caused by a key or a closed window.
+   * @returns false if the caller should end the job instead
+   */
   readonly handleSignal = (signal: StopSignal): boolean => {
     if (signal !== 'SIGHUP' || !this.#isShell)
       return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
@@ -191,13 +216,15 @@ export class JobTerminal {
   };
 
   /**
-   * Shows the command's output by calling `write`. Output counts as proof that the command runs, since it may precede
-   * the `running` event: an editor's first bytes may query the terminal, and the reply must reach the editor.
+   * Shows the command's output by calling `write`. Output counts as proof that the command runs,
+   * since it may precede the `running` event: an editor's first bytes may query the terminal, and
+   * the reply must reach the editor.
    */
   showOutput(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
-    // Output that may be a prompt is delayed (see `ReadDetector`), and the queue keeps later output from overtaking it.
+    // Output that may be a prompt is delayed (see `ReadDetector`), and the queue keeps later output
+    // from overtaking it.
     return this.#output.run('', () => this.#showNext(text, write));
   }
 
@@ -206,7 +233,8 @@ export class JobTerminal {
     if (this.#detector !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#startInput();
     this.#lastShown = text.slice(-1);
     if (this.#detector !== null) await this.#detector.beforeOutput(text);
-    // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes that are not set.
+    // Nothing is awaited between noting the modes and writing them, or Ctrl-Z would reset modes
+    // that are not set.
     this.#modes.read(text);
     // Unless it is raw, this terminal adds the carriage returns again.
     await write(
@@ -222,7 +250,9 @@ export class JobTerminal {
     process.stdin.pause();
   }
 
-  /** Takes the terminal again in the foreground. This polls, since `fg` after `bg` sends no signal. */
+  /**
+   * Takes the terminal again in the foreground. This polls, since `fg` after `bg` sends no signal.
+   */
   readonly onContinue = (): void => {
     clearTimeout(this.#pollAgain);
     if (this.#job === null) return;
@@ -234,7 +264,8 @@ export class JobTerminal {
       return;
     }
     this.#isGivenBack = false;
-    // After a SIGSTOP the shell has changed the terminal's mode unknown to this process, so the mode is set anew.
+    // After a SIGSTOP the shell has changed the terminal's mode unknown to this process, so the
+    // mode is set anew.
     this.#switchMode(false);
     this.#setRaw(this.#wantsRaw);
     this.#resumeInput();
@@ -280,7 +311,10 @@ export class JobTerminal {
     this.#resumeInput();
   }
 
-  /** Sends the job the key that this terminal turned into a signal. @returns false if no key was sent */
+  /**
+   * Sends the job the key that this terminal turned into a signal.
+   * @returns false if no key was sent
+   */
   #typeSignalKey(key: number): boolean {
     if (this.#detector === null || this.#job === null || !this.#isRunning || this.hasEndedJob)
       return false;
@@ -312,8 +346,9 @@ export class JobTerminal {
     this.#isRaw = raw;
     noteRawTerminal(raw);
     process.stdin.setRawMode(raw);
-    // The job's terminal has already turned LF into CR LF as needed, so this one must not do it again. Node.js leaves
-    // output processing on in raw mode, hence `stty`. Leaving raw mode restores the earlier setting.
+    // The job's terminal has already turned LF into CR LF as needed, so this one must not do it
+    // again. Node.js leaves output processing on in raw mode, hence `stty`. Leaving raw mode
+    // restores the earlier setting.
     if (raw) spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
   }
 
@@ -347,12 +382,18 @@ export class JobTerminal {
     if (this.keys.writable && !this.keys.write(bytes)) process.stdin.pause();
   };
 
-  /** Reads keys only in the foreground, since the system stops a process that reads its terminal in the background. */
+  /**
+   * Reads keys only in the foreground, since the system stops a process that reads its terminal in
+   * the background.
+   */
   readonly #resumeInput = (): void => {
     if (this.#job !== null && this.#detector === null && !this.#isGivenBack) process.stdin.resume();
   };
 
-  /** Stdin has closed. EOF would end a shell, so only this process exits; the daemon keeps the shell for `attach`. */
+  /**
+   * Stdin has closed. EOF would end a shell, so only this process exits; the daemon keeps the shell
+   * for `attach`.
+   */
   readonly #onClosed = (): void => {
     if (!this.#isShell) return void this.keys.end();
     process.removeAllListeners('SIGHUP');
@@ -364,7 +405,10 @@ export class JobTerminal {
   readonly #restore = (): void => this.#setRaw(false);
 }
 
-/** Clamps a terminal's width or height. A terminal that does not know its size reports 0; then `unknown` is used. */
+/**
+ * Clamps a terminal's width or height. A terminal that does not know its size reports 0; then
+ * `unknown` is used.
+ */
 const cells = (count: number, unknown: number): number =>
   Math.min(CELLS_MAX, Math.max(1, Math.floor(count) || unknown));
 
@@ -385,7 +429,8 @@ export function controlJob(
   }
   const leave = (): void =>
     void job.detach().catch((error: unknown) => {
-      // `lost` is not reported here: either the job has ended first, or the job's result reports the lost connection.
+      // `lost` is not reported here: either the job has ended first, or the job's result reports
+      // the lost connection.
       if (!hasCode(error, 'lost')) printError(`the shell can't be left: ${messageOf(error)}`);
     });
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.

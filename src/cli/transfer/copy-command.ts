@@ -1,4 +1,5 @@
-// `meshwork cp`: copies files and folders between machines. copy.sh runs at both ends, on another node as a job.
+// `meshwork cp`: copies files and folders between machines. copy.sh runs at both ends, on another
+// node as a job.
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -15,19 +16,31 @@ import { COPY_ARGV } from '../../commands/rules/own-scripts.ts';
 import { printError, printJson } from '../output.ts';
 import { helperJobSpec } from '../job-options.ts';
 
-/** How many bytes are kept of the beginning, and of the end, of the stderr of the sender or the receiver. */
+/**
+ * How many bytes are kept of the beginning, and of the end, of the stderr of the sender or the
+ * receiver.
+ */
 const STDERR_BYTES_MAX = MIB;
 
-/** A path on `node`, or here if that is null. The path has a slash, so that no program takes it for an option. */
+/**
+ * A path on `node`, or here if that is null. The path has a slash, so that no program takes it for
+ * an option.
+ */
 interface Place {
   readonly node: NodeReport | null;
   readonly path: string;
   readonly typed: string;
-  /** The path is on a node and does not name its home, so it may also mean a file of the current project. */
+  /**
+   * The path is on a node and does not name its home, so it may also mean a file of the current
+   * project.
+   */
   readonly mayBeInProject: boolean;
 }
 
-/** The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it succeeded. */
+/**
+ * The running sender or receiver of a copy. `lines` has its error messages, or its remarks if it
+ * succeeded.
+ */
 interface CopyProcess {
   readonly done: Promise<{ readonly ok: boolean; readonly lines: readonly string[] }>;
   readonly stop: () => void;
@@ -62,7 +75,8 @@ async function copyCommand({ connect, json }: CliContext, paths: readonly string
       throw badArgument('give a source and a target');
     if (target.node === null && sources.some(({ node }) => node === null))
       throw badArgument('neither source nor target names a node: write NODE:PATH');
-    // Several sources need a folder that exists. With a slash alone, the first would become that folder.
+    // Several sources need a folder that exists. With a slash alone, the first would become that
+    // folder.
     const to =
       sources.length === 1 ? target : { ...target, path: `${target.path.replace(/\/+$/, '')}/.` };
     const notices: string[] = [];
@@ -118,7 +132,10 @@ async function pathInTree(
     : null;
 }
 
-/** Copies one file or folder. @returns why it failed, or what both ends have remarked, such as replaced files */
+/**
+ * Copies one file or folder.
+ * @returns why it failed, or what both ends have remarked, such as replaced files
+ */
 async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done'] {
   const last = from.path.split('/').findLast((part) => part !== '') ?? '.';
   // As with `cp -r folder/. target`, a folder without a name of its own is merged into the target.
@@ -151,7 +168,8 @@ async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done']
     stdin: archive,
     write,
   });
-  // The receiver places files only if the token follows the archive: tar takes some cut archives for whole ones.
+  // The receiver places files only if the token follows the archive: tar takes some cut archives
+  // for whole ones.
   void sender.done.then(({ ok }) => archive.end(ok ? token : ''));
   const received = await receiver.done;
   if (received.ok) return { ok: true, lines: [...(await sender.done).lines, ...received.lines] };
@@ -162,7 +180,10 @@ async function copy(api: ApiClient, from: Place, to: Place): CopyProcess['done']
   return hasSenderEnded && !sent.ok ? sent : received;
 }
 
-/** Whether the sender can skip recording its output, which any node could read. Earlier releases always record. */
+/**
+ * Whether the sender can skip recording its output, which any node could read. Earlier releases
+ * always record.
+ */
 async function canLeaveUnrecorded(api: ApiClient, { node, typed }: Place): Promise<boolean> {
   if (node === null) return false;
   const spec = { ...helperJobSpec(`cp ${typed}`, node.id, ['true'], false), unrecorded: true };
@@ -178,7 +199,10 @@ interface ProcessSpec {
   readonly write: (bytes: Uint8Array) => Promise<void>;
 }
 
-/** Starts the sender or the receiver: as a job on `node`, or else as a child process. Its `done` never rejects. */
+/**
+ * Starts the sender or the receiver: as a job on `node`, or else as a child process. Its `done`
+ * never rejects.
+ */
 function start(
   api: ApiClient,
   { node }: Place,

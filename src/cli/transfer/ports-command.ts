@@ -1,5 +1,6 @@
-// `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
-// A port is `by_hand` if `ports open` opened it. Its job is `durable`, so it outlives this process, and only sleeps.
+// `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or
+// closes one. A port is `by_hand` if `ports open` opened it. Its job is `durable`, so it outlives
+// this process, and only sleeps.
 import { escapeControls, JOB_ID_CHARS, MeshError, cliCommand, PORT_MAX } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import { SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
@@ -94,7 +95,10 @@ async function openPort(
   });
 }
 
-/** Waits for the port of a job of `ports open`, and ends the job if it gets none. @returns the line about the port */
+/**
+ * Waits for the port of a job of `ports open`, and ends the job if it gets none.
+ * @returns the line about the port
+ */
 async function whenOpen(api: ApiClient, job: string): Promise<string> {
   for (let waitedMs = 0; ; waitedMs += POLL_MS) {
     const { state, ports = [], notices, error } = await api.call('job', { job });
@@ -127,7 +131,9 @@ async function closePort(context: CliContext, typed: string): Promise<void> {
   printAnswer(context, report, lines);
 }
 
-/** Returns the address to which a program connects, then the address of the server that it reaches. */
+/**
+ * Returns the address to which a program connects, then the address of the server that it reaches.
+ */
 function endsOf({ port, port_there: there, node, leads }: ListedPort): readonly string[] {
   const ends = [`localhost:${port}`, `${escapeControls(node)}:${there}`];
   return leads === 'there' ? ends : ends.toReversed();

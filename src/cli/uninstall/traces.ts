@@ -23,7 +23,10 @@ const removeAll = (path: string): void => rmSync(path, { recursive: true, force:
 /** The line of `meshwork add --link-key` in ~/.ssh/authorized_keys. */
 const LINK_KEY = /^restrict,command="~\/\.local\/bin\/meshwork link" .*\n?/gm;
 
-/** Our entries in the settings of coding agents and of ssh. @throws MeshError `bad_config` if a file is malformed */
+/**
+ * Our entries in the settings of coding agents and of ssh.
+ * @throws MeshError `bad_config` if a file is malformed
+ */
 export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
   const { clients } = await agentClients({ env: process.env, packageFolder });
   const keys = join(homedir(), '.ssh/authorized_keys');
@@ -33,13 +36,17 @@ export async function settingsTraces(packageFolder: string): Promise<Trace[]> {
     what: `the entries of meshwork in ${path}`,
     remove: () => {
       make();
-      // Delete the backup, too: apart from meshwork's entries, it holds nothing that the file lacks.
+      // Delete the backup, too: apart from meshwork's entries, it holds nothing that the file
+      // lacks.
       rmSync(backupOf(path), { force: true });
     },
   }));
 }
 
-/** Names the lines about meshwork that the user has written. They stay, since other lines may depend on them. */
+/**
+ * Names the lines about meshwork that the user has written. They stay, since other lines may depend
+ * on them.
+ */
 export const ownLineNotices = (): string[] =>
   FILES_BY_HAND.flatMap((file) =>
     textOf(join(homedir(), file))
@@ -53,13 +60,16 @@ export const ownLineNotices = (): string[] =>
       ),
   );
 
-/** The shelf's refs and notes in the repositories at and below these folders, submodules included. */
+/**
+ * The shelf's refs and notes in the repositories at and below these folders, submodules included.
+ */
 export async function repositoryTraces(roots: readonly string[]): Promise<Trace[]> {
   const git = (folder: string, ...words: string[]) =>
     execa('git', ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null', ...words]);
   const shared = new Set<string>();
   for (const root of new Set(roots)) {
-    // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what it has found.
+    // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what
+    // it has found.
     const search = [
       root,
       '-name',
@@ -107,8 +117,8 @@ const isPackage = (folder: string): boolean =>
   namesBesidePackage(folder).length === 0;
 
 /**
- * The program that `add` installed here, and leftovers of an interrupted `add` or `upgrade`. A folder with more than the
- * package, such as a git checkout, stays.
+ * The program that `add` installed here, and leftovers of an interrupted `add` or `upgrade`. A
+ * folder with more than the package, such as a git checkout, stays.
  */
 export function programTraces(packageFolder: string): Trace[] {
   const lib = addedPackage();
@@ -127,7 +137,9 @@ export function programTraces(packageFolder: string): Trace[] {
 /** The folder of pnpm's global packages, up to version 10 and from version 11 on. */
 const PNPM_GLOBAL = /\/(\d+|v\d+\/[0-9a-f]{64})$/;
 
-/** The line that removes this program, if a package manager has installed or linked it; else null. */
+/**
+ * The line that removes this program, if a package manager has installed or linked it; else null.
+ */
 export function removalLine(packageFolder: string): string | null {
   const manager = managerOf(realpathSync(packageFolder));
   if (manager === null) return npmLine(packageFolder);
@@ -136,7 +148,8 @@ export function removalLine(packageFolder: string): string | null {
 }
 
 function npmLine(packageFolder: string): string | null {
-  // After `npm link` the package is a checkout, so only the path by which the program was called shows npm's prefix.
+  // After `npm link` the package is a checkout, so only the path by which the program was called
+  // shows npm's prefix.
   const prefixes = [
     dirname(dirname(dirname(packageFolder))),
     dirname(dirname(process.argv[1] ?? '/')),

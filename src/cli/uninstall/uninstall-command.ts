@@ -1,4 +1,5 @@
-// `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere, asks, and removes it.
+// `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere,
+// asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
@@ -61,18 +62,22 @@ export function addUninstallCommand(program: CliCommand): void {
     .runs(uninstallCommand);
 }
 
-/** `uninstall`. Starts a stopped daemon, which alone can tell the other nodes, and stops it if the node is kept. */
+/**
+ * `uninstall`. Starts a stopped daemon, which alone can tell the other nodes, and stops it if the
+ * node is kept.
+ */
 async function uninstallCommand(context: CliContext, typed: UninstallOptions): Promise<number> {
   const { home, cliPath } = context;
   const interrupt = new AbortController();
-  // Catch Ctrl-C, or it would leave a daemon running that was started only for this. A second one exits at once.
+  // Catch Ctrl-C, or it would leave a daemon running that was started only for this. A second one
+  // exits at once.
   process.on('SIGINT', () =>
     interrupt.signal.aborted ? process.exit(signalExitCode('SIGINT')) : interrupt.abort(),
   );
   const options = { ...typed, interrupt: interrupt.signal };
   if (!hasNode(home)) return uninstall(context, options, null, () => findingsWithoutKey(home));
-  // A daemon that is started only for this should accept no links. But an installed service would keep the flags that
-  // say so for all later starts, so then none are given.
+  // A daemon that is started only for this should accept no links. But an installed service would
+  // keep the flags that say so for all later starts, so then none are given.
   const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
   const daemon = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
   if (typeof daemon === 'string') {
@@ -140,7 +145,8 @@ async function uninstall(
   }
   if (interrupt.aborted) return interrupted('nothing was changed');
   const reported = api === null ? [] : await leaveMesh(api, found.jobs, force);
-  // Stop the service, or it would restart a daemon that failed during shutdown, which would recreate its files.
+  // Stop the service, or it would restart a daemon that failed during shutdown, which would
+  // recreate its files.
   await stopService(context.home).catch(ifInterrupted);
   // The record of these goes with the node.
   const madeFolders = readMadeFolders(context.home);
@@ -174,7 +180,10 @@ function interrupted(state: string, reported: readonly string[] = []): number {
 const listed = (title: string, items: readonly string[]): string[] =>
   items.length === 0 ? [] : [title, ...items.map((item) => `  ${item}`)];
 
-/** Throws if uninstalling would lose work. @param namesThem lists the losses, if the user has not seen them yet */
+/**
+ * Throws if uninstalling would lose work.
+ * @param namesThem lists the losses, if the user has not seen them yet
+ */
 function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
   if (losses.length === 0) return;
   const remedy = `Save it first, or give it up by \`${cliCommand('uninstall --force')}\``;
@@ -182,7 +191,10 @@ function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
   throw new MeshError('refused', `work would be lost${which}; nothing was changed. ${remedy}`);
 }
 
-/** What to remove on this machine, in order. The program and agents' settings stay if another node is the default. */
+/**
+ * What to remove on this machine, in order. The program and agents' settings stay if another node
+ * is the default.
+ */
 async function tracesOf(context: CliContext, roots: readonly string[]) {
   const { home, cliPath } = context;
   const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
@@ -206,7 +218,10 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
   return { traces, npm: removalLine(folder), notices: ownLineNotices() };
 }
 
-/** Ends the jobs, since a tree in use can't be deleted, then leaves the mesh. @returns notices about the other nodes */
+/**
+ * Ends the jobs, since a tree in use can't be deleted, then leaves the mesh.
+ * @returns notices about the other nodes
+ */
 async function leaveMesh(
   api: ApiClient,
   jobs: readonly string[],
@@ -228,7 +243,8 @@ async function leaveMesh(
   return 'already' in left ? [] : [...left.notices];
 }
 
-// What `meshwork uninstall` finds in a node: work that would be lost, and what other nodes keep of it.
+// What `meshwork uninstall` finds in a node: work that would be lost, and what other nodes keep of
+// it.
 
 /** Each list has lines for people, except `jobs` and `roots`. */
 interface NodeFindings {
@@ -242,7 +258,10 @@ interface NodeFindings {
   readonly notices: readonly string[];
 }
 
-/** The findings from the node's files alone, without its daemon. @param running jobs that the caller reports itself */
+/**
+ * The findings from the node's files alone, without its daemon.
+ * @param running jobs that the caller reports itself
+ */
 async function storedFindings(home: Home, running: readonly string[] = []): Promise<NodeFindings> {
   const { projectRecords } = await import('../../client/project-records.ts');
   const { projects, pending } = projectRecords(home);

@@ -18,7 +18,10 @@ export interface JobSource<T, O extends JobOutput> {
   readonly specOf: (item: T) => JobSpec;
   /** Called for each execution of a job. */
   readonly outputOf: (item: T) => O;
-  /** The jobs' working directory. It is used to look up earlier durations, and in reports of refused jobs. */
+  /**
+   * The jobs' working directory. It is used to look up earlier durations, and in reports of refused
+   * jobs.
+   */
   readonly cwd: string;
 }
 
@@ -32,7 +35,10 @@ interface Copy<O> {
   runningSinceMs: number | null;
 }
 
-/** One started job of a batch. A slow, idempotent job may get a second copy elsewhere; the first to end wins. */
+/**
+ * One started job of a batch. A slow, idempotent job may get a second copy elsewhere; the first to
+ * end wins.
+ */
 export class BatchJob<T, O extends JobOutput> {
   readonly item: T;
   readonly estimateMs: number | null;
@@ -40,7 +46,10 @@ export class BatchJob<T, O extends JobOutput> {
   /** Resolves with the end of the job, after all of its output was taken. Never rejects. */
   readonly ended: Promise<RunReport>;
   output: O;
-  /** Whether the command has started. Unlike `runningSinceMs`, this stays set while its changes are synced back. */
+  /**
+   * Whether the command has started. Unlike `runningSinceMs`, this stays set while its changes are
+   * synced back.
+   */
   hasBegun = false;
   readonly #api: BatchApi;
   readonly #dispatch: Dispatch;
@@ -91,13 +100,17 @@ export class BatchJob<T, O extends JobOutput> {
   detach(): void {
     for (const { handle } of this.#copies) {
       handle.detach().catch((error: unknown) => {
-        // The batch then waits for the command. If the daemon is lost, the job's result says so, too.
+        // The batch then waits for the command. If the daemon is lost, the job's result says so,
+        // too.
         this.#notices.push(`it could not be left in the background: ${messageOf(error)}`);
       });
     }
   }
 
-  /** Keeps one execution, by default the first, and cancels the other. @returns the cancelled one, if there was one */
+  /**
+   * Keeps one execution, by default the first, and cancels the other.
+   * @returns the cancelled one, if there was one
+   */
   keepOneCopy(kept = this.#copies[0]): Copy<O> | null {
     this.#secondCopy = 'no';
     const other = this.#copies.find((one) => one !== kept);
@@ -149,7 +162,10 @@ export class BatchJob<T, O extends JobOutput> {
     void handle.result.then((run) => this.#onCopyEnded(copy, run));
   }
 
-  /** The first execution whose command ends gives the result. If one could not run, the other one goes on alone. */
+  /**
+   * The first execution whose command ends gives the result. If one could not run, the other one
+   * goes on alone.
+   */
   #onCopyEnded(copy: Copy<O>, run: RunReport): void {
     if (!this.#copies.includes(copy)) return;
     const other = this.#copies.find((one) => one !== copy);

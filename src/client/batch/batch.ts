@@ -9,32 +9,53 @@ import { BatchJob, type BatchApi, type JobOutput, type JobSource } from './batch
 import { estimates, WaitingItems } from './waiting-items.ts';
 import type { StopSignal } from '../types.ts';
 
-/** How many items are read ahead of the next one to be printed. Each costs about a kilobyte of memory. */
+/**
+ * How many items are read ahead of the next one to be printed. Each costs about a kilobyte of
+ * memory.
+ */
 const WINDOW_MAX = 20_000;
 const CHECK_MS = 250;
 
 export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly items: AsyncIterable<T> | Iterable<T>;
-  /** The item's command as the job history records it. If given, earlier durations set the order and the time left. */
+  /**
+   * The item's command as the job history records it. If given, earlier durations set the order and
+   * the time left.
+   */
   readonly commandOf?: ((item: T) => string) | undefined;
   /** How many jobs may be under way at once. */
   readonly width: number;
-  /** Gives the jobs no batch id, so each is treated like a job of `run`: a light command then needs no slot. */
+  /**
+   * Gives the jobs no batch id, so each is treated like a job of `run`: a light command then needs
+   * no slot.
+   */
   readonly areAlone?: boolean;
-  /** Whether several short items may be sent as one job (a group). They can't be left in the background then. */
+  /**
+   * Whether several short items may be sent as one job (a group). They can't be left in the
+   * background then.
+   */
   readonly groups?: boolean;
   readonly halt?: Halt | null;
   /** Called when `halt` is reached while jobs are still running or have not been started. */
   readonly onHalt?: (failed: number, finished: number) => void;
   /** Called for each job as it ends, in any order. If it throws, the batch ends. */
   readonly onEnd?: (job: BatchJob<T, O>, run: RunReport) => void;
-  /** Called for one job after the other in the order of the items. The job may still run: see `BatchJob.ended`. */
+  /**
+   * Called for one job after the other in the order of the items. The job may still run: see
+   * `BatchJob.ended`.
+   */
   readonly print: (job: BatchJob<T, O>) => Promise<void>;
-  /** True while the buffer for unprinted output is full. Only the job that is printed next may start then. */
+  /**
+   * True while the buffer for unprinted output is full. Only the job that is printed next may start
+   * then.
+   */
   readonly isFull?: () => boolean;
 }
 
-/** A batch's state for a progress bar. Jobs cancelled by stopping the batch count as neither finished nor failed. */
+/**
+ * A batch's state for a progress bar. Jobs cancelled by stopping the batch count as neither
+ * finished nor failed.
+ */
 export interface Progress {
   readonly finished: number;
   readonly failed: number;
@@ -47,9 +68,10 @@ export interface Progress {
 }
 
 /**
- * Runs a job for each item of `map` or `parallel_execute`. Items are read as they come. At most `width` jobs run at
- * once, and their results are printed in the order of the items. The longest start first, but one of the `width` places
- * is reserved for the earliest waiting item, so that printing goes on however much later output is buffered.
+ * Runs a job for each item of `map` or `parallel_execute`. Items are read as they come. At most
+ * `width` jobs run at once, and their results are printed in the order of the items. The longest
+ * start first, but one of the `width` places is reserved for the earliest waiting item, so that
+ * printing goes on however much later output is buffered.
  */
 export class Batch<T, O extends JobOutput> {
   readonly #api: BatchApi;
@@ -89,7 +111,10 @@ export class Batch<T, O extends JobOutput> {
         : { ...plan, specOf: (item) => ({ batch, ...plan.specOf(item) }) };
   }
 
-  /** Resolves when every started job has ended and was printed. @throws what the items, `onEnd` or `print` threw */
+  /**
+   * Resolves when every started job has ended and was printed.
+   * @throws what the items, `onEnd` or `print` threw
+   */
   async run(): Promise<void> {
     const timer = setInterval(() => {
       this.#dispatch.flush();
@@ -104,7 +129,10 @@ export class Batch<T, O extends JobOutput> {
     if (this.#fault !== null) throw this.#fault.error;
   }
 
-  /** Starts no more jobs. @param cancel whether to end the running jobs, too, or the signal to end them with */
+  /**
+   * Starts no more jobs.
+   * @param cancel whether to end the running jobs, too, or the signal to end them with
+   */
   stop(cancel: boolean | StopSignal): void {
     this.#isStopped = true;
     this.#dispatch.stop();
@@ -113,7 +141,10 @@ export class Batch<T, O extends JobOutput> {
     this.#wakeWaiting();
   }
 
-  /** Lets the running jobs go on in the background. The batch gets an unfinished result for each of them. */
+  /**
+   * Lets the running jobs go on in the background. The batch gets an unfinished result for each of
+   * them.
+   */
   detach(): void {
     for (const job of this.#running) job.detach();
   }
@@ -157,7 +188,10 @@ export class Batch<T, O extends JobOutput> {
     this.#wakeWaiting();
   }
 
-  /** Queues the newly read items, with estimated durations if the plan has `commandOf`, and starts what may run. */
+  /**
+   * Queues the newly read items, with estimated durations if the plan has `commandOf`, and starts
+   * what may run.
+   */
   async #enqueue(): Promise<void> {
     if (this.#isEstimating) return;
     this.#isEstimating = true;
@@ -243,7 +277,10 @@ export class Batch<T, O extends JobOutput> {
     }
   }
 
-  /** Once no job waits for a slot, copies idempotent jobs that take far longer than expected to other nodes. */
+  /**
+   * Once no job waits for a slot, copies idempotent jobs that take far longer than expected to
+   * other nodes.
+   */
   #copyStragglers(): void {
     const running = [...this.#running];
     if (

@@ -28,9 +28,14 @@ export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & {
 };
 
 export interface DispatchPlan {
-  /** How many jobs may be under way at once. A group is one job, since it runs one item at a time. */
+  /**
+   * How many jobs may be under way at once. A group is one job, since it runs one item at a time.
+   */
   readonly width: number;
-  /** Whether several short items may be sent as one job. If so, the items must differ only in their commands. */
+  /**
+   * Whether several short items may be sent as one job. If so, the items must differ only in their
+   * commands.
+   */
   readonly groups: boolean;
   readonly halts: boolean;
   /** Called when further jobs may be submitted, although no item has ended. */
@@ -52,15 +57,21 @@ interface Item extends GroupMember {
 interface SentJob {
   /** Whether the job is a group. It becomes false if the group's last item turns out to be slow. */
   isGroup: boolean;
-  /** A job holds a slot while it is `starting` or `running`, and none while its changes come home. */
+  /**
+   * A job holds a slot while it is `starting` or `running`, and none while its changes come home.
+   */
   stage: 'waiting' | 'starting' | 'running' | 'returning';
   /** When the stage began. Absent while the daemon examines the job. */
   sinceMs?: number;
 }
 
-/** Whether an item may join a group, whose items share one attempt and tree, get no stdin and can't be detached. */
+/**
+ * Whether an item may join a group, whose items share one attempt and tree, get no stdin and can't
+ * be detached.
+ */
 function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobSpec): boolean {
-  // `--clean` and `--no-return` give a job a private tree. A `durable` job is one that runs in the background.
+  // `--clean` and `--no-return` give a job a private tree. A `durable` job is one that runs in the
+  // background.
   const hasOwnTree = sync?.clean === true || sync?.returns === false;
   return retries === 0 && !idempotent && !durable && terminal === null && !stdin && !hasOwnTree;
 }
@@ -68,7 +79,10 @@ function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobS
 const charsOf = ({ command }: JobSpec): number =>
   (command.kind === 'line' ? command.line : command.argv.join()).length;
 
-/** Submits the items of a batch in their order: as jobs of their own or, once they have proved short, in groups. */
+/**
+ * Submits the items of a batch in their order: as jobs of their own or, once they have proved
+ * short, in groups.
+ */
 export class Dispatch {
   readonly #api: Pick<ApiClient, 'submit'>;
   readonly #plan: DispatchPlan;
@@ -95,7 +109,10 @@ export class Dispatch {
     for (const item of this.#queue.splice(0)) endUnsent(item);
   }
 
-  /** Accepts an item, which may wait until the next `flush`. @param estimateMs its duration according to the history */
+  /**
+   * Accepts an item, which may wait until the next `flush`.
+   * @param estimateMs its duration according to the history
+   */
   submit(spec: JobSpec, io: Item['io'], estimateMs: number | null): ItemHandle {
     let end: Item['end'] = () => undefined;
     const result = new Promise<RunReport>((resolve) => (end = resolve));
@@ -117,7 +134,10 @@ export class Dispatch {
     };
   }
 
-  /** Submits waiting items as far as the limits allow. Call it periodically, since one limit (LONG_MS) expires. */
+  /**
+   * Submits waiting items as far as the limits allow. Call it periodically, since one limit
+   * (LONG_MS) expires.
+   */
   flush(): void {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
@@ -129,7 +149,10 @@ export class Dispatch {
     }
   }
 
-  /** Whether the next job, of this many items, should be held back, since its items may yet form a better group. */
+  /**
+   * Whether the next job, of this many items, should be held back, since its items may yet form a
+   * better group.
+   */
   #isQueueFull(items: number): boolean {
     if (items > 1)
       return (
@@ -235,7 +258,8 @@ export class Dispatch {
       },
     );
     for (const item of items) {
-      // A halting batch cancels its waiting items. That must not cancel the group while an earlier item of it runs.
+      // A halting batch cancels its waiting items. That must not cancel the group while an earlier
+      // item of it runs.
       const cancel = (signal?: StopSignal): void => {
         const stage = this.#jobs.get(job)?.stage;
         if (stage === 'waiting' || (stage !== undefined && follower.current === item))
@@ -251,12 +275,14 @@ export class Dispatch {
       item.job = null;
       item.isAlone ||= ranNothing;
       item.isCancelled ||= this.#isStopped;
-      // Returned items get a higher priority: output is printed in order, so later items have to wait for them.
+      // Returned items get a higher priority: output is printed in order, so later items have to
+      // wait for them.
       item.spec = { ...item.spec, priority: Math.min(PRIORITY_MAX, item.spec.priority + 1) };
       item.io.onEvent?.({ kind: 'state', state: 'queued', node: null, detail: 'waits for a slot' });
       if (item.isCancelled) endUnsent(item);
     }
-    // Restore the original order: if later items filled the output buffer, an earlier one would never be sent.
+    // Restore the original order: if later items filled the output buffer, an earlier one would
+    // never be sent.
     this.#queue = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#queue].sort(
       (a, b) => a.place - b.place,
     );

@@ -5,7 +5,10 @@ import type { JobIo } from '../job-session.ts';
 
 type Handler = JobIo['onStdout'];
 
-/** Splits a group's stdout or stderr among its items. It buffers the bytes until it knows each item's byte count. */
+/**
+ * Splits a group's stdout or stderr among its items. It buffers the bytes until it knows each
+ * item's byte count.
+ */
 class OutputSplitter {
   readonly #handlers: readonly Handler[];
   readonly #onDelivered: () => void;
@@ -23,7 +26,10 @@ class OutputSplitter {
     return this.#pending?.[index] === 0;
   }
 
-  /** Sets the items' byte counts, at the first call only. Buffered bytes are passed on without back pressure. */
+  /**
+   * Sets the items' byte counts, at the first call only. Buffered bytes are passed on without back
+   * pressure.
+   */
   setSizes(sizes: readonly number[]): void {
     this.#pending ??= [...sizes];
     for (const bytes of this.#buffered.splice(0)) void this.write(bytes);
@@ -46,7 +52,10 @@ class OutputSplitter {
   };
 }
 
-/** Adds the group's error to an item's result, because only the group's result says whether output was lost. */
+/**
+ * Adds the group's error to an item's result, because only the group's result says whether output
+ * was lost.
+ */
 function withLossOf({ error, notices }: RunReport, run: RunReport): RunReport {
   const isLost = error?.code === 'incomplete' && run.error === undefined;
   return {
@@ -61,7 +70,10 @@ export interface GroupMember {
   end(run: RunReport): void;
 }
 
-/** Follows the job of a group, and gives each item its output and result. Items that never began go to `giveBack`. */
+/**
+ * Follows the job of a group, and gives each item its output and result. Items that never began go
+ * to `giveBack`.
+ */
 export class GroupFollower<M extends GroupMember> {
   /** Whether the executor has reported which items have begun. */
   isCountKnown = false;
@@ -89,7 +101,10 @@ export class GroupFollower<M extends GroupMember> {
     return this.#members;
   }
 
-  /** The member that gets the group's state events: the first until `isCountKnown`, then the last that has begun. */
+  /**
+   * The member that gets the group's state events: the first until `isCountKnown`, then the last
+   * that has begun.
+   */
   get current(): M | undefined {
     return this.isCountKnown ? this.#members.at(-1) : this.#members[0];
   }
@@ -106,7 +121,10 @@ export class GroupFollower<M extends GroupMember> {
     };
   }
 
-  /** Ends the remaining members. One without a result gets the group's, or `lost` if the group's command ended. */
+  /**
+   * Ends the remaining members. One without a result gets the group's, or `lost` if the group's
+   * command ended.
+   */
   finish(whole: RunReport): void {
     for (const splitter of this.#splitters) splitter.setSizes([]);
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");
@@ -120,7 +138,10 @@ export class GroupFollower<M extends GroupMember> {
     }
   }
 
-  /** `begun` says that `count` items have begun and no more will. `sizes` has their bytes of stdout and stderr. */
+  /**
+   * `begun` says that `count` items have begun and no more will. `sizes` has their bytes of stdout
+   * and stderr.
+   */
   #onGroupEvent(event: GroupEvent): void {
     if (event.kind === 'item') this.#runs.set(event.index, event.run);
     else {
@@ -141,7 +162,10 @@ export class GroupFollower<M extends GroupMember> {
     this.#endComplete();
   }
 
-  /** Ends the members that have their result and all their output. The last one's output ends with the group. */
+  /**
+   * Ends the members that have their result and all their output. The last one's output ends with
+   * the group.
+   */
   #endComplete(): void {
     for (
       let run = this.#runs.get(this.#ended);

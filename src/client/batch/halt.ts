@@ -2,7 +2,10 @@ import { hasSucceeded } from '../../jobs/rules/run-object.ts';
 import { err, ok, type Result, nullOn } from '../../util/index.ts';
 import type { BatchApi } from './batch-job.ts';
 
-/** When a batch gives up, as with GNU parallel's `--halt`: `now` ends the running jobs, `soon` lets them finish. */
+/**
+ * When a batch gives up, as with GNU parallel's `--halt`: `now` ends the running jobs, `soon` lets
+ * them finish.
+ */
 export interface Halt {
   readonly when: 'now' | 'soon';
   /** The number of failed jobs that is too many, or their percentage of the finished ones. */
@@ -10,7 +13,10 @@ export interface Halt {
   readonly unit: 'jobs' | 'percent';
 }
 
-/** A percentage counts only once this many jobs have finished, since a share of fewer jobs means little. */
+/**
+ * A percentage counts only once this many jobs have finished, since a share of fewer jobs means
+ * little.
+ */
 const PERCENT_FINISHED_MIN = 3;
 
 /** Reads `now,fail=1`, `soon,fail=3`, `soon,fail=10%`, or `never`, which gives null. */
@@ -36,8 +42,9 @@ export async function endJob(api: Pick<BatchApi, 'call'>, job: string): Promise<
 }
 
 /**
- * Enforces `halt` for jobs that were left in the background, until all have ended. Once it is reached, cancels the
- * other jobs (`now`), or only those that have not begun (`soon`). `before` counts the jobs that ended earlier.
+ * Enforces `halt` for jobs that were left in the background, until all have ended. Once it is
+ * reached, cancels the other jobs (`now`), or only those that have not begun (`soon`). `before`
+ * counts the jobs that ended earlier.
  */
 export async function enforceHalt(
   api: Pick<BatchApi, 'call'>,

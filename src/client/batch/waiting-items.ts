@@ -8,12 +8,16 @@ export interface WaitingItem<T> {
   readonly estimateS: number | null;
 }
 
-/** `#byDuration` may keep this many stale entries, of items that were already taken, before it is cleaned up. */
+/**
+ * `#byDuration` may keep this many stale entries, of items that were already taken, before it is
+ * cleaned up.
+ */
 const STALE_MAX = 1024;
 
 /**
- * The items of a batch that wait to be started. The longest are taken first, so that no long job runs on alone at the
- * end (Graham, "Bounds on multiprocessing timing anomalies"). The caller bounds their number.
+ * The items of a batch that wait to be started. The longest are taken first, so that no long job
+ * runs on alone at the end (Graham, "Bounds on multiprocessing timing anomalies"). The caller
+ * bounds their number.
  */
 export class WaitingItems<T> {
   readonly #inOrder = new Map<number, WaitingItem<T>>();
@@ -56,7 +60,10 @@ export class WaitingItems<T> {
     return first;
   }
 
-  /** Takes the item with the longest estimate. One without an estimate counts as average; ties keep their order. */
+  /**
+   * Takes the item with the longest estimate. One without an estimate counts as average; ties keep
+   * their order.
+   */
   takeLongest(): WaitingItem<T> | null {
     if (!this.#isSorted) {
       const meanS = this.#knownS / Math.max(1, this.#knownCount);
@@ -72,10 +79,16 @@ export class WaitingItems<T> {
 
 /** The size of one `estimate` request to the daemon: half a frame of the control socket. */
 const REQUEST_BYTES_MAX = 512 * KIB;
-/** The history compares only this many characters of a command, so no estimate is requested for longer ones. */
+/**
+ * The history compares only this many characters of a command, so no estimate is requested for
+ * longer ones.
+ */
 const COMMAND_CHARS_MAX = 4096;
 
-/** Seconds that each command took before; null or no entry if unknown. Never fails, since estimates only save time. */
+/**
+ * Seconds that each command took before; null or no entry if unknown. Never fails, since estimates
+ * only save time.
+ */
 export async function estimates(
   api: Pick<ApiClient, 'call'>,
   cwd: string,

@@ -14,7 +14,10 @@ export class CallNodes {
   readonly secrets: SecretsReport | null;
   readonly #spec: JobSpec;
 
-  /** @param spec the user's job, in the call's folder @param line routing goes by its tools and files */
+  /**
+   * @param spec the user's job, in the call's folder
+   * @param line routing goes by its tools and files
+   */
   static async find(api: BatchApi, spec: JobSpec, line: string): Promise<CallNodes> {
     // Automatic routing has chosen to split, so the class of this one call no longer matters.
     const target = spec.target.kind === 'bash' ? ({ kind: 'any' } as const) : spec.target;
@@ -53,7 +56,10 @@ export class CallNodes {
     );
   }
 
-  /** The fields that pin a job to a node. @param ownFiles globs of files that must not travel */
+  /**
+   * The fields that pin a job to a node.
+   * @param ownFiles globs of files that must not travel
+   */
   specOn(id: string, ownFiles: readonly string[] = []): Partial<JobSpec> {
     const { sync, requires, locks } = this.#spec;
     const isHere = id === this.status.local_node;
@@ -66,7 +72,8 @@ export class CallNodes {
       };
       return { target: { kind: 'local' }, sync: null, requires: amounts, locks: undefined };
     }
-    // A part is a script, whose tools routing would not see, and other nodes must have their versions.
+    // A part is a script, whose tools routing would not see, and other nodes must have their
+    // versions.
     const tools = this.explained.tools.map((tool) => `tool:${tool}`);
     return {
       target: { kind: 'node', node: id },

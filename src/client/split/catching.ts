@@ -1,5 +1,5 @@
-// Puts the catchers of `catchers/` into a command's environment, and takes them out again for a runner that was caught,
-// so that a runner which a test starts is left alone.
+// Puts the catchers of `catchers/` into a command's environment, and takes them out again for a
+// runner that was caught, so that a runner which a test starts is left alone.
 import { accessSync, constants, realpathSync, statSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
 import { isAtOrBelow } from '../../util/index.ts';
@@ -16,7 +16,10 @@ const isInSession = (folder: string): boolean =>
 const isPathCatcher = (folder: string): boolean =>
   basename(dirname(folder)) === CATCHERS_FOLDER && CAUGHT_IN_PATH.includes(basename(folder));
 
-/** The variables with which a command's test runners report to this session. @param cliPath that of dist/cli.js */
+/**
+ * The variables with which a command's test runners report to this session.
+ * @param cliPath that of dist/cli.js
+ */
 export function catchingVariables(
   given: Variables,
   session: string,
@@ -24,7 +27,8 @@ export function catchingVariables(
 ): Record<string, string> {
   const env = withoutCatchers(given);
   const catchers = join(dirname(cliPath), CATCHERS_FOLDER);
-  // A script that looks for a program must not find a catcher in the place of one that is not installed.
+  // A script that looks for a program must not find a catcher in the place of one that is not
+  // installed.
   const installed = CAUGHT_IN_PATH.filter((name) => findInPath(name, env) !== null);
   return {
     PATH: [
@@ -39,7 +43,10 @@ export function catchingVariables(
   };
 }
 
-/** The environment without the catchers of any split run. A variable that only they filled is undefined. */
+/**
+ * The environment without the catchers of any split run. A variable that only they filled is
+ * undefined.
+ */
 export function withoutCatchers(env: Variables): Variables {
   const path = foldersOf(env['PATH']).filter(
     (folder) => !isInSession(folder) && !isPathCatcher(folder),
@@ -67,8 +74,9 @@ function isProgram(path: string): boolean {
 }
 
 /**
- * A catcher knows the interpreter by its absolute path, which another node need not have. Unless it lies in the project,
- * it is called by its name, and the PATH is made to find this very one, whose version the other nodes then have to match.
+ * A catcher knows the interpreter by its absolute path, which another node need not have. Unless it
+ * lies in the project, it is called by its name, and the PATH is made to find this very one, whose
+ * version the other nodes then have to match.
  */
 export function byNameInPath(
   program: string,
@@ -78,7 +86,8 @@ export function byNameInPath(
   if (!isAbsolute(program) || isAtOrBelow(root, program)) return { program, env };
   const name = basename(program);
   const found = findInPath(name, env);
-  // The python of a virtual environment is a link to the system's, so the folders are compared and not the files.
+  // The python of a virtual environment is a link to the system's, so the folders are compared and
+  // not the files.
   if (found !== null && realpathSync(dirname(found)) === realpathSync(dirname(program)))
     return { program: name, env };
   return {

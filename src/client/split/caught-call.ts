@@ -1,5 +1,6 @@
-// Brings one caught call of a test runner to its exit code: in parts on several nodes if that is safe and pays, and
-// otherwise whole. Whatever is unknown leads to the whole run, whose result is the one that the user would have got.
+// Brings one caught call of a test runner to its exit code: in parts on several nodes if that is
+// safe and pays, and otherwise whole. Whatever is unknown leads to the whole run, whose result is
+// the one that the user would have got.
 import { hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { MeshError, messageOf, MIB } from '../../util/index.ts';
@@ -23,7 +24,9 @@ import { type CallHistory, callHistory, type HistoryFile } from './suite-history
 import { type CallStreams, type ChildPrograms, signalExitCode } from './this-machine.ts';
 import { failureOf, hasFailure } from './verdict.ts';
 
-/** A node that lacks more bytes of the project than this gets its files while the suite is listed. */
+/**
+ * A node that lacks more bytes of the project than this gets its files while the suite is listed.
+ */
 const EARLY_SYNC_BYTES_MIN = MIB;
 const EXIT_MESHWORK = 125;
 
@@ -63,7 +66,10 @@ export class CaughtCall {
   #aloneMs: number | null = null;
   #stoppedBy: StopSignal | null = null;
 
-  /** Finds the call's nodes, but runs nothing yet. @throws MeshError */
+  /**
+   * Finds the call's nodes, but runs nothing yet.
+   * @throws MeshError
+   */
   static async prepare(options: CaughtCallOptions): Promise<CaughtCall> {
     const { api, spec, runner, call } = options;
     const line = runner.lineForRouting ?? shellWords(runner.typedAs(call));
@@ -118,7 +124,8 @@ export class CaughtCall {
   }
 
   #newJobs(): PartJobs {
-    // Parts get no time limit and no retries: the limit is for the whole command, and lost parts are planned anew.
+    // Parts get no time limit and no retries: the limit is for the whole command, and lost parts
+    // are planned anew.
     const jobs = new PartJobs(this.#options.api, {
       ...this.#options.spec,
       timeout_ms: null,
@@ -248,7 +255,10 @@ export class CaughtCall {
     return verdict;
   }
 
-  /** If the whole run fails, too, a test may have crashed the part, and the next run tries parts again. */
+  /**
+   * If the whole run fails, too, a test may have crashed the part, and the next run tries parts
+   * again.
+   */
   async #runWholeFromNowOn({ suite, history }: Prepared, why: string): Promise<Verdict> {
     const verdict = await this.#runWhole(why);
     if (verdict.exitCode !== 0 || verdict.isCancelled === true) return verdict;

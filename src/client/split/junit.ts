@@ -9,11 +9,17 @@ import type { TestCase } from './runner.ts';
 import { countsOf } from './verdict.ts';
 
 export interface JunitCase extends Pick<TestCase, 'name' | 'status' | 'ms' | 'message'> {
-  /** The attributes (file, class, suite, name) that may identify the case's unit, the most exact first. */
+  /**
+   * The attributes (file, class, suite, name) that may identify the case's unit, the most exact
+   * first.
+   */
   readonly places: readonly string[];
 }
 
-/** Characters that XML 1.0 does not allow, even if they are escaped. Runners write them all the same. */
+/**
+ * Characters that XML 1.0 does not allow, even if they are escaped. Runners write them all the
+ * same.
+ */
 const NOT_XML = /[^\t\n\r\u0020-\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]/gu;
 const CHARACTER_REFERENCE = /&#(x[\dA-Fa-f]+|\d+);/g;
 const CODE_POINT_MAX = 0x10_ff_ff;
@@ -22,7 +28,10 @@ const COLOUR = new RegExp(String.raw`(?:\x1B|&#0*27;|&#x0*1[Bb];)\[[\d;]*m`, 'g'
 const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']+)/;
 const DECLARATION_BYTES_MAX = 200;
 
-/** @param report bytes may be in any usual encoding @throws if it is not well-formed */
+/**
+ * @param report bytes may be in any usual encoding
+ * @throws if it is not well-formed
+ */
 export function readJunit(report: string | Buffer): JunitCase[] {
   const text = typeof report === 'string' ? report : decodeXml(report);
   const { root } = parseXml(withoutForbiddenCharacters(text).trimStart());
@@ -32,7 +41,10 @@ export function readJunit(report: string | Buffer): JunitCase[] {
 /** @throws RangeError if the document declares an encoding that is not known */
 const decodeXml = (bytes: Buffer): string => new TextDecoder(encodingOf(bytes)).decode(bytes);
 
-/** The first bytes count more than the declaration, which stays as it is when a file is converted (XML 1.0, appendix F). */
+/**
+ * The first bytes count more than the declaration, which stays as it is when a file is converted
+ * (XML 1.0, appendix F).
+ */
 function encodingOf(bytes: Buffer): string {
   const start = bytes.toString('latin1', 0, DECLARATION_BYTES_MAX);
   if (start.startsWith('\u00FF\u00FE') || start[1] === '\0') return 'utf-16le';

@@ -1,5 +1,6 @@
-// A test that another node skips, or does not find, may run and fail here: it may need a secret that is not sent, or a
-// tool that only this machine has. So such a result counts only if the same is known from here.
+// A test that another node skips, or does not find, may run and fail here: it may need a secret
+// that is not sent, or a tool that only this machine has. So such a result counts only if the same
+// is known from here.
 import { hash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -10,7 +11,10 @@ import type { RunnerCall, Suite, TestCase, Unit } from './runner.ts';
 import type { CallHistory, SeenHere } from './suite-history.ts';
 import { hasFailure } from './verdict.ts';
 
-/** A skip may depend on what no hash covers, such as a server that runs here, so it is checked again after this time. */
+/**
+ * A skip may depend on what no hash covers, such as a server that runs here, so it is checked again
+ * after this time.
+ */
 const SKIPS_KNOWN_MS_MAX = DAY_MS;
 const SEARCHED_BYTES_MAX = 4 * MIB;
 
@@ -34,7 +38,10 @@ export class KnownHere {
   readonly #failsOnlyHere: boolean;
   readonly #seen: Map<string, SeenHere>;
   readonly #withheldVariables: readonly string[];
-  /** What this machine has and other nodes may lack. If any of it changes, so may the tests that are skipped. */
+  /**
+   * What this machine has and other nodes may lack. If any of it changes, so may the tests that are
+   * skipped.
+   */
   readonly #surroundings: string;
 
   /** @param secrets null if the call runs in no project */
@@ -55,8 +62,8 @@ export class KnownHere {
   }
 
   /**
-   * Whether a unit has to run here from the start. If its file names a variable that is not sent, it may define other
-   * tests without it, or return early, and no report would show that.
+   * Whether a unit has to run here from the start. If its file names a variable that is not sent,
+   * it may define other tests without it, or return early, and no report would show that.
    */
   needsThisMachine(unit: Unit): boolean {
     if (this.#withheldVariables.length === 0) return false;
@@ -68,12 +75,18 @@ export class KnownHere {
     });
   }
 
-  /** Whether the unit skipped tests last time, and another node's skips of them would no longer count. */
+  /**
+   * Whether the unit skipped tests last time, and another node's skips of them would no longer
+   * count.
+   */
   hasOutdatedSkips(unit: Unit): boolean {
     return (this.#seen.get(unit.id)?.skips.length ?? 0) > 0 && this.#current(unit) === null;
   }
 
-  /** @returns why this result from another node does not count, as words after that node's name; null if it does */
+  /**
+   * @returns why this result from another node does not count, as words after that node's name;
+   *   null if it does
+   */
   whyInDoubt({ unit, cases, makeup, isCutShort }: UnitResult): string | null {
     if (cases.some(({ status, name }) => status === 'failed' && name === ''))
       return 'could not run them';

@@ -1,18 +1,26 @@
-// Tracks the nodes of a split call, and decides which units go into the next part. A cost is the time that a unit adds
-// to a run on the first node, which is this one if it takes part. A speed is relative to that node.
+// Tracks the nodes of a split call, and decides which units go into the next part. A cost is the
+// time that a unit adds to a run on the first node, which is this one if it takes part. A speed is
+// relative to that node.
 import { append, MS_PER_SECOND } from '../../util/index.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { StartedPart } from './part-jobs.ts';
 import type { Suite, Unit } from './runner.ts';
 import type { CallHistory } from './suite-history.ts';
 
-/** A node's first part is this fraction of its planned work, so a node at half its speed still ends in time. */
+/**
+ * A node's first part is this fraction of its planned work, so a node at half its speed still ends
+ * in time.
+ */
 const FIRST_SHARE = 2 / 3;
-/** The rest of a node's work becomes a separate part only if it takes as long as this many test runner starts. */
+/**
+ * The rest of a node's work becomes a separate part only if it takes as long as this many test
+ * runner starts.
+ */
 const REST_STARTS_MIN = 2;
 /**
- * The same once costs and speed are measured, when the rest only guards against surprises. A further part costs more
- * than a start, since the test runner loads the project's code again, so only a long suite can afford that guard.
+ * The same once costs and speed are measured, when the rest only guards against surprises. A
+ * further part costs more than a start, since the test runner loads the project's code again, so
+ * only a long suite can afford that guard.
  */
 const MEASURED_REST_STARTS_MIN = 30;
 /** From this use of its processor on, a node is not expected to be as fast as in earlier runs. */
@@ -30,7 +38,9 @@ export interface Piece {
   readonly staysHere: boolean;
 }
 
-/** A node as the planner sees it: its relative speed, and how long until it can begin another part. */
+/**
+ * A node as the planner sees it: its relative speed, and how long until it can begin another part.
+ */
 interface Lane {
   readonly speed: number;
   /** How many units the test runner runs at once on that node. */
@@ -43,7 +53,10 @@ const costOf = (pieces: readonly Piece[]): number =>
   pieces.reduce((sum, { costMs }) => sum + costMs, 0);
 export const unitsOf = (pieces: readonly Piece[]): Unit[] => pieces.flatMap(({ units }) => units);
 
-/** Sorts the pieces that only this node may run first, then those that failed last time, then the longest. */
+/**
+ * Sorts the pieces that only this node may run first, then those that failed last time, then the
+ * longest.
+ */
 export const byPriority = (pieces: readonly Piece[]): Piece[] =>
   pieces.toSorted(
     (a, b) =>
@@ -62,7 +75,10 @@ export function groupsOf(units: readonly Unit[]): Unit[][] {
 export const listOfNames = (nodes: readonly { readonly name: string }[]): string =>
   new Intl.ListFormat('en-GB').format(nodes.map(({ name }) => name));
 
-/** Gives each piece to the lane that would end it first (Graham's list scheduling). The first lane wins a tie. */
+/**
+ * Gives each piece to the lane that would end it first (Graham's list scheduling). The first lane
+ * wins a tie.
+ */
 function assign(pieces: readonly Piece[], lanes: readonly Lane[], startMs: number) {
   const loads = lanes.map(({ speed, freeInMs, isHere }) => ({
     speed,
@@ -115,8 +131,9 @@ function takeWhile(
 }
 
 /**
- * Divides a part's work time among its units. Test runners don't count the time to load a unit, so unreported time is
- * divided evenly. If units ran in parallel, all their times are scaled down by the same factor.
+ * Divides a part's work time among its units. Test runners don't count the time to load a unit, so
+ * unreported time is divided evenly. If units ran in parallel, all their times are scaled down by
+ * the same factor.
  */
 function sharesOfTime(reportedMs: readonly number[], workMs: number, width: number): number[] {
   const sum = reportedMs.reduce((all, ms) => all + ms, 0);
@@ -127,9 +144,15 @@ function sharesOfTime(reportedMs: readonly number[], workMs: number, width: numb
 
 /** An overdue part is assumed to need this fraction of its delay so far to finish. */
 const OVERDUE_SHARE = 0.5;
-/** At least this fraction of a part's time counts as work, however long the runner's start is estimated to take. */
+/**
+ * At least this fraction of a part's time counts as work, however long the runner's start is
+ * estimated to take.
+ */
 const WORK_SHARE_MIN = 0.2;
-/** While costs are only guessed, a node must have run this many units before its measured speed is trusted. */
+/**
+ * While costs are only guessed, a node must have run this many units before its measured speed is
+ * trusted.
+ */
 const SAMPLE_UNITS_MIN = 8;
 
 export interface Part extends StartedPart {
@@ -168,14 +191,18 @@ function hasOtherWork(
   return (jobs ?? 0) > 0 || (cpuPercent ?? 0) >= BUSY_PERCENT;
 }
 
-/** The nodes that automatic routing would take, this one first. `slowness`: the time there divided by that here. */
+/**
+ * The nodes that automatic routing would take, this one first. `slowness`: the time there divided
+ * by that here.
+ */
 export function nodesOf(
   explained: ExplainReport,
   status: StatusReport,
   suite: Suite,
   history: CallHistory,
 ): Node[] {
-  // If the user has ruled this node out, the other nodes' own builds are the ones that were asked for.
+  // If the user has ruled this node out, the other nodes' own builds are the ones that were asked
+  // for.
   const usesBuildsHere =
     suite.buildsOnEachNode !== true &&
     explained.candidates.some(({ id }) => id === status.local_node);
@@ -222,7 +249,10 @@ export class Lanes {
     this.areCostsKnown = areKnown;
   }
 
-  /** The cost that a node completes per millisecond. Without enough data, it is estimated from all finished parts. */
+  /**
+   * The cost that a node completes per millisecond. Without enough data, it is estimated from all
+   * finished parts.
+   */
   #speedOf({ done, expected }: Node): number {
     const isReliable =
       this.areCostsKnown || sumOf(done, ({ times }) => times.size) >= SAMPLE_UNITS_MIN;
@@ -263,7 +293,10 @@ export class Lanes {
     return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isMeasured });
   }
 
-  /** Notes a part that ran to its end. @param ran the time of each unit, as the runner reports it */
+  /**
+   * Notes a part that ran to its end.
+   * @param ran the time of each unit, as the runner reports it
+   */
   note(
     node: Node,
     pieces: readonly Piece[],

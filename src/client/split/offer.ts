@@ -1,5 +1,6 @@
-// Decides in the daemon whether a command is split without being asked, or gets a hint about `--split`. Only running it
-// shows whether it starts a runner, so this goes by its words and its history, and decides no verdict.
+// Decides in the daemon whether a command is split without being asked, or gets a hint about
+// `--split`. Only running it shows whether it starts a runner, so this goes by its words and its
+// history, and decides no verdict.
 import { cliCommand } from '../../util/index.ts';
 import { LONG_SUITE_MS } from '../../protocol/timings.ts';
 import { nullIfRefused } from '../run-reports.ts';
@@ -22,8 +23,9 @@ interface OfferContext {
 const NO_OFFER: SplitOffer = { auto: false, hint: null };
 
 /**
- * Decides whether to split a command automatically. If `tookMs` is given, the command has just run unsplit, and may get
- * a one-time hint about `--split` instead. Most commands are known to be short, and cost only one file lookup.
+ * Decides whether to split a command automatically. If `tookMs` is given, the command has just run
+ * unsplit, and may get a one-time hint about `--split` instead. Most commands are known to be
+ * short, and cost only one file lookup.
  */
 export async function offerFor(
   spec: JobSpec,

@@ -1,6 +1,7 @@
-// A split run is one job on this node, whose program is meshwork itself: `run --split --split-id=BATCH` runs the user's
-// command with the catchers around it. That job holds the command's locks and time limit, and its parts are nested in it.
-// This file has what the submitter of that job needs, and is part of the bundle for quick commands.
+// A split run is one job on this node, whose program is meshwork itself:
+// `run --split --split-id=BATCH` runs the user's command with the catchers around it. That job
+// holds the command's locks and time limit, and its parts are nested in it. This file has what the
+// submitter of that job needs, and is part of the bundle for quick commands.
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -46,12 +47,18 @@ type FactsOfParts =
   | 'auto_routed'
   | 'error';
 
-/** What a split run adds to the run object of its job, or says in place of it. Its `route` holds the verdict. */
+/**
+ * What a split run adds to the run object of its job, or says in place of it. Its `route` holds the
+ * verdict.
+ */
 export interface SplitFacts
   extends Pick<RunReport, 'notices'>, Partial<Pick<RunReport, FactsOfParts>> {
   readonly tests?: Tests;
   readonly parts?: readonly PartReport[];
-  /** The summary for people, if the job has left it for its submitter to print. It is no part of the run object. */
+  /**
+   * The summary for people, if the job has left it for its submitter to print. It is no part of the
+   * run object.
+   */
   readonly lastLines?: readonly string[];
 }
 
@@ -70,7 +77,10 @@ export const lineOf = (command: Command): string =>
 
 export const reportFileOf = (home: Home, id: string): string => join(home.suites, `${id}.run.json`);
 
-/** The command line that runs this job with `--split`. It only names variables, since their values may be secret. */
+/**
+ * The command line that runs this job with `--split`. It only names variables, since their values
+ * may be secret.
+ */
 function splitWords(
   spec: JobSpec,
   { home, cliPath }: OwnProgram,
@@ -95,7 +105,8 @@ function splitWords(
     exclude: sync?.exclude,
   };
   const flags = {
-    // The target `bash` routes as the MCP tool `cluster_bash` does: only commands that are worth sending leave.
+    // The target `bash` routes as the MCP tool `cluster_bash` does: only commands that are worth
+    // sending leave.
     auto: target.kind === 'bash',
     local: target.kind === 'local',
     'no-sync': sync === null,
@@ -127,7 +138,8 @@ function splitWords(
 /**
  * Makes the job that runs this one with `--split`.
  * @param more further options of `run`
- * @returns instead, if the command has to run whole and where the user's options say, the notice about that
+ * @returns instead, if the command has to run whole and where the user's options say, the notice
+ *   about that
  */
 export async function splitJobOf(
   api: ApiCaller,
@@ -156,7 +168,10 @@ export async function splitJobOf(
   };
 }
 
-/** A split command runs here, which must not override the user's choice of nodes unless its tests will follow that. */
+/**
+ * A split command runs here, which must not override the user's choice of nodes unless its tests
+ * will follow that.
+ */
 async function whyNotFromHere(
   api: ApiCaller,
   spec: JobSpec,
@@ -183,7 +198,10 @@ function hasDemands({ target, requires }: JobSpec): boolean {
   );
 }
 
-/** Whether the user's options exclude this node. Without any, routing may pass it over only because it is busy. */
+/**
+ * Whether the user's options exclude this node. Without any, routing may pass it over only because
+ * it is busy.
+ */
 export const rulesOutThisNode = (
   spec: JobSpec,
   { candidates }: ExplainReport,
@@ -196,7 +214,9 @@ export async function readSplitFacts(home: Home, batch: string): Promise<SplitFa
   return text === null ? null : (JSON.parse(text) as SplitFacts);
 }
 
-/** Joins the run object of a split run's job with its facts. An error of the job itself comes first. */
+/**
+ * Joins the run object of a split run's job with its facts. An error of the job itself comes first.
+ */
 export function withSplitFacts<R extends RunReport>(
   run: R,
   facts: SplitFacts | null,
@@ -213,8 +233,9 @@ export function withSplitFacts<R extends RunReport>(
 }
 
 /**
- * Asks the daemon whether to split a command automatically or, given `tookMs`, for a hint after it ran unsplit. Errors
- * are ignored: neither answer is worth failing the command, and an older daemon does not know this request.
+ * Asks the daemon whether to split a command automatically or, given `tookMs`, for a hint after it
+ * ran unsplit. Errors are ignored: neither answer is worth failing the command, and an older daemon
+ * does not know this request.
  */
 export async function askSplitOffer(
   api: ApiCaller,
@@ -226,7 +247,10 @@ export async function askSplitOffer(
   return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);
 }
 
-/** Adds notices to the result of a command that ran unsplit: why it was not split, and any hint about `--split`. */
+/**
+ * Adds notices to the result of a command that ran unsplit: why it was not split, and any hint
+ * about `--split`.
+ */
 export async function withSplitNotices<R extends RunReport>(
   api: ApiCaller,
   spec: JobSpec,

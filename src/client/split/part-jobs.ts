@@ -1,4 +1,7 @@
-/** Runs the parts of a split call as jobs of one batch, and fetches the files that they leave in "$mw/out". */
+/**
+ * Runs the parts of a split call as jobs of one batch, and fetches the files that they leave in
+ * "$mw/out".
+ */
 import { randomBytes } from 'node:crypto';
 import { isAbsolute, normalize, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -15,7 +18,10 @@ import { lineOf } from './own-run.ts';
 /** How much output of one job is kept in memory. `meshwork logs` shows the rest. */
 const OUTPUT_BYTES_MAX = 128 * MIB;
 const FILES_BYTES_MAX = 256 * MIB;
-/** Allows one part and one file-sending job per node, for far more nodes than a user is likely to have. */
+/**
+ * Allows one part and one file-sending job per node, for far more nodes than a user is likely to
+ * have.
+ */
 const JOBS_MAX = 256;
 const RECORD_SEPARATOR = 0x1e;
 
@@ -23,8 +29,9 @@ export type Stream = 'stdout' | 'stderr';
 export type Write = (stream: Stream, bytes: Uint8Array) => void | Promise<void>;
 
 /**
- * Collects the output of one job. The job prints its report files to stdout after a random delimiter (`mark`), since a
- * file in the project would count as a change by the user, and would not come back under `--no-return`.
+ * Collects the output of one job. The job prints its report files to stdout after a random
+ * delimiter (`mark`), since a file in the project would count as a change by the user, and would
+ * not come back under `--no-return`.
  */
 export class PartOutput implements JobOutput {
   readonly mark = `\u001Emeshwork-files-${randomBytes(8).toString('hex')}\n`;
@@ -82,7 +89,10 @@ export class PartOutput implements JobOutput {
     for (const [stream, bytes] of this.#kept.splice(0)) await write(stream, bytes);
   }
 
-  /** Reads a file of "$mw/out"; null if the shell line did not write it. @throws if it arrived incomplete */
+  /**
+   * Reads a file of "$mw/out"; null if the shell line did not write it.
+   * @throws if it arrived incomplete
+   */
   file(name: string): Buffer | null {
     const packed = Buffer.concat(this.#packed ?? []).toString('latin1');
     const section = packed.split('#').find((one) => one.startsWith(`${name}\n`));
@@ -101,7 +111,8 @@ export class PartOutput implements JobOutput {
         return report.toString();
       },
       file: (name) => this.file(name),
-      // Test runners may print a path below `pwd` or below `pwd -P`, which has its symlinks resolved.
+      // Test runners may print a path below `pwd` or below `pwd -P`, which has its symlinks
+      // resolved.
       relative: (path) => {
         const paths = isAbsolute(path) ? folders.map((folder) => relative(folder, path)) : [];
         return paths.toSorted((a, b) => a.length - b.length)[0] ?? normalize(path);
@@ -110,7 +121,10 @@ export class PartOutput implements JobOutput {
   }
 }
 
-/** Wraps a shell line: makes the temporary folder "$mw", then prints the delimiter and the files of "$mw/out". */
+/**
+ * Wraps a shell line: makes the temporary folder "$mw", then prints the delimiter and the files of
+ * "$mw/out".
+ */
 function withFiles(text: string, mark: string): string {
   return [
     `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
@@ -151,7 +165,10 @@ export class PartJobs {
   readonly #done: Promise<void>;
   #isOver = false;
 
-  /** @param spec has the user's command, for the jobs' titles, and the batch, by which `undo` knows them all */
+  /**
+   * @param spec has the user's command, for the jobs' titles, and the batch, by which `undo` knows
+   *   them all
+   */
   constructor(api: BatchApi, spec: JobSpec) {
     this.#spec = spec;
     this.#batch = new Batch<Item, PartOutput>(api, {
@@ -177,7 +194,8 @@ export class PartJobs {
       kind: 'line',
       line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}`,
     } as const;
-    // The ports of a part are not opened here, since the part that runs here may listen on the same ones.
+    // The ports of a part are not opened here, since the part that runs here may listen on the same
+    // ones.
     const spec: JobSpec = { ports: 'back', ...this.#spec, ...own, command };
     const ended = new Promise<RunReport>((resolve) => {
       const item: Item = { spec, output, end: (run) => this.#open.delete(item) && resolve(run) };

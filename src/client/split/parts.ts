@@ -1,5 +1,6 @@
-// Runs the units of one suite in parts on its nodes, until each has a result that counts. A unit is pending, in a part,
-// or judged. It is pending again if its node drops out, and then for this node alone if its result is in doubt.
+// Runs the units of one suite in parts on its nodes, until each has a result that counts. A unit is
+// pending, in a part, or judged. It is pending again if its node drops out, and then for this node
+// alone if its result is in doubt.
 import {
   append,
   countOf,
@@ -147,8 +148,9 @@ export class Parts {
   }
 
   /**
-   * Cancels the parts that still wait for other nodes, once a node has nothing left to do. A part here only waits for the
-   * slot that another call of the same command has borrowed, and without this node the call would have to run whole.
+   * Cancels the parts that still wait for other nodes, once a node has nothing left to do. A part
+   * here only waits for the slot that another call of the same command has borrowed, and without
+   * this node the call would have to run whole.
    */
   #reclaimParts(): void {
     const { active } = this.#lanes;
@@ -208,7 +210,8 @@ export class Parts {
   async #takeResults(node: Node, part: Part, run: RunReport, report: Report): Promise<void> {
     const { pieces, output } = part;
     const results = resultsOf(pieces, report);
-    // On this node, missing tests mean that the runner has lost them, or that parts and listing disagree.
+    // On this node, missing tests mean that the runner has lost them, or that parts and listing
+    // disagree.
     const incomplete = node.isHere
       ? [...results.values()].flat().find(lacksListedTests)
       : undefined;
@@ -218,7 +221,8 @@ export class Parts {
         why: `a part has results for only some tests of ${incomplete.unit.id}`,
       });
     const inDoubt = pieces.filter((piece) => this.#isInDoubt(node, results.get(piece) ?? []));
-    // If the failure that stopped a part is in doubt, the tests that it kept from running are due again, too.
+    // If the failure that stopped a part is in doubt, the tests that it kept from running are due
+    // again, too.
     const again = new Set(report.hasStoppedEarly === true && inDoubt.length > 0 ? pieces : inDoubt);
     const counted = pieces
       .filter((piece) => !again.has(piece))
@@ -254,7 +258,9 @@ export class Parts {
     this.#judgedUnits += results.length;
   }
 
-  /** If the user has ruled this node out, the other nodes' results are the ones that were asked for. */
+  /**
+   * If the user has ruled this node out, the other nodes' results are the ones that were asked for.
+   */
   #isInDoubt(node: Node, results: readonly UnitResult[]): boolean {
     if (node.isHere || !this.#lanes.all.some(({ isHere }) => isHere)) return false;
     const whyOf = (result: UnitResult): string | null =>
@@ -329,7 +335,10 @@ export class Parts {
   }
 }
 
-/** The command's build steps have run only here. With an older build, a node would pass tests that fail with the new one. */
+/**
+ * The command's build steps have run only here. With an older build, a node would pass tests that
+ * fail with the new one.
+ */
 function lineAgainstOwnBuild(build: string): string {
   const why = `it has its own ${build}, which may be older than the one here. If the tests do without it, list it in .meshworkignore`;
   return `[ ! -e ${quoteWord(build)} ] || { printf %s ${quoteWord(why)} >"$mw/out/unfit"; exit 1; }`;
@@ -342,7 +351,8 @@ const whyFailureMayLackBuild = ({ lackedBuilds }: Node, { cases }: UnitResult): 
 
 /** @returns null if the part ran to its end on a node that suits it */
 function whyNodeDropsOut({ isTakenBack, output }: Part, run: RunReport): string | null {
-  // A part whose output or changes are incomplete runs again, unless it has failed: a second try must not hide that.
+  // A part whose output or changes are incomplete runs again, unless it has failed: a second try
+  // must not hide that.
   const isIncomplete = run.error !== undefined && exitCodeOf(run) === 0;
   if (!ranToEnd(run) || isIncomplete)
     return isTakenBack === true

@@ -11,7 +11,10 @@ import type { CallHistory } from './suite-history.ts';
 
 /** The assumed duration of a suite that has never run. */
 const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
-/** Caps the test runner's start-up time, which is estimated from the listing: some runners load all tests to list. */
+/**
+ * Caps the test runner's start-up time, which is estimated from the listing: some runners load all
+ * tests to list.
+ */
 const START_MS_MAX = 2.5 * MS_PER_SECOND;
 /** A suite is split only if that is expected to save this much time. */
 const GAIN_MS_MIN = 2 * MS_PER_SECOND;
@@ -65,7 +68,8 @@ function costsOf({ suite, history, cwd }: PlanInputs): {
   const meanMs = areCostsKnown
     ? sumOf(measured) / measured.length
     : UNKNOWN_SUITE_MS / units.length;
-  // A guessed cost is half the mean cost, plus a half that is scaled by the unit's file size, if it is a file.
+  // A guessed cost is half the mean cost, plus a half that is scaled by the unit's file size, if it
+  // is a file.
   const sizeOf = (id: string): number =>
     (ifThere(() => statSync(resolve(cwd, id)), NO_ACCESS)?.size ?? 0) + 1;
   const sizes = new Map(units.map(({ id }) => [id, suite.noun === 'file' ? sizeOf(id) : 1]));

@@ -15,7 +15,10 @@ export interface ProjectLines {
   readonly noticeBeforeListing: string;
 }
 
-/** @returns `root` is the command's folder if it lies in no project @throws MeshError `bad_config` */
+/**
+ * @returns `root` is the command's folder if it lies in no project
+ * @throws MeshError `bad_config`
+ */
 export async function splitSettingsAt(
   spec: JobSpec,
 ): Promise<{ root: string; settings: SplitSettings }> {

@@ -1,4 +1,5 @@
-// Writes the shell line by which a user repeats a caught call, or one of its tests, from the command's own folder.
+// Writes the shell line by which a user repeats a caught call, or one of its tests, from the
+// command's own folder.
 import { relative } from 'node:path';
 import { quoteWord } from '../../util/index.ts';
 import { looksSecret } from '../../commands/rules/environment/variable-tables.ts';
@@ -6,12 +7,18 @@ import type { RunnerCall } from './runner.ts';
 import { type SessionOrders, variableDigest } from './session.ts';
 import { shellWords } from './shell-lines.ts';
 
-/** Shells, package managers, make and tools for coverage set these. A test seldom needs them, and there are dozens. */
+/**
+ * Shells, package managers, make and tools for coverage set these. A test seldom needs them, and
+ * there are dozens.
+ */
 const SET_BY_TOOLS =
   /^(?:npm_|pnpm_|PNPM_|YARN_|BERRY_|COREPACK_|TURBO_|NX_|UV|MESHWORK_|PYENV_|NYC_|PYTEST_VERSION$|MAKE|MFLAGS$|(?:_|PATH|PWD|OLDPWD|SHLVL|NODE|NODE_PATH|NODE_V8_COVERAGE|INIT_CWD|PROJECT_CWD|COLOR|EDITOR|VIRTUAL_ENV)$)/;
 const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
-/** @returns a function that puts the call's folder, and the variables that a script has set for it, before some words */
+/**
+ * @returns a function that puts the call's folder, and the variables that a script has set for it,
+ *   before some words
+ */
 export function lineMakerOf(
   call: RunnerCall,
   orders: SessionOrders,

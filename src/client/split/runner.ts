@@ -1,11 +1,15 @@
-// The contract between a split run and a test runner, such as jest (not the daemon's runner process). Each runner has
-// an adapter in `runners/`, which asks the runner itself what a call would run, and never reads its settings by patterns.
+// The contract between a split run and a test runner, such as jest (not the daemon's runner
+// process). Each runner has an adapter in `runners/`, which asks the runner itself what a call
+// would run, and never reads its settings by patterns.
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
 /** A start of a test runner, as it was caught. */
 export interface RunnerCall {
-  /** The words that start the runner, such as `node`, its options and the runner's script. They suit other nodes, too. */
+  /**
+   * The words that start the runner, such as `node`, its options and the runner's script. They suit
+   * other nodes, too.
+   */
   readonly program: readonly string[];
   readonly args: readonly string[];
   readonly cwd: string;
@@ -31,7 +35,10 @@ export interface ThisMachine {
   readonly scratch: string;
   /** Runs a program with an empty stdin, and returns what it printed. */
   ask(argv: readonly string[], options?: ProgramOptions): Promise<Answer>;
-  /** Runs a program on the call's own stdin, stdout and stderr. @returns its exit code */
+  /**
+   * Runs a program on the call's own stdin, stdout and stderr.
+   * @returns its exit code
+   */
   show(argv: readonly string[], options?: ProgramOptions): Promise<number>;
   /** Prints to the call's own streams. */
   write(stream: 'stdout' | 'stderr', text: string): Promise<void>;
@@ -45,13 +52,24 @@ export interface Unit {
   readonly id: string;
   /** How many tests it has here, if the listing says so. */
   readonly tests?: number;
-  /** The tests that would be skipped here, if the listing says so. Others may still skip themselves when they run. */
+  /**
+   * The tests that would be skipped here, if the listing says so. Others may still skip themselves
+   * when they run.
+   */
   readonly skips?: readonly string[];
-  /** What the unit consists of here, such as a package's files. Another node has to find the same. */
+  /**
+   * What the unit consists of here, such as a package's files. Another node has to find the same.
+   */
   readonly makeup?: string;
-  /** The files that hold its tests, if it is not a file itself. They are absolute, or relative to the call's folder. */
+  /**
+   * The files that hold its tests, if it is not a file itself. They are absolute, or relative to
+   * the call's folder.
+   */
   readonly sources?: readonly string[];
-  /** Units with the same tie depend on each other, so they go into one part, in the order of the listing. */
+  /**
+   * Units with the same tie depend on each other, so they go into one part, in the order of the
+   * listing.
+   */
   readonly tie?: string;
 }
 
@@ -63,9 +81,14 @@ export interface TestCase {
   readonly status: 'passed' | 'failed' | 'skipped';
   readonly ms: number;
   readonly message: string;
-  /** The test is skipped on any machine, as by a filter on names, `todo`, or a failure that stopped the run. */
+  /**
+   * The test is skipped on any machine, as by a filter on names, `todo`, or a failure that stopped
+   * the run.
+   */
   readonly isSkippedEverywhere?: boolean;
-  /** What selects this test, if its name alone does not, such as the names of the suites around it. */
+  /**
+   * What selects this test, if its name alone does not, such as the names of the suites around it.
+   */
   readonly selector?: readonly string[];
 }
 
@@ -76,7 +99,10 @@ export interface Report {
   readonly cases: readonly TestCase[];
   /** `Unit.makeup` of each unit, as that node has found it. */
   readonly makeups?: ReadonlyMap<string, string>;
-  /** The runner stopped at a failure, as with `--bail`, so the units that are missing have not failed. */
+  /**
+   * The runner stopped at a failure, as with `--bail`, so the units that are missing have not
+   * failed.
+   */
   readonly hasStoppedEarly?: boolean;
   /** What the runner would have printed on stdout, if it has written its report instead. */
   readonly text?: string;
@@ -84,7 +110,10 @@ export interface Report {
 
 /** The files that a part's shell line has left in "$mw/out". */
 export interface ResultFiles {
-  /** The file `report`, as UTF-8. @throws if there is none */
+  /**
+   * The file `report`, as UTF-8.
+   * @throws if there is none
+   */
   readonly report: () => string;
   /** Any file by its name; null if there is none. */
   readonly file: (name: string) => Buffer | null;
@@ -96,17 +125,23 @@ export interface EndedPart {
   readonly files: ResultFiles;
   /** The units whose results count from this part. */
   readonly counted: readonly string[];
-  /** The units that ran here once more. What this part says of them must not reach a merged report. */
+  /**
+   * The units that ran here once more. What this part says of them must not reach a merged report.
+   */
   readonly superseded: readonly string[];
 }
 
-/** The last step of a split call, here: it replays the parts' results to the user's reporters, or merges coverage. */
+/**
+ * The last step of a split call, here: it replays the parts' results to the user's reporters, or
+ * merges coverage.
+ */
 export interface Merge {
   /** Names the failure if this step fails although no test has, such as `coverage`. */
   readonly name: string;
   /**
    * @param partsExitCode that of the first part with a failed test, or 0
-   * @returns the exit code of the call @throws CannotSplit if the results can't be merged
+   * @returns the exit code of the call
+   * @throws CannotSplit if the results can't be merged
    */
   run(parts: readonly EndedPart[], partsExitCode: number): Promise<number>;
 }
@@ -117,23 +152,38 @@ export interface Suite {
   readonly units: readonly Unit[];
   /** Whether the test runner keeps all cores of a node busy. */
   readonly isParallel: boolean;
-  /** Any text that changes when the runner's version or its resolved settings do, and not from run to run. */
+  /**
+   * Any text that changes when the runner's version or its resolved settings do, and not from run
+   * to run.
+   */
   readonly settings: string;
   /**
-   * The shell line that runs these units in the call's folder, on any node. It has a temporary folder "$mw", and leaves
-   * its results in "$mw/out". If that node can't run them, it writes the reason to "$mw/out/unfit".
+   * The shell line that runs these units in the call's folder, on any node. It has a temporary
+   * folder "$mw", and leaves its results in "$mw/out". If that node can't run them, it writes the
+   * reason to "$mw/out/unfit".
    */
   partLine(ids: readonly string[], isHere?: boolean): string;
   /** @throws if the part has left no report that can be read */
   read(files: ResultFiles, ids: readonly string[]): Report;
   readonly merge?: Merge | undefined;
-  /** Its tests often fail only because of the machine, so a unit that fails on another node runs here again. */
+  /**
+   * Its tests often fail only because of the machine, so a unit that fails on another node runs
+   * here again.
+   */
   readonly failsOnlyHere?: boolean;
-  /** Each part brings its node's own build up to date, so the build here need not reach that node. */
+  /**
+   * Each part brings its node's own build up to date, so the build here need not reach that node.
+   */
   readonly buildsOnEachNode?: boolean;
-  /** The results name files by absolute path, so only nodes that have the project at its own path take part. */
+  /**
+   * The results name files by absolute path, so only nodes that have the project at its own path
+   * take part.
+   */
   readonly needsOwnPath?: boolean;
-  /** A JUnit file that the call asks for, and that `merge` does not write. It is relative to the call's folder. */
+  /**
+   * A JUnit file that the call asks for, and that `merge` does not write. It is relative to the
+   * call's folder.
+   */
   readonly junit?: string | undefined;
   /** Globs of files that each part writes for itself, so that they must not travel. */
   readonly ownFiles?: readonly string[];
@@ -146,27 +196,44 @@ export interface WholeRun {
 }
 
 export interface Runner {
-  /** False for a call that runs no test, such as `go build` or `jest --version`. It is passed on without a word. */
+  /**
+   * False for a call that runs no test, such as `go build` or `jest --version`. It is passed on
+   * without a word.
+   */
   runsTests(call: RunnerCall): boolean;
-  /** The call as a user would type it in its folder, such as `npx vitest run`. Routing goes by these words, too. */
+  /**
+   * The call as a user would type it in its folder, such as `npx vitest run`. Routing goes by these
+   * words, too.
+   */
   typedAs(call: RunnerCall): readonly string[];
-  /** Routing goes by this shell line instead, if the typed words would mislead it about what parts need. */
+  /**
+   * Routing goes by this shell line instead, if the typed words would mislead it about what parts
+   * need.
+   */
   readonly lineForRouting?: string;
   /** The words that run one test here, or its unit if it has no name. */
   wordsToRunAlone(call: RunnerCall, test: TestCase): readonly string[];
-  /** Asks the runner for the call's settings and units. It runs no test, and changes no file. @throws CannotSplit */
+  /**
+   * Asks the runner for the call's settings and units. It runs no test, and changes no file.
+   * @throws CannotSplit
+   */
   resolve(call: RunnerCall, here: ThisMachine): Promise<Suite>;
   /**
-   * Runs the whole call here, with the output, files and exit code that it has without meshwork, and only observes its
-   * results. Without this function, such a call has no counts.
+   * Runs the whole call here, with the output, files and exit code that it has without meshwork,
+   * and only observes its results. Without this function, such a call has no counts.
    */
   runWhole?(call: RunnerCall, here: ThisMachine): Promise<WholeRun>;
 }
 
-/** Thrown with the reason why a call has to run whole. The reason completes the words "it runs whole: ". */
+/**
+ * Thrown with the reason why a call has to run whole. The reason completes the words "it runs
+ * whole: ".
+ */
 export class CannotSplit extends Error {}
 
-/** Builds the report for a runner that lists only test cases: a unit counts as run if it has a case. */
+/**
+ * Builds the report for a runner that lists only test cases: a unit counts as run if it has a case.
+ */
 export function reportOfCases(cases: readonly TestCase[]): Report {
   const ran = new Map<string, number>();
   for (const { unit, ms } of cases) ran.set(unit, (ran.get(unit) ?? 0) + ms);

@@ -1,5 +1,6 @@
-// The private folder through which the processes of one split run find each other. The job's first process makes it and
-// puts it into the command's PATH. Each caught call reads its orders there, and leaves its result.
+// The private folder through which the processes of one split run find each other. The job's first
+// process makes it and puts it into the command's PATH. Each caught call reads its orders there,
+// and leaves its result.
 import { hash } from 'node:crypto';
 import {
   mkdirSync,
@@ -26,10 +27,16 @@ import { shellWords } from './shell-lines.ts';
 export const SESSION_PREFIX = 'meshwork-split-';
 const PYTEST_MODULE = 'meshwork_catcher';
 
-/** What every caught call has to know of the run. It holds no value of a variable, since those may be secret. */
+/**
+ * What every caught call has to know of the run. It holds no value of a variable, since those may
+ * be secret.
+ */
 export interface SessionOrders {
   readonly home: string;
-  /** The job that runs the user's command. Parts are nested in it, so that they may borrow its slot and its locks. */
+  /**
+   * The job that runs the user's command. Parts are nested in it, so that they may borrow its slot
+   * and its locks.
+   */
   readonly job: string | null;
   /** The job as the user described it, without its variables. */
   readonly spec: JobSpec;
@@ -95,7 +102,10 @@ export class Session {
     return JSON.parse(readFileSync(this.#ordersFile, 'utf8')) as SessionOrders;
   }
 
-  /** Notes this process's call, or replaces that note. Calls are named so that they sort by their beginning. */
+  /**
+   * Notes this process's call, or replaces that note. Calls are named so that they sort by their
+   * beginning.
+   */
   noteCall(call: Omit<NotedCall, 'pid'>): void {
     const name = `${Math.round(performance.timeOrigin)}-${process.pid}.json`;
     writeJsonFile(join(this.#callsFolder, name), { ...call, pid: process.pid } satisfies NotedCall);

@@ -1,4 +1,6 @@
-/** Helpers for the shell lines of parts, and for their reports. "$mw" is a line's temporary folder. */
+/**
+ * Helpers for the shell lines of parts, and for their reports. "$mw" is a line's temporary folder.
+ */
 import { quoteWord } from '../../util/index.ts';
 
 export const REPORT = '"$mw/out/report"';
@@ -13,6 +15,8 @@ export const linesOf = (text: string): string[] =>
 export const jsonLines = (text: string): unknown[] =>
   linesOf(text).map((one): unknown => JSON.parse(one));
 
-/** Writes a small file to "$mw". The result ends with `&&`, so more of the shell line must follow. */
+/**
+ * Writes a small file to "$mw". The result ends with `&&`, so more of the shell line must follow.
+ */
 export const writeFile = (name: string, text: string): string =>
   `printf %s ${quoteWord(text)} >"$mw/${name}" &&`;

@@ -1,4 +1,5 @@
-// Stores in MESHWORK_HOME what was learned of split commands and of their calls. A damaged file counts as missing.
+// Stores in MESHWORK_HOME what was learned of split commands and of their calls. A damaged file
+// counts as missing.
 import { join } from 'node:path';
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -23,9 +24,14 @@ const seenHereSchema = z.object({
 export type SeenHere = z.infer<typeof seenHereSchema>;
 
 const callSchema = z.object({
-  /** By unit, such as a test file: the time that it adds to a run on the first node, which is usually this one. */
+  /**
+   * By unit, such as a test file: the time that it adds to a run on the first node, which is
+   * usually this one.
+   */
   costs_ms: costsSchema,
-  /** The speed of each node, by its id. The node on which `costs_ms` were measured has the speed 1. */
+  /**
+   * The speed of each node, by its id. The node on which `costs_ms` were measured has the speed 1.
+   */
   speeds: z.record(z.string(), z.number().positive()).default({}),
   failed: z.array(z.string()).default([]),
   /** The duration of the longest unit. No split run can be faster than that. */
@@ -38,7 +44,10 @@ const callSchema = z.object({
 export type CallHistory = z.infer<typeof callSchema>;
 
 const commandSchema = z.object({
-  /** How long its calls take on one node, if it has been split. Release 1.0.0 stored `costs_ms` instead. */
+  /**
+   * How long its calls take on one node, if it has been split. Release 1.0.0 stored `costs_ms`
+   * instead.
+   */
   alone_ms: z.number().optional(),
   costs_ms: costsSchema,
   /** The user has been told of `--split` for this command, or has used it. */
@@ -63,7 +72,10 @@ export class HistoryFile<T> {
     return this.#schema.safeParse(parseJson(text ?? '')).data ?? this.#schema.parse({});
   }
 
-  /** Also deletes the oldest files beyond RECORDS_MAX. @throws system errors */
+  /**
+   * Also deletes the oldest files beyond RECORDS_MAX.
+   * @throws system errors
+   */
   async write(history: T): Promise<void> {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
     replaceFile(this.#path, JSON.stringify(history));

@@ -24,7 +24,10 @@ export interface Summary {
   readonly aloneMs: number;
 }
 
-/** @param calls at least one @param cwd the command's folder, with links resolved */
+/**
+ * @param calls at least one
+ * @param cwd the command's folder, with links resolved
+ */
 export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: number): Summary {
   const results = calls.flatMap(({ result }) => result ?? []);
   const folderOf = (call: NotedCall): string => (calls.length > 1 ? relative(cwd, call.cwd) : '');
@@ -55,7 +58,10 @@ export function summaryOf(calls: readonly NotedCall[], cwd: string, tookMs: numb
 const noticesOf = ({ result }: NotedCall, folder: string): string[] =>
   (result?.notices ?? []).map((notice) => (folder === '' ? notice : `${folder}: ${notice}`));
 
-/** A call that fails without a failed test counts as one failure, so that the counts never read as a pass. */
+/**
+ * A call that fails without a failed test counts as one failure, so that the counts never read as a
+ * pass.
+ */
 function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   if (result === null) return [{ ...failureOf(line, '', 'it was cut short'), rerun: line }];
   const below = (path: string): string =>
@@ -70,7 +76,10 @@ function casesOf({ result, line }: NotedCall, folder: string): ReportedCase[] {
   return [...cases, { ...failureOf(line, result.places[0]?.name ?? '', why), rerun: line }];
 }
 
-/** A JUnit report has no last line. So a case stands for a call without counts, and for the rest of a cancelled one. */
+/**
+ * A JUnit report has no last line. So a case stands for a call without counts, and for the rest of
+ * a cancelled one.
+ */
 function onlyInJunit({ line, result }: NotedCall): ReportedCase[] {
   const node = result?.places[0]?.name ?? '';
   if (result?.isCancelled === true) return [failureOf(line, node, 'it was cancelled')];
@@ -94,7 +103,10 @@ function testsOf(cases: readonly ReportedCase[]): Tests {
 const counted = (count: number, noun: string): string =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
-/** Such as `321 files on desk and tower: 4,210 passed, 1 failed, in 38.0 s (about 1 min 44 s on desk alone)`. */
+/**
+ * Such as `321 files on desk and tower: 4,210 passed, 1 failed, in 38.0 s (about 1 min 44 s on desk
+ * alone)`.
+ */
 function verdictLineOf(
   calls: readonly NotedCall[],
   places: readonly Place[],

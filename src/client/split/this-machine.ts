@@ -1,4 +1,5 @@
-// Runs the programs of a caught call that stay on this machine, as children of the process that handles the call.
+// Runs the programs of a caught call that stay on this machine, as children of the process that
+// handles the call.
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
 import { constants } from 'node:os';
 import { messageOf, MIB, systemCodeOf } from '../../util/index.ts';
@@ -42,7 +43,10 @@ export class ChildPrograms implements ThisMachine {
     this.#streams = streams;
   }
 
-  /** Starts no more programs, and passes the signal on. Ctrl-C reaches the whole process group by itself. */
+  /**
+   * Starts no more programs, and passes the signal on. Ctrl-C reaches the whole process group by
+   * itself.
+   */
   stop(signal: StopSignal): void {
     this.#stoppedBy ??= signal;
     if (signal !== 'SIGINT') for (const child of this.#running) child.kill(signal);

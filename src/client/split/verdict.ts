@@ -1,5 +1,5 @@
-// Judges the report of one part. Only a failed test may fail a split run, so a part that ends badly in any other way has
-// no verdict, and its call has to run whole.
+// Judges the report of one part. Only a failed test may fail a split run, so a part that ends badly
+// in any other way has no verdict, and its call has to run whole.
 import { err, namesOf, ok, type Result } from '../../util/index.ts';
 import type { JudgedCase } from './call-result.ts';
 import type { Report, TestCase } from './runner.ts';

@@ -1,4 +1,5 @@
-// Carries the submitter's git identity (`user.name` and `user.email`) to commands that run on another node.
+// Carries the submitter's git identity (`user.name` and `user.email`) to commands that run on
+// another node.
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
@@ -53,7 +54,10 @@ function globalFiles({
     : [named];
 }
 
-/** Reads git's config files in git's order, with every file that they include, whatever the include's condition. */
+/**
+ * Reads git's config files in git's order, with every file that they include, whatever the
+ * include's condition.
+ */
 async function settingsIn(
   files: readonly string[],
   home: string,
@@ -87,8 +91,9 @@ const isConditional = (settings: readonly GitSetting[]): boolean =>
 const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX);
 
 /**
- * The caller's git name and email from the system and global settings, not the repository's. Only git can evaluate an
- * `includeIf`, so if the files have one, git is asked once for each directory and state of the files.
+ * The caller's git name and email from the system and global settings, not the repository's. Only
+ * git can evaluate an `includeIf`, so if the files have one, git is asked once for each directory
+ * and state of the files.
  */
 export async function identityOf(
   env: Variables,
@@ -132,8 +137,9 @@ const including = (files: readonly string[]): string =>
   `[include]\n${files.map((file) => `\tpath = ${quoted(file)}\n`).join('')}`;
 
 /**
- * Gives commands their submitter's identity at the rank of a global setting, so that whatever a command or a repository
- * sets wins over it. The identity is written to files, because git's variables for single settings would win over both.
+ * Gives commands their submitter's identity at the rank of a global setting, so that whatever a
+ * command or a repository sets wins over it. The identity is written to files, because git's
+ * variables for single settings would win over both.
  */
 export class IdentityFiles {
   readonly #folder: string;
@@ -150,7 +156,8 @@ export class IdentityFiles {
 
   /**
    * Returns the environment variables that make git use the identity.
-   * @param keepsGlobal the command uses `git config --global`, which must reach the account's real global file
+   * @param keepsGlobal the command uses `git config --global`, which must reach the account's real
+   *   global file
    */
   async variables(
     identity: Identity,
@@ -172,10 +179,12 @@ export class IdentityFiles {
       ([key, value]) => `\t${key} = ${quoted(value ?? '')}\n`,
     );
     const user = `[user]\n${lines.join('')}`;
-    // The system config ranks lowest. That suffices if the account has no identity, and its global config stays in use.
+    // The system config ranks lowest. That suffices if the account has no identity, and its global
+    // config stays in use.
     if (keepsGlobal || (own === undefined && !env['GIT_CONFIG_NOSYSTEM']))
       return { GIT_CONFIG_SYSTEM: this.#sharedFile(including(systemFiles(env)) + user) };
-    // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it would at the origin.
+    // Every path begins at `~`, so a test that sets its own HOME finds no identity, just as it
+    // would at the origin.
     const realHome = await userFiles.realpath(home);
     const viaHome = `~/../${basename(realHome)}/${relative(realHome, realpathSync(this.#sharedFile(user)))}`;
     // `git config --global` writes into this file, so no two jobs share one.
@@ -204,7 +213,10 @@ export class IdentityFiles {
     renameSync(`${file}.new`, file);
   }
 
-  /** @returns false if the account that runs commands can't reach the folder: git fails on a file that it can't read */
+  /**
+   * @returns false if the account that runs commands can't reach the folder: git fails on a file
+   *   that it can't read
+   */
   #makeFolder(): boolean {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     if (Date.now() - this.#sweptMs > DAY_MS) {

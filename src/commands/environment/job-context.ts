@@ -1,6 +1,7 @@
-// What a command inherits from its caller. The record (`JobContext`) is begun by the client with what only its process
-// knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
-// and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
+// What a command inherits from its caller. The record (`JobContext`) is begun by the client with
+// what only its process knows, completed by the origin, and applied by the node that starts the
+// command. A new item is a field of that type and an entry in `ITEMS`. Variables and umask travel
+// beside the record, where nodes of every release expect them.
 import { getPriority } from 'node:os';
 import {
   fitLimits,
@@ -31,7 +32,10 @@ import { type IdentityFiles, identityOf } from './git-identity.ts';
 import { maySet } from './job-environment.ts';
 import { ruleOfZone, zoneOf } from './time-zone.ts';
 
-/** The submitter of a job. `env` is the caller's whole environment, and `login` is what a login sets on that node. */
+/**
+ * The submitter of a job. `env` is the caller's whole environment, and `login` is what a login sets
+ * on that node.
+ */
 interface ContextSource {
   readonly spec: JobSpec;
   readonly env: Variables;
@@ -47,8 +51,8 @@ export interface ContextTarget {
   readonly exec: Pick<Config['exec'], 'mode' | 'deny' | 'env_allow'>;
   readonly reader: SmallFileReader;
   /**
-   * Opens tunnels from these ports of localhost to the origin (during `check` it only tests them), and returns the
-   * ports that failed. Absent if the command runs at its origin.
+   * Opens tunnels from these ports of localhost to the origin (during `check` it only tests them),
+   * and returns the ports that failed. Absent if the command runs at its origin.
    */
   readonly openBackPorts?: ((ports: readonly number[]) => Promise<readonly number[]>) | undefined;
 }
@@ -72,11 +76,19 @@ export interface Applied {
 
 /** One thing that a command inherits, with what is done about it at each step of a job. */
 interface Item<T> {
-  /** True if the item is applied even to a command that runs on its caller's machine with the whole environment. */
+  /**
+   * True if the item is applied even to a command that runs on its caller's machine with the whole
+   * environment.
+   */
   readonly isNeededHere?: true;
-  /** The first protocol version whose nodes know the item, if that is later than CONTEXT_PROTOCOL. */
+  /**
+   * The first protocol version whose nodes know the item, if that is later than CONTEXT_PROTOCOL.
+   */
   readonly since?: number;
-  /** Reads the item at the origin. @returns undefined if there is nothing to carry */
+  /**
+   * Reads the item at the origin.
+   * @returns undefined if there is nothing to carry
+   */
   capture(from: ContextSource): T | undefined | Promise<T | undefined>;
   /** Checks the item at a node that is asked for a slot. */
   check?(value: T, at: ContextTarget): CheckResult | Promise<CheckResult>;
@@ -185,7 +197,8 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
         ...ofAccount.filter((folder) => folder?.startsWith('/')),
       ];
       for (const known of [type, ...USUAL_TERMINALS]) {
-        // A terminfo entry is filed under its first letter, which macOS writes as a hexadecimal number (term(5)).
+        // A terminfo entry is filed under its first letter, which macOS writes as a hexadecimal
+        // number (term(5)).
         for (const letter of [known.charAt(0), known.charCodeAt(0).toString(16)]) {
           for (const folder of folders)
             if (await reader.exists(`${folder}/${letter}/${known}`))
@@ -208,7 +221,8 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       return { variables: await identities.variables(identity, { ...at, keepsGlobal }) };
     },
   },
-  // `back` lists the ports to tunnel to the origin. If they are `required`, a node that can't open one refuses.
+  // `back` lists the ports to tunnel to the origin. If they are `required`, a node that can't open
+  // one refuses.
   ports: {
     capture: ({ ports }) => ports,
     async check({ back, required }, { openBackPorts }) {
@@ -229,7 +243,10 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   },
 };
 
-/** Without `-n`, every renice(1) takes its number as absolute. nice(1) would cost a command on macOS its DYLD_*. */
+/**
+ * Without `-n`, every renice(1) takes its number as absolute. nice(1) would cost a command on macOS
+ * its DYLD_*.
+ */
 function reniceLine(niceness: number): string {
   const renice = `renice ${niceness} -p $$`;
   const warning = `meshwork: the command runs without your niceness of ${niceness}, since renice is missing or failed`;
@@ -237,8 +254,9 @@ function reniceLine(niceness: number): string {
 }
 
 /**
- * The functions that the command names, and as many others as fit, since a script may call them. Functions of the login
- * shell are sent only if the command names them, since each node has its own.
+ * The functions that the command names, and as many others as fit, since a script may call them.
+ * Functions of the login shell are sent only if the command names them, since each node has its
+ * own.
  * @throws MeshError `refused` if the named functions don't fit
  */
 function functionsToSend(
@@ -264,7 +282,10 @@ function functionsToSend(
 }
 
 const LED_BACK = 'back to this machine while the command runs';
-/** Whether a node's notice announces a tunnel to a server here. Users must see that before each command. */
+/**
+ * Whether a node's notice announces a tunnel to a server here. Users must see that before each
+ * command.
+ */
 export const isPortNotice = (notice: string): boolean => notice.endsWith(LED_BACK);
 /** Announces the tunnels in advance, for a client that leaves before its job starts. */
 export const earlyTunnelNotice = (ports: readonly number[]): string =>
@@ -275,7 +296,10 @@ const onLocalhost = (ports: readonly number[]): string =>
 const notLedBack = (ports: readonly number[]): string =>
   `can't lead its ${onLocalhost(ports)} back to this machine, since that is taken or not allowed there`;
 
-/** A shell function can replace any program and hide any arguments, so a node that restricts commands accepts none. */
+/**
+ * A shell function can replace any program and hide any arguments, so a node that restricts
+ * commands accepts none.
+ */
 function settingAgainstFunction(name: string, exec: ContextTarget['exec']): string | null {
   if (exec.mode !== 'shell') return 'mode';
   if (exec.deny.length > 0) return 'deny';
@@ -332,7 +356,10 @@ export async function applyContext(
 export const knowsContext = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? CONTEXT_PROTOCOL) >= CONTEXT_PROTOCOL;
 
-/** The notice that lists what the command does not get, because the node at the end of `link` is too old for it. */
+/**
+ * The notice that lists what the command does not get, because the node at the end of `link` is too
+ * old for it.
+ */
 export function lackingNotices(
   context: JobContext,
   command: Command,

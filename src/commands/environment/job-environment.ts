@@ -13,7 +13,10 @@ import type { Config } from '../../settings/config-schema.ts';
 /** Which variables a submitter may set: names, possibly with a * at the end, or * alone for all. */
 type EnvironmentRules = Pick<Config['exec'], 'mode' | 'env_allow'>;
 
-/** What a command learns of meshwork, so that a `meshwork` within it finds the same daemon and names its parent job. */
+/**
+ * What a command learns of meshwork, so that a `meshwork` within it finds the same daemon and names
+ * its parent job.
+ */
 interface JobPlace {
   readonly job: JobId;
   /** MESHWORK_HOME; null if it is the default one. */
@@ -21,10 +24,11 @@ interface JobPlace {
 }
 
 /**
- * The environment of a command that another node submitted: this node's login environment, overridden by the sent
- * variables that `exec.env_allow` lists. If `exec.mode` is `commands`, a `*` in that list covers only the
- * variables that every job inherits, such as LANG, because others can make one command run another (PATH, LD_PRELOAD,
- * BASH_ENV, GIT_CONFIG_*, NODE_OPTIONS). A locale that this machine lacks is replaced by one that it has.
+ * The environment of a command that another node submitted: this node's login environment,
+ * overridden by the sent variables that `exec.env_allow` lists. If `exec.mode` is `commands`, a `*`
+ * in that list covers only the variables that every job inherits, such as LANG, because others can
+ * make one command run another (PATH, LD_PRELOAD, BASH_ENV, GIT_CONFIG_*, NODE_OPTIONS). A locale
+ * that this machine lacks is replaced by one that it has.
  */
 export function jobEnvironment(
   login: Pick<LoginEnvironment, 'env' | 'locales'>,
@@ -33,7 +37,8 @@ export function jobEnvironment(
   rules: EnvironmentRules,
 ): Record<string, string> {
   const env: Record<string, string> = { ...login.env };
-  // `odd_env` has variables with names such as `a.b`. `named_locales` were set by `--env`, and are never replaced.
+  // `odd_env` has variables with names such as `a.b`. `named_locales` were set by `--env`, and are
+  // never replaced.
   if (spec.path_first !== undefined && maySet('PATH', rules)) {
     env['PATH'] = [...new Set([...spec.path_first, ...(env['PATH'] ?? '').split(':')])].join(':');
   }
@@ -48,7 +53,8 @@ export function jobEnvironment(
 }
 
 /**
- * The environment of a command that runs where it was submitted: its submitter's own, and what `--env` adds.
+ * The environment of a command that runs where it was submitted: its submitter's own, and what
+ * `--env` adds.
  * @param submitter has PWD only if that names the command's directory
  */
 export function environmentHere(

@@ -10,7 +10,10 @@ const SYSTEM_ZONE = '/etc/localtime';
 const ZONE_FOLDERS = ['/usr/share/zoneinfo', '/etc/zoneinfo', '/usr/lib/zoneinfo'];
 const UTC: Zone = { name: 'UTC', rule: 'UTC0' };
 
-/** A zone file ends with the current rule, in a form that TZ accepts without any zone data (RFC 8536, 3.3). */
+/**
+ * A zone file ends with the current rule, in a form that TZ accepts without any zone data (RFC
+ * 8536, 3.3).
+ */
 async function ruleIn(file: string, reader: SmallFileReader): Promise<string | null> {
   const rule = (await reader.text(file))?.split('\n').at(-2) ?? '';
   return ZONE_RULE.test(rule) ? rule : null;
@@ -25,7 +28,10 @@ export async function ruleOfZone(name: string, reader: SmallFileReader): Promise
   return null;
 }
 
-/** The zone of a process with this value of TZ. Undefined if that value is a rule, which needs no data. */
+/**
+ * The zone of a process with this value of TZ. Undefined if that value is a rule, which needs no
+ * data.
+ */
 export async function zoneOf(
   tz: string | undefined,
   reader: SmallFileReader,
@@ -41,7 +47,8 @@ export async function zoneOf(
   ]);
   if (rule === null) return UTC;
   const linked = /zoneinfo[^/]*\/(?:posix\/)?(.+)/.exec(target ?? named)?.[1];
-  // A copied zone file does not tell its name. The name in /etc/timezone counts if that zone has the same rule.
+  // A copied zone file does not tell its name. The name in /etc/timezone counts if that zone has
+  // the same rule.
   const name = linked ?? (await reader.text('/etc/timezone'))?.trim() ?? '';
   const isRight =
     ZONE_NAME.test(name) && (linked !== undefined || (await ruleOfZone(name, reader)) === rule);

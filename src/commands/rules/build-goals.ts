@@ -1,4 +1,5 @@
-// Extracts the goals from command lines of build tools (make, Gradle, Maven, sbt), for matching by class patterns.
+// Extracts the goals from command lines of build tools (make, Gradle, Maven, sbt), for matching by
+// class patterns.
 import {
   type CommandArg,
   type Operands,
@@ -9,7 +10,10 @@ import { byNames } from './word-lists.ts';
 /** Returns the other names by which a class pattern may refer to a goal. */
 type NamesOf = (goal: string) => readonly string[];
 
-/** Tools whose operands are goals of equal rank, so that `make all install` also counts as `make install`. */
+/**
+ * Tools whose operands are goals of equal rank, so that `make all install` also counts as
+ * `make install`.
+ */
 const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
   'make ninja rake just task ant idf.py': () => [],
   gradle: gradleTask,
@@ -18,7 +22,10 @@ const GOAL_TOOLS: ReadonlyMap<string, NamesOf> = byNames<NamesOf>({
   mill: (target) => [target.slice(target.lastIndexOf('.') + 1)],
 });
 
-/** Tasks that act on this machine and that Gradle also takes in a short form, such as `iD` for installDebug. */
+/**
+ * Tasks that act on this machine and that Gradle also takes in a short form, such as `iD` for
+ * installDebug.
+ */
 const ABBREVIATED_TASKS =
   `bootRun bootTestRun bootBuildImage quarkusDev installDebug installRelease uninstallAll
   connectedCheck connectedAndroidTest connectedDebugAndroidTest publishToMavenLocal publishToMavenCentral publishPlugins
@@ -28,7 +35,10 @@ const ABBREVIATED_TASKS =
 
 const camelWords = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
 
-/** Strips the project from `:app:installDebug`, and adds the ABBREVIATED_TASKS that a short form like `iD` may mean. */
+/**
+ * Strips the project from `:app:installDebug`, and adds the ABBREVIATED_TASKS that a short form
+ * like `iD` may mean.
+ */
 function gradleTask(path: string): readonly string[] {
   const task = path.slice(path.lastIndexOf(':') + 1);
   const typed = camelWords(task);
@@ -40,7 +50,10 @@ function gradleTask(path: string): readonly string[] {
   return [task, ...meant];
 }
 
-/** `org.apache.maven.plugins:maven-deploy-plugin:3.1.1:deploy-file@here` counts as deploy:deploy-file. */
+/**
+ * `org.apache.maven.plugins:maven-deploy-plugin:3.1.1:deploy-file@here` counts as
+ * deploy:deploy-file.
+ */
 function mavenGoal(goal: string): readonly string[] {
   const [first = '', ...more] = goal.replace(/@.*/, '').split(':');
   const plugin =
@@ -58,7 +71,10 @@ function sbtTasks(line: string): readonly string[] {
   });
 }
 
-/** Lists a command's goals, each with all names that patterns may use. For tools without goals: the whole command. */
+/**
+ * Lists a command's goals, each with all names that patterns may use. For tools without goals: the
+ * whole command.
+ */
 export function goalsOf(
   tool: string,
   args: readonly CommandArg[],

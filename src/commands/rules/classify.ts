@@ -1,5 +1,6 @@
-// Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must stay on this
-// machine), `heavy` (worth sending), `light` (too quick to be worth sending) or `other` (unknown).
+// Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must
+// stay on this machine), `heavy` (worth sending), `light` (too quick to be worth sending) or
+// `other` (unknown).
 import { append, assert, bounded, err, ok, type Result } from '../../util/index.ts';
 import {
   baseName,
@@ -43,7 +44,10 @@ interface ClassedPattern {
 
 type PatternTable = Pick<ReadonlyMap<string, readonly ClassedPattern[]>, 'get'>;
 
-/** The class patterns in use. If a pattern of the settings matches, the built-in patterns are ignored. */
+/**
+ * The class patterns in use. If a pattern of the settings matches, the built-in patterns are
+ * ignored.
+ */
 export interface ClassLists {
   readonly settings: PatternTable;
   readonly builtIn: PatternTable;
@@ -63,12 +67,16 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
   return ok(table);
 }
 
-/** After this many lookups, indexing the built-in patterns pays off. A coding agent's hook makes fewer lookups. */
+/**
+ * After this many lookups, indexing the built-in patterns pays off. A coding agent's hook makes
+ * fewer lookups.
+ */
 const LOOKUPS_BEFORE_INDEX = 32;
 
 /**
- * Makes the table of the built-in patterns that classify commands. A lookup parses only the patterns of its tool, until
- * there have been so many lookups that an index of all patterns is cheaper.
+ * Makes the table of the built-in patterns that classify commands. A lookup parses only the
+ * patterns of its tool, until there have been so many lookups that an index of all patterns is
+ * cheaper.
  */
 function builtInTable(): PatternTable {
   let lookups = 0;
@@ -115,7 +123,10 @@ interface ClassMatch {
   readonly pattern: string;
 }
 
-/** The class that a table gives a command, by the strictest of its goals (`make all install`). Null if none fits. */
+/**
+ * The class that a table gives a command, by the strictest of its goals (`make all install`). Null
+ * if none fits.
+ */
 function matchClass(
   table: PatternTable,
   name: string,
@@ -185,9 +196,10 @@ interface Containers {
 }
 
 /**
- * Classes a command by its most restrictive part, looking through `cd`, assignments, wrappers, subshells,
- * substitutions, `bash -c` and package scripts. A line that a shell would refuse is at least `other`. One that is
- * nested too deeply to be searched whole is `bound`, so it stays on this machine: any command may be in it.
+ * Classes a command by its most restrictive part, looking through `cd`, assignments, wrappers,
+ * subshells, substitutions, `bash -c` and package scripts. A line that a shell would refuse is at
+ * least `other`. One that is nested too deeply to be searched whole is `bound`, so it stays on this
+ * machine: any command may be in it.
  */
 export function classify(command: Command, context: ClassContext): Classification {
   const { walk, verdict } = classifyWalk(command, context);
@@ -265,8 +277,9 @@ function stricterIfUnread(verdict: Verdict, walk: Walk): Verdict {
 }
 
 /**
- * The class of one command; null if it is `transparent`, so that the commands which it runs decide, as with `env`.
- * Settings win over all else. Next comes its `verdict`, a class that the walk has derived from its arguments.
+ * The class of one command; null if it is `transparent`, so that the commands which it runs decide,
+ * as with `env`. Settings win over all else. Next comes its `verdict`, a class that the walk has
+ * derived from its arguments.
  */
 function classifyInvocation(
   invocation: Invocation,
@@ -331,7 +344,10 @@ function testsOnceInCi({ name, args, assigned }: Invocation, env: ClassContext['
   return operands[0] === 'test' && !options.has('--watch') && !options.has('--watchAll');
 }
 
-/** At a terminal, vitest keeps watching the project's files for changes, unless it is told to run once. */
+/**
+ * At a terminal, vitest keeps watching the project's files for changes, unless it is told to run
+ * once.
+ */
 function watchesAtTerminal(name: string, args: readonly CommandArg[]): boolean {
   if (name !== 'vitest') return false;
   const { operands, options } = operandsOf(name, args);

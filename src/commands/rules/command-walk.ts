@@ -1,5 +1,5 @@
-// Walks a shell line without running it, and lists the commands in it with their folders and variables. The walk
-// follows wrappers, functions, `bash -c` and package scripts.
+// Walks a shell line without running it, and lists the commands in it with their folders and
+// variables. The walk follows wrappers, functions, `bash -c` and package scripts.
 import { quoteWord } from '../../util/index.ts';
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import {
@@ -42,25 +42,43 @@ import {
   withFed,
 } from './word-paths.ts';
 
-/** Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. Deeper ones count as `unseen`. */
+/**
+ * Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. Deeper ones
+ * count as `unseen`.
+ */
 const UNWRAP_DEPTH_MAX = 24;
-/** Levels of a syntax tree that are followed. Each `$(…)` within another takes five. Deeper ones count as `unseen`. */
+/**
+ * Levels of a syntax tree that are followed. Each `$(…)` within another takes five. Deeper ones
+ * count as `unseen`.
+ */
 const TREE_LEVELS_MAX = 320;
-/** The most commands that are examined in one line, scripts included. A line without scripts holds fewer. */
+/**
+ * The most commands that are examined in one line, scripts included. A line without scripts holds
+ * fewer.
+ */
 const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
 const CALLS_MAX = 16;
-/** The most functions that are tracked for one shell. If a line defines more, the walk sets `unseen`. */
+/**
+ * The most functions that are tracked for one shell. If a line defines more, the walk sets
+ * `unseen`.
+ */
 const FUNCTIONS_MAX = 64;
 /** Longest text that is parsed. Commands are always shorter, package scripts may not be. */
 const LINE_CHARS_MAX = 131_072;
-/** Limits for remembered variables, as in `CC=gcc; $CC x.c`. They are small, since each subshell copies them. */
+/**
+ * Limits for remembered variables, as in `CC=gcc; $CC x.c`. They are small, since each subshell
+ * copies them.
+ */
 const VARIABLES_MAX = 64;
 const VARIABLE_CHARS_MAX = 256;
 
 type Argv = readonly CommandArg[];
 
-/** One call of a program. If `transparent`, the commands that it runs decide the class, as with `env`. */
+/**
+ * One call of a program. If `transparent`, the commands that it runs decide the class, as with
+ * `env`.
+ */
 export interface Invocation {
   readonly name: string;
   readonly argv: Argv;
@@ -69,7 +87,9 @@ export interface Invocation {
   /** The program may come from node_modules, a virtualenv or the like, so PATH need not have it. */
   readonly privatePath: boolean;
   readonly transparent: boolean;
-  /** A class that follows from its arguments or its script's name, rather than from the class lists. */
+  /**
+   * A class that follows from its arguments or its script's name, rather than from the class lists.
+   */
   readonly verdict: Verdict | null;
   /** The package script or wrapper that runs it, named in reasons. */
   readonly via: string | null;
@@ -77,20 +97,30 @@ export interface Invocation {
   readonly scripts: readonly string[];
   /** The directory that an earlier `cd` chose, as `directoryAt` returns it. */
   readonly directory: string | null;
-  /** All directories in which it may run, with variables filled in. `fed` has the paths that xargs or find adds. */
+  /**
+   * All directories in which it may run, with variables filled in. `fed` has the paths that xargs
+   * or find adds.
+   */
   readonly folders: Paths;
   readonly fed: FedPaths | null;
   readonly hereDoc: string | null;
-  /** The variables that the line has set for the command. Their values may hold placeholders (see PLACEHOLDER). */
+  /**
+   * The variables that the line has set for the command. Their values may hold placeholders (see
+   * PLACEHOLDER).
+   */
   readonly assigned: Readonly<Record<string, string>>;
 }
 
-/** A word that belongs to no command: a redirection's target, a variable's value, an item of a `for` loop. */
+/**
+ * A word that belongs to no command: a redirection's target, a variable's value, an item of a `for`
+ * loop.
+ */
 export interface OtherWord extends Pick<Invocation, 'directory' | 'folders' | 'scripts'> {
   readonly word: CommandArg;
   /**
-   * The word's role. An `assignment` has no command, and `environment` is an assignment before a command. `argument`
-   * is a word of a function call that is not followed. `value` is an item of a loop or the operand of a test.
+   * The word's role. An `assignment` has no command, and `environment` is an assignment before a
+   * command. `argument` is a word of a function call that is not followed. `value` is an item of a
+   * loop or the operand of a test.
    */
   readonly place: RedirectOperator | 'assignment' | 'environment' | 'argument' | 'value';
 }
@@ -117,10 +147,16 @@ export const typedOf = ({ invocations, otherWords }: Walk): TypedParts => ({
 export interface WalkContext {
   /** Returns the text of a script in package.json of the working directory. */
   readonly scripts: (name: string) => string | null;
-  /** Like `scripts`, for a directory that `cd` chose (see `directoryAt`). Without it, only script names are used. */
+  /**
+   * Like `scripts`, for a directory that `cd` chose (see `directoryAt`). Without it, only script
+   * names are used.
+   */
   readonly scriptsAt?: (directory: string, name: string) => string | null;
   readonly env?: Readonly<Record<string, string>>;
-  /** Whether a setting decides the class of the command, so that its package script need not be read. */
+  /**
+   * Whether a setting decides the class of the command, so that its package script need not be
+   * read.
+   */
   readonly settled?: (name: string, args: Argv) => boolean;
 }
 
@@ -131,9 +167,15 @@ interface ShellFunction {
   readonly exported?: boolean;
 }
 
-/** The shell's state at a command; subshells copy it. `values` has all that a variable may hold, `stream` stdin. */
+/**
+ * The shell's state at a command; subshells copy it. `values` has all that a variable may hold,
+ * `stream` stdin.
+ */
 interface Scope extends ShellState {
-  /** The text that positions in the syntax tree refer to: a line, or the `source` of a script within backquotes. */
+  /**
+   * The text that positions in the syntax tree refer to: a line, or the `source` of a script within
+   * backquotes.
+   */
   readonly source: string;
   readonly depth: number;
   readonly via: string | null;
@@ -212,7 +254,10 @@ class Walker implements Walk {
     this.context = context;
   }
 
-  /** Adds all commands of a shell line. Returns its syntax tree, or null if it is too long (`unseen` is set then). */
+  /**
+   * Adds all commands of a shell line. Returns its syntax tree, or null if it is too long (`unseen`
+   * is set then).
+   */
   followLine(text: string, scope: Scope): ParsedScript | null {
     const script = text.length > LINE_CHARS_MAX ? null : parseShellLine(text);
     if (script === null) this.unseen = true;
@@ -220,7 +265,10 @@ class Walker implements Walk {
     return script;
   }
 
-  /** Follows a node of the syntax tree to the commands below it. Substitutions come before the command around them. */
+  /**
+   * Follows a node of the syntax tree to the commands below it. Substitutions come before the
+   * command around them.
+   */
   private followNode(node: SyntaxNode, scope: Scope): void {
     this.level += 1;
     if (this.level > TREE_LEVELS_MAX) this.unseen = true;
@@ -237,7 +285,8 @@ class Walker implements Walk {
       case 'Function':
         if (scope.functions.size >= FUNCTIONS_MAX) this.unseen = true;
         else define(scope, node.name.value, node.body);
-        // The parameters are not known yet. `followCall` follows the body again with those of each call.
+        // The parameters are not known yet. `followCall` follows the body again with those of each
+        // call.
         return this.followChildren(node, withParameters(scope, ANY_NAMES));
       case 'Subshell':
         return this.followChildren(node, fork(scope));
@@ -325,7 +374,8 @@ class Walker implements Walk {
     const words = [node.name, ...node.args, ...scriptOnInput(node)].map((word) =>
       expandWord(word, scope),
     );
-    // An assignment before a command holds only for that command, but `values` keeps all that a variable ever held.
+    // An assignment before a command holds only for that command, but `values` keeps all that a
+    // variable ever held.
     for (const word of [...assignments, ...node.args])
       if (word.type === 'Assignment') addValue(scope, word.name, assignedPaths(word, scope));
     const inner = assignsPath && !scope.pathUnknown ? { ...scope, pathUnknown: true } : scope;
@@ -358,7 +408,10 @@ class Walker implements Walk {
       this.followScriptNames(args, scope);
   }
 
-  /** Follows a function's body with the arguments of a call. After CALLS_MAX calls, only the arguments are noted. */
+  /**
+   * Follows a function's body with the arguments of a call. After CALLS_MAX calls, only the
+   * arguments are noted.
+   */
   private followCall(argv: Argv, scope: Scope): void {
     const { directory, folders, active: scripts } = scope;
     const words = withFed(argv, scope.fed);
@@ -380,7 +433,10 @@ class Walker implements Walk {
     for (const [name, defined] of inner.functions) scope.functions.set(name, defined);
   }
 
-  /** Whether the limit on nesting or on the number of commands is reached. If so, this also sets `unseen`. */
+  /**
+   * Whether the limit on nesting or on the number of commands is reached. If so, this also sets
+   * `unseen`.
+   */
   private isTooDeep(scope: Scope): boolean {
     if (scope.depth <= UNWRAP_DEPTH_MAX && this.invocations.length < INVOCATIONS_MAX) return false;
     this.unseen = true;
@@ -439,7 +495,8 @@ class Walker implements Walk {
       privatePath: scope.privatePath || insight.privatePath,
       pathUnknown: scope.pathUnknown || insight.assignsPath,
       piped: false,
-      // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are not fed with it.
+      // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are
+      // not fed with it.
       fed: insight.parameters !== undefined && fed?.token === null ? null : fed,
     };
     if (SHELLS.has(name))
@@ -452,7 +509,10 @@ class Walker implements Walk {
     }
   }
 
-  /** Follows a package script with its pre and post scripts. An unknown one is classified by name, or as a program. */
+  /**
+   * Follows a package script with its pre and post scripts. An unknown one is classified by name,
+   * or as a program.
+   */
   private followScript(call: ScriptCall, argv: Argv, scope: Scope): void {
     const settled = this.context.settled?.(baseName(argv[0]?.text ?? ''), argv.slice(1)) === true;
     if (settled) return this.addInvocation(argv, scope, NOTHING);
@@ -504,7 +564,10 @@ class Walker implements Walk {
     return this.context.scriptsAt?.(scope.directory, call.name) ?? null;
   }
 
-  /** Follows the scripts that npm-run-all and its short forms name. A pattern with `*` is classified by its name. */
+  /**
+   * Follows the scripts that npm-run-all and its short forms name. A pattern with `*` is classified
+   * by its name.
+   */
   private followScriptNames(args: Argv, scope: Scope): void {
     const inner: Scope = { ...fork(scope), depth: scope.depth + 1 };
     const names = args.flatMap(({ text }) => (text.startsWith('-') ? [] : text.split(' ', 1)));
@@ -514,7 +577,10 @@ class Walker implements Walk {
 
 const LAST_BACKGROUND = '$!';
 
-/** Replaces a variable that holds `$!`, as in `x & pid=$!; kill $pid`: the line ends a process that it started. */
+/**
+ * Replaces a variable that holds `$!`, as in `x & pid=$!; kill $pid`: the line ends a process that
+ * it started.
+ */
 function ownProcess(arg: CommandArg, scope: Scope): CommandArg {
   return variableValue(arg, scope) === LAST_BACKGROUND
     ? { text: LAST_BACKGROUND, dynamic: true }
@@ -578,14 +644,19 @@ function scriptOnInput({ name, args, redirects }: SimpleCommand): Word[] {
 }
 
 const IN_SAME_SHELL = new Set(['builtin', 'command', 'eval', 'time']);
-/** Only these wrappers can call a function. Others start the program, as in `rm() { command rm -v "$@"; }`. */
+/**
+ * Only these wrappers can call a function. Others start the program, as in
+ * `rm() { command rm -v "$@"; }`.
+ */
 const CALLS_FUNCTIONS = new Set(['time', 'parallel', 'env_parallel', 'sem']);
 const SETS_FOR_COMMAND = new Set(['env', 'cross-env', 'sudo']);
 
 const VARIABLE_NAME = /^[A-Za-z_]/;
 const WHOLE_VARIABLE = /^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})$/;
 
-/** `CC=gcc; $CC x.c` runs gcc: a variable that holds plain text is replaced, and split into words. */
+/**
+ * `CC=gcc; $CC x.c` runs gcc: a variable that holds plain text is replaced, and split into words.
+ */
 function expandFirst(words: Argv, scope: Scope): Argv {
   const [first, ...rest] = words;
   const value = first === undefined ? undefined : variableValue(first, scope);
@@ -626,8 +697,9 @@ const DIRECTORY_CHARS_MAX = 4096;
 const UNKNOWN_DIRECTORY = '\0';
 
 /**
- * Joins the path `to` to the directory `from`, where null is the directory in which the line began. The result is
- * absolute, relative to where the line began, or begins with `~`. It begins with a NUL if the place can't be known.
+ * Joins the path `to` to the directory `from`, where null is the directory in which the line began.
+ * The result is absolute, relative to where the line began, or begins with `~`. It begins with a
+ * NUL if the place can't be known.
  */
 export function directoryAt(from: string | null, to: string): string {
   const path = from === null || to.startsWith('/') || to.startsWith('~') ? to : `${from}/${to}`;

@@ -1,17 +1,19 @@
 import { phrasesIn as list } from './word-lists.ts';
 /**
- * The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of config.toml has the same
- * shape and wins over them.
+ * The built-in class lists: word-prefix patterns (see CommandPattern) by class. `[classes]` of
+ * config.toml has the same shape and wins over them.
  *
- * - Installing dependencies (`npm ci`) and filling a local repository (`mvn install`, `go mod download`) are bound,
- *   because the result would stay on the other node.
+ * - Installing dependencies (`npm ci`) and filling a local repository (`mvn install`,
+ *   `go mod download`) are bound, because the result would stay on the other node.
  * - `docker ps` and the like are bound, because elsewhere they show another machine's state.
  * - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
  */
 
 const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
 
-/** Servers and watchers. They are bound, and their jobs are live: they run until somebody ends them. */
+/**
+ * Servers and watchers. They are bound, and their jobs are live: they run until somebody ends them.
+ */
 const live = [
   ...list(`vite, vite dev, vite serve, vite preview, vite build --watch, vite build -w, vitepress dev
     vitepress serve, next $, next dev, next start, nuxt dev, nuxt start, nuxt preview, nuxi dev, astro dev
@@ -278,7 +280,10 @@ const checks = [
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, lefthook run, cloc, tokei, scc`),
 ];
 
-/** Heavy programs that scripts such as `./configure` call hundreds of times, or within one pipe. They get no shim. */
+/**
+ * Heavy programs that scripts such as `./configure` call hundreds of times, or within one pipe.
+ * They get no shim.
+ */
 export const smallSteps: readonly string[] =
   list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
   yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran, tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
@@ -455,7 +460,10 @@ const light = [
   ...list('node --check, eslint --print-config, jest --showConfig'),
 ];
 
-/** Known programs that fit no other class: what they will run is unknown, or they make small changes to the project. */
+/**
+ * Known programs that fit no other class: what they will run is unknown, or they make small changes
+ * to the project.
+ */
 const other = [
   ...list(`node, python, ruby, perl, php, lua, luajit, Rscript, R, julia, java, scala, kotlin, groovy, deno, bun, tsx
     ts-node, swift, elixir, erl, ghci, runghc, racket, guile, sbcl, clojure, clj, bb, osascript -e, pwsh, sh, bash, zsh, dash
@@ -470,7 +478,10 @@ export const defaultClassPatterns = { bound, heavy, other, light } as const;
 
 const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')}\n`;
 
-/** The patterns as one text per class, one pattern per line, so that those of a tool are found by a text search. */
+/**
+ * The patterns as one text per class, one pattern per line, so that those of a tool are found by a
+ * text search.
+ */
 export const defaultClassTexts: Readonly<
   Record<keyof typeof defaultClassPatterns | 'live' | 'checks', string>
 > = {

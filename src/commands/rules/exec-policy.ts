@@ -14,16 +14,20 @@ import { goalsOf } from './build-goals.ts';
 import { isPlainCommand } from './shell-line.ts';
 
 /**
- * Which commands an executor runs for others (`exec.mode`, `exec.allow`, `exec.deny`). Mode `shell` allows anything
- * that `deny` doesn't name, `commands` only one plain command without shell features whose executables are all in
- * `allow`, and `off` nothing.
+ * Which commands an executor runs for others (`exec.mode`, `exec.allow`, `exec.deny`). Mode `shell`
+ * allows anything that `deny` doesn't name, `commands` only one plain command without shell
+ * features whose executables are all in `allow`, and `off` nothing.
  *
- * `deny` guards against accidents, not against attackers: `"$X"`, a script file or `python -c` hide a command from any
- * list. What a submitter can reach depends on the account that jobs run as (`exec.user`).
+ * `deny` guards against accidents, not against attackers: `"$X"`, a script file or `python -c` hide
+ * a command from any list. What a submitter can reach depends on the account that jobs run as
+ * (`exec.user`).
  */
 export interface ExecPolicy {
   readonly mode: 'shell' | 'commands' | 'off';
-  /** First words of allowed commands. `git status` allows neither `git -c x=y status` nor `/usr/bin/git status`. */
+  /**
+   * First words of allowed commands. `git status` allows neither `git -c x=y status` nor
+   * `/usr/bin/git status`.
+   */
   readonly allow: readonly string[];
   /** Word-prefix patterns as in the class lists, for every mode. */
   readonly deny: readonly string[];
@@ -51,7 +55,10 @@ export function whyNoInput(command: Command, deny: readonly string[]): string | 
     : null;
 }
 
-/** Whether this is a shell that takes commands from stdin. A program that a variable names may be a shell. */
+/**
+ * Whether this is a shell that takes commands from stdin. A program that a variable names may be a
+ * shell.
+ */
 function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
   if (STDIN.test((name === '.' || name === 'source' ? args : argv)[0]?.text ?? '')) return true;
   if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args))
@@ -63,7 +70,10 @@ function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
 const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
   err({ code, text: text.replace(/[\p{C}]/gu, '?').slice(0, REASON_TEXT_CHARS_MAX) });
 
-/** Refuses a command that fits a pattern of `deny`, or that can't be searched whole (`unseen`). Else null. */
+/**
+ * Refuses a command that fits a pattern of `deny`, or that can't be searched whole (`unseen`). Else
+ * null.
+ */
 function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | null {
   if (deny.length === 0) return null;
   if (walk.unseen) return refuse('denied', 'it is nested too deeply to hold against exec.deny');

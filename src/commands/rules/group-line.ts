@@ -2,8 +2,9 @@ import { quoteWord } from '../../util/index.ts';
 import type { Command } from '../../protocol/job-spec.ts';
 
 /**
- * The line by which the items of a group are classified together. It is never run. Each item is quoted and has a shell
- * of its own, so that none changes the folder or the variables of the next one.
+ * The line by which the items of a group are classified together. It is never run. Each item is
+ * quoted and has a shell of its own, so that none changes the folder or the variables of the next
+ * one.
  */
 export const groupLine = (commands: readonly Command[]): string =>
   commands

@@ -4,14 +4,20 @@ import { defaultClassPatterns } from './default-class-patterns.ts';
 import { scriptRunners } from './package-runner.ts';
 import { taskRunners } from './wrappers.ts';
 
-/** A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and one of `goals`. */
+/**
+ * A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and
+ * one of `goals`.
+ */
 export interface HeavyWords {
   readonly programs: ReadonlySet<string>;
   readonly tools: ReadonlySet<string>;
   readonly goals: ReadonlySet<string>;
 }
 
-/** Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that can't be heavy. */
+/**
+ * Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that
+ * can't be heavy.
+ */
 export function heavyWords(): HeavyWords {
   const programs = new Set([...GOAL_TOOLS.keys(), ...scriptRunners(), ...taskRunners()]);
   const patterns = defaultClassPatterns.heavy

@@ -1,4 +1,5 @@
-// Finds the commands that another command runs: through a wrapper, a shell, an interpreter, `find -exec` and so on.
+// Finds the commands that another command runs: through a wrapper, a shell, an interpreter,
+// `find -exec` and so on.
 import {
   canonicalName,
   type CommandArg,
@@ -10,7 +11,10 @@ import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
 import { byNames, wordSet } from './word-lists.ts';
 import { literal } from './word-paths.ts';
 
-/** A class that follows from a command's arguments rather than from the class lists, with a reason to show the user. */
+/**
+ * A class that follows from a command's arguments rather than from the class lists, with a reason
+ * to show the user.
+ */
 export interface Verdict {
   readonly class: CommandClass;
   readonly reason: string;
@@ -23,11 +27,19 @@ export interface InnerCommands {
   readonly parameters?: readonly CommandArg[];
   /** The words that name the outer command in reasons: `poetry run`. */
   readonly label: string;
-  /** The inner commands may come from node_modules, a virtualenv or the like, so PATH need not have them. */
+  /**
+   * The inner commands may come from node_modules, a virtualenv or the like, so PATH need not have
+   * them.
+   */
   readonly privatePath: boolean;
-  /** They get another PATH, by an assignment or from an environment that brings its own basic tools. */
+  /**
+   * They get another PATH, by an assignment or from an environment that brings its own basic tools.
+   */
   readonly assignsPath: boolean;
-  /** True if the inner commands decide the class (`env`). The outer one then counts only if it is stricter (`sudo`). */
+  /**
+   * True if the inner commands decide the class (`env`). The outer one then counts only if it is
+   * stricter (`sudo`).
+   */
   readonly transparent: boolean;
   readonly verdict: Verdict | null;
 }
@@ -57,7 +69,10 @@ const FINDERS = byNames({
 
 const bound = (reason: string): Verdict => ({ class: 'bound', reason });
 
-/** Finds the commands that a command wraps, interprets or starts, or else the class that its words tell. */
+/**
+ * Finds the commands that a command wraps, interprets or starts, or else the class that its words
+ * tell.
+ */
 export function seeThroughWrappers(
   name: string,
   args: readonly CommandArg[],
@@ -93,7 +108,10 @@ export function seeThroughWrappers(
   return { ...NOTHING, verdict: verdictByOperands(canonical, args) };
 }
 
-/** In `hatch run docs:serve` the word may be a task of the project. Classifies it by name; null if that fails. */
+/**
+ * In `hatch run docs:serve` the word may be a task of the project. Classifies it by name; null if
+ * that fails.
+ */
 function taskVerdict(runner: string, word: string): Verdict | null {
   const task = word.replace(/^.*#/, '');
   const found = /\.\w+$/.test(task) ? 'other' : classOfScriptName(task);
@@ -104,7 +122,10 @@ function taskVerdict(runner: string, word: string): Verdict | null {
 
 const REMOTE_OPTION = /^(?:-S|--sshlogin|--slf|--sshloginfile|--onall|--nonall)/;
 
-/** Finds what GNU parallel runs: its command, or else each word after `:::` as a line. Runs by ssh are bound. */
+/**
+ * Finds what GNU parallel runs: its command, or else each word after `:::` as a line. Runs by ssh
+ * are bound.
+ */
 function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommands {
   const end = args.findIndex((arg) => arg.text.startsWith(':::'));
   const own = end < 0 ? args : args.slice(0, end);
@@ -122,7 +143,10 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
   return { ...NOTHING, verdict: asksForHelpOrVersion(args) ? null : unseenProgram(name) };
 }
 
-/** Finds what a shell runs: the line after `-c`, a script file or a here-document. A program from a pipe is bound. */
+/**
+ * Finds what a shell runs: the line after `-c`, a script file or a here-document. A program from a
+ * pipe is bound.
+ */
 function unwrapShell(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
   for (let i = 0; i < args.length; i++) {
     const text = args[i]?.text ?? '';
@@ -172,7 +196,10 @@ function pipedProgramVerdict(name: string, input: Input): Verdict | null {
   return input.piped && input.hereDoc === null ? unseenProgram(name) : null;
 }
 
-/** The commands that follow options such as `-exec` of find. They end with `;`, or with `+` right after `{}`. */
+/**
+ * The commands that follow options such as `-exec` of find. They end with `;`, or with `+` right
+ * after `{}`.
+ */
 function executedBy(options: ReadonlySet<string>, args: readonly CommandArg[]): CommandArg[][] {
   const argvs: CommandArg[][] = [];
   let current: CommandArg[] | null = null;
@@ -193,7 +220,10 @@ const INSTALLED =
 
 const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
 
-/** Finds a tool that an interpreter only starts, as `python -m pytest` does. A program from a pipe is bound. */
+/**
+ * Finds a tool that an interpreter only starts, as `python -m pytest` does. A program from a pipe
+ * is bound.
+ */
 function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
   const startsTool = { ...NOTHING, label: name, privatePath: true, transparent: true };
   let i = 0;
@@ -219,13 +249,18 @@ function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Inp
     : { ...startsTool, argvs: [[literal(installed), ...args.slice(i + 1)]] };
 }
 
-/** Targets of `kill` that belong to the line itself: a shell job (`%1`), the last background process, the shell. */
+/**
+ * Targets of `kill` that belong to the line itself: a shell job (`%1`), the last background
+ * process, the shell.
+ */
 const OWN_PROCESS = /^(?:%.*|\$[!$]|\$\{[!$]\}|\$BASHPID)$/;
 
 const LOCAL_URL =
   /^(?:[a-z+]+:\/\/)?(?:[^/@\s]*@)?(?:localhost|[\w.-]+\.localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])(?::\d+)?(?:[/?#]|$)/i;
 
-/** Tools that test in a browser, with the subcommand that does so; null if no subcommand is needed. */
+/**
+ * Tools that test in a browser, with the subcommand that does so; null if no subcommand is needed.
+ */
 const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
   playwright: 'test',
   'cypress karma': 'run',
@@ -235,7 +270,10 @@ const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
 const BROWSER_OPTION = /^--browser(?!=false$)/;
 const MAY_USE_BROWSER = new Set(['vitest', 'pytest']);
 
-/** Keeps browser tests here: lockfiles install no browser, or not the libraries and the display that it needs. */
+/**
+ * Keeps browser tests here: lockfiles install no browser, or not the libraries and the display that
+ * it needs.
+ */
 function browserVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
   const wanted = BROWSER_TESTS.get(name);
   const isMeant =
@@ -246,12 +284,17 @@ function browserVerdict(name: string, args: readonly CommandArg[]): Verdict | nu
   return isMeant ? bound(reason) : null;
 }
 
-/** Build tools whose targets follow an option, and the targets that act on this machine or on an attached device. */
+/**
+ * Build tools whose targets follow an option, and the targets that act on this machine or on an
+ * attached device.
+ */
 const TAKE_TARGETS = new Set(['cmake', 'pio', 'west']);
 const BOUND_TARGET =
   / (?:--target[ =]|-t ?)(?:[^-\s]\S* )*?((?:un)?install|upload\w*|\S*flash|program|monitor|erase|fuses|bootloader|debug)\b/;
 
-/** Classifies commands whose class depends on their operands in ways that a pattern can't express. */
+/**
+ * Classifies commands whose class depends on their operands in ways that a pattern can't express.
+ */
 function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict | null {
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) {
@@ -279,7 +322,9 @@ function verdictByOperands(name: string, args: readonly CommandArg[]): Verdict |
   return browserVerdict(name, args);
 }
 
-/** Tools that run named goals from a file of the project, with the subcommands that take such names. */
+/**
+ * Tools that run named goals from a file of the project, with the subcommands that take such names.
+ */
 export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
   'turbo nx lage just task rake mage poe tox nox': [],
   'lerna moon': ['run'],
@@ -287,7 +332,10 @@ export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
   composer: ['run', 'run-script'],
 });
 
-/** Classifies goals by their names, like package scripts whose text is unknown. Null if the names tell nothing. */
+/**
+ * Classifies goals by their names, like package scripts whose text is unknown. Null if the names
+ * tell nothing.
+ */
 function runnerVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
   const end = args.findIndex(({ text }) => text === '--');
   // Goals may also come as `nox --session=docs` or `tox -e lint,docs`.

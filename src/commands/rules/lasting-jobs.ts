@@ -1,4 +1,5 @@
-// Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files while they run.
+// Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files
+// while they run.
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './command-walk.ts';
@@ -7,14 +8,17 @@ import { canonicalName } from '../../settings/rules/command-pattern.ts';
 
 /** Light commands whose purpose is to wait or to go on for long. */
 const LASTING: ReadonlySet<string> = new Set(['sleep', 'wait', 'read', 'yes', 'suspend']);
-/** These patterns look only at the text. A false match makes the line take a slot, which does no harm. */
+/**
+ * These patterns look only at the text. A false match makes the line take a slot, which does no
+ * harm.
+ */
 const LOOP = /\b(?:while|until|for|select)\b[^]*[;)\n]\s*do\s/;
 const BACKGROUND = /(?<![&|<>])&(?![&>])/;
 
 /**
- * Whether a job runs without taking a slot of its node: a light command that soon ends, a shell at a terminal, a known
- * server or watcher, or a job of `meshwork cp` or `meshwork ports open`. Items of a batch take slots, and so do jobs
- * that reserve cpus or memory.
+ * Whether a job runs without taking a slot of its node: a light command that soon ends, a shell at
+ * a terminal, a known server or watcher, or a job of `meshwork cp` or `meshwork ports open`. Items
+ * of a batch take slots, and so do jobs that reserve cpus or memory.
  */
 export function isSlotless(
   spec: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
@@ -26,7 +30,8 @@ export function isSlotless(
   const { invocations } = classified;
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
-  // A line that starts a server in the background also does foreground work, such as tests, which needs a slot.
+  // A line that starts a server in the background also does foreground work, such as tests, which
+  // needs a slot.
   if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(tailsDevNull);
   return (
     classified.class === 'light' &&
@@ -40,9 +45,10 @@ const tailsDevNull = ({ name, args }: Invocation): boolean =>
   name === 'tail' && args.at(-1)?.text === '/dev/null';
 
 /**
- * Whether files move both ways while a job runs: with `--live`, for a known server or watcher, and for an interactive
- * shell. Such a job runs until somebody ends it, so its end is too late for its changes.
- * `sync.returns` says that the job's changes come back at all. `typed` is the command without its package scripts.
+ * Whether files move both ways while a job runs: with `--live`, for a known server or watcher, and
+ * for an interactive shell. Such a job runs until somebody ends it, so its end is too late for its
+ * changes. `sync.returns` says that the job's changes come back at all. `typed` is the command
+ * without its package scripts.
  */
 export function isLive(
   { terminal, sync }: Pick<JobSpec, 'terminal' | 'sync'>,
@@ -55,7 +61,10 @@ export function isLive(
   );
 }
 
-/** A shell that gets a line, a script or a here-document is `transparent`; one that reads a pipe has a `verdict`. */
+/**
+ * A shell that gets a line, a script or a here-document is `transparent`; one that reads a pipe has
+ * a `verdict`.
+ */
 function isInteractiveShell(
   { name, args, transparent, verdict }: Invocation,
   hasTerminal: boolean,

@@ -1,7 +1,8 @@
-// Works out from a command's arguments which files it reads, writes or removes, and which tools it needs. Each word
-// gets a role. `text` is no path, `code` is source code, and `folder` is the program's working directory. A `search`
-// word is read, but may be a mere pattern; a `name` may be read or written. In the paths that a word may become, a NUL
-// begins a placeholder for what a shell fills in: `\0?` is unknown text, and `\0t` a temporary file.
+// Works out from a command's arguments which files it reads, writes or removes, and which tools it
+// needs. Each word gets a role. `text` is no path, `code` is source code, and `folder` is the
+// program's working directory. A `search` word is read, but may be a mere pattern; a `name` may be
+// read or written. In the paths that a word may become, a NUL begins a placeholder for what a shell
+// fills in: `\0?` is unknown text, and `\0t` a temporary file.
 import { canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Invocation, OtherWord, Walk } from './command-walk.ts';
 import { toolsOf } from './tools/needed-tools.ts';
@@ -30,8 +31,9 @@ import {
 
 export interface NamedFile {
   /**
-   * The path is absolute, relative to where the line began, or begins with `~`. A `*` stands for names that a shell
-   * fills in. A final `…` means that anything may follow, so `…` alone is a wholly unknown path.
+   * The path is absolute, relative to where the line began, or begins with `~`. A `*` stands for
+   * names that a shell fills in. A final `…` means that anything may follow, so `…` alone is a
+   * wholly unknown path.
    */
   readonly path: string;
   readonly access: Access;
@@ -39,14 +41,22 @@ export interface NamedFile {
   readonly word?: string;
 }
 
-/** What a command line touches and which tools it needs, as far as its words and package scripts tell. */
+/**
+ * What a command line touches and which tools it needs, as far as its words and package scripts
+ * tell.
+ */
 export interface LineNeeds {
   readonly files: readonly NamedFile[];
-  /** Executables that PATH must have, without builtins and files named by path. At most REQUIRED_TOOLS_MAX. */
+  /**
+   * Executables that PATH must have, without builtins and files named by path. At most
+   * REQUIRED_TOOLS_MAX.
+   */
   readonly tools: readonly string[];
   /** A program of the line that installs into places which no word names; null if there is none. */
   readonly installer: string | null;
-  /** Why the line may do more than these fields say, for messages; null if the line is understood. */
+  /**
+   * Why the line may do more than these fields say, for messages; null if the line is understood.
+   */
   readonly doubt: string | null;
 }
 
@@ -66,8 +76,8 @@ const STREAM =
 
 export function needsOf(walk: Walk): LineNeeds {
   const { invocations, otherWords } = walk;
-  // In `timeout 5 grep /tmp src` both commands hold the same words. A word belongs to the innermost command, which
-  // comes last: only grep's entry says that `/tmp` is no file.
+  // In `timeout 5 grep /tmp src` both commands hold the same words. A word belongs to the innermost
+  // command, which comes last: only grep's entry says that `/tmp` is no file.
   const owners = new Map(
     invocations.flatMap((one) => one.argv.map((word) => [word, one] as const)),
   );
@@ -85,7 +95,10 @@ export function needsOf(walk: Walk): LineNeeds {
   };
 }
 
-/** Matches a program whose path is unknown at both ends. `$(npm bin)/jest` and `./$(cat name)` are known enough. */
+/**
+ * Matches a program whose path is unknown at both ends. `$(npm bin)/jest` and `./$(cat name)` are
+ * known enough.
+ */
 const UNKNOWN_PROGRAM = /^\0\?(?:.*\0\?)?$/;
 
 function doubtOf({ invocations, incomplete, unseen }: Walk): string | null {
@@ -98,7 +111,10 @@ function doubtOf({ invocations, incomplete, unseen }: Walk): string | null {
     : 'it runs a command that is known only when it runs, and may change any file';
 }
 
-/** Whether a redirection names no file: `2>&1` copies a descriptor and `>&-` closes one, but `>&log` writes a file. */
+/**
+ * Whether a redirection names no file: `2>&1` copies a descriptor and `>&-` closes one, but `>&log`
+ * writes a file.
+ */
 const isFdRedirect = ({ word, place }: OtherWord): boolean =>
   place === '<&' ||
   (place === '>&' && (/^\d*-?$/.test(word.text) || /^\$\{?\w*fd\w*\}?$/i.test(word.text)));
@@ -108,7 +124,8 @@ function useOfOther(other: OtherWord): Use[] {
   if (isFdRedirect(other)) return [];
   if (place === 'environment') return [{ ...assignmentOf(word), folders }];
   if (place === 'assignment') {
-    // No tool sees a plain shell variable, as in `out=$(make)`. A well-known output variable may be exported later.
+    // No tool sees a plain shell variable, as in `out=$(make)`. A well-known output variable may be
+    // exported later.
     const { word: value, role } = assignmentOf(word);
     const isOutput = OUTPUT_VARIABLES.has(word.text.split('=', 1)[0] ?? '');
     return [{ word: value, folders, role: role === 'text' || isOutput ? role : 'read' }];
@@ -142,17 +159,24 @@ function assignmentOf(word: CommandArg): Omit<Use, 'folders'> {
 
 const ANY_PROGRAM: Program = { operands: 'name*' };
 const HERE = literal('.');
-/** Every node has these folders, and only the line itself learns the name of what `mktemp` makes in them. */
+/**
+ * Every node has these folders, and only the line itself learns the name of what `mktemp` makes in
+ * them.
+ */
 const IN_TEMPORARY_FOLDER =
   /^(?:--tmpdir=)?(?:(?:\/var)?\/tmp|\$TMPDIR|\$\{TMPDIR[^}]*\})(?:\/[^/]*)?$/;
 
-/** Lists how a command uses its arguments. @param isOwn is false for words of a command that this one starts */
+/**
+ * Lists how a command uses its arguments.
+ * @param isOwn is false for words of a command that this one starts
+ */
 function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): Use[] {
   const { argv, folders, transparent, hereDoc } = invocation;
   const canonical = canonicalName(invocation.name);
   const name = canonical === 'git' && invocation.args[0]?.text === 'grep' ? 'git:grep' : canonical;
   const own = invocation.args.slice(name === canonical ? 0 : 1).filter(isOwn);
-  // `fed` are the paths that xargs or find hands over. A `transparent` command, such as `env`, only runs another.
+  // `fed` are the paths that xargs or find hands over. A `transparent` command, such as `env`, only
+  // runs another.
   const args = withFed(name === 'tar' ? withDashes(own) : own, transparent ? null : invocation.fed);
   const itself = argv.slice(0, 1).filter(({ text }) => text.includes('/'));
   const uses = itself.map((word): Use => ({ word, role: 'search', folders }));
@@ -222,7 +246,10 @@ function roleOfOption(option: string, program: Program, isUtility: boolean): Rol
 }
 
 interface ParsedArgs {
-  /** The program's entry in program-files.ts, with the overrides that its field `with` has for the given options. */
+  /**
+   * The program's entry in program-files.ts, with the overrides that its field `with` has for the
+   * given options.
+   */
   readonly program: Program;
   readonly operands: readonly Omit<Use, 'folders'>[];
   readonly values: readonly Omit<Use, 'folders'>[];
@@ -238,7 +265,8 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
   for (let word = waiting.pop(); word !== undefined; word = waiting.pop()) {
     const { text } = word;
     const [name = ''] = text.split('=', 1);
-    // After `--`, a tool's words are mostly for a program that the tool runs, so they may be options again.
+    // After `--`, a tool's words are mostly for a program that the tool runs, so they may be
+    // options again.
     if (text === '--') operands.push(...(isUtility ? waiting.splice(0).toReversed() : []));
     else if (name !== text && takesValue(name))
       options.push({ option: name, value: sliceWord(word, name.length + 1) });
@@ -268,7 +296,8 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
     isGiven(some) ? change : [],
   );
   const program: Program = Object.assign({}, entry, ...changes);
-  // `here` says that the program writes into its directory. An option of `instead` replaces the first operand.
+  // `here` says that the program writes into its directory. An option of `instead` replaces the
+  // first operand.
   const roles = program.operands
     .split(' ')
     .filter((role) => role !== 'here')
@@ -276,7 +305,8 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
   const values = options.flatMap(({ option, value }) => {
     if (value === undefined || PER_NODE_SETTING.test(option)) return [];
     const known = roleOfOption(option, program, isUtility);
-    // The value of an unknown option, as in `-O2` or `--color=auto`, counts only if it looks like a path.
+    // The value of an unknown option, as in `-O2` or `--color=auto`, counts only if it looks like a
+    // path.
     if (
       known === undefined &&
       (isUtility || !pathsOf(value).some((path) => /[/\0]|\.\./.test(path)))
@@ -291,7 +321,10 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
   };
 }
 
-/** Spreads roles such as `read* write` over the operands. The role with `*` gets the operands that are left over. */
+/**
+ * Spreads roles such as `read* write` over the operands. The role with `*` gets the operands that
+ * are left over.
+ */
 function withRoles(given: readonly CommandArg[], roles: readonly string[]): Omit<Use, 'folders'>[] {
   // One word may become all operands, as in `cp a{,.old}`.
   const operands =
@@ -309,7 +342,10 @@ function withRoles(given: readonly CommandArg[], roles: readonly string[]): Omit
 const URL = /^(?!file:)[a-z][a-z\d+.-]*:\/\//i;
 /** What may stand before a path in a value: `@`, `KEY=`, or an option within `CFLAGS`. */
 const BEFORE_PATH = /^(?:[-+\w.]+=)+@?|^-[A-Za-z](?=[./\0])|^@/;
-/** Finds quoted paths that lead out of the directory in a program's text, such as the text after `python -c`. */
+/**
+ * Finds quoted paths that lead out of the directory in a program's text, such as the text after
+ * `python -c`.
+ */
 const QUOTED_PATH = /(?<=["'>] ?)(?:\/[\w.-]+|~|\.\.)\/[^"'\s]*/g;
 const CHANGES_FILES =
   /write|append|dump|save|unlink|remove|\brm|mkdir|makedirs|touch|rename|copy|move|system|exec|[^=-]> ?["'/]|["'][wax]b?\+?["']/i;
@@ -333,14 +369,16 @@ function filesIn({ word, role, folders }: Use): NamedFile[] {
     if (role !== 'search' && role !== 'read' && role !== 'name') return fileAt(path, role);
     const output = OUTPUT_IN_VALUE.exec(path)?.[1];
     if (output !== undefined) return fileAt(output, 'write');
-    // Each node has its own value of variables such as JAVA_HOME. If a variable is not sent, a notice says so.
+    // Each node has its own value of variables such as JAVA_HOME. If a variable is not sent, a
+    // notice says so.
     if (
       URL.test(path) ||
       path.startsWith(PLACEHOLDER.unknown) ||
       (path !== marked && role !== 'name')
     )
       return [];
-    // The value may be a search path, `file:../x`, `-Wl,-rpath,/x` or a sentence. Its parts count only if they exist.
+    // The value may be a search path, `file:../x`, `-Wl,-rpath,/x` or a sentence. Its parts count
+    // only if they exist.
     const parts = path.replace(BEFORE_PATH, '').split(/[:,]/);
     // `//x` is a target of Bazel, and `/` alone mostly a separator.
     const meant = parts.filter((part) => !/^(?:\/?$|\/\/)/.test(part));

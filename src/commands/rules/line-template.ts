@@ -1,5 +1,5 @@
-// Puts values into the placeholders of a shell line, so that the shell reads each as text, whatever quotes are open there.
-// `map` and the `run` line of `[split]` are filled this way.
+// Puts values into the placeholders of a shell line, so that the shell reads each as text, whatever
+// quotes are open there. `map` and the `run` line of `[split]` are filled this way.
 import { MeshError, quoteArgument } from '../../util/index.ts';
 import { indexOfMark, markOf, MARKS, type Quoting, quotingsOf } from './quoting-contexts.ts';
 
@@ -17,7 +17,10 @@ export class LineTemplate {
     this.#places = placesIn(parts, isAdded);
   }
 
-  /** Says why these values, one for each placeholder, can't be quoted safely where they stand; null if they can. */
+  /**
+   * Says why these values, one for each placeholder, can't be quoted safely where they stand; null
+   * if they can.
+   */
   faultOf(values: readonly string[]): string | null {
     return (
       this.#places.map((place, at) => faultAt(place, values, at)).find((fault) => fault !== null) ??
@@ -25,7 +28,9 @@ export class LineTemplate {
     );
   }
 
-  /** The line with these values filled in. It must not be run if `faultOf` reports a fault for them. */
+  /**
+   * The line with these values filled in. It must not be run if `faultOf` reports a fault for them.
+   */
   filledWith(values: readonly string[]): string {
     let variables = '';
     const line = this.#joined((before, place, at) => {
@@ -33,14 +38,18 @@ export class LineTemplate {
       if (!needsQuotes(place, value, before, this.#textAfter(at))) return before + value;
       if (place.within === 'comment') return before + (this.#parts[2 * at + 1] ?? '');
       if (!place.isNested) return appended(before, place, inQuotes(value));
-      // In nested contexts, pass the value in a variable: the shell never reads a variable's value as code.
+      // In nested contexts, pass the value in a variable: the shell never reads a variable's value
+      // as code.
       variables += `mw_arg_${at}=${quoteArgument(value)}; `;
       return appended(before, place, expansionOf(`mw_arg_${at}`));
     });
     return variables + line;
   }
 
-  /** The line with a variable in each place; null if the shell would not expand it there, or would evaluate its value. */
+  /**
+   * The line with a variable in each place; null if the shell would not expand it there, or would
+   * evaluate its value.
+   */
   filledWithVariable(name: string): string | null {
     if (this.#places.some(({ within }) => within === 'arithmetic' || within === 'quoted document'))
       return null;
@@ -124,16 +133,21 @@ function needsQuotes(
   after: string,
 ): boolean {
   if (within === 'arithmetic' || within === 'quoted document') return false;
-  // Even plain text could end a here-document, or join an escape, a variable's name or a redirection.
+  // Even plain text could end a here-document, or join an escape, a variable's name or a
+  // redirection.
   if (within === 'document' || within === "$'" || !isPlain(value)) return true;
   if (within !== "'" && (/(?:[$~]\w*|\\)$/.test(before) || /^[<>]/.test(after))) return true;
   return within === '' && isSyntax && !WHOLE_NUMBER.test(value);
 }
 
-/** Appends a quoted word to the line so far. An open quote is closed before the word, and reopened after it. */
+/**
+ * Appends a quoted word to the line so far. An open quote is closed before the word, and reopened
+ * after it.
+ */
 function appended(before: string, { within }: Quoting, word: string): string {
   if (within === 'document') return before + word.slice(1, -1);
-  // A backslash would escape the quote that follows. Outside of quotes it has only escaped the placeholder's brace.
+  // A backslash would escape the quote that follows. Outside of quotes it has only escaped the
+  // placeholder's brace.
   const isEscaping = within !== "'" && /(?<!\\)(?:\\\\)*\\$/.test(before);
   if (within === '') return (isEscaping ? before.slice(0, -1) : before) + word;
   return `${before}${isEscaping ? '\\' : ''}${within.at(-1)}${word}${within}`;

@@ -1,11 +1,15 @@
-// Finds the shell lines that a makefile may run. Every conditional branch counts, and make's functions are unknown.
+// Finds the shell lines that a makefile may run. Every conditional branch counts, and make's
+// functions are unknown.
 import type { Variables } from '../../util/index.ts';
 import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
 
 const EXPANSIONS_MAX = 4;
 const LINES_MAX = 256;
 const LINE_CHARS_MAX = 4096;
-/** How many characters variables may expand to: per shell line, and in all rule heads. Further ones stay unknown. */
+/**
+ * How many characters variables may expand to: per shell line, and in all rule heads. Further ones
+ * stay unknown.
+ */
 const ADDED_CHARS_MAX = { line: 1024, rules: 256 * 1024 };
 const VARIABLE = /\$[({]([\w.-]+)[)}]/g;
 const ASSIGNMENT = /^(?:(?:export|override)\s+)*([\w.-]+)\s*([:?+]*)=\s*(.*)$/;
@@ -19,7 +23,10 @@ const EXPORT = /^export[ \t]+(\w+(?: \w+)*)/;
 const BUILT_IN = { MAKE: 'make', CURDIR: '.', SHELL: '/bin/sh' };
 const IF_UNSET: ReadonlyMap<string, string> = new Map(Object.entries({ DESTDIR: '', RM: 'rm -f' }));
 const OF_ENVIRONMENT = 'environment.';
-/** Targets that make may build by a built-in rule: objects, programs without an extension, and computed names. */
+/**
+ * Targets that make may build by a built-in rule: objects, programs without an extension, and
+ * computed names.
+ */
 const BY_OWN_RULE = /\.o$|\$|^[^.]+$/;
 const OUTSIDE_PATH = /^[~/]/;
 const SOURCE = /\.(?:[co]|cc|cpp|cxx)$/;
@@ -32,7 +39,10 @@ interface Rule {
 export interface Recipes {
   /** The shell lines that may run. */
   readonly lines: readonly string[];
-  /** The variables of the environment that the lines use, or that make's built-in rules for compiling may use. */
+  /**
+   * The variables of the environment that the lines use, or that make's built-in rules for
+   * compiling may use.
+   */
   readonly taken: ReadonlySet<string>;
   /** What the makefile and the operands add to the environment of these lines. */
   readonly exported: Variables;
@@ -50,7 +60,8 @@ class MakeVariables {
 
   assign(name: string, kind: string, value: string): void {
     const isSet = this.values.has(name) || Object.hasOwn(this.#env, name);
-    // In `CC := ccache $(CC)`, `$(CC)` means the earlier value. OF_ENVIRONMENT keeps it from expanding to itself.
+    // In `CC := ccache $(CC)`, `$(CC)` means the earlier value. OF_ENVIRONMENT keeps it from
+    // expanding to itself.
     const before = this.values.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
     const text = value.replace(/\s+#.*|\s+$/, '').replace(`$(${name})`, () => before);
     if (kind === '' || kind.startsWith(':') || !isSet)
@@ -116,8 +127,9 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const found = linesFor(goals.length > 0 ? goals : [variables.expand(first).trim()], byTarget);
   const taken = new Set<string>();
   if (found.mayCompile) variables.expand('$(CC) $(CXX)', undefined, taken);
-  // A view intercepts docker by a wrapper script on the PATH. A makefile that puts an absolute folder first in PATH may
-  // bypass it. So its container commands get the prefix `PATH=;`, by which `viewNeedsOf` sees the changed PATH.
+  // A view intercepts docker by a wrapper script on the PATH. A makefile that puts an absolute
+  // folder first in PATH may bypass it. So its container commands get the prefix `PATH=;`, by which
+  // `viewNeedsOf` sees the changed PATH.
   const isPathSet = variables.values.get('PATH')?.startsWith('/') === true;
   const exported = [...variables.exported]
     .filter((name) => variables.values.has(name))
@@ -138,8 +150,9 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
 const startOf = (target: string): string => target.replace(/[%$].*/, '');
 
 /**
- * Whether a rule whose target is a pattern or a computed name may build `target`. A computed `target` may be any file
- * of the project, but one outside only if it names that folder: `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
+ * Whether a rule whose target is a pattern or a computed name may build `target`. A computed
+ * `target` may be any file of the project, but one outside only if it names that folder:
+ * `all: $(OBJECTS)` does not need `/usr/local/bin/%`.
  */
 function mayMake(rule: string, target: string): boolean {
   if (OUTSIDE_PATH.test(rule))
@@ -147,7 +160,10 @@ function mayMake(rule: string, target: string): boolean {
   return target.startsWith(startOf(rule)) || target.startsWith('$');
 }
 
-/** The recipes of these goals and their prerequisites, and whether make may compile by a built-in rule. */
+/**
+ * The recipes of these goals and their prerequisites, and whether make may compile by a built-in
+ * rule.
+ */
 function linesFor(
   goals: readonly string[],
   byTarget: Map<string, Rule[]>,
@@ -194,6 +210,9 @@ const forShell = (line: string): string =>
     .replaceAll('$(shell ', () => '$( ')
     .replaceAll(/\$\$|\$(\([\w.-]+\)|\([@<^*?][DF]\)|[@<^*?+|])/g, asInShell);
 
-/** Turns `$$` into `$`, and an unexpanded `$(X)` into `${UNKNOWN}`, so that it is not parsed as a substitution. */
+/**
+ * Turns `$$` into `$`, and an unexpanded `$(X)` into `${UNKNOWN}`, so that it is not parsed as a
+ * substitution.
+ */
 const asInShell = (_: string, name: string | undefined): string =>
   name === undefined ? '$' : '${UNKNOWN}';

@@ -1,4 +1,5 @@
-// Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from its name.
+// Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from
+// its name.
 import {
   type CommandArg,
   type CommandClass,
@@ -14,7 +15,9 @@ export interface ScriptCall {
   readonly args: readonly CommandArg[];
   /** The script belongs to another package than that of the current directory. */
   readonly elsewhere: boolean;
-  /** If there is no such script, the name may be an executable of node_modules, as in `yarn jest`. */
+  /**
+   * If there is no such script, the name may be an executable of node_modules, as in `yarn jest`.
+   */
   readonly orExecutable: boolean;
 }
 
@@ -43,7 +46,10 @@ const ELSEWHERE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   bun: ['--cwd', '--filter', '-F'],
 });
 
-/** The script that `npm run X`, `npm test`, `yarn X`, `pnpm X`, `bun run X` or `node --run X` runs, or null. */
+/**
+ * The script that `npm run X`, `npm test`, `yarn X`, `pnpm X`, `bun run X` or `node --run X` runs,
+ * or null.
+ */
 export function scriptCallOf(name: string, args: readonly CommandArg[]): ScriptCall | null {
   if (name === 'node') return nodeRunCall(args);
   const builtIn = SUBCOMMANDS.get(name);
@@ -123,13 +129,19 @@ export const scriptRunners = (): readonly string[] => [
   ...SUBCOMMANDS.keys(),
 ];
 
-/** The part of a name that decides: `deploy-prod` deploys, `docs-serve` serves, `build-server` builds. */
+/**
+ * The part of a name that decides: `deploy-prod` deploys, `docs-serve` serves, `build-server`
+ * builds.
+ */
 const DECISIVE_PART = /^[a-z]+(?=[-_])|(?<=[-_])(?:serve|watch)$/g;
 
 const partsOf = (name: string): string[] =>
   name.split(/[:.]/).flatMap((part) => [part, ...(part.match(DECISIVE_PART) ?? [])]);
 
-/** Whether a script's name says that it serves or watches: `dev` and `test:watch` do, `build:dev` does not. */
+/**
+ * Whether a script's name says that it serves or watches: `dev` and `test:watch` do, `build:dev`
+ * does not.
+ */
 export function servesByName(name: string): boolean {
   const parts = partsOf(name);
   if (parts.includes('watch') || parts.includes('serve')) return true;
@@ -139,7 +151,10 @@ export function servesByName(name: string): boolean {
   );
 }
 
-/** Guesses the class of a script from its name: `dev` and `test:watch` are bound, `build` and `test` heavy. */
+/**
+ * Guesses the class of a script from its name: `dev` and `test:watch` are bound, `build` and `test`
+ * heavy.
+ */
 export function classOfScriptName(name: string): CommandClass {
   const parts = partsOf(name);
   if (parts.some((part) => LIVE_NAMES.has(part) || BOUND_NAMES.has(part))) return 'bound';

@@ -1,4 +1,5 @@
-// `PlacementRequest`: everything that placement needs to know about a command in order to choose its node.
+// `PlacementRequest`: everything that placement needs to know about a command in order to choose
+// its node.
 import type { NodeId } from '../../util/index.ts';
 import { type Facts, sharePlatform } from '../../protocol/facts.ts';
 import type { Requirements, Target } from '../../protocol/job-spec.ts';
@@ -7,7 +8,10 @@ export type JobClass = 'bound' | 'heavy' | 'other' | 'light';
 
 export type MustLeave = 'requirement' | 'containers';
 
-/** A command known to take fewer seconds than this here is not sent away: sending it costs about as much time. */
+/**
+ * A command known to take fewer seconds than this here is not sent away: sending it costs about as
+ * much time.
+ */
 export const SHORT_COMMAND_S = 1;
 
 export interface PlacementRequest {
@@ -17,11 +21,15 @@ export interface PlacementRequest {
   readonly target: Target;
   readonly requires: Requirements;
   /**
-   * Why automatic routing must choose another node, whatever its platform and the command's class; else absent.
-   * `requirement`: this machine fails one, which counts as naming a node. `containers`: it lacks the container tool.
+   * Why automatic routing must choose another node, whatever its platform and the command's class;
+   * else absent. `requirement`: this machine fails one, which counts as naming a node.
+   * `containers`: it lacks the container tool.
    */
   readonly mustLeave?: MustLeave | undefined;
-  /** The command is known to be short, and stays here. Its project was not scanned, so no other node could run it. */
+  /**
+   * The command is known to be short, and stays here. Its project was not scanned, so no other node
+   * could run it.
+   */
   readonly isTooShortToSend?: true;
   /** Set for a job that takes no slot (see `isSlotless`), on nodes whose release supports that. */
   readonly slotless?: true;
@@ -31,9 +39,15 @@ export interface PlacementRequest {
   readonly usesContainers?: true;
   /** The command's own executables, without shell builtins. */
   readonly tools: readonly string[];
-  /** Those of `tools` named only by platform-specific variables such as CC. Other platforms' nodes may lack them. */
+  /**
+   * Those of `tools` named only by platform-specific variables such as CC. Other platforms' nodes
+   * may lack them.
+   */
   readonly platformTools?: readonly string[];
-  /** Version-managed tools that the command's makefile or script calls. Versions must fit, but a node may lack them. */
+  /**
+   * Version-managed tools that the command's makefile or script calls. Versions must fit, but a
+   * node may lack them.
+   */
   readonly innerTools?: readonly string[];
   /** Those of `tools`, and of the tools that `requires` names, that are on the PATH here. */
   readonly toolsHere: readonly string[];
@@ -41,19 +55,31 @@ export interface PlacementRequest {
   readonly versionsHere?: Readonly<Record<string, string>>;
   /** Tool → version prefix that the project pins (`.nvmrc`, `rust-toolchain.toml`). */
   readonly pins: Readonly<Record<string, string>>;
-  /** The most memory that earlier runs took. Absent if that is little or unknown, or if the job states its own need. */
+  /**
+   * The most memory that earlier runs took. Absent if that is little or unknown, or if the job
+   * states its own need.
+   */
   readonly memoryPeakBytes?: number;
   /** Nodes that automatic routing leaves out, because another copy of the job runs there. */
   readonly avoid?: readonly NodeId[];
-  /** Present if older nodes can't run the job. `lack` completes the message "has an earlier release, which …". */
+  /**
+   * Present if older nodes can't run the job. `lack` completes the message "has an earlier release,
+   * which …".
+   */
   readonly needsNewer?: { readonly isOlder: (node: NodeId) => boolean; readonly lack: string };
-  /** Present if the project's files are sent. If absent, another node must have the same files already. */
+  /**
+   * Present if the project's files are sent. If absent, another node must have the same files
+   * already.
+   */
   readonly workspace?: WorkspaceTerms;
   /** What keeps the job here in automatic routing, if no files are sent. Absent: nothing. */
   readonly staysHere?: StaysHere;
 }
 
-/** Whether the user has chosen where the job runs. If so, a file or tool that may be missing is only a warning. */
+/**
+ * Whether the user has chosen where the job runs. If so, a file or tool that may be missing is only
+ * a warning.
+ */
 export const isUserPlaced = ({
   target,
   mustLeave,
@@ -84,41 +110,71 @@ export const optionalTools = (
 export interface StaysHere {
   /** `files`: the command needs files outside the project, or a server of this machine. */
   readonly code: 'too_large' | 'secrets' | 'needs_prepare' | 'sync' | 'files' | 'products';
-  /** Completes "stays here because". A short remedy stands in parentheses, and a long one in further sentences. */
+  /**
+   * Completes "stays here because". A short remedy stands in parentheses, and a long one in further
+   * sentences.
+   */
   readonly text: string;
-  /** Even a node that the user names is refused: the command would seem to succeed there, so a notice is not enough. */
+  /**
+   * Even a node that the user names is refused: the command would seem to succeed there, so a
+   * notice is not enough.
+   */
   readonly bindsNamed?: true;
 }
 
 /** The constraints and costs that a project's files put on the choice of a node. */
 export interface WorkspaceTerms {
   readonly staysHere: StaysHere | null;
-  /** Why the project works only at its own path. Automatic routing avoids nodes without it. Null: it works anywhere. */
+  /**
+   * Why the project works only at its own path. Automatic routing avoids nodes without it. Null: it
+   * works anywhere.
+   */
   readonly needsOwnPath: string | null;
   /** Why the files can't be sent to any other node; null if they can. */
   readonly refused: {
     readonly code: 'too_large' | 'needs_prepare' | 'sync';
     readonly text: string;
   } | null;
-  /** Like `refused`, for one node: it can't use the dependencies as they are, and no recipe installs them. */
+  /**
+   * Like `refused`, for one node: it can't use the dependencies as they are, and no recipe installs
+   * them.
+   */
   readonly refusedBy?: (node: NodeId) => WorkspaceTerms['refused'];
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
-  /** Why automatic routing avoids a node, such as for large files that it lacks; null if it need not. */
+  /**
+   * Why automatic routing avoids a node, such as for large files that it lacks; null if it need
+   * not.
+   */
   readonly whyAvoided: (node: NodeId) => string | null;
-  /** The other node that has the newest ignored products of this project; null if they are here or nowhere. */
+  /**
+   * The other node that has the newest ignored products of this project; null if they are here or
+   * nowhere.
+   */
   readonly productsAt: { readonly node: NodeId; readonly what: string } | null;
-  /** The node on which container commands of the project have left their images; null if there is none. */
+  /**
+   * The node on which container commands of the project have left their images; null if there is
+   * none.
+   */
   readonly imagesAt: NodeId | null;
   /** The project's settings let this command run on any platform. */
   readonly runsAnywhere: boolean;
-  /** The project's settings let tests and checks run on any platform, whether this command is one or not. */
+  /**
+   * The project's settings let tests and checks run on any platform, whether this command is one or
+   * not.
+   */
   readonly checksRunAnywhere: boolean;
-  /** True if the command's purpose is to build machine code, and what that node builds could not be brought back. */
+  /**
+   * True if the command's purpose is to build machine code, and what that node builds could not be
+   * brought back.
+   */
   readonly buildsInVain: (node: NodeId) => boolean;
 }
 
-/** The terms of a project that may go to any node, and that has no products or large missing files anywhere. */
+/**
+ * The terms of a project that may go to any node, and that has no products or large missing files
+ * anywhere.
+ */
 export const SENT_ANYWHERE: WorkspaceTerms = {
   staysHere: null,
   needsOwnPath: null,

@@ -2,27 +2,35 @@
 import { byNames, wordSet } from './word-lists.ts';
 /**
  * What a program does with a path. Some values need explaining:
- * - `search`: the program reads the path. The word may also be a pattern, so it counts only if the file exists;
+ * - `search`: the program reads the path. The word may also be a pattern, so it counts only if the
+ *   file exists;
  * - `name`: nobody knows whether the program reads or writes the path;
- * - `mode`, `owner`: the program changes only the mode or the owner. An ACL and other attributes count as the owner.
+ * - `mode`, `owner`: the program changes only the mode or the owner. An ACL and other attributes
+ *   count as the owner.
  */
 export type Access = 'search' | 'read' | 'name' | 'write' | 'remove' | 'mode' | 'owner';
-/** What an argument is to a program: a file, plain `text`, `code` as after `python -c`, or its working `folder`. */
+/**
+ * What an argument is to a program: a file, plain `text`, `code` as after `python -c`, or its
+ * working `folder`.
+ */
 export type Role = Access | 'text' | 'code' | 'folder';
 
 /**
- * How a program uses its arguments. A field that is named after a role lists the options whose value has that role.
- * An operand such as `of=x` counts as the option `of`.
+ * How a program uses its arguments. A field that is named after a role lists the options whose
+ * value has that role. An operand such as `of=x` counts as the option `of`.
  */
 export interface Program extends Partial<Readonly<Record<Role, string>>> {
   /**
-   * The roles of the operands in order, such as `read* write` for `cp a b c`. The role with `*` takes any number of
-   * operands. A last word `here` says that the program also writes into its working directory.
+   * The roles of the operands in order, such as `read* write` for `cp a b c`. The role with `*`
+   * takes any number of operands. A last word `here` says that the program also writes into its
+   * working directory.
    */
   readonly operands: string;
   /** With one of these options, there is no operand for the first role. */
   readonly instead?: string;
-  /** What is different if one of the options in a key is given, as with `-i` of sed. Later keys win. */
+  /**
+   * What is different if one of the options in a key is given, as with `-i` of sed. Later keys win.
+   */
   readonly with?: Readonly<Record<string, Partial<Program>>>;
 }
 
@@ -35,7 +43,9 @@ const SEARCH = {
   read: '-f --file',
 } as const;
 
-/** Programs that touch only what their words name. Their short options may be combined, as in `-rf`. */
+/**
+ * Programs that touch only what their words name. Their short options may be combined, as in `-rf`.
+ */
 export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   [`echo printf expr tr basename dirname seq sleep true false : set shopt unset shift read exit return wait kill trap
     eval ulimit umask date uname hostname whoami id nproc pwd which type command hash alias printenv ps pgrep getconf
@@ -188,13 +198,17 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     text: '-M',
     with: { '-i': { operands: 'read write*' } },
   },
-  // These programs count as only reading, since any path that they change is on another machine or in a container.
+  // These programs count as only reading, since any path that they change is on another machine or
+  // in a container.
   'ssh docker docker-compose podman kubectl adb': READS,
 });
 
 const CHANGES_TO = '-C --directory';
 
-/** Programs that also write into their working directory. An unlisted program counts as such, with operands `name*`. */
+/**
+ * Programs that also write into their working directory. An unlisted program counts as such, with
+ * operands `name*`.
+ */
 export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm rustc': {
     ...READS,
@@ -231,7 +245,10 @@ export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'ffmpeg sox convert magick': { operands: 'name*', read: '-i' },
 });
 
-/** Options that mean the same to all programs that have them. The one-letter options don't apply to UTILITIES. */
+/**
+ * Options that mean the same to all programs that have them. The one-letter options don't apply to
+ * UTILITIES.
+ */
 export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
   [/^-o$/, 'write'],
   [/^--?(?:out(?:put)?(?:-?(?:dir(?:ectory)?|file|path|folder|base))?)$/i, 'write'],
@@ -255,14 +272,23 @@ export const OUTPUT_VARIABLES: ReadonlySet<string> =
     CARGO_BUILD_BUILD_DIR CARGO_INSTALL_ROOT CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
     COVERAGE_FILE PLATFORMIO_BUILD_DIR`);
 
-/** A variable that the line itself sets is meant for this very command, so names like these count as outputs, too. */
+/**
+ * A variable that the line itself sets is meant for this very command, so names like these count as
+ * outputs, too.
+ */
 export const LIKE_OUTPUT =
   /^(?:O|OUT(?:PUT)?(?:_?(?:FILE|PATH))?|DEST(?:_DIR)?|\w+_OUTPUT_(?:DIRECTORY|PATH)|[\w.]*outputDirectory|npm_config_prefix)$/i;
-/** Variables that name tools, or places where tools only read. The path in any other variable may also be written. */
+/**
+ * Variables that name tools, or places where tools only read. The path in any other variable may
+ * also be written.
+ */
 export const LIKE_INPUT =
   /^(?:CC|CXX|CPP|FC|LD|AR|AS|GOROOT|PYTHON\w*|SHELL|RUSTC\w*|CROSS_COMPILE|K(?:ERNEL_?)?DIR|VIRTUAL_ENV)$|(?:PATH|FLAGS|_HOME|ROOT|ROOT_DIR|_OPTS|_OPTIONS|LIBS|_PRELOAD|_COMPILER|_LINKER|_LAUNCHER|_CONFIG|_EXECUTABLE|_TOOLCHAIN_FILE|_LIBRAR(?:Y|IES)|INCLUDE\w*|CERT\w*|_BUNDLE)$/;
 
-/** A place of output within a value: `--config 'build.target-dir="/t"'`, `-Wl,-Map=/a`, `--cov-report=html:/b`. */
+/**
+ * A place of output within a value: `--config 'build.target-dir="/t"'`, `-Wl,-Map=/a`,
+ * `--cov-report=html:/b`.
+ */
 export const OUTPUT_IN_VALUE =
   /(?:\b(?:target|build)-dir ?= ?["']|,-Map[=,]|,-o,|^(?:html|xml|json|lcov):(?=[./\0]))([^"',]+)/;
 

@@ -6,12 +6,15 @@ import { scriptCallOf } from './package-runner.ts';
 import { wordSet } from './word-lists.ts';
 
 /**
- * What a command is run for, which decides whether it may run on a node whose build products can't be brought back. A
- * `check` is run to pass or fail, so it may. A `build` is run for its machine code, so it may not. `other`: unknown.
+ * What a command is run for, which decides whether it may run on a node whose build products can't
+ * be brought back. A `check` is run to pass or fail, so it may. A `build` is run for its machine
+ * code, so it may not. `other`: unknown.
  */
 export type Purpose = 'check' | 'build' | 'other';
 
-/** These tools make machine code, or the state of a build tool, whatever their operands are called. */
+/**
+ * These tools make machine code, or the state of a build tool, whatever their operands are called.
+ */
 const COMPILERS =
   wordSet(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
   ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
@@ -34,7 +37,10 @@ const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_N
 /** Arguments of make that are not goals: `CC=gcc`, and the number in `-j 4`. */
 const NO_GOAL = /=|^\d+$/;
 
-/** `scripts` names the package scripts that the call is part of. @param pattern the built-in one that fits, if any */
+/**
+ * `scripts` names the package scripts that the call is part of.
+ * @param pattern the built-in one that fits, if any
+ */
 export function purposeOf(
   { name, args, argv, scripts }: Invocation,
   pattern: string | null,
@@ -63,14 +69,20 @@ export function purposeOf(
   return BUILDERS.has(tool) || (isFile && BUILD_SCRIPT.test(name)) ? 'build' : 'other';
 }
 
-/** Tools whose first operand is a subcommand, a task or a script, unlike `tar` or `gzip`, where it is only data. */
+/**
+ * Tools whose first operand is a subcommand, a task or a script, unlike `tar` or `gzip`, where it
+ * is only data.
+ */
 const TASK_TAKERS =
   wordSet(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
   hatch rye rails turbo nx rush composer manage.py`);
 const takesTasks = (tool: string): boolean =>
   TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
-/** The arguments that may be paths. In `cargo build` or `npm run build`, `build` is a task and not a path. */
+/**
+ * The arguments that may be paths. In `cargo build` or `npm run build`, `build` is a task and not a
+ * path.
+ */
 export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
   const tool = canonicalName(name);
   const { operands } = operandsOf(tool, args);
@@ -83,7 +95,10 @@ export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
   return argv.flatMap(({ text }, index) => (index === at ? [] : [text]));
 }
 
-/** A line is a build if any of its commands is, and a check if all are. The caller leaves out light commands. */
+/**
+ * A line is a build if any of its commands is, and a check if all are. The caller leaves out light
+ * commands.
+ */
 export function purposeOfAll(parts: readonly Purpose[]): Purpose {
   if (parts.includes('build')) return 'build';
   return parts.length > 0 && parts.every((part) => part === 'check') ? 'check' : 'other';

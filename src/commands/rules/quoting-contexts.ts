@@ -1,4 +1,5 @@
-// Finds out how a shell would read each placeholder of a command template, so that `map` can quote what it inserts.
+// Finds out how a shell would read each placeholder of a command template, so that `map` can quote
+// what it inserts.
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { parseShellLine } from './shell-line.ts';
 
@@ -14,15 +15,24 @@ export interface Quoting {
     | 'quoted document'
     | 'arithmetic'
     | 'comment';
-  /** It lies in backquotes, a here-document or `${…}`, which read quotes and newlines by rules of their own. */
+  /**
+   * It lies in backquotes, a here-document or `${…}`, which read quotes and newlines by rules of
+   * their own.
+   */
   readonly isNested: boolean;
-  /** Whether letters without quotes may mean something there, as a keyword, an operator or a part of a pattern. */
+  /**
+   * Whether letters without quotes may mean something there, as a keyword, an operator or a part of
+   * a pattern.
+   */
   readonly isSyntax: boolean;
   /** In a quoted here-document: its text, and the line that ends it. */
   readonly document?: { readonly text: string; readonly delimiter: string };
 }
 
-/** For parsing, each placeholder is replaced by a "mark": one character of Unicode's private use area. */
+/**
+ * For parsing, each placeholder is replaced by a "mark": one character of Unicode's private use
+ * area.
+ */
 const FIRST_MARK = 0xe000;
 export const MARKS = /[\uE000-\uF8FF]/g;
 export const markOf = (index: number): string => String.fromCharCode(FIRST_MARK + index);
@@ -37,7 +47,10 @@ const QUOTES: Partial<Record<SyntaxNode['type'], Quoting['within']>> = {
 };
 const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
 
-/** The context of each of `count` marks, by index; an unknown one has no entry. Null if the line can't be parsed. */
+/**
+ * The context of each of `count` marks, by index; an unknown one has no entry. Null if the line
+ * can't be parsed.
+ */
 export function quotingsOf(line: string, count: number): (Quoting | undefined)[] | null {
   const places = Array.from({ length: count }, (_, index): Quoting | undefined =>
     IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index))))
@@ -95,7 +108,10 @@ function contextOf(node: SyntaxNode, parent: SyntaxNode, outer: Quoting): Quotin
   return { ...outer, isSyntax: !isOperand || /[[{(]/.test(node.text) };
 }
 
-/** Whether bash evaluates the node once more after it has removed the quotes, and so runs a `$(…)` in them. */
+/**
+ * Whether bash evaluates the node once more after it has removed the quotes, and so runs a `$(…)`
+ * in them.
+ */
 function isEvaluated(node: SyntaxNode, parent: SyntaxNode): boolean {
   if (node.type.startsWith('Arithmetic')) return node.type !== 'ArithmeticFor';
   if (parent.type === 'TestBinary' || parent.type === 'TestUnary')

@@ -1,4 +1,5 @@
-// Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are bytes (TreePath).
+// Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are
+// bytes (TreePath).
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, isUtf8 } from '../../util/index.ts';
 import { wordSet } from './word-lists.ts';
@@ -19,7 +20,10 @@ const LONG_NAME =
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
 const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;
-/** Folders of test data, where keys are made up. A key that git ignores counts as a secret even here. */
+/**
+ * Folders of test data, where keys are made up. A key that git ignores counts as a secret even
+ * here.
+ */
 const FIXTURES =
   /(?:^|\/)(?:__tests__|__fixtures__|tests?|testing|testdata|test[-_]data|specs?|fixtures?|mocks?|examples?|samples?)\//i;
 /** Settings of package managers, which are secret only if they hold a token or a password. */
@@ -32,7 +36,10 @@ const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
 /** With `content`, the file has to be read: see `holdsSecret`. */
 type SecretVerdict = 'secret' | 'content' | 'plain';
 
-/** Classifies an untracked file by its name. A `.key` file among test data is plain, unless it `isIgnored`. */
+/**
+ * Classifies an untracked file by its name. A `.key` file among test data is plain, unless it
+ * `isIgnored`.
+ */
 export function classifySecret(path: string, isIgnored: boolean): SecretVerdict {
   const name = nameOf(path).toLowerCase();
   if (MAYBE_SECRET.has(name)) return 'content';
@@ -47,12 +54,18 @@ export function classifySecret(path: string, isIgnored: boolean): SecretVerdict 
   return LONG_NAME.test(path) ? 'secret' : 'plain';
 }
 
-/** Whether a file may hold somebody's login to a registry or a git host. No package needs such a file. */
+/**
+ * Whether a file may hold somebody's login to a registry or a git host. No package needs such a
+ * file.
+ */
 export const mayHoldLogin = (path: string): boolean =>
   MAYBE_SECRET.has(nameOf(path).toLowerCase()) ||
   /\/(?:[._]netrc|\.pypirc|\.git-credentials)$/.test(path);
 
-/** A `.pem` file counts as a key unless all that it holds is something else, such as `BEGIN CERTIFICATE` (RFC 7468). */
+/**
+ * A `.pem` file counts as a key unless all that it holds is something else, such as
+ * `BEGIN CERTIFICATE` (RFC 7468).
+ */
 export function holdsSecret(path: string, text: string): boolean {
   if (PRIVATE_KEY.test(text)) return true;
   if (MAYBE_KEY.test(path.toLowerCase()))
@@ -63,9 +76,10 @@ export function holdsSecret(path: string, text: string): boolean {
 export type SecretDecision = 'send' | 'skip';
 
 /**
- * The decisions that people made about a project's untracked secrets, by path relative to its root. A path that ends in
- * a slash is a folder: its decision holds for all secrets below, future ones too, unless a nearer folder or the file
- * itself has another one. Paths are bytes, or text if a person typed them.
+ * The decisions that people made about a project's untracked secrets, by path relative to its root.
+ * A path that ends in a slash is a folder: its decision holds for all secrets below, future ones
+ * too, unless a nearer folder or the file itself has another one. Paths are bytes, or text if a
+ * person typed them.
  */
 export class DecidedSecrets {
   /** What the user decided to send, as bytes. */
@@ -75,7 +89,8 @@ export class DecidedSecrets {
   constructor(decisions: Readonly<Record<string, SecretDecision>>) {
     const all = Object.entries(decisions);
     this.sent = all.filter(([, decision]) => decision === 'send').map(([path]) => asBytes(path));
-    // A key of `decisions` may be text or bytes, and there is no telling which, so it is stored in both forms.
+    // A key of `decisions` may be text or bytes, and there is no telling which, so it is stored in
+    // both forms.
     this.#byPath = new Map([
       ...all.map(([path, decision]) => [bytesOfText(path), decision] as const),
       ...all,

@@ -1,4 +1,5 @@
-// Parses shell lines with the library `unbash`, and guards against its slow cases and the errors that it overlooks.
+// Parses shell lines with the library `unbash`, and guards against its slow cases and the errors
+// that it overlooks.
 import {
   type Assignment,
   type ParsedScript,
@@ -11,17 +12,22 @@ import {
 import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 
 /**
- * Limit for a line's number of substitutions times its length. The parser rereads the rest of the line at each `$(`,
- * `<(` or `>(`, which takes some tenths of a second at this limit. Handwritten scripts stay below a twentieth of it.
+ * Limit for a line's number of substitutions times its length. The parser rereads the rest of the
+ * line at each `$(`, `<(` or `>(`, which takes some tenths of a second at this limit. Handwritten
+ * scripts stay below a twentieth of it.
  */
 const PARSE_WORK_MAX = 1_000_000;
 const SUBSTITUTION = /[$<>](?:\\\n)*\(/g;
-/** A here-document whose delimiter holds a substitution. No shell expands it, and the parser takes ages over many. */
+/**
+ * A here-document whose delimiter holds a substitution. No shell expands it, and the parser takes
+ * ages over many.
+ */
 const STRANGE_DELIMITER = /(?<!<)<<-?(?:[ \t]|\\\n)*[^\s;&|<>]*(?:\$(?:\\\n)*\(|`)/;
 
 /**
- * Parses one or more lines as bash(1) does. If bash would refuse them, the result has `errors` and the commands that
- * could be read. Returns null if parsing might take too long. Throws RangeError if functions nest too deeply.
+ * Parses one or more lines as bash(1) does. If bash would refuse them, the result has `errors` and
+ * the commands that could be read. Returns null if parsing might take too long. Throws RangeError
+ * if functions nest too deeply.
  */
 export function parseShellLine(text: string): ParsedScript | null {
   const substitutions = text.match(SUBSTITUTION)?.length ?? 0;
@@ -30,7 +36,10 @@ export function parseShellLine(text: string): ParsedScript | null {
     : parse(text);
 }
 
-/** Reads a word without its quotes. A substitution becomes `$(…)`. `dynamic`: a shell would still change the word. */
+/**
+ * Reads a word without its quotes. A substitution becomes `$(…)`. `dynamic`: a shell would still
+ * change the word.
+ */
 export function readWord(word: Word | Assignment): CommandArg {
   if (word.type === 'Assignment') return { text: word.text, dynamic: true };
   return word.parts === undefined
@@ -67,13 +76,19 @@ function readPart(part: WordPart): CommandArg {
 
 const PARENTHESIS = /(?:[ \t]|\\\n)*\(/y;
 
-/** Whether a parenthesis follows a command's name, as in `make (x`. A shell refuses that, but the parser ignores it. */
+/**
+ * Whether a parenthesis follows a command's name, as in `make (x`. A shell refuses that, but the
+ * parser ignores it.
+ */
 export function hasParenthesisAfter(source: string, name: Word): boolean {
   PARENTHESIS.lastIndex = name.end;
   return PARENTHESIS.test(source);
 }
 
-/** Whether a line is one command without shell features. Also finds faults between words, which the parser skips. */
+/**
+ * Whether a line is one command without shell features. Also finds faults between words, which the
+ * parser skips.
+ */
 export function isPlainCommand(text: string, { commands, errors }: ParsedScript): boolean {
   const command = commands[0]?.command;
   if (errors !== undefined || command?.type !== 'Command' || command.name === undefined)
@@ -86,7 +101,10 @@ export function isPlainCommand(text: string, { commands, errors }: ParsedScript)
   );
 }
 
-/** A syntax node of a line. In a subshell, as in `(cd x)`, its changes to the shell's state do not last. */
+/**
+ * A syntax node of a line. In a subshell, as in `(cd x)`, its changes to the shell's state do not
+ * last.
+ */
 export interface LineNode {
   readonly node: SyntaxNode;
   readonly isInSubshell: boolean;
@@ -94,7 +112,10 @@ export interface LineNode {
 
 const SUBSHELLS: readonly string[] = ['Subshell', 'CommandExpansion', 'ProcessSubstitution'];
 
-/** Lists all parts of a line, each before those within it. Throws RangeError if they are nested too deeply. */
+/**
+ * Lists all parts of a line, each before those within it. Throws RangeError if they are nested too
+ * deeply.
+ */
 export function nodesOf(node: SyntaxNode, isInSubshell = false): LineNode[] {
   const found: LineNode[] = [{ node, isInSubshell }];
   const isInner = isInSubshell || SUBSHELLS.includes(node.type);

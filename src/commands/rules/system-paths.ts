@@ -1,6 +1,9 @@
 import { isAtOrBelow } from '../../util/index.ts';
 
-/** Paths that every machine has for itself. A command that names one of them may still run on another node. */
+/**
+ * Paths that every machine has for itself. A command that names one of them may still run on
+ * another node.
+ */
 export const SYSTEM_PATHS: readonly string[] = [
   [
     '/bin',
@@ -25,7 +28,10 @@ export const SYSTEM_PATHS: readonly string[] = [
 export const isSystemPath = (path: string): boolean =>
   SYSTEM_PATHS.some((system) => isAtOrBelow(system, path));
 
-/** Whether a path lies where only the system's packages or its kernel put files, so that programs just read them. */
+/**
+ * Whether a path lies where only the system's packages or its kernel put files, so that programs
+ * just read them.
+ */
 export const isPackagedPath = (path: string): boolean =>
   isSystemPath(path) &&
   !/^(?:\/private)?\/(?:etc|opt|usr\/local|Library|Applications)(?:\/|$)/.test(path);

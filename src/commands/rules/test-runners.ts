@@ -1,5 +1,5 @@
-// Tells from a command's words whether it starts a test runner that `run --split` catches. A script may hide one, so
-// this decides only what is offered to the user.
+// Tells from a command's words whether it starts a test runner that `run --split` catches. A script
+// may hide one, so this decides only what is offered to the user.
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { Invocation } from './command-walk.ts';
 

@@ -4,7 +4,10 @@ import { baseName, type CommandArg } from '../../settings/rules/command-pattern.
 import { readWord } from './shell-line.ts';
 import { byNames } from './word-lists.ts';
 
-/** Placeholders ("marks") in `CommandArg.paths` for what a shell fills in. Each has a NUL, which no word holds. */
+/**
+ * Placeholders ("marks") in `CommandArg.paths` for what a shell fills in. Each has a NUL, which no
+ * word holds.
+ */
 export const PLACEHOLDER = {
   home: '\0~',
   /** The directory in which the line began. */
@@ -18,7 +21,10 @@ export const PLACEHOLDER = {
   ofCaller: '\0$',
 } as const;
 
-/** All texts that a word may become. A variable has several values if it is a loop's, or if it is set twice. */
+/**
+ * All texts that a word may become. A variable has several values if it is a loop's, or if it is
+ * set twice.
+ */
 export type Paths = readonly string[];
 
 export const UNKNOWN: Paths = [PLACEHOLDER.unknown];
@@ -44,7 +50,10 @@ const isAnchored = (path: string): boolean => /^(?:\/|\0[~.t?])/.test(path);
 const staysBelow = (path: string): boolean =>
   !isAnchored(path) && !/(?:^|[/\s])\.\.|\s\//.test(path);
 
-/** Bounds a list of paths. If it is too long, those below the directory become LOCAL_NAMES, or else all UNKNOWN. */
+/**
+ * Bounds a list of paths. If it is too long, those below the directory become LOCAL_NAMES, or else
+ * all UNKNOWN.
+ */
 export function capPaths(paths: Paths): Paths {
   if (paths.some((path) => path.length > PATH_CHARS_MAX)) return UNKNOWN;
   if (paths.length <= 1) return paths;
@@ -147,7 +156,10 @@ function partPaths(part: WordPart, known: ShellState, isQuoted: boolean): Paths 
 const SET_TO_NAMES =
   /^(?:[$!?#0]|S?RANDOM|PPID|BASHPID|E?UID|(?:EPOCH)?SECONDS|HOSTNAME|MESHWORK_JOB_ID|npm_package_\w+)$/;
 
-/** The values that a variable may have, or undefined. The caller's counts too, since an assignment may not run. */
+/**
+ * The values that a variable may have, or undefined. The caller's counts too, since an assignment
+ * may not run.
+ */
 function valueOf(name: string, { values, folders, callerEnv }: ShellState): Paths | undefined {
   if (name === 'PWD') return folders;
   const own = values.get(name === '*' ? '@' : name);
@@ -191,7 +203,10 @@ type Printer = (args: readonly CommandArg[], known: ShellState) => Paths;
 
 const operandPaths = (args: readonly CommandArg[]): Paths =>
   args.filter(({ text }) => !text.startsWith('-')).flatMap(pathsOf);
-/** What `ls` and the like print: names below the working directory, and any operands that lead out of it. */
+/**
+ * What `ls` and the like print: names below the working directory, and any operands that lead out
+ * of it.
+ */
 const listed: Printer = (args) => [
   ...LOCAL_NAMES,
   ...operandPaths(args).filter((path) => !staysBelow(path)),
@@ -274,7 +289,10 @@ export function stdinAfter(redirects: readonly SyntaxNode[], known: ShellState):
 
 /** The paths that a program such as `xargs` or `find` hands to the command that it runs. */
 export interface FedPaths {
-  /** The text that the paths replace, such as `{}`; null if they are added as further words at the end. */
+  /**
+   * The text that the paths replace, such as `{}`; null if they are added as further words at the
+   * end.
+   */
   readonly token: string | null;
   readonly paths: Paths;
 }

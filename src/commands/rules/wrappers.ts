@@ -1,4 +1,5 @@
-// Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This file lists them.
+// Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This file
+// lists them.
 import { splitAtEquals } from '../../util/index.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
 import { byNames, phrasesIn, wordSet } from './word-lists.ts';
@@ -12,12 +13,21 @@ export interface Wrapper {
   readonly commandOptions?: string;
   /** Number of words before the inner command, such as the duration of timeout. */
   readonly operands?: number;
-  /** A version may stand before the command, as in `nvm exec 22 npm test` and `hatch run +py=3.12 test`. */
+  /**
+   * A version may stand before the command, as in `nvm exec 22 npm test` and
+   * `hatch run +py=3.12 test`.
+   */
   readonly mayNameVersion?: boolean;
   readonly assignments?: boolean;
-  /** `joined`: a single word is a shell line; `each`: every word is one; `first`: the first word is. Else an argv. */
+  /**
+   * `joined`: a single word is a shell line; `each`: every word is one; `first`: the first word is.
+   * Else an argv.
+   */
   readonly lines?: 'joined' | 'each' | 'first';
-  /** The inner command may come from node_modules, a virtualenv or the like, so PATH need not have it. */
+  /**
+   * The inner command may come from node_modules, a virtualenv or the like, so PATH need not have
+   * it.
+   */
   readonly privatePath?: boolean;
   /** That environment also has its own compilers and other basic tools. */
   readonly bringsTools?: boolean;
@@ -26,7 +36,10 @@ export interface Wrapper {
 }
 
 const SUDO = '-u --user -g --group -h --host -p --prompt -C -r -t -U -D --chdir -R --chroot -T';
-/** For `operands`: the inner command follows an option or `--`, and all words before that name the environment. */
+/**
+ * For `operands`: the inner command follows an option or `--`, and all words before that name the
+ * environment.
+ */
 const ANY = Number.POSITIVE_INFINITY;
 const UV_RUN = {
   valued: `-w --with --with-editable --with-requirements -p --python --python-platform --extra --no-extra --group --no-group
@@ -165,7 +178,10 @@ const WRAPPER_WORDS_MAX = 3;
 const TOOL_IN_PACKAGE =
   /^(?:(?:nixpkgs|\.)#|[\w.-]+:)?(?:@[^/@]+\/)?([^/@#:=<>~![]+)(?:[@=<>~![][^/]*)?$/;
 
-/** Looks up a wrapper such as `uv run`, and where in `args` the words after it begin. Null for other commands. */
+/**
+ * Looks up a wrapper such as `uv run`, and where in `args` the words after it begin. Null for other
+ * commands.
+ */
 export function wrapperOf(
   name: string,
   args: readonly CommandArg[],
@@ -183,7 +199,10 @@ export function wrapperOf(
   return found;
 }
 
-/** Replaces a package by the tool in its name: `vitest@3`, `@biomejs/biome`, `nixpkgs#shellcheck`, `py312:pytest`. */
+/**
+ * Replaces a package by the tool in its name: `vitest@3`, `@biomejs/biome`, `nixpkgs#shellcheck`,
+ * `py312:pytest`.
+ */
 export function plainName(argv: readonly CommandArg[]): readonly CommandArg[] {
   const [first, ...rest] = argv;
   const name = TOOL_IN_PACKAGE.exec(first?.text ?? '')?.[1];
@@ -192,7 +211,10 @@ export function plainName(argv: readonly CommandArg[]): readonly CommandArg[] {
     : [{ text: name, dynamic: first.dynamic }, ...rest];
 }
 
-/** The inner command as an argv or as shell lines. Both are empty if the wrapper was given no command. */
+/**
+ * The inner command as an argv or as shell lines. Both are empty if the wrapper was given no
+ * command.
+ */
 export interface Unwrapped {
   readonly argv: readonly CommandArg[];
   readonly lines: readonly string[];
@@ -245,7 +267,10 @@ function innerCommandOf(
 
 const VERSION = /^v?\d+(?:\.\d+)*$|^\+\w+=/;
 
-/** Splits an option from its value: `--max-args=1`, `-n1`. The value is undefined if it is the next word: `-0n 1`. */
+/**
+ * Splits an option from its value: `--max-args=1`, `-n1`. The value is undefined if it is the next
+ * word: `-0n 1`.
+ */
 function optionOf(
   text: string,
   takesValue: (option: string) => boolean,

@@ -1,4 +1,5 @@
-// Lists the programs that a command runs, by also reading the makefiles and shell scripts that it calls.
+// Lists the programs that a command runs, by also reading the makefiles and shell scripts that it
+// calls.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
@@ -17,7 +18,10 @@ import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
 import { withParents } from '../../platform/with-parents.ts';
 
-/** A program that a command runs, itself or by way of a package script, a makefile or a shell script. */
+/**
+ * A program that a command runs, itself or by way of a package script, a makefile or a shell
+ * script.
+ */
 export interface ToolCall {
   /** `name` is the program as the command calls it, and `program` its canonical name. */
   readonly name: string;
@@ -27,11 +31,19 @@ export interface ToolCall {
   /** The absolute path of the folder in which it works. */
   readonly folder: string;
   readonly invocation: Invocation;
-  /** What the call's makefile or shell script writes and removes. Relative paths begin at `folder`. */
+  /**
+   * What the call's makefile or shell script writes and removes. Relative paths begin at `folder`.
+   */
   readonly changes?: readonly NamedFile[];
-  /** The variables that the line, a makefile or the call's words set. What only a shell knows is `${UNKNOWN}`. */
+  /**
+   * The variables that the line, a makefile or the call's words set. What only a shell knows is
+   * `${UNKNOWN}`.
+   */
   readonly variables: Variables;
-  /** The variables that the call's makefile uses, that its words set, or that name its program, as in `$CC x.c`. */
+  /**
+   * The variables that the call's makefile uses, that its words set, or that name its program, as
+   * in `$CC x.c`.
+   */
   readonly taken: ReadonlySet<string>;
 }
 
@@ -53,7 +65,9 @@ const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--p
 const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
 /** Flags of make, then `-C` or `-f`, then maybe its value, all in one word: `-sC`, `-Csub`. */
 const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
-/** These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`. */
+/**
+ * These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`.
+ */
 const ACCEPTS_VARIABLES = new Set(['make', 'cmake', 'configure']);
 const ACCEPTS_FOLDER = new Set(
   'make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '),
@@ -105,7 +119,8 @@ function callOf(
   const program = canonicalName(name);
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
-  // `directory` is where a `cd` led. A NUL in it means unknown. In a variable's value, a NUL begins a PLACEHOLDER.
+  // `directory` is where a `cd` led. A NUL in it means unknown. In a variable's value, a NUL begins
+  // a PLACEHOLDER.
   const start =
     directory === null || directory.includes('\0') ? from : directoryFrom(from, directory);
   const folder = ACCEPTS_FOLDER.has(program) ? folderOf(program, words, start) : start;
@@ -186,7 +201,8 @@ async function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source
     const goals = operands.filter((operand) => !/^\d+$/.test(operand));
     return { key: `${folder} ${named} ${goals.join(' ')}`, text, goals };
   }
-  // The wrapper scripts `mvnw` and `gradlew` count as Maven and Gradle themselves, so they are not read.
+  // The wrapper scripts `mvnw` and `gradlew` count as Maven and Gradle themselves, so they are not
+  // read.
   const isTool = ACCEPTS_FOLDER.has(program) || SHELLS.has(program);
   const isSourced = program === 'source' || program === '.';
   const path = invocation.argv[isSourced ? 1 : 0]?.text ?? '';

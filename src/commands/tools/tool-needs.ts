@@ -1,4 +1,5 @@
-// Finds a command's tools and versions here, and what they need from outside the project, as TOOL_READS lists it.
+// Finds a command's tools and versions here, and what they need from outside the project, as
+// TOOL_READS lists it.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { escapeControls, familyOf, isAtOrBelow, namesOf } from '../../util/index.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
@@ -38,7 +39,10 @@ export interface Caller extends Pick<CallContext, 'reader' | 'env' | 'machine'> 
   readonly calls: readonly ToolCall[];
 }
 
-/** Why a command must stay here: its arguments name files outside the project, or its tools need such files. */
+/**
+ * Why a command must stay here: its arguments name files outside the project, or its tools need
+ * such files.
+ */
 export async function whatIsOutside(
   place: JobFolders,
   files: readonly NamedFile[],
@@ -53,11 +57,16 @@ export async function whatIsOutside(
 
 const LOCKERS =
   /^(?:flock|lockf|lockfile(?:-create)?|dotlockfile|setlock|shlock|lockrun|lckdo|with-lock-ex|run-(?:this-)?one|sem)$/;
-/** Options of other programs that take a lock, and calls in the text after `python -c` and the like. */
+/**
+ * Options of other programs that take a lock, and calls in the text after `python -c` and the like.
+ */
 const LOCKING =
   /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
 
-/** Finds a call that takes a file lock. On another node, that lock would not exclude processes on this machine. */
+/**
+ * Finds a call that takes a file lock. On another node, that lock would not exclude processes on
+ * this machine.
+ */
 export function whatLocks({ calls }: Caller): ReasonToStay | null {
   const call = calls.find(
     ({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')),
@@ -133,10 +142,11 @@ async function toolNeeds(
 }
 
 /**
- * Finds a config file above the project, as the tool would. It is ignored if the project has an identical one, as a
- * linked git work tree does.
+ * Finds a config file above the project, as the tool would. It is ignored if the project has an
+ * identical one, as a linked git work tree does.
  * The search ends in a folder that has a file of `until`, and the variable `unless` turns it off.
- * With `like`, a file has the form of those user settings, and counts only if it can change a result.
+ * With `like`, a file has the form of those user settings, and counts only if it can change a
+ * result.
  */
 async function foundAbove(
   search: Search,
@@ -174,10 +184,16 @@ async function foundAbove(
   return null;
 }
 
-/** Reads each manifest once, and those that it leads to in the project, such as the members of a workspace. */
+/**
+ * Reads each manifest once, and those that it leads to in the project, such as the members of a
+ * workspace.
+ */
 function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: CallContext) {
   const seen = new Set<string>();
-  /** @returns the first thing that these manifests need and that is not synced; null if there is none */
+  /**
+   * @returns the first thing that these manifests need and that is not synced; null if there is
+   *   none
+   */
   return async function follow(
     folder: string,
     name: string,
@@ -200,7 +216,8 @@ function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: C
     if (outside.length > 0) return `${shown} names ${namesOf(outside)}, outside the project`;
     const agent = agentText(`${shown} names a git repository by ssh`);
     if (agent !== null && manifest.ssh?.test(text) === true) return agent;
-    // In a folder that is named, the manifest `leadsTo` is read. With `namesFiles`, a path may be a manifest itself.
+    // In a folder that is named, the manifest `leadsTo` is read. With `namesFiles`, a path may be a
+    // manifest itself.
     const { leadsTo = name } = manifest;
     const inner = paths.map(async (path) => {
       const place = resolve(folder, path);
@@ -225,7 +242,9 @@ function manifestWalk(project: JobFolders, { reader, isInProject, agentText }: C
 const withEndings = (path: string, manifest: string): string[] =>
   manifest.startsWith('tsconfig') && !path.endsWith('.json') ? [path, `${path}.json`] : [path];
 
-/** The words that can choose among settings: the subcommand, which may be an alias, and the target. */
+/**
+ * The words that can choose among settings: the subcommand, which may be an alias, and the target.
+ */
 function wordsOf(calls: readonly ToolCall[]): string[] {
   const words = calls.flatMap(({ operands, words: all }) => [
     ...operands.slice(0, 1),
@@ -236,7 +255,10 @@ function wordsOf(calls: readonly ToolCall[]): string[] {
     .slice(0, SETTINGS_MAX);
 }
 
-/** The user's settings of the tools, for the executor to compare. @param root files below it are synced anyway */
+/**
+ * The user's settings of the tools, for the executor to compare.
+ * @param root files below it are synced anyway
+ */
 export function toolSettings(
   { calls, reader, env, machine }: Caller,
   root: string | null,
@@ -255,13 +277,17 @@ export function toolSettings(
   );
 }
 
-/** Whether a call fails in a view: it needs other accounts, or may bypass the container wrappers on the PATH. */
+/**
+ * Whether a call fails in a view: it needs other accounts, or may bypass the container wrappers on
+ * the PATH.
+ */
 const failsInView = ({ name, onPath, privatePath }: Invocation): boolean =>
   USER_SWITCHERS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
 
 /**
  * Finds the programs of a command that don't work in a view.
- * @param required tools that the submitter requires @param own what the command's words and package scripts run
+ * @param required tools that the submitter requires
+ * @param own what the command's words and package scripts run
  * @param all also what its makefiles and shell scripts run
  */
 export function viewNeedsOf(
@@ -288,8 +314,8 @@ interface ToolLookup {
 }
 
 /**
- * Finds a command's tools and their versions with its caller's PATH. Tools in the project are synced with it, so other
- * nodes needn't have them.
+ * Finds a command's tools and their versions with its caller's PATH. Tools in the project are
+ * synced with it, so other nodes needn't have them.
  * @param wanted `tools`, and those that the job requires by name
  */
 export async function toolsAsCalled(
@@ -298,7 +324,8 @@ export async function toolsAsCalled(
   { probe, caller, root }: ToolLookup,
 ): Promise<Pick<PlacementRequest, 'tools' | 'toolsHere' | 'versionsHere' | 'pins'>> {
   const { env, cwd } = caller;
-  // An empty entry of PATH means the current directory. For its hooks, git adds a folder with a copy of itself.
+  // An empty entry of PATH means the current directory. For its hooks, git adds a folder with a
+  // copy of itself.
   const path = env['PATH']
     ?.split(':')
     .flatMap((entry) => (entry === env['GIT_EXEC_PATH'] ? [] : resolve(cwd, entry)));
@@ -306,7 +333,8 @@ export async function toolsAsCalled(
     path === undefined ? caller : { ...caller, env: { ...env, PATH: path.join(':') } };
   const found = await probe.toolsOf(wanted, withPath);
   const versionsHere = Object.fromEntries([...found].map(([name, { version }]) => [name, version]));
-  // A shell that the command starts, as xargs and parallel do, finds the caller's exported functions, too.
+  // A shell that the command starts, as xargs and parallel do, finds the caller's exported
+  // functions, too.
   const functions = exportedFunctions(env);
   const needed = new Set(
     tools.filter((name) => found.has(name) || !Object.hasOwn(functions, name)),
@@ -317,7 +345,8 @@ export async function toolsAsCalled(
     if (root === null || file === null || !needed.has(name)) continue;
     if (await isSent(file)) needed.delete(name);
     else if (name === 'python' && (await isSent(dirname(file)))) {
-      // A virtualenv's `python` links to an interpreter that the other node needs too, but may have only as `python3`.
+      // A virtualenv's `python` links to an interpreter that the other node needs too, but may have
+      // only as `python3`.
       needed.delete(name);
       needed.add('python3');
       versionsHere['python3'] = version;

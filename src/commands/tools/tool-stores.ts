@@ -1,4 +1,5 @@
-// Checks whether a command depends on what tools have stored on this machine, such as Maven's local repository.
+// Checks whether a command depends on what tools have stored on this machine, such as Maven's local
+// repository.
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { ToolReads } from '../rules/tools/tool-reads.ts';
@@ -24,7 +25,10 @@ type StoreCheck = (call: ToolCall, context: CallContext) => Promise<string | nul
 const MODULES_MAX = 128;
 const ARTEFACTS_MAX = 512;
 
-/** For each store in TOOL_READS, a check that returns a message if a call needs local-only content; else null. */
+/**
+ * For each store in TOOL_READS, a check that returns a message if a call needs local-only content;
+ * else null.
+ */
 export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreCheck>> = {
   node_modules: packagesAbove,
   maven: mavenArtefacts,
@@ -44,7 +48,10 @@ export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreCheck
 
 const FETCHED_BY_SSH = /\[url "(?:ssh:|[\w.-]+@)[^[]*?\binsteadOf\s*=\s*"?https:\/\/([^\s"]+)/gi;
 
-/** Git may be told to fetch `https://host/…` by ssh. That counts only for modules that come from no proxy. */
+/**
+ * Git may be told to fetch `https://host/…` by ssh. That counts only for modules that come from no
+ * proxy.
+ */
 async function modulesBySsh(
   { folder }: ToolCall,
   { reader, env, isInProject, agentText }: CallContext,
@@ -68,7 +75,10 @@ async function modulesBySsh(
   return required.some(isFetched) ? text : null;
 }
 
-/** A `node_modules` above the project counts if the project has none, or if it supplies a missing dependency. */
+/**
+ * A `node_modules` above the project counts if the project has none, or if it supplies a missing
+ * dependency.
+ */
 async function packagesAbove(
   call: ToolCall,
   { reader, isInProject, readsText }: CallContext,
@@ -115,7 +125,10 @@ const tagIn = (xml: string, tag: string): string =>
 const PARENT = /<parent>[^]*?(?:<\/parent>|$)/;
 const ownName = (pom: string): string => tagIn(pom.replace(PARENT, ''), 'artifactId');
 
-/** Maven takes the parent POM from the folder above if present, and what it doesn't build from its repository. */
+/**
+ * Maven takes the parent POM from the folder above if present, and what it doesn't build from its
+ * repository.
+ */
 async function mavenArtefacts(call: ToolCall, context: CallContext): Promise<string | null> {
   const { reader, isInProject, readsText } = context;
   const read = async (file: string): Promise<string> =>
@@ -197,7 +210,10 @@ async function gradleArtefacts(call: ToolCall, context: CallContext): Promise<st
   return installedHere(call, context, needed);
 }
 
-/** Names the first artefact that was installed locally or is a snapshot: another node may have an older one. */
+/**
+ * Names the first artefact that was installed locally or is a snapshot: another node may have an
+ * older one.
+ */
 async function installedHere(
   call: ToolCall,
   context: CallContext,

@@ -1,6 +1,7 @@
-// Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS. Such a
-// "choice" counts only if the call's words match `when` and the project has a file of `needs`. If the words have its
-// `option`, it is skipped, since words are checked elsewhere. `otherwise` is the tool's default.
+// Looks up the output paths and the programs that variables and settings choose for the tools of
+// TOOL_READS. Such a "choice" counts only if the call's words match `when` and the project has a
+// file of `needs`. If the words have its `option`, it is skipped, since words are checked
+// elsewhere. `otherwise` is the tool's default.
 import { dirname, join, relative, resolve } from 'node:path';
 import { isAtOrBelow, namesOf, type Variables } from '../../util/index.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
@@ -30,7 +31,10 @@ const PROGRAMS_MAX = 16;
 const TEXTS_MAX = 3;
 const LEADS_OUT = /^[~/]|^(?:[^*]*\/)?\.\.(?:\/|$)/;
 const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
-/** Matches strings as well as comments, so that a URL or a glob within a string is not taken for a comment. */
+/**
+ * Matches strings as well as comments, so that a URL or a glob within a string is not taken for a
+ * comment.
+ */
 const STRING_OR_COMMENT =
   /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,{])(\/\/.*|#.*|\/\*[^]*?(?:\*\/|$))/g;
 
@@ -46,7 +50,10 @@ type IsSet = (variable: string) => boolean;
 
 interface Chosen {
   readonly value: string;
-  /** The name of the variable, or the absolute path of the file, that gave the value. Empty for a default. */
+  /**
+   * The name of the variable, or the absolute path of the file, that gave the value. Empty for a
+   * default.
+   */
   readonly by: string;
   /** The folder at which the value begins, if it is a relative path. */
   readonly from: string;
@@ -55,7 +62,10 @@ interface Chosen {
 const isIn = (roots: readonly string[], path: string): boolean =>
   roots.some((root) => isAtOrBelow(root, path));
 
-/** Finds what a command changes outside the project through its tools' settings, its makefiles and its scripts. */
+/**
+ * Finds what a command changes outside the project through its tools' settings, its makefiles and
+ * its scripts.
+ */
 export async function whatToolsChange(
   place: JobFolders,
   { calls, reader, env }: Calls,
@@ -66,7 +76,8 @@ export async function whatToolsChange(
     const removed = changes.filter(({ access }) => access === 'remove').map(({ path }) => path);
     const isScratch = (path: string): boolean =>
       TEMPORARY.test(path) && (/[*…]/.test(path) || removed.some((one) => isAtOrBelow(one, path)));
-    // Scripts compute many paths, so a path counts only if it is known to lead out of the script's folder.
+    // Scripts compute many paths, so a path counts only if it is known to lead out of the script's
+    // folder.
     const known = changes.filter(
       ({ path, access }) => access === 'owner' || (LEADS_OUT.test(path) && !isScratch(path)),
     );
@@ -104,7 +115,10 @@ async function outputsOutside(
   return [...texts.values()];
 }
 
-/** Expands the beginning of a path as a shell or the tool would. @returns null if that beginning is unknown */
+/**
+ * Expands the beginning of a path as a shell or the tool would.
+ * @returns null if that beginning is unknown
+ */
 function expandPath(value: string, folder: string, env: Variables): string | null {
   const path = value
     .replace(OWN_FOLDER, './')
@@ -123,13 +137,17 @@ function expandPath(value: string, folder: string, env: Variables): string | nul
 
 export interface Programs {
   readonly tools: readonly string[];
-  /** Those of `tools` that are named only by variables which a node of another platform does not get. */
+  /**
+   * Those of `tools` that are named only by variables which a node of another platform does not
+   * get.
+   */
   readonly ofPlatform: readonly string[];
 }
 
 /**
- * Finds the compilers and compiler wrappers that these calls run because a variable or a project setting names them.
- * The `named` variables are sent to nodes of any platform. Others are sent only if `login` has another value.
+ * Finds the compilers and compiler wrappers that these calls run because a variable or a project
+ * setting names them. The `named` variables are sent to nodes of any platform. Others are sent only
+ * if `login` has another value.
  */
 export async function programsChosen(
   { calls, ...asked }: Calls,
@@ -163,7 +181,10 @@ export async function programsChosen(
   return { tools, ofPlatform: tools.filter((tool) => !everywhere.has(tool)) };
 }
 
-/** `ccache gcc -m32` runs two programs. CMake puts `;` between words. A relative path is a file of the project. */
+/**
+ * `ccache gcc -m32` runs two programs. CMake puts `;` between words. A relative path is a file of
+ * the project.
+ */
 function programsIn(value: string): string[] {
   const argv = value.match(/[^\s;]+/g) ?? [];
   const { invocations } = walkCommand({ kind: 'argv', argv }, { scripts: () => null });
@@ -200,9 +221,10 @@ async function chosenFor(
 }
 
 /**
- * Reads a choice from the nearest settings file. A tool that also has user settings reads on until it finds a value: in
- * all folders above, and then in the user's files.
- * `inherits` finds the files whose value counts if this one has none, and `members` those whose values count as well.
+ * Reads a choice from the nearest settings file. A tool that also has user settings reads on until
+ * it finds a value: in all folders above, and then in the user's files.
+ * `inherits` finds the files whose value counts if this one has none, and `members` those whose
+ * values count as well.
  */
 async function inFiles(
   choice: ToolOption,
@@ -215,7 +237,10 @@ async function inFiles(
   const names = files.match(/\S+/g) ?? [];
   const words = all.join(' ');
   const seen = new Set<string>();
-  /** Reads the files as one text. @returns null if none of them exists, or if they were read already */
+  /**
+   * Reads the files as one text.
+   * @returns null if none of them exists, or if they were read already
+   */
   const read = async (paths: readonly string[], from: string): Promise<Chosen[] | null> => {
     const texts = await Promise.all(paths.map((path) => reader.text(path)));
     const by = paths[texts.findLastIndex((text) => text !== null)];

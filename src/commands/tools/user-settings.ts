@@ -1,4 +1,5 @@
-// Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent.
+// Compares the settings that tools have in the submitter's home with those in the executor's. Only
+// hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import { isTable, namesOf, type Variables } from '../../util/index.ts';
@@ -11,7 +12,10 @@ import { SmallFileReader } from '../../platform/small-file-reader.ts';
 
 const HASH_CHARS = 16;
 const KEYS_SHOWN_MAX = 3;
-/** A pseudo key for all settings of a file that is too large to read. It always counts as a difference. */
+/**
+ * A pseudo key for all settings of a file that is too large to read. It always counts as a
+ * difference.
+ */
 const UNREAD = 'too large to be compared';
 /** A pseudo key under which the settings that don't fit into a message are hashed together. */
 const FURTHER = 'further settings';
@@ -25,13 +29,19 @@ export interface Subject {
   readonly isForOlder?: boolean;
 }
 
-/** Adds the machine's own Rust target to the words, since its settings count although no command names it. */
+/**
+ * Adds the machine's own Rust target to the words, since its settings count although no command
+ * names it.
+ */
 const withTarget = ({ words, machine: { os, arch } }: Subject): string[] => [
   ...words,
   `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-${os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu'}`,
 ];
 
-/** The paths at which a tool looks for the file: the `places` whose variable is set, or else those in the home. */
+/**
+ * The paths at which a tool looks for the file: the `places` whose variable is set, or else those
+ * in the home.
+ */
 export function settingsPaths({ places }: UserSettings, env: Variables): string[] {
   const filled = (mark: string): string[] =>
     places.flatMap((place) => {
@@ -42,7 +52,10 @@ export function settingsPaths({ places }: UserSettings, env: Variables): string[
   return chosen.length > 0 ? chosen : filled('~');
 }
 
-/** The settings in a text that can change the result of a command with these words, each with a hash of its value. */
+/**
+ * The settings in a text that can change the result of a command with these words, each with a hash
+ * of its value.
+ */
 export function settingsIn(
   { form, counts }: UserSettings,
   text: string,
@@ -51,7 +64,8 @@ export function settingsIn(
   const hashes = new Map<string, string>();
   for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
     const key = whole.slice(0, SETTING_CHARS_MAX);
-    // Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are converted to that style.
+    // Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are
+    // converted to that style.
     const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
     if (
       !counts(key, withTarget(whose), value) ||
@@ -70,7 +84,10 @@ export function settingsIn(
   return hashes;
 }
 
-/** Lists dotted keys with their values. Empty if the text is not valid TOML, which the tool itself will report. */
+/**
+ * Lists dotted keys with their values. Empty if the text is not valid TOML, which the tool itself
+ * will report.
+ */
 function tomlEntries(text: string): (readonly [string, string])[] {
   const flat = (value: unknown, path: readonly string[]): (readonly [string, string])[] =>
     isTable(value)
@@ -101,7 +118,10 @@ export async function readSettings(
 const settingsNamed = (file: string): UserSettings | undefined =>
   TOOL_READS.flatMap(({ settings = [] }) => settings).find(({ places }) => places[0] === file);
 
-/** Leaves out the settings that a node of protocol 3 does not read. Each of them would look like a difference. */
+/**
+ * Leaves out the settings that a node of protocol 3 does not read. Each of them would look like a
+ * difference.
+ */
 export function settingsForOlder(all: ToolSettings): ToolSettings {
   const isRead = (key: string): boolean =>
     key === UNREAD || settingsNamed(all.file)?.olderKeys?.test(key) !== false;
@@ -111,7 +131,10 @@ export function settingsForOlder(all: ToolSettings): ToolSettings {
   };
 }
 
-/** Says, per file, which of this node's settings differ from a submitter's. Only files in TOOL_READS are read. */
+/**
+ * Says, per file, which of this node's settings differ from a submitter's. Only files in TOOL_READS
+ * are read.
+ */
 export async function otherSettings(
   theirs: readonly ToolSettings[],
   of: Omit<Subject, 'words'>,

@@ -13,23 +13,37 @@ export interface FetchRequest extends AttemptKey {
   readonly node: NodeId;
   readonly signal: AbortSignal;
   readonly bytes: number;
-  /** Path of the complete pack. Until then, its bytes are in a file beside it that ends in `.part`. */
+  /**
+   * Path of the complete pack. Until then, its bytes are in a file beside it that ends in `.part`.
+   */
   readonly path: string;
-  /** How long a fetch may stall, without a link or without bytes, before it stops. It can be continued later. */
+  /**
+   * How long a fetch may stall, without a link or without bytes, before it stops. It can be
+   * continued later.
+   */
   readonly patienceMs: number;
 }
 
-/** `gone`: the executor has deleted the pack. `away`: it is out of reach. `bad`: it sent less than it announced. */
+/**
+ * `gone`: the executor has deleted the pack. `away`: it is out of reach. `bad`: it sent less than
+ * it announced.
+ */
 export interface FetchRefusal {
   readonly code: 'gone' | 'away' | 'bad';
   readonly message: string;
 }
 
 type Failed = TreeMessageOf<'ws.failed'>;
-/** How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about the pack. */
+/**
+ * How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about
+ * the pack.
+ */
 type ReadEnd = 'ended' | 'cut_off' | Failed;
 
-/** Fetches a job's changes as one file (a pack) from an old executor. A cut-off fetch resumes over the next link. */
+/**
+ * Fetches a job's changes as one file (a pack) from an old executor. A cut-off fetch resumes over
+ * the next link.
+ */
 export class ChangeFetch {
   readonly #link: (node: NodeId) => TreeLink | null;
   readonly #readings = new Map<
@@ -41,13 +55,20 @@ export class ChangeFetch {
     this.#link = link;
   }
 
-  /** Handles `ws.failed`: an executor has refused a fetch, so the read in progress, if any, ends with that failure. */
+  /**
+   * Handles `ws.failed`: an executor has refused a fetch, so the read in progress, if any, ends
+   * with that failure.
+   */
   failed(from: NodeId, message: Failed): void {
     const reading = this.#readings.get(attemptName(message));
     if (reading?.node === from) reading.fail(message);
   }
 
-  /** Fetches the whole pack to `path`. @returns why it gave up, or null @throws a system error */
+  /**
+   * Fetches the whole pack to `path`.
+   * @returns why it gave up, or null
+   * @throws a system error
+   */
   async fetch(request: FetchRequest): Promise<FetchRefusal | null> {
     const { path, bytes, node, patienceMs, signal } = request;
     if (sizeOf(path) === bytes) return null;
@@ -65,7 +86,8 @@ export class ChangeFetch {
         [emptyReads, receivedAtMs] = [0, performance.now()];
         continue;
       }
-      // Only empty reads that the executor itself ended count as its fault. A lost link says nothing about the pack.
+      // Only empty reads that the executor itself ended count as its fault. A lost link says
+      // nothing about the pack.
       if (end === 'ended') emptyReads += 1;
       if (performance.now() - receivedAtMs > patienceMs)
         return { code: 'away', message: 'it cannot be reached' };

@@ -18,8 +18,9 @@ import { SPARE_MIRROR } from '../thread-interface.ts';
 import type { MirrorFiles } from './thread/mirror-operations.ts';
 
 /**
- * The services that the code for mirrors depends on. A mirror is a tree on this machine that stands in for an old
- * executor's tree in rounds (see ../index.ts). A project has one mirror per old executor.
+ * The services that the code for mirrors depends on. A mirror is a tree on this machine that stands
+ * in for an old executor's tree in rounds (see ../index.ts). A project has one mirror per old
+ * executor.
  */
 export interface Mirrors {
   readonly turns: KeyedQueue;
@@ -34,14 +35,19 @@ export interface Mirrors {
   readonly link: (node: NodeId) => TreeLink | null;
 }
 
-/** Serialises work on a mirror, so that it can't change while it is sent, and packs apply in their jobs' order. */
+/**
+ * Serialises work on a mirror, so that it can't change while it is sent, and packs apply in their
+ * jobs' order.
+ */
 export const withMirrorLock = <T>(
   { turns }: Mirrors,
   { scan, node }: TreeTerms,
   work: () => Promise<T>,
 ): Promise<T> => turns.run(`${scan.project.key}.${node}`, work);
 
-/** Finds a job whose changes are still in a tree of that node, from before the node was downgraded. */
+/**
+ * Finds a job whose changes are still in a tree of that node, from before the node was downgraded.
+ */
 export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId | null {
   const own = jobs.all.filter(
     ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,
@@ -65,7 +71,8 @@ export function requestOf(
     isThorough: true,
     conflicts,
     scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
-    // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed state stays.
+    // The node may have a real tree, too. Then a spare mirror is used, so that the tree's agreed
+    // state stays.
     tree:
       link !== null && isOldExecutor(link) && strandedJob(mirrors, terms) === null
         ? SHARED_TREE

@@ -43,7 +43,10 @@ import type { OldStarts } from './old-starts.ts';
 import type { ShippedJob, ShippedJobs } from './shipped-jobs.ts';
 import type { FetchedPack } from '../thread-interface.ts';
 
-/** Extra time for which sent manifests are kept, since each is written before the record of the job that needs it. */
+/**
+ * Extra time for which sent manifests are kept, since each is written before the record of the job
+ * that needs it.
+ */
 const SENT_KEPT_MS = 10 * 60_000;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
@@ -54,7 +57,10 @@ export interface OldEndsOptions extends Mirrors {
   readonly isOpen: (job: JobId) => boolean;
 }
 
-/** The outcome of bringing a pack home, or a failure with a message (`why`). `gone`: the node deleted the pack. */
+/**
+ * The outcome of bringing a pack home, or a failure with a message (`why`). `gone`: the node
+ * deleted the pack.
+ */
 type PackOutcome = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
 
 type Bringing = Pick<FetchRequest, 'patienceMs' | 'signal'> & Pick<FetchedPack, 'isInOrder'>;
@@ -65,17 +71,21 @@ const notBrought = (why: string): PackOutcome => ({
 });
 
 /**
- * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
- * pack on its executor. This class unpacks it into the mirror, a local copy of that executor's tree, and a round
- * applies it from there. In a job's record, `held` describes the pack on the node, `why_cut` says why its changes are
- * to wait on the shelf, and `home` is the result of bringing them. `terms` are the job's sync settings. A pack
- * `isInOrder` if none of a job that ended later has come before it.
+ * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a
+ * job leaves a change pack on its executor. This class unpacks it into the mirror, a local copy of
+ * that executor's tree, and a round applies it from there. In a job's record, `held` describes the
+ * pack on the node, `why_cut` says why its changes are to wait on the shelf, and `home` is the
+ * result of bringing them. `terms` are the job's sync settings. A pack `isInOrder` if none of a job
+ * that ended later has come before it.
  */
 export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;
   readonly #shipped: ShippedJobs;
   readonly #fetch: ChangeFetch;
-  /** The packs that are being fetched and applied, so that all callers who wait for one share the work. */
+  /**
+   * The packs that are being fetched and applied, so that all callers who wait for one share the
+   * work.
+   */
   readonly #bringing = new Map<
     JobId,
     { readonly brought: Promise<PackOutcome>; readonly control: AbortController }
@@ -93,7 +103,10 @@ export class AllJobEnds extends JobEnds {
     if (message.t === 'ws.failed') this.#fetch.failed(from, message);
   }
 
-  /** Fetches and shelves the packs that still wait on a node that is reachable now, also those of earlier releases. */
+  /**
+   * Fetches and shelves the packs that still wait on a node that is reachable now, also those of
+   * earlier releases.
+   */
   shelveHeld(): void {
     for (const shipped of this.#shipped.all) {
       const isInReach =
@@ -144,7 +157,8 @@ export class AllJobEnds extends JobEnds {
     const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
     const why = isWhole ? null : whyCut(outcome, isNodeDown);
-    // A batch's duplicate of a slow job is cut off when the first copy wins, and nobody wants its changes then.
+    // A batch's duplicate of a slow job is cut off when the first copy wins, and nobody wants its
+    // changes then.
     const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
     const brought = held === null ? null : await this.#bring(held, CHANGES_WAIT_MS, true);
     if (brought !== null && 'why' in brought) {
@@ -224,10 +238,14 @@ export class AllJobEnds extends JobEnds {
     return shipped?.held === null && shipped.home === undefined && shipped.returns;
   }
 
-  /** Records that the job's change pack waits at the executor. Null if there is none, or it is not wanted. */
+  /**
+   * Records that the job's change pack waits at the executor. Null if there is none, or it is not
+   * wanted.
+   */
   #withPack(shipped: ShippedJob, pack: ChangePack | null, why: string | null): ShippedJob | null {
     if (pack === null || pack.pack_bytes === 0 || !shipped.returns) return null;
-    // The pack of a job that was cut off may have nothing but products of earlier jobs, which can be asked for again.
+    // The pack of a job that was cut off may have nothing but products of earlier jobs, which can
+    // be asked for again.
     if (why !== null && pack.changed + pack.deleted === 0) return null;
     const held = { pack_bytes: pack.pack_bytes, pack_sha256: pack.pack_sha256 };
     return this.#shipped.save(
@@ -293,7 +311,8 @@ export class AllJobEnds extends JobEnds {
         why: `they have ${bytes} bytes, more than workspaces.quota_bytes here`,
       };
     const path = this.#shipped.packOf(shipped);
-    // An earlier release fetched a pack early only to apply its ignored files, which needed no consent. Skip those.
+    // An earlier release fetched a pack early only to apply its ignored files, which needed no
+    // consent. Skip those.
     const skipsIgnored = shipped.why_cut === undefined && existsSync(path);
     const fetched = await this.#fetch.fetch({
       node,
@@ -334,7 +353,10 @@ export class AllJobEnds extends JobEnds {
     return outcome;
   }
 
-  /** Earlier releases stored no sync settings. Their packs hold only wanted files, so no limit on size applies. */
+  /**
+   * Earlier releases stored no sync settings. Their packs hold only wanted files, so no limit on
+   * size applies.
+   */
   async #termsOf({
     terms,
     project,
@@ -365,8 +387,9 @@ export class AllJobEnds extends JobEnds {
   }
 
   /**
-   * Sends `ws.drop`. The executor takes it to mean that later manifests include the job's changes, and deletes files
-   * that they lack. So it waits until all older manifests are placed. If it is lost, the executor drops the pack later.
+   * Sends `ws.drop`. The executor takes it to mean that later manifests include the job's changes,
+   * and deletes files that they lack. So it waits until all older manifests are placed. If it is
+   * lost, the executor drops the pack later.
    */
   #letExecutorDelete({ node, job, attempt }: ShippedJob): void {
     const { link } = this.#options;
@@ -376,8 +399,8 @@ export class AllJobEnds extends JobEnds {
   }
 
   /**
-   * Deletes old mirrors and manifests. A job may need any manifest sent after its own; a job that an earlier release
-   * sent may need older ones, too.
+   * Deletes old mirrors and manifests. A job may need any manifest sent after its own; a job that
+   * an earlier release sent may need older ones, too.
    */
   #sweepFiles(mirrorsMs: number): void {
     const { files, log } = this.#options;
@@ -393,7 +416,10 @@ export class AllJobEnds extends JobEnds {
       );
   }
 
-  /** Notes the products left on the node that later jobs should follow. Forgets older ones that `outputs` cover. */
+  /**
+   * Notes the products left on the node that later jobs should follow. Forgets older ones that
+   * `outputs` cover.
+   */
   #noteProducts(
     terms: TreeTerms,
     outputs: readonly string[],
@@ -402,7 +428,8 @@ export class AllJobEnds extends JobEnds {
     const { registry } = this.#options;
     const earlier = registry.productsOn(terms.scan.project, terms.node);
     const globs = new OutputGlobs(outputs);
-    // The made-up name ` / ` stands for any file below the folder, so this asks whether the globs cover all of it.
+    // The made-up name ` / ` stands for any file below the folder, so this asks whether the globs
+    // cover all of it.
     const kept = earlier.filter((path) => !globs.matches(`${bytesOfText(path)}/ / `));
     const paths = [...new Set([...kept, ...left.filter(pinsProject).map(({ path }) => path)])];
     registry.noteProducts(terms, paths);

@@ -1,5 +1,6 @@
-// An executor of protocol 1 or 2 has no rounds, so a round fills a mirror, a stand-in tree here. The node gets its
-// manifest (file list) unless it has that (`ws.base`), and then packs of the contents that it lacks (`ws.want`).
+// An executor of protocol 1 or 2 has no rounds, so a round fills a mirror, a stand-in tree here.
+// The node gets its manifest (file list) unless it has that (`ws.base`), and then packs of the
+// contents that it lacks (`ws.want`).
 import { attemptKey, attemptName, MeshError, type NodeId } from '../../util/index.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
 import type {
@@ -16,7 +17,10 @@ import { downgradedText, isOldExecutor } from '../../sync/origin/project-parts.t
 import { withMirrorLock, type Mirrors, requestOf, strandedJob } from './mirrors.ts';
 import type { Offer } from '../thread-interface.ts';
 
-/** How long a transfer may stall. It is bounded because the project's other jobs on that node wait for it. */
+/**
+ * How long a transfer may stall. It is bounded because the project's other jobs on that node wait
+ * for it.
+ */
 const STALL_MS_MAX = 10 * 60_000;
 
 export class OldStarts implements OldStarter {
@@ -37,7 +41,8 @@ export class OldStarts implements OldStarter {
     void session.placed.then(
       () => this.#sessions.get(name) === session && this.#sessions.delete(name),
     );
-    // The scheduler abandons a start that reports no progress, and the executor sends none before `ws.open`.
+    // The scheduler abandons a start that reports no progress, and the executor sends none before
+    // `ws.open`.
     const keepAlive = setInterval(() => start.onProgress(null), SYNC_PROGRESS_MS).unref();
     const sending = async (): Promise<void> => {
       if (signal.aborted) return;
@@ -55,7 +60,8 @@ export class OldStarts implements OldStarter {
           ? []
           : [`what job ${stranded} changed is missing, since ${downgradedText(terms.nodeName)}`];
       start.onFilled({ ...outcome, startNotices: [...warnings, ...outcome.startNotices] });
-      // The node would overwrite the tree that holds the stranded job's changes. A reversed key gives it a new tree.
+      // The node would overwrite the tree that holds the stranded job's changes. A reversed key
+      // gives it a new tree.
       const project =
         stranded === null ? wish.project : wish.project.split('').toReversed().join('');
       if (offer !== null)
@@ -69,7 +75,10 @@ export class OldStarts implements OldStarter {
     if (session?.node === from) session.receive(message);
   }
 
-  /** Resolves once all files that are on their way to the node now have been placed there, or were given up. */
+  /**
+   * Resolves once all files that are on their way to the node now have been placed there, or were
+   * given up.
+   */
   async allPlaced(node: NodeId): Promise<void> {
     const sessions = [...this.#sessions.values()].filter(
       (session) => session.node === node && session.isOpen,
@@ -202,7 +211,10 @@ class Session {
     if (this.#stream?.closed === false) this.#stream.end();
   }
 
-  /** Waits until `value` returns non-null. @throws MeshError if the start is aborted, or the transfer stalls */
+  /**
+   * Waits until `value` returns non-null.
+   * @throws MeshError if the start is aborted, or the transfer stalls
+   */
   async until<T>(value: () => T | null): Promise<T> {
     for (let isStalled = false; ;) {
       if (this.#start.signal.aborted || isStalled)

@@ -28,10 +28,15 @@ const shippedJobSchema = z.object({
   project: z.custom<Project>(
     (value) => z.object({ root: z.string(), key: projectKeySchema }).safeParse(value).success,
   ),
-  /** True if ignored files and modification times are synced, and jobs share the executor's tree. */
+  /**
+   * True if ignored files and modification times are synced, and jobs share the executor's tree.
+   */
   shared: z.boolean().default(false),
   manifest: manifestHashSchema,
-  /** The manifest that the job's changes are relative to, if a later job placed another one in its tree. */
+  /**
+   * The manifest that the job's changes are relative to, if a later job placed another one in its
+   * tree.
+   */
   base: manifestHashSchema.optional(),
   returns: z.boolean(),
   /** The next six fields mean the same as in `TreeJob`. */
@@ -50,14 +55,18 @@ const shippedJobSchema = z.object({
   bound_here: texts,
   /** Why the changes are to wait on the shelf; null if the command ended by itself. */
   why_cut: z.string().nullable().optional(),
-  /** The result of bringing the changes back. It is kept here until the journal has recorded the job's end. */
+  /**
+   * The result of bringing the changes back. It is kept here until the journal has recorded the
+   * job's end.
+   */
   home: z.custom<ReturnResult>().optional(),
 });
 export type ShippedJob = z.infer<typeof shippedJobSchema>;
 
 /**
- * Keeps a JOB.json in `MESHWORK_HOME/workspaces/changes` for each job sent as a manifest, until its changes are
- * in the project or on the shelf. JOB.ATTEMPT.pack beside it holds them once they have been fetched.
+ * Keeps a JOB.json in `MESHWORK_HOME/workspaces/changes` for each job sent as a manifest, until its
+ * changes are in the project or on the shelf. JOB.ATTEMPT.pack beside it holds them once they have
+ * been fetched.
  */
 export class ShippedJobs {
   readonly #folder: string;

@@ -23,7 +23,10 @@ const READ_BYTES = 256 * 1024;
 /** How many change packs one origin may read at once. */
 const READS_MAX = 32;
 
-/** Keeps what other nodes' jobs changed here, for their origins to fetch, in `workspaces/changes-for/`. */
+/**
+ * Keeps what other nodes' jobs changed here, for their origins to fetch, in
+ * `workspaces/changes-for/`.
+ */
 export class ChangePacks {
   readonly #folder: string;
   readonly #log: Logger;
@@ -35,7 +38,10 @@ export class ChangePacks {
     this.#log = log;
   }
 
-  /** The path of an attempt's pack. Node ids and job ids hold no character that is special in a path. */
+  /**
+   * The path of an attempt's pack. Node ids and job ids hold no character that is special in a
+   * path.
+   */
   #pathFor(origin: NodeId, key: AttemptKey): string {
     return join(this.#folder, origin, `${attemptName(key)}.pack`);
   }
@@ -72,7 +78,10 @@ export class ChangePacks {
     rmSync(join(this.#folder, origin), { recursive: true, force: true });
   }
 
-  /** Removes packs that are older than `keepDays`, and then the oldest ones of each origin that is above its quota. */
+  /**
+   * Removes packs that are older than `keepDays`, and then the oldest ones of each origin that is
+   * above its quota.
+   */
   sweep(
     limits: { readonly keepDays: number; readonly quotaBytes: number },
     nowWallMs: number,
@@ -94,7 +103,10 @@ export class ChangePacks {
     }
   }
 
-  /** Reads from the file as the stream drains, so that at most one window and one block are in memory. */
+  /**
+   * Reads from the file as the stream drains, so that at most one window and one block are in
+   * memory.
+   */
   #send(descriptor: number, fetch: TreeMessageOf<'ws.fetch'>, mux: StreamMux): void {
     const { offset, stream, window_bytes: creditBytes } = fetch;
     let at = offset;

@@ -18,7 +18,10 @@ import {
 } from '../../protocol/stream-mux.ts';
 import { fileFrameReader, FRAME_HEAD_BYTES } from '../packs/workspace-frame.ts';
 
-/** An origin abandons a session without progress. So a waiting session reports a rising count at this interval. */
+/**
+ * An origin abandons a session without progress. So a waiting session reports a rising count at
+ * this interval.
+ */
 const KEEPALIVE_MS = 5000;
 
 interface OldOriginsOptions {
@@ -29,7 +32,10 @@ interface OldOriginsOptions {
   readonly log: Logger;
 }
 
-/** The executor's end of the messages by which origins of version 1 and 2 send files and fetch changes. */
+/**
+ * The executor's end of the messages by which origins of version 1 and 2 send files and fetch
+ * changes.
+ */
 export class OldOrigins {
   readonly packs: ChangePacks;
   readonly #options: OldOriginsOptions;
@@ -51,7 +57,10 @@ export class OldOrigins {
     files.settleOld(from).catch(warn);
   }
 
-  /** Opens the stream of a session (one job's file transfer), and returns the object that fills a tree from it. */
+  /**
+   * Opens the stream of a session (one job's file transfer), and returns the object that fills a
+   * tree from it.
+   */
   filler(from: NodeId, open: WsOpen, link: TreeLink): Filler {
     const inbox = new FrameInbox(link.mux, open.up, from, this.#manifests);
     const fill: Filler['fill'] = async (id, onProgress) => {
@@ -114,23 +123,36 @@ function reporterOf(
 }
 
 /**
- * An origin loses its slot if it sends fewer than SLOW_BYTES_MIN bytes within SLOW_MS_MAX while this node waits.
- * Otherwise one byte now and then would hold the slot for ever. The slowest link carries a hundred times as much.
+ * An origin loses its slot if it sends fewer than SLOW_BYTES_MIN bytes within SLOW_MS_MAX while
+ * this node waits. Otherwise one byte now and then would hold the slot for ever. The slowest link
+ * carries a hundred times as much.
  */
 const SLOW_MS_MAX = 60_000;
 const SLOW_BYTES_MIN = 16 * 1024;
-/** How many frames may wait while the workspace thread is busy. Only very small frames reach this within one window. */
+/**
+ * How many frames may wait while the workspace thread is busy. Only very small frames reach this
+ * within one window.
+ */
 const FRAMES_WAITING_MAX = 65_536;
 
-/** How many bytes of compressed manifests of one origin may be arriving at once: one of the largest size. */
+/**
+ * How many bytes of compressed manifests of one origin may be arriving at once: one of the largest
+ * size.
+ */
 const MANIFESTS_OF_ORIGIN_BYTES_MAX = MANIFEST_BYTES_MAX + 1024 * 1024;
-/** The limit on arriving manifests for all origins together. It is larger, so that no origin blocks the others. */
+/**
+ * The limit on arriving manifests for all origins together. It is larger, so that no origin blocks
+ * the others.
+ */
 const MANIFESTS_BYTES_MAX = 3 * MANIFESTS_OF_ORIGIN_BYTES_MAX;
 
 /** The manifests that all sessions are receiving. Each stays in memory until it is complete. */
 type ArrivingManifests = Map<FrameInbox, { readonly origin: NodeId; readonly bytes: number }>;
 
-/** Receives the frames of a session at the executor. The origin gets credit back for each pack that has been used. */
+/**
+ * Receives the frames of a session at the executor. The origin gets credit back for each pack that
+ * has been used.
+ */
 class FrameInbox {
   readonly #stream: IncomingStream;
   readonly #origin: NodeId;
@@ -139,11 +161,17 @@ class FrameInbox {
   /** The payloads that have not been used yet. Null stands for the end. */
   readonly #frames: (Uint8Array | null)[] = [];
   #hasManifest = false;
-  /** The size of the pack that `next` returned last, with its head. Null until it has returned the manifest. */
+  /**
+   * The size of the pack that `next` returned last, with its head. Null until it has returned the
+   * manifest.
+   */
   #usedBytes: number | null = null;
   /** Why nothing more will come; null while something may. */
   failure: TreeRefusal | null = null;
-  /** How long this node has waited for the sender, and how many bytes came, since `#waitForMore` last reset both. */
+  /**
+   * How long this node has waited for the sender, and how many bytes came, since `#waitForMore`
+   * last reset both.
+   */
   #waitedMs = 0;
   #waitedBytes = 0;
   #wake: () => void = () => undefined;
@@ -154,7 +182,8 @@ class FrameInbox {
     this.#arriving = arriving;
     this.#stream = mux.openIncoming(id, 0, {
       onData: (bytes) => this.#receive(bytes),
-      // A sender that is done says END in a frame first. If the stream ends without it, nothing more will come.
+      // A sender that is done says END in a frame first. If the stream ends without it, nothing
+      // more will come.
       onEnd: () => this.#setFailure({ code: 'refused', message: 'the stream of files ended' }),
       onAbort: () =>
         this.#setFailure({ code: 'refused', message: 'the stream of files was cut off' }),
@@ -165,7 +194,10 @@ class FrameInbox {
     this.#stream.grant(STREAM_CREDIT_BYTES_MAX);
   }
 
-  /** Gives the manifest, each pack, then null. Refuses with `expired` (too slow) or `busy` (no room for a manifest). */
+  /**
+   * Gives the manifest, each pack, then null. Refuses with `expired` (too slow) or `busy` (no room
+   * for a manifest).
+   */
   async next(): Promise<Result<Uint8Array | null, TreeRefusal>> {
     if (this.#usedBytes) this.#stream.consumed(this.#usedBytes);
     while (this.#frames.length === 0) {
@@ -179,7 +211,10 @@ class FrameInbox {
     return ok(payload);
   }
 
-  /** Called when everything has come. The sender ends the stream; if it sends more instead, the stream is aborted. */
+  /**
+   * Called when everything has come. The sender ends the stream; if it sends more instead, the
+   * stream is aborted.
+   */
   finish(): void {
     this.#setFailure({ code: 'refused', message: 'nothing more was asked for' });
     if (this.#frames.length > 0) this.#stream.abort();
@@ -230,7 +265,10 @@ class FrameInbox {
       this.close(`more than ${FRAMES_WAITING_MAX} packs at once`);
   }
 
-  /** Reserves memory for an arriving manifest. @returns why there is no room, or null on success */
+  /**
+   * Reserves memory for an arriving manifest.
+   * @returns why there is no room, or null on success
+   */
   #reserve(bytes: number): string | null {
     const all = [...this.#arriving.values()];
     const own = all.filter(({ origin }) => origin === this.#origin);

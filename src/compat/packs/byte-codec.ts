@@ -1,7 +1,10 @@
 import { err, ok, type Result } from '../../util/index.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 
-/** The parts that all binary formats here share. Encoders return strings with one character for each byte. */
+/**
+ * The parts that all binary formats here share. Encoders return strings with one character for each
+ * byte.
+ */
 
 export const HASH_BYTES = 32;
 const FORMAT_VERSION = 1;
@@ -9,7 +12,9 @@ const FORMAT_VERSION = 1;
 /** Readers throw this for malformed bytes, and `tryDecode` turns it into a result. */
 export class Malformed extends Error {}
 
-/** Returns an error if `decode` throws Malformed. Any other exception is a bug, and is thrown again. */
+/**
+ * Returns an error if `decode` throws Malformed. Any other exception is a bug, and is thrown again.
+ */
 export function tryDecode<T>(what: string, decode: () => T): Result<T, string> {
   try {
     return ok(decode());

@@ -12,7 +12,8 @@ import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**
- * What a job changed in its tree, as one file. A path below a deleted one means that a file became a folder.
+ * What a job changed in its tree, as one file. A path below a deleted one means that a file became
+ * a folder.
  * head:    MWCP | version u8 | length of the list u32, big endian
  * list:    new and changed entries, deleted paths, earlier products, then ignored and touched paths if there are any
  * objects: blocks of `object-pack.ts` with each of `objectsOf(changed)` once, in any order
@@ -24,11 +25,20 @@ export interface ChangeList {
   /** Sorted by path, bytewise. */
   readonly changed: readonly ManifestEntry[];
   readonly deleted: readonly TreePath[];
-  /** The paths in `changed` that earlier jobs made and this job left alone. They are sent only on request. */
+  /**
+   * The paths in `changed` that earlier jobs made and this job left alone. They are sent only on
+   * request.
+   */
   readonly earlier: readonly TreePath[];
-  /** The topmost ignored paths with changes, or all sent ones if sources were deleted. Not in the first release. */
+  /**
+   * The topmost ignored paths with changes, or all sent ones if sources were deleted. Not in the
+   * first release.
+   */
   readonly ignored: readonly TreePath[];
-  /** Paths in `changed` that the job left alone. Only their times matter, since a product in the tree is older. */
+  /**
+   * Paths in `changed` that the job left alone. Only their times matter, since a product in the
+   * tree is older.
+   */
   readonly touched?: readonly TreePath[];
 }
 

@@ -18,14 +18,20 @@ import {
   kindProblem,
 } from '../../protocol/sync/tree-path.ts';
 
-/** A manifest in binary form: `MWMF`, version, entries (see below). Each manifest has exactly one encoding. */
+/**
+ * A manifest in binary form: `MWMF`, version, entries (see below). Each manifest has exactly one
+ * encoding.
+ */
 const MAGIC = 'MWMF';
 
 /** @param manifest sorted as by `sortEntries` */
 export const encodeManifest = ({ entries }: Manifest): Uint8Array =>
   Buffer.from(magic(MAGIC) + encodeEntries(entries), 'latin1');
 
-/** Checks another node's manifest. It is safe to place, except for names that differ only in case (`foldedPath`). */
+/**
+ * Checks another node's manifest. It is safe to place, except for names that differ only in case
+ * (`foldedPath`).
+ */
 export function decodeManifest(bytes: Uint8Array): Result<Manifest, string> {
   return tryDecode('a manifest', () => {
     const reader = new ByteReader(bytes);
@@ -41,7 +47,10 @@ export function sortEntries(entries: ManifestEntry[]): ManifestEntry[] {
   return entries.sort((one, other) => (one.path < other.path ? -1 : one.path > other.path ? 1 : 0));
 }
 
-/** The distinct objects of all files, in the order of `ws.want`. If a hash has several sizes, the first counts. */
+/**
+ * The distinct objects of all files, in the order of `ws.want`. If a hash has several sizes, the
+ * first counts.
+ */
 export function objectsOf(entries: readonly ManifestEntry[]): Chunk[] {
   const objects = new Map<string, Chunk>();
   for (const { hash, size } of entries.flatMap((entry) =>
@@ -51,7 +60,10 @@ export function objectsOf(entries: readonly ManifestEntry[]): Chunk[] {
   return [...objects.values()];
 }
 
-/** Encodes `ws.want`: a bit for each of `objectsOf`, from the lowest of the first byte on. Unused bits are 0. */
+/**
+ * Encodes `ws.want`: a bit for each of `objectsOf`, from the lowest of the first byte on. Unused
+ * bits are 0.
+ */
 export function encodeWant(objects: number, isMissing: (index: number) => boolean): Uint8Array {
   const want = new Uint8Array(Math.ceil(objects / 8));
   for (let index = 0; index < objects; index++) {
@@ -60,7 +72,9 @@ export function encodeWant(objects: number, isMissing: (index: number) => boolea
   return want;
 }
 
-/** Returns the objects that `want` names, or null if its bits belong to another number of objects. */
+/**
+ * Returns the objects that `want` names, or null if its bits belong to another number of objects.
+ */
 export function decodeWant(want: Uint8Array, objects: readonly Chunk[]): Chunk[] | null {
   const isWanted = (index: number): boolean => ((want[index >> 3] ?? 0) & (1 << (index & 7))) !== 0;
   const fits = Buffer.compare(want, encodeWant(objects.length, isWanted)) === 0;
@@ -88,7 +102,10 @@ export type ManifestEntry =
   /** An empty folder. Other folders have no entry, since the paths below show them. */
   | { readonly kind: 'folder'; readonly path: TreePath };
 
-/** Lists a project's files for nodes of protocols 1 and 2. Entries are sorted by path, bytewise, and are unique. */
+/**
+ * Lists a project's files for nodes of protocols 1 and 2. Entries are sorted by path, bytewise, and
+ * are unique.
+ */
 export interface Manifest {
   readonly entries: readonly ManifestEntry[];
 }
@@ -108,7 +125,8 @@ export function isSameContent(one: ManifestEntry, other: ManifestEntry): boolean
 }
 
 /**
- * Sorted lists of entries and paths in binary form. A path shares as many bytes as it can with the one before it.
+ * Sorted lists of entries and paths in binary form. A path shares as many bytes as it can with the
+ * one before it.
  * list  := varint count, item*
  * path  := varint shared, varint length of the rest, byte*
  * entry := kind, path, (file | link | nothing)                    kind: 0 file, 1 link, 2 folder
@@ -119,11 +137,17 @@ export function isSameContent(one: ManifestEntry, other: ManifestEntry): boolean
 const KINDS = ['file', 'link', 'folder'] as const;
 const MODE_MAX = 0o777;
 const ITEM_BYTES_MIN = 3;
-/** Limits for a whole list. Shared prefixes are sent once, so a few bytes could stand for very many paths. */
+/**
+ * Limits for a whole list. Shared prefixes are sent once, so a few bytes could stand for very many
+ * paths.
+ */
 const PATHS_BYTES_MAX = 256 * 1024 * 1024;
 const FOLDERS_MAX = 1_000_000;
 
-/** `changes` also allows entries that must wait for `meshwork apply`: more of .git, and symlinks out of the project. */
+/**
+ * `changes` also allows entries that must wait for `meshwork apply`: more of .git, and symlinks out
+ * of the project.
+ */
 type EntryRules = 'manifest' | 'changes';
 
 /** The entries must be sorted by path, or readers refuse them. */
@@ -162,7 +186,10 @@ function encodeContent(entry: ManifestEntry): string {
 
 const encodeHash = (hash: string): string => Buffer.from(hash, 'hex').toString('latin1');
 
-/** @throws Malformed unless entries are sorted, unique and within their limits, and none lies below another */
+/**
+ * @throws Malformed unless entries are sorted, unique and within their limits, and none lies below
+ *   another
+ */
 export function readEntries(reader: ByteReader, rules: EntryRules): ManifestEntry[] {
   const nextPath = pathReader(reader, rules);
   // The lengths of the earlier paths that are prefixes of the latest one, ascending.
@@ -184,7 +211,10 @@ export function readEntries(reader: ByteReader, rules: EntryRules): ManifestEntr
   });
 }
 
-/** Reads a list of paths of a change pack. Unlike entries, one may lie below another. @throws Malformed */
+/**
+ * Reads a list of paths of a change pack. Unlike entries, one may lie below another.
+ * @throws Malformed
+ */
 export function readPaths(reader: ByteReader): TreePath[] {
   const nextPath = pathReader(reader, 'changes');
   return readList(reader, () => nextPath().path);
@@ -232,7 +262,10 @@ function readChunks(reader: ByteReader, path: TreePath, size: number): Chunk[] {
   return chunks;
 }
 
-/** Returns a function that reads the next path of a list, and checks it, its order and the limits of the list. */
+/**
+ * Returns a function that reads the next path of a list, and checks it, its order and the limits of
+ * the list.
+ */
 function pathReader(
   reader: ByteReader,
   rules: EntryRules,

@@ -6,9 +6,10 @@ import { hashOf } from '../../sync/files/file-content.ts';
 import { ByteReader, HASH_BYTES, Malformed, tryDecode } from './byte-codec.ts';
 
 /**
- * An object is the content of a small file, or a chunk of a large one. A pack holds objects as a series of blocks:
- * `method u8 | objects u32 | length of the body u32 | heads | body`, little-endian. A head is `hash | size u32`.
- * Old nodes may compress a body; this node never does.
+ * An object is the content of a small file, or a chunk of a large one. A pack holds objects as a
+ * series of blocks: `method u8 | objects u32 | length of the body u32 | heads |
+ * body`, little-endian. A head is `hash | size u32`. Old nodes may compress a body; this node never
+ * does.
  */
 export const BLOCK_HEAD_BYTES = 9;
 export const OBJECT_HEAD_BYTES = HASH_BYTES + 4;

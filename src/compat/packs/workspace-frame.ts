@@ -2,8 +2,9 @@ import { FrameReader } from '../../protocol/framing.ts';
 import { MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**
- * Frames that carry a project's files: `u8 kind | u32 length (big endian) | payload`. The compressed manifest is first,
- * then packs, then the end. An old origin sends other kinds only to an executor that names a base in `ws.base`.
+ * Frames that carry a project's files: `u8 kind | u32 length (big endian) | payload`. The
+ * compressed manifest is first, then packs, then the end. An old origin sends other kinds only to
+ * an executor that names a base in `ws.base`.
  */
 export const FRAME_HEAD_BYTES = 5;
 /** The kinds are numbered from 1, in this order. */
@@ -18,7 +19,10 @@ export function encodeFrameHeader(kind: FrameKind, payloadBytes: number): Uint8A
   return header;
 }
 
-/** @param reserve is asked before memory for the manifest is allocated, and returns why it may not be, or null */
+/**
+ * @param reserve is asked before memory for the manifest is allocated, and returns why it may not
+ *   be, or null
+ */
 export function fileFrameReader(
   reserve: (bytes: number) => string | null,
 ): FrameReader<{ readonly kind: FrameKind }> {

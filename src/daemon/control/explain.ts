@@ -34,8 +34,9 @@ export interface ExplainBasis {
 }
 
 /**
- * Answers `explain`: chooses a node as for a real job, and sends each candidate a dry run of `job.reserve`, since only
- * an executor knows some reasons to refuse. Unless the user named a node, reachable non-candidates are asked, too.
+ * Answers `explain`: chooses a node as for a real job, and sends each candidate a dry run of
+ * `job.reserve`, since only an executor knows some reasons to refuse. Unless the user named a node,
+ * reachable non-candidates are asked, too.
  */
 export class ExplainService {
   readonly #origin: Origin;
@@ -53,7 +54,10 @@ export class ExplainService {
     this.#send = send;
   }
 
-  /** @returns true if the message answers a dry run, maybe of this node. A node that is only `full` has not refused */
+  /**
+   * @returns true if the message answers a dry run, maybe of this node. A node that is only `full`
+   *   has not refused
+   */
   receive(from: NodeId, message: JobMessage): boolean {
     if (message.t !== 'job.reserved' && message.t !== 'job.refused') return false;
     const key = `${message.job} ${from}`;
@@ -62,7 +66,9 @@ export class ExplainService {
     return true;
   }
 
-  /** Right after this node's start, waits for nodes that are not linked yet, as a real job would. */
+  /**
+   * Right after this node's start, waits for nodes that are not linked yet, as a real job would.
+   */
   async explain(submission: PreparedJob): Promise<ExplainReport> {
     for (;;) {
       const placement = await this.#place(submission);
@@ -71,7 +77,10 @@ export class ExplainService {
     }
   }
 
-  /** Places the job by the answers to dry runs. Null if links that are still expected may change that. */
+  /**
+   * Places the job by the answers to dry runs. Null if links that are still expected may change
+   * that.
+   */
   async #place(submission: Submission): Promise<Placement | null> {
     const request = submission.placement;
     const { rules, random, historyOf } = this.#basis;
@@ -91,8 +100,9 @@ export class ExplainService {
     const keep = (id: NodeId, reasons: readonly Reason[]): void => {
       if (reasons.length > 0) refusals.set(id, reasons);
     };
-    // A `bound` command takes its project along only to a named node, so a missing directory there is irrelevant,
-    // unless this machine lacks what the job requires (`mustLeave`): then automatic routing sends it away, too.
+    // A `bound` command takes its project along only to a named node, so a missing directory there
+    // is irrelevant, unless this machine lacks what the job requires (`mustLeave`): then automatic
+    // routing sends it away, too.
     const isIrrelevant = ({ code }: Reason): boolean =>
       request.jobClass === 'bound' &&
       request.mustLeave === undefined &&
@@ -103,7 +113,8 @@ export class ExplainService {
       ...ordered.map(async (node) => keep(node.id, await this.#ask(node.id, submission, node))),
       ...outAlready.map(async (id) => {
         const reasons = await this.#ask(id, submission);
-        // A real job would not ask this node, so neither its silence nor an already known reason counts as a refusal.
+        // A real job would not ask this node, so neither its silence nor an already known reason
+        // counts as a refusal.
         const known = first.rejected.find((node) => node.id === id)?.reasons ?? [];
         const counts = (reason: Reason): boolean =>
           reason.code !== 'unreachable' && !isKnownReason(reason, known) && !isIrrelevant(reason);
@@ -115,7 +126,10 @@ export class ExplainService {
     return isFinal(last) ? last : null;
   }
 
-  /** Reachable nodes that are not candidates. Empty if the user chose the node, which rules out all others. */
+  /**
+   * Reachable nodes that are not candidates. Empty if the user chose the node, which rules out all
+   * others.
+   */
   #reachableRejected(submission: Submission, candidates: ReadonlySet<NodeId>): NodeId[] {
     const { kind } = submission.placement.target;
     if (kind === 'node' || kind === 'local') return [];
@@ -128,13 +142,17 @@ export class ExplainService {
       .map((node) => node.id);
   }
 
-  /** Sends a node a dry run. @returns why it refuses the job, or `unreachable`; empty if it would run the job */
+  /**
+   * Sends a node a dry run.
+   * @returns why it refuses the job, or `unreachable`; empty if it would run the job
+   */
   async #ask(
     node: NodeId,
     submission: Submission,
     ranked: Partial<RankedCandidate> = {},
   ): Promise<readonly Reason[]> {
-    // The tool versions that the node's version managers are to provide, and the tools that it need not have.
+    // The tool versions that the node's version managers are to provide, and the tools that it need
+    // not have.
     const { installed, spared } = ranked;
     if (this.#pending.size >= PENDING_MAX)
       return [{ code: 'other', text: 'too many questions at once' }];

@@ -46,7 +46,10 @@ const ISSUES_SHOWN_MAX = 3;
 type OnEvent = (event: JobEvent | GroupEvent) => void;
 type Issue = { readonly path: readonly PropertyKey[]; readonly message: string };
 
-/** Methods without streams. A MeshError becomes the answer. `signal` is aborted when the client is gone. */
+/**
+ * Methods without streams. A MeshError becomes the answer. `signal` is aborted when the client is
+ * gone.
+ */
 type PlainHandlers = {
   readonly [M in PlainMethod]: (
     params: ApiParams<M>,
@@ -65,7 +68,10 @@ export interface ApiHandlers extends PlainHandlers {
     parent: ParentJob | null,
     environment: ClientEnvironment | null,
   ): SubmittedJob;
-  /** Takes back a client whose connection to its foreground job was lost. Opens the streams as `submit` does. */
+  /**
+   * Takes back a client whose connection to its foreground job was lost. Opens the streams as
+   * `submit` does.
+   */
   attach(
     params: ApiParams<'attach'>,
     streams: ClientStreams,
@@ -82,11 +88,17 @@ export interface ApiHandlers extends PlainHandlers {
 export interface ControlServer {
   /** Stops accepting clients. Resolves once all connected clients have disconnected. */
   stopListening(): Promise<void>;
-  /** @param comesBack true if another daemon takes the jobs over at once, so that clients should wait for it */
+  /**
+   * @param comesBack true if another daemon takes the jobs over at once, so that clients should
+   *   wait for it
+   */
   close(comesBack: boolean): Promise<void>;
 }
 
-/** Serves the control socket to processes of the same user (mode 0600). @throws MeshError `io` if it can't be made */
+/**
+ * Serves the control socket to processes of the same user (mode 0600).
+ * @throws MeshError `io` if it can't be made
+ */
 export async function serveControl(
   socketPath: string,
   version: string,
@@ -144,7 +156,10 @@ interface ServedNode {
   readonly log: Logger;
 }
 
-/** One client on the control socket: its greeting, its environment, its requests and the jobs that it follows. */
+/**
+ * One client on the control socket: its greeting, its environment, its requests and the jobs that
+ * it follows.
+ */
 class ControlSession {
   readonly #node: ServedNode;
   readonly #channel: FrameSocket;
@@ -155,7 +170,10 @@ class ControlSession {
   #lastRequest = 0;
   #hasSaidBye = false;
   #hello: ApiHello | null = null;
-  /** The client's environment, shared by all its jobs. Null if it sent none, as clients of older releases do. */
+  /**
+   * The client's environment, shared by all its jobs. Null if it sent none, as clients of older
+   * releases do.
+   */
   #environment: ClientEnvironment | null = null;
 
   constructor(socket: Socket, node: ServedNode, onGone: () => void) {
@@ -173,7 +191,8 @@ class ControlSession {
     });
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
     const { version } = node;
-    // `rounds` and `locks` tell clients that this release obeys the job options that came with those features.
+    // `rounds` and `locks` tell clients that this release obeys the job options that came with
+    // those features.
     this.#send({
       t: 'hello',
       protocol: PROTOCOL_VERSION,
@@ -217,7 +236,8 @@ class ControlSession {
       return;
     }
     if (this.#hello === null) return this.#channel.close('a request before hello');
-    // `bye` has told the client that later requests have no effect, so it may repeat them at the next daemon.
+    // `bye` has told the client that later requests have no effect, so it may repeat them at the
+    // next daemon.
     if (this.#hasSaidBye) return;
     this.#lastRequest = Math.max(this.#lastRequest, message.id);
     const refusal = this.#refusal(message);
@@ -226,7 +246,9 @@ class ControlSession {
     void this.#serve(message);
   }
 
-  /** Answers a malformed request with its faults if it has an id; otherwise closes the connection. */
+  /**
+   * Answers a malformed request with its faults if it has an id; otherwise closes the connection.
+   */
   #refuseMalformed(raw: unknown, issues: readonly Issue[]): void {
     const id = isTable(raw) ? raw['id'] : null;
     const shown = issues.slice(0, ISSUES_SHOWN_MAX).map((issue) => {
@@ -242,7 +264,8 @@ class ControlSession {
   }
 
   #refusal(request: ApiRequest): ApiErrorBody | null {
-    // A client at its limit must still be able to cancel jobs. A cancel is answered at once, so none pile up.
+    // A client at its limit must still be able to cancel jobs. A cancel is answered at once, so
+    // none pile up.
     if (this.#requestsOpen >= REQUESTS_OPEN_MAX && request.method !== 'cancel') {
       return {
         code: 'limit',
@@ -254,7 +277,8 @@ class ControlSession {
 
   get #parent(): string | null {
     const job = this.#hello?.parent_job ?? null;
-    // If the client runs inside an item of a group, the group is its parent job, since the group holds the slot.
+    // If the client runs inside an item of a group, the group is its parent job, since the group
+    // holds the slot.
     const group = job !== null && isJobId(job) ? groupIdOf(job) : null;
     return group !== null && this.#node.handlers.nesting.depthOf(group) !== null ? group : job;
   }
@@ -303,14 +327,18 @@ class ControlSession {
         );
       }
       default: {
-        // The cast is needed because TypeScript can't match each handler to the parameters of its own method here.
+        // The cast is needed because TypeScript can't match each handler to the parameters of its
+        // own method here.
         const handler = handlers[request.method] as (...args: readonly unknown[]) => unknown;
         return handler(request.params, this.#disconnected.signal, this.#environment, this.#parent);
       }
     }
   }
 
-  /** Waits for a job's result. If the connection closes before that, `handlers.clientGone` is called with its id. */
+  /**
+   * Waits for a job's result. If the connection closes before that, `handlers.clientGone` is called
+   * with its id.
+   */
   async #follow({ job, result }: SubmittedJob): Promise<unknown> {
     assert(!this.#jobs.has(job), 'a client follows a job once');
     this.#jobs.add(job);
@@ -351,9 +379,15 @@ class ControlSession {
 }
 
 export interface NestedJobs {
-  /** The job's nesting depth. Null unless the job runs here, or was submitted here and is unfinished. */
+  /**
+   * The job's nesting depth. Null unless the job runs here, or was submitted here and is
+   * unfinished.
+   */
   depthOf(job: string): number | null;
-  /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
+  /**
+   * Whether `name`, an id or the beginning of one, means a job that the job `parent` itself
+   * submitted.
+   */
   isWithin(name: string, parent: string): boolean;
 }
 
@@ -384,8 +418,8 @@ const isAboutJob = (
   JOB_METHODS.some((method) => method === request.method);
 
 /**
- * Limits what a process inside a job may ask of the daemon; null if the request is allowed. This prevents mistakes and
- * is no security boundary, since the client itself names its `parent`.
+ * Limits what a process inside a job may ask of the daemon; null if the request is allowed. This
+ * prevents mistakes and is no security boundary, since the client itself names its `parent`.
  */
 function refusalInsideJob(
   request: ApiRequest,
@@ -395,7 +429,8 @@ function refusalInsideJob(
   const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
   if (QUERY_METHODS.includes(request.method)) return null;
-  // Without names, this decides nothing. A split run asks it which variables and files other nodes lack.
+  // Without names, this decides nothing. A split run asks it which variables and files other nodes
+  // lack.
   if (request.method === 'secrets' && request.params.files.length === 0) return null;
   const refusal = (code: ApiErrorBody['code'], why: string) => ({
     code,
@@ -414,7 +449,10 @@ function refusalInsideJob(
   );
 }
 
-/** The parent of what a client submits, with the depth of the new job; null if the client runs in no known job. */
+/**
+ * The parent of what a client submits, with the depth of the new job; null if the client runs in no
+ * known job.
+ */
 function parentOf(parent: string | null, nested: NestedJobs): ParentJob | null {
   const depth = parent === null ? null : nested.depthOf(parent);
   return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };

@@ -1,4 +1,5 @@
-// `doctor`'s checks of how this node runs commands: views ("own paths"), cgroups, login environment, git and cluster.
+// `doctor`'s checks of how this node runs commands: views ("own paths"), cgroups, login
+// environment, git and cluster.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
@@ -26,7 +27,10 @@ const LOGIN_MS_MAX = 3000;
 const PRINTED_CHARS_MAX = 60;
 const GIT_MS_MAX = 10_000;
 
-/** Kernel settings that forbid user namespaces to all but root, each with its forbidding and its allowing value. */
+/**
+ * Kernel settings that forbid user namespaces to all but root, each with its forbidding and its
+ * allowing value.
+ */
 const USERNS_SETTINGS: readonly (readonly [
   key: string,
   value: string,
@@ -39,14 +43,20 @@ const USERNS_SETTINGS: readonly (readonly [
 ];
 /** This file is read at each boot, after Ubuntu's own 10-apparmor.conf. */
 const SETTINGS_FILE = '/etc/sysctl.d/60-meshwork.conf';
-/** Matches errors that show that the util-linux programs are missing, or are BusyBox's, which need root for a view. */
+/**
+ * Matches errors that show that the util-linux programs are missing, or are BusyBox's, which need
+ * root for a view.
+ */
 const MISSING_PROGRAMS =
   /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
 
 const kernelSetting = (key: string): string | undefined =>
   ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), NO_ACCESS)?.trim();
 
-/** Whether commands that other nodes send here see their project at the path that it has on those nodes. */
+/**
+ * Whether commands that other nodes send here see their project at the path that it has on those
+ * nodes.
+ */
 export async function ownPathFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
   const name = 'own paths';
   // The report has `local_network` only if the daemon's facts say that it runs on a Mac.
@@ -87,7 +97,10 @@ async function whyNoOwnPaths(home: Home): Promise<string | null> {
   return views.problem;
 }
 
-/** Whether commands get cgroups. Having none is no fault: many systems give none without a login session. */
+/**
+ * Whether commands get cgroups. Having none is no fault: many systems give none without a login
+ * session.
+ */
 export function controlGroupFinding(report: DoctorReport | null): Finding {
   const problem = report === null ? cgroupsProblem() : report.control_groups;
   const without = `none (${problem}): a process that hides from its command may outlive it`;
@@ -108,7 +121,8 @@ export async function loginFindings(
     return { ...login, tookMs: performance.now() - startMs };
   };
   const first = await capture();
-  // A slow first result is measured again, since the machine may have been busy with something else.
+  // A slow first result is measured again, since the machine may have been busy with something
+  // else.
   const login = first.warning === null && first.tookMs > LOGIN_MS_MAX ? await capture() : first;
   return [loginFinding(login, report), await gitFinding(login.env)];
 }
@@ -137,7 +151,10 @@ function loginFinding(login: TimedLogin, report: DoctorReport | null): Finding {
 
 const INSTALLERS = ['apt-get install', 'dnf install', 'pacman -S', 'zypper install', 'apk add'];
 
-/** The command that installs a package on this machine; null if none is known. On a Mac, only git is ever asked for. */
+/**
+ * The command that installs a package on this machine; null if none is known. On a Mac, only git is
+ * ever asked for.
+ */
 async function installCommand(name: string, path: string): Promise<string | null> {
   for (const command of [
     'xcode-select --install',
@@ -168,7 +185,10 @@ const PROBE_WAIT_S = 10;
 /** What srun prints if Slurm accepted a job, but no machine became free in time. */
 const BUSY = /nodes are busy/;
 
-/** Checks that `exec.launcher`, if set, can start commands. With Slurm, a tiny job looks for MESHWORK_HOME. */
+/**
+ * Checks that `exec.launcher`, if set, can start commands. With Slurm, a tiny job looks for
+ * MESHWORK_HOME.
+ */
 export async function clusterFinding(home: Home, exec: Config['exec']): Promise<Finding | null> {
   const { launcher, launcher_options: options } = exec;
   if (launcher === '') return null;

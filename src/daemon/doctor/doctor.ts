@@ -169,7 +169,10 @@ interface DaemonReport {
   readonly report: DoctorReport | null;
 }
 
-/** Connects to the daemon and asks for its report. The caller closes `api`, which is null if no daemon answers. */
+/**
+ * Connects to the daemon and asks for its report. The caller closes `api`, which is null if no
+ * daemon answers.
+ */
 async function checkDaemon(home: Home): Promise<DaemonReport> {
   let api: ApiClient;
   try {
@@ -228,7 +231,10 @@ export function nodeVersionFinding(version = process.versions.node): Finding {
 const NAME = 'Claude Code';
 const ADD = 'claude mcp add meshwork -s user -- meshwork mcp';
 
-/** Whether Claude Code can start its MCP server `meshwork`. Null without Claude Code, or if only the plugin has it. */
+/**
+ * Whether Claude Code can start its MCP server `meshwork`. Null without Claude Code, or if only the
+ * plugin has it.
+ */
 async function claudeFinding(userHome: string, searchPath: string): Promise<Finding | null> {
   const file = join(userHome, '.claude.json');
   const text = ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);

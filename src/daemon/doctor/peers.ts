@@ -1,4 +1,5 @@
-// `doctor`'s checks of this node's port and mDNS, and of each peer's link, version, clock, load and acceptance of jobs.
+// `doctor`'s checks of this node's port and mDNS, and of each peer's link, version, clock, load and
+// acceptance of jobs.
 import { connect } from 'node:net';
 import {
   formatDuration,
@@ -16,7 +17,10 @@ import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { DEFAULT_PORT } from '../../settings/config-schema.ts';
 
-/** The tolerated clock difference: tools such as make compare file times, and invitations expire after minutes. */
+/**
+ * The tolerated clock difference: tools such as make compare file times, and invitations expire
+ * after minutes.
+ */
 const CLOCK_MS_MAX = 5000;
 const ANSWERS_SHOWN_MAX = 4;
 /** Refusals that are not faults: the node's owner chose them, or they are temporary. */
@@ -77,7 +81,10 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   return fault('link', `${found}. ${guess}`);
 }
 
-/** If the peer and this node have different releases, reports the older one as a fault, though they work together. */
+/**
+ * If the peer and this node have different releases, reports the older one as a fault, though they
+ * work together.
+ */
 function versionFinding(peer: PeerFindings): Finding {
   const theirs = peer.version ?? VERSION;
   if (isOlderVersion(VERSION, theirs)) {
@@ -106,7 +113,10 @@ function loadFinding({ overloaded_ms: overloadedMs }: PeerFindings): Finding {
   );
 }
 
-/** Asks by a dry run whether the peer would run this node's commands. A refusal by its owner's choice is no fault. */
+/**
+ * Asks by a dry run whether the peer would run this node's commands. A refusal by its owner's
+ * choice is no fault.
+ */
 async function jobsFinding(api: ApiClient, { id }: PeerFindings): Promise<Finding> {
   const spec: JobSpec = { ...NOOP_JOB, target: { kind: 'node', node: id } };
   const refusal = await whyRefuses(api, id, spec);
@@ -164,7 +174,10 @@ const ANSWER_MS_MAX = 2000;
 const ANY_HOST = /^(0\.0\.0\.0|::|\*|)$/;
 const LOOPBACK = /^(127\.|::1$|localhost$)/;
 
-/** Checks that the daemon's port answers, and is not bound to loopback while peers are on other machines. */
+/**
+ * Checks that the daemon's port answers, and is not bound to loopback while peers are on other
+ * machines.
+ */
 export async function portFinding({
   listen: { host, port },
   peers,

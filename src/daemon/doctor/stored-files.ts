@@ -1,4 +1,5 @@
-// `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and limits.
+// `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and
+// limits.
 import {
   accessSync,
   constants,
@@ -21,13 +22,17 @@ import type { DoctorReport } from '../../protocol/doctor.ts';
 import { verifyAudit } from '../../client/audit.ts';
 import { commandIn, fault, type Finding, pass } from './check.ts';
 
-/** Checks config.toml, the environment and .meshwork.toml. `config` is null if no daemon can start with them. */
+/**
+ * Checks config.toml, the environment and .meshwork.toml. `config` is null if no daemon can start
+ * with them.
+ */
 export async function settingsFindings(
   home: Home,
 ): Promise<{ config: Config | null; findings: Finding[] }> {
   const ofProject = await projectSettingsFaults();
   try {
-    // Access is checked first: an error about the settings would wrongly make the user correct their content.
+    // Access is checked first: an error about the settings would wrongly make the user correct
+    // their content.
     ifThere(() => accessSync(home.config, constants.R_OK), ['ENOENT', 'ENOTDIR']);
     const { config, warnings } = loadConfig(home.config, process.env);
     const problems = [...warnings.map((warning) => fault('settings', warning)), ...ofProject];
@@ -51,7 +56,10 @@ async function projectSettingsFaults(): Promise<Finding[]> {
   }
 }
 
-/** Checks that this account can use MESHWORK_HOME, and that no other account can replace that folder. */
+/**
+ * Checks that this account can use MESHWORK_HOME, and that no other account can replace that
+ * folder.
+ */
 export function homeFindings({ path }: Home): Finding[] {
   const obstacle = homeObstacle(path);
   const risk = homeRisk(path);
@@ -77,7 +85,10 @@ function homeObstacle(path: string): string | null {
   }
 }
 
-/** Checks that no line of the audit log is missing or changed. @param report null if no daemon gives one */
+/**
+ * Checks that no line of the audit log is missing or changed.
+ * @param report null if no daemon gives one
+ */
 export async function auditFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
   if (ifThere(() => statSync(home.identity), ['ENOENT', 'ENOTDIR']) === null)
     return pass('audit log', 'begins with the first start of a daemon');
@@ -94,7 +105,10 @@ export async function auditFinding(home: Home, report: DoctorReport | null): Pro
   return fault('audit log', found, remedy);
 }
 
-/** The free space that commands and their output should find. On a small disk, a share of the disk suffices. */
+/**
+ * The free space that commands and their output should find. On a small disk, a share of the disk
+ * suffices.
+ */
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 8;
 const FREE_FILES_MIN = 1000;
@@ -103,7 +117,10 @@ const OPEN_FILES_MIN = 1024;
 /** The system counts all processes and threads of the account. */
 const PROCESSES_MIN = 512;
 
-/** Checks the free space on the disks of MESHWORK_HOME and of other nodes' project trees, which may differ. */
+/**
+ * Checks the free space on the disks of MESHWORK_HOME and of other nodes' project trees, which may
+ * differ.
+ */
 export function diskFindings({ path, trees }: Home): Finding[] {
   const places = [path, trees].map(nearestExisting);
   const isOther = statSync(places[0] ?? '/').dev !== statSync(places[1] ?? '/').dev;
@@ -131,7 +148,10 @@ function diskFinding(place: string): Finding {
   return pass('disk', `${formatSize(free)} free at ${place}`);
 }
 
-/** Whether the process may have enough open files and processes. No fault if the system does not tell. */
+/**
+ * Whether the process may have enough open files and processes. No fault if the system does not
+ * tell.
+ */
 export function limitsFinding(pid: number): Finding {
   const text = ifThere(() => readFileSync(`/proc/${pid}/limits`, 'utf8'), NO_ACCESS);
   if (text === null) return pass('limits', 'are not told by this system');

@@ -1,4 +1,5 @@
-// `doctor --try`: runs a few small real jobs on each node, to test files, exit codes, stdin, terminals and `cancel`.
+// `doctor --try`: runs a few small real jobs on each node, to test files, exit codes, stdin,
+// terminals and `cancel`.
 import {
   chownSync,
   existsSync,
@@ -116,10 +117,16 @@ const STEPS: readonly Step[] = [
   },
 ];
 
-/** The name of the check that is reported for a node on which the trial was skipped or not completed. */
+/**
+ * The name of the check that is reported for a node on which the trial was skipped or not
+ * completed.
+ */
 export const TRIAL = 'trial';
 const STEP_MS_MAX = 45_000;
-/** How often to check whether a job that has not started waits for a busy node, which could take hours. */
+/**
+ * How often to check whether a job that has not started waits for a busy node, which could take
+ * hours.
+ */
 const QUEUE_MS = 3000;
 const CANCEL_MS_MAX = 10_000;
 const OUTPUT_CHARS_SHOWN = 160;
@@ -127,12 +134,18 @@ const OUTPUT_CHARS_SHOWN = 160;
 interface Trial {
   readonly api: ApiClient;
   readonly node: NodeId;
-  /** The test project's folder. Null for a node of the first release, which can't be asked to remove a project. */
+  /**
+   * The test project's folder. Null for a node of the first release, which can't be asked to remove
+   * a project.
+   */
   readonly root: string | null;
   readonly interrupted: AbortSignal;
 }
 
-/** Runs a tiny project on this node and all peers in parallel, and removes it afterwards, even if `interrupted`. */
+/**
+ * Runs a tiny project on this node and all peers in parallel, and removes it afterwards, even if
+ * `interrupted`.
+ */
 export async function trialChecks(
   api: ApiClient,
   report: DoctorReport,
@@ -159,7 +172,8 @@ async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> 
   const { api, node } = trial;
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-try-')));
   const remove = (): void => rmSync(root, { recursive: true, force: true });
-  // A second Ctrl-C ends this process at once. Nodes remove a `passing_project` then, or once it `is_over`.
+  // A second Ctrl-C ends this process at once. Nodes remove a `passing_project` then, or once it
+  // `is_over`.
   process.once('exit', remove);
   try {
     writeProject(root);
@@ -273,7 +287,9 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
   return { job, ended, hasStarted: (): boolean => hasStarted || stdout.length > 0 };
 }
 
-/** Why the node takes no job now, if the reason is its owner's choice or is temporary; else null. */
+/**
+ * Why the node takes no job now, if the reason is its owner's choice or is temporary; else null.
+ */
 async function whyBusy({ api, node }: Trial, spec: JobSpec): Promise<string | null> {
   const refusal = await whyRefuses(api, node, spec);
   if (refusal !== null) return refusal.isFault ? null : refusal.text;

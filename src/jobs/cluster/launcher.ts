@@ -1,4 +1,5 @@
-// Runs commands through a launcher: a program such as `srun` or `qrsh` that starts them on a machine of a cluster.
+// Runs commands through a launcher: a program such as `srun` or `qrsh` that starts them on a
+// machine of a cluster.
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,7 +14,10 @@ import { ifThere } from '../../platform/if-there.ts';
 import { LOCAL_LAUNCHER, type Launchable, type Launcher } from '../../processes/index.ts';
 import type { Home } from '../../settings/home-paths.ts';
 
-/** The cluster sets these variables for each job. A caller that runs in a cluster's job would pass on wrong values. */
+/**
+ * The cluster sets these variables for each job. A caller that runs in a cluster's job would pass
+ * on wrong values.
+ */
 const CLUSTER_VARIABLES =
   /^(?:SLURM_(?!(?:CONF|CONF_SERVER|ACCOUNT|QOS|PARTITION|CLUSTERS)$)|SLURMD_|SRUN_|(?:CUDA|ROCR)_VISIBLE_DEVICES$|GPU_DEVICE_ORDINAL$)/;
 
@@ -27,7 +31,10 @@ export const folderOf = (home: Pick<Home, 'path'>, key: AttemptKey): string =>
 /** The user may keep other files in a folder of that name. */
 const isAttemptName = (name: string): boolean => parseAttemptName(name) !== null;
 
-/** The names of the attempts that were handed to the launcher and are still open, even by earlier daemons. */
+/**
+ * The names of the attempts that were handed to the launcher and are still open, even by earlier
+ * daemons.
+ */
 export const openLaunches = (home: Pick<Home, 'path'>): Promise<string[]> =>
   readdir(launchesFolder(home)).then((names) => names.filter(isAttemptName));
 
@@ -41,8 +48,8 @@ export function removeOldLaunches(home: Pick<Home, 'path'>): void {
 }
 
 /**
- * Turns a request into one that runs the launcher's `words` on a script in `folder`. The runner writes that script from
- * the original command and variables.
+ * Turns a request into one that runs the launcher's `words` on a script in `folder`. The runner
+ * writes that script from the original command and variables.
  * @param login the environment of the launcher itself
  */
 export function launchRequest<T extends Launchable>(
@@ -60,7 +67,10 @@ export function launchRequest<T extends Launchable>(
   };
 }
 
-/** A generic launcher such as `qrsh`. Only its command line is known, so the cluster's size is unknown. */
+/**
+ * A generic launcher such as `qrsh`. Only its command line is known, so the cluster's size is
+ * unknown.
+ */
 export function genericLauncher(
   words: readonly string[],
   home: Pick<Home, 'path'>,
@@ -72,7 +82,8 @@ export function genericLauncher(
       whyNoViews: () => 'exec.launcher runs commands on other machines',
       onViews: () => undefined,
     },
-    // Without `jobs_slotless`, origins know that every job takes a slot. `cluster`, a note for users, marks a cluster.
+    // Without `jobs_slotless`, origins know that every job takes a slot. `cluster`, a note for
+    // users, marks a cluster.
     load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, ...own }) => ({
       ...own,
       cluster: '',

@@ -13,7 +13,10 @@ const OPTIONS_ALONE =
 const WITH_USER =
   'exec.launcher and exec.user exclude each other: run the daemon as the account that submits the jobs';
 
-/** Opens the configured launcher, with a probe that reports on the cluster's machines. @throws `bad_config` */
+/**
+ * Opens the configured launcher, with a probe that reports on the cluster's machines.
+ * @throws `bad_config`
+ */
 export function openLauncher(
   { launcher: named, launcher_options: options, user }: Config['exec'],
   probe: NodeProbe,

@@ -1,7 +1,10 @@
 // Parses the output of Slurm's `sinfo` and `squeue`.
 import { MIB } from '../../util/index.ts';
 
-/** One line for each machine in each partition. Without `--all`, hidden partitions and their jobs are left out. */
+/**
+ * One line for each machine in each partition. Without `--all`, hidden partitions and their jobs
+ * are left out.
+ */
 export const SINFO_WORDS = ['--noheader', '--all', '--Node', '--format=%N|%P|%C|%m|%G|%f|%l'];
 export const SQUEUE_WORDS = ['--noheader', '--all', '--me', '--states=PENDING', '--format=%j|%r'];
 
@@ -17,7 +20,10 @@ export interface Machine {
   readonly minutesMax: number;
 }
 
-/** Parses a time limit such as `30:00`, `1:00:00` or `2-00:00:00`. Other words, such as `infinite`, mean no limit. */
+/**
+ * Parses a time limit such as `30:00`, `1:00:00` or `2-00:00:00`. Other words, such as `infinite`,
+ * mean no limit.
+ */
 function minutesOf(limit: string): number {
   const [, days = 0, hours = 0, minutes = Infinity] =
     /^(?:(\d+)-)?(?:(\d+):)?(\d+):\d+$/.exec(limit) ?? [];
@@ -27,7 +33,10 @@ function minutesOf(limit: string): number {
 const listOf = (text: string): string[] =>
   text === '(null)' ? [] : text.split(',').filter((item) => item !== '');
 
-/** The machines on which jobs may run. @param partitions the configured partitions; null for the default one */
+/**
+ * The machines on which jobs may run.
+ * @param partitions the configured partitions; null for the default one
+ */
 export function machinesOf(sinfo: string, partitions: readonly string[] | null): Machine[] {
   const machines = new Map<string, Machine>();
   for (const line of sinfo.split('\n')) {

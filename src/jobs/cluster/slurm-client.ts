@@ -31,7 +31,9 @@ interface MachineSurvey {
 const notStarted = (file: string): string =>
   `${file} cannot be started: put Slurm's programs into the PATH of a login shell, and restart meshwork`;
 
-/** Queries Slurm through its command-line programs. Errors are returned as messages for the user. */
+/**
+ * Queries Slurm through its command-line programs. Errors are returned as messages for the user.
+ */
 export class SlurmClient {
   readonly options: readonly string[];
   readonly #env: Readonly<Record<string, string>>;
@@ -42,7 +44,10 @@ export class SlurmClient {
     this.options = withLoginOptions(login, options);
   }
 
-  /** Aborts the running Slurm commands, except `scancel`. srun would keep retrying for long if the queue is full. */
+  /**
+   * Aborts the running Slurm commands, except `scancel`. srun would keep retrying for long if the
+   * queue is full.
+   */
   stop(): void {
     this.#stopped.abort();
   }
@@ -71,7 +76,8 @@ export class SlurmClient {
   }
 
   /**
-   * Runs a tiny job that looks for a folder and tries to make a view. Returns an error if the job did not run.
+   * Runs a tiny job that looks for a folder and tries to make a view. Returns an error if the job
+   * did not run.
    * @param waitS how long the job may wait for a machine; null: as long as it takes
    */
   async probe(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
@@ -103,7 +109,8 @@ export class SlurmClient {
     args: readonly string[],
     timeoutMs = ANSWER_MS_MAX,
   ): Promise<Result<string, string>> {
-    // `scancel` is never aborted: many jobs may be cancelled at once, even while the daemon shuts down.
+    // `scancel` is never aborted: many jobs may be cancelled at once, even while the daemon shuts
+    // down.
     const stops = file === 'scancel' ? {} : { signal: this.#stopped.signal };
     const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...stops };
     const clusters = file === 'srun' ? null : optionIn(this.options, '--clusters', '-M');

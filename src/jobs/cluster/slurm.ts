@@ -39,12 +39,18 @@ import type { Machine } from './slurm-answers.ts';
 import { notSharedText, SlurmClient } from './slurm-client.ts';
 import { srunWords, type JobNeeds } from './srun-words.ts';
 
-/** How often Slurm is polled: often after a job has started or ended, and ever less often while nothing happens. */
+/**
+ * How often Slurm is polled: often after a job has started or ended, and ever less often while
+ * nothing happens.
+ */
 const POLL_MS_MIN = 2000;
 const POLL_MS_MAX = 30_000;
 const TICK_MS = 500;
 const RECHECK_MS = 60_000;
-/** srun rejects a job immediately. If srun is still running after this time, Slurm has accepted the job. */
+/**
+ * srun rejects a job immediately. If srun is still running after this time, Slurm has accepted the
+ * job.
+ */
 const ACCEPTED_AFTER_MS = 10_000;
 const START_WAIT_MS = 3000;
 const NEEDS_KEPT_MAX = 4 * SLOTS_MAX;
@@ -64,7 +70,10 @@ export interface SlurmOptions {
   readonly log: Logger;
 }
 
-/** Presents a Slurm cluster as one node: reports its machines as facts and load, and starts commands by `srun`. */
+/**
+ * Presents a Slurm cluster as one node: reports its machines as facts and load, and starts commands
+ * by `srun`.
+ */
 export class Slurm implements Launcher {
   readonly elsewhere: OtherMachines = {
     whyNoViews: () => this.#whyNoViews,
@@ -97,7 +106,10 @@ export class Slurm implements Launcher {
     this.#plain = genericLauncher([], options.home, options.login);
   }
 
-  /** Wraps this machine's probe so that it reports the cluster's size. Platform and tools remain this machine's. */
+  /**
+   * Wraps this machine's probe so that it reports the cluster's size. Platform and tools remain
+   * this machine's.
+   */
   wrapProbe(own: NodeProbe): NodeProbe {
     let timer: NodeJS.Timeout | undefined;
     const facts = (): DetectedFacts => this.#facts(own.facts());
@@ -182,7 +194,10 @@ export class Slurm implements Launcher {
     return reason === undefined ? undefined : `waits in Slurm: ${reason}`.slice(0, NAME_CHARS_MAX);
   }
 
-  /** Also cancels the job in Slurm, since an srun that is killed before its command begins leaves the job queued. */
+  /**
+   * Also cancels the job in Slurm, since an srun that is killed before its command begins leaves
+   * the job queued.
+   */
   ended(attempt: AttemptKey, outcome: Outcome): void {
     this.#waits.delete(attemptName(attempt));
     this.#pollAfterMs = POLL_MS_MIN;
@@ -213,7 +228,10 @@ export class Slurm implements Launcher {
     );
   }
 
-  /** Reports one core until Slurm has answered, so that origins still ask this node and learn why it refuses. */
+  /**
+   * Reports one core until Slurm has answered, so that origins still ask this node and learn why it
+   * refuses.
+   */
   #facts(own: DetectedFacts): DetectedFacts {
     const labels = [
       ...Object.entries(own.labels),
@@ -264,7 +282,8 @@ export class Slurm implements Launcher {
       this.#options.log.warn('no commands are taken', { trouble });
     this.#pollError = trouble;
     if (!answer.ok) {
-      // The probe job may have failed for the same reason, so it is repeated as soon as Slurm answers again.
+      // The probe job may have failed for the same reason, so it is repeated as soon as Slurm
+      // answers again.
       this.#probedMs = -Infinity;
       return;
     }
@@ -278,8 +297,9 @@ export class Slurm implements Launcher {
   }
 
   /**
-   * Checks that the cluster sees MESHWORK_HOME, and whether it allows views. Commands are accepted meanwhile and run
-   * without views. That is safe, since no command can begin on a machine that does not see the folder.
+   * Checks that the cluster sees MESHWORK_HOME, and whether it allows views. Commands are accepted
+   * meanwhile and run without views. That is safe, since no command can begin on a machine that
+   * does not see the folder.
    */
   async #probe(): Promise<void> {
     const startMs = nowMs();
@@ -321,7 +341,10 @@ export class Slurm implements Launcher {
   }
 }
 
-/** Wraps a probe so that it reports this machine as idle: commands do not run on it, so its load does not count. */
+/**
+ * Wraps a probe so that it reports this machine as idle: commands do not run on it, so its load
+ * does not count.
+ */
 export function withoutOwnLoad(own: NodeProbe): NodeProbe {
   return {
     managers: own.managers,

@@ -1,5 +1,8 @@
 // Reads and edits lists of command-line options for Slurm's `srun`.
-/** Login variables that srun reads as options. They become real options, so one list has all that a job asks for. */
+/**
+ * Login variables that srun reads as options. They become real options, so one list has all that a
+ * job asks for.
+ */
 const OPTION_BY_VARIABLE = {
   SLURM_PARTITION: '--partition',
   SLURM_CLUSTERS: '--clusters',
@@ -10,7 +13,10 @@ const OPTION_BY_VARIABLE = {
   SLURM_WCKEY: '--wckey',
 };
 
-/** Puts the options from login variables before those of the settings, so that the settings override them. */
+/**
+ * Puts the options from login variables before those of the settings, so that the settings override
+ * them.
+ */
 export const withLoginOptions = (
   login: Readonly<Record<string, string>>,
   options: readonly string[],
@@ -21,7 +27,10 @@ export const withLoginOptions = (
   ...options,
 ];
 
-/** The value of the last option of srun that has one of these names, as in `--partition=a`, `-p a` or `-pa`. */
+/**
+ * The value of the last option of srun that has one of these names, as in `--partition=a`, `-p a`
+ * or `-pa`.
+ */
 export function optionIn(
   options: readonly string[],
   long: string,

@@ -7,12 +7,18 @@ import { ONE_TASK } from './slurm-client.ts';
 import { optionIn, withoutOptions } from './srun-options.ts';
 
 const MS_PER_MINUTE = 60_000;
-/** The runner enforces time limits exactly. Slurm's limit is in whole minutes and must not expire first. */
+/**
+ * The runner enforces time limits exactly. Slurm's limit is in whole minutes and must not expire
+ * first.
+ */
 const SPARE_MINUTES = 1;
 const GPU_OPTION = /^(-G|--gpus|--tres-per-task=.*gpu)/;
 /** Options that srun refuses together with `--mem`. */
 const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
-/** Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes descriptor 3. */
+/**
+ * Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes
+ * descriptor 3.
+ */
 const SPLIT_STDERR = 'exec "$@" 3>&2 2>"$0"';
 
 export interface JobNeeds {
@@ -22,13 +28,19 @@ export interface JobNeeds {
   readonly features: readonly string[];
 }
 
-/** What applies to all jobs: the options from login and settings, and the longest time limit of the partitions. */
+/**
+ * What applies to all jobs: the options from login and settings, and the longest time limit of the
+ * partitions.
+ */
 export interface Site {
   readonly options: readonly string[];
   readonly minutesMax: number;
 }
 
-/** Returns a `--gres` option that adds one GPU to the resources in `options`, unless those already ask for GPUs. */
+/**
+ * Returns a `--gres` option that adds one GPU to the resources in `options`, unless those already
+ * ask for GPUs.
+ */
 function gpuWords(options: readonly string[]): string[] {
   const resources = (optionIn(options, '--gres')?.split(',') ?? []).filter((one) => one !== 'none');
   const hasGpus =
@@ -37,7 +49,10 @@ function gpuWords(options: readonly string[]): string[] {
   return hasGpus ? [] : [`--gres=${[...resources, 'gpu:1'].join(',')}`];
 }
 
-/** The arguments before a job's script. The job's requirements follow the site's options, so they override them. */
+/**
+ * The arguments before a job's script. The job's requirements follow the site's options, so they
+ * override them.
+ */
 export function srunWords(
   request: Launchable,
   needs: JobNeeds,
@@ -49,7 +64,8 @@ export function srunWords(
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
   const hasTime = optionIn(options, '--time', '-t') !== null;
-  // With a longer limit than its partition allows, or than the settings name, the job would wait for ever.
+  // With a longer limit than its partition allows, or than the settings name, the job would wait
+  // for ever.
   const minutesFor = (ms: number): number =>
     Math.min(minutesMax, Math.ceil(ms / MS_PER_MINUTE) + SPARE_MINUTES);
   const shell = ['/bin/sh', '-c', SPLIT_STDERR, join(folder, LAUNCH_FILES.said)];

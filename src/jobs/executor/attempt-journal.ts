@@ -1,7 +1,8 @@
-// A restarted daemon must know which attempts it gave to the runner, so that it never starts one twice. So the executor
-// writes each start and end to a journal. Ended attempts are "dropped" if they exceed `RetentionLimits`; a short entry
-// then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
-// The entry is valid until another runner process, with another id (`instance`), has replaced that runner.
+// A restarted daemon must know which attempts it gave to the runner, so that it never starts one
+// twice. So the executor writes each start and end to a journal. Ended attempts are "dropped" if
+// they exceed `RetentionLimits`; a short entry then keeps their ids. If the file was damaged, a
+// `lacking` entry says that attempts of one runner may be missing. The entry is valid until another
+// runner process, with another id (`instance`), has replaced that runner.
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type RetentionLimits } from '../rules/executor/attempt-records.ts';
@@ -14,7 +15,10 @@ import {
 import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
-/** Stores the records of the attempts that ran on this node in `MESHWORK_HOME/jobs/executor.journal`. */
+/**
+ * Stores the records of the attempts that ran on this node in
+ * `MESHWORK_HOME/jobs/executor.journal`.
+ */
 export class AttemptJournal {
   readonly records: AttemptRecords;
   /** A notice for `status` if part of the journal could not be read; otherwise null. */
@@ -49,7 +53,8 @@ export class AttemptJournal {
   }
 
   /**
-   * Writes a `lacking` entry if the journal was damaged, and forgets one that is about an earlier runner.
+   * Writes a `lacking` entry if the journal was damaged, and forgets one that is about an earlier
+   * runner.
    * @param runnerId null if there is no runner
    * @returns whether the journal has all attempts that this runner got
    */
@@ -63,13 +68,19 @@ export class AttemptJournal {
     return this.notice === null && this.#missingMarker === null;
   }
 
-  /** Rewrites the file with what is still kept. Attempts of the first release name no mesh, and get this one. */
+  /**
+   * Rewrites the file with what is still kept. Attempts of the first release name no mesh, and get
+   * this one.
+   */
   compact(mesh: MeshId): void {
     this.records.assignMissingMesh(mesh);
     this.#journal.rewrite();
   }
 
-  /** Applies an entry and writes it to the file. @returns false if the write failed, so a crash would lose it */
+  /**
+   * Applies an entry and writes it to the file.
+   * @returns false if the write failed, so a crash would lose it
+   */
   record(entry: AttemptEntry): boolean {
     this.records.apply(entry);
     return this.#journal.append(entry);

@@ -1,5 +1,6 @@
-// How a job's command appears in the audit log. `command` is always made from what this node is told to run. What the
-// origin says about the job stands apart, in `asked`, so that it can't hide anything.
+// How a job's command appears in the audit log. `command` is always made from what this node is
+// told to run. What the origin says about the job stands apart, in `asked`, so that it can't hide
+// anything.
 import { isDeepStrictEqual } from 'node:util';
 import { quoteWord, shortened } from '../../util/index.ts';
 import { COPY_ARGV, SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
@@ -31,7 +32,10 @@ function whatRuns({ command, group }: AuditedJob): Pick<AuditEntry, 'command' | 
   return own === null ? { command: textOf(command) } : { command: own, own_script: true };
 }
 
-/** Names a command that is exactly a script of this release, with all its arguments; null for any other command. */
+/**
+ * Names a command that is exactly a script of this release, with all its arguments; null for any
+ * other command.
+ */
 function ownScriptOf(command: Command): string | null {
   if (command.kind !== 'argv') return null;
   const { argv } = command;

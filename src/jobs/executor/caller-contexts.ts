@@ -1,6 +1,7 @@
-// A command should behave as in the shell where it was typed. So a job brings its submitter's "context": limits,
-// locale, shell functions, git identity, and local ports to forward to the origin. This file checks that context when a
-// slot is asked for, and applies it at the start. `differs` lists, for notices, what can't be matched.
+// A command should behave as in the shell where it was typed. So a job brings its submitter's
+// "context": limits, locale, shell functions, git identity, and local ports to forward to the
+// origin. This file checks that context when a slot is asked for, and applies it at the start.
+// `differs` lists, for notices, what can't be matched.
 import { err, type JobId, messageOf, type NodeId, ok, type Result } from '../../util/index.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
@@ -18,7 +19,10 @@ import { reportIfBlocked } from '../../platform/user-files.ts';
 import type { Verdict } from '../rules/executor/executor-state.ts';
 import type { RunEffect } from './run-request.ts';
 
-/** A check that hangs this long, more than a slow disk needs, is a final refusal. The origin asks others meanwhile. */
+/**
+ * A check that hangs this long, more than a slow disk needs, is a final refusal. The origin asks
+ * others meanwhile.
+ */
 const CHECK_BLOCKED_MS = 10_000;
 
 type Variables = ContextTarget['env'];
@@ -33,7 +37,10 @@ export class CallerContexts {
     this.#identities = new IdentityFiles(options.home.gitIdentities, options.user !== null);
   }
 
-  /** Checks a request for a slot. `from` may be this node. If the check itself fails, that counts as a refusal. */
+  /**
+   * Checks a request for a slot. `from` may be this node. If the check itself fails, that counts as
+   * a refusal.
+   */
   async verdictOn(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
     const { check, log } = this.#options;
     try {
@@ -50,7 +57,10 @@ export class CallerContexts {
     }
   }
 
-  /** Extends a verdict with the parts of the submitter's context that this node refuses or can't provide. */
+  /**
+   * Extends a verdict with the parts of the submitter's context that this node refuses or can't
+   * provide.
+   */
   async #verify(
     verdict: Verdict,
     { context, command }: JobMessageOf<'job.reserve'>,
@@ -76,7 +86,10 @@ export class CallerContexts {
     return { ...verdict, differs: differs.slice(0, SETTINGS_MAX) };
   }
 
-  /** Applies the context for a command's start. Never rejects: an error result says why the command can't start. */
+  /**
+   * Applies the context for a command's start. Never rejects: an error result says why the command
+   * can't start.
+   */
   async apply(
     { from, start }: RunEffect,
     env: Variables,
@@ -130,7 +143,10 @@ export class CallerContexts {
   }
 }
 
-/** Refuses the job if the check hangs on a file. A dry run is not repeated, so it is answered before it times out. */
+/**
+ * Refuses the job if the check hangs on a file. A dry run is not repeated, so it is answered before
+ * it times out.
+ */
 function unlessBlocked(
   check: () => Promise<Verdict>,
   reserve: JobMessageOf<'job.reserve'>,

@@ -29,13 +29,25 @@ export interface ExecutorServiceOptions extends ThisNode {
 
 /** Jobs of which an attempt runs here, or ran here and is still kept. */
 export interface ExecutorJobs {
-  /** The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt here. */
+  /**
+   * The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt
+   * here.
+   */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
-  /** When the record of a job with this id prefix was deleted; null if not known. `only`: its mesh; null: any. */
+  /**
+   * When the record of a job with this id prefix was deleted; null if not known. `only`: its mesh;
+   * null: any.
+   */
   droppedAt(prefix: string, only: MeshId | null): number | null;
-  /** Ends the job's processes, whoever its origin is. @returns false if no attempt of it runs here */
+  /**
+   * Ends the job's processes, whoever its origin is.
+   * @returns false if no attempt of it runs here
+   */
   cancel(job: JobId): boolean;
-  /** The only node that may read the output of a `--no-record` attempt: its origin. Null if every member may. */
+  /**
+   * The only node that may read the output of a `--no-record` attempt: its origin. Null if every
+   * member may.
+   */
   soleReaderOf?(key: AttemptKey): NodeId | null;
   readonly items?: Pick<GroupItems, 'outputOf'>;
 }

@@ -1,8 +1,9 @@
-// The executor's I/O. The pure `Executor` decides; this class checks requests, hands attempts to the runner, connects
-// their streams, and writes the journal and the audit log. A `durable` job runs in the background and outlives its
-// client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
-// `srun`, starts commands on another machine. `instance` is the id of the runner's process. The journal entry
-// `detached` says that a job became durable, not that a link is lost.
+// The executor's I/O. The pure `Executor` decides; this class checks requests, hands attempts to
+// the runner, connects their streams, and writes the journal and the audit log. A `durable` job
+// runs in the background and outlives its client. `workspaces` manages the trees, and a job
+// `isShipped` if it runs in one. A `launcher`, such as Slurm's `srun`, starts commands on another
+// machine. `instance` is the id of the runner's process. The journal entry `detached` says that a
+// job became durable, not that a link is lost.
 import {
   leftoverGroups,
   type JobTree,
@@ -87,15 +88,23 @@ export class ExecutorService implements ExecutorJobs {
   readonly memory: MemoryWatch;
   readonly items: GroupItems;
   readonly #options: ExecutorServiceOptions;
-  /** Keyed by attempt, since a dishonest origin could make two attempts of one job run here at once. */
+  /**
+   * Keyed by attempt, since a dishonest origin could make two attempts of one job run here at once.
+   */
   readonly #running = new Map<string, JobId>();
   readonly #streams: ExecutorStreams;
   readonly #heartbeat: RunnerHeartbeat;
   readonly #contexts: CallerContexts;
-  /** Attempts that wait for the runner to answer, each with the effects that are postponed until then. */
+  /**
+   * Attempts that wait for the runner to answer, each with the effects that are postponed until
+   * then.
+   */
   readonly #postponed = new Map<string, ExecutorEffect[]>();
   readonly #deadlines = new Map<string, Deadline>();
-  /** Attempts that this daemon killed because the runner was silent. The runner will report their ends later. */
+  /**
+   * Attempts that this daemon killed because the runner was silent. The runner will report their
+   * ends later.
+   */
   readonly #killedDirectly = new Set<string>();
   readonly #refusals: AuditedRefusals;
   #idle: (() => void)[] = [];
@@ -138,7 +147,10 @@ export class ExecutorService implements ExecutorJobs {
     });
   }
 
-  /** False with a launcher: the local processes are then the launcher's, and say nothing about the command. */
+  /**
+   * False with a launcher: the local processes are then the launcher's, and say nothing about the
+   * command.
+   */
   get #startsChildren(): boolean {
     return this.#options.launcher.elsewhere === null;
   }
@@ -154,7 +166,8 @@ export class ExecutorService implements ExecutorJobs {
 
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
     const found = [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)];
-    // An ended group is left out unless it is asked for by its full id, since its origin lists its items.
+    // An ended group is left out unless it is asked for by its full id, since its origin lists its
+    // items.
     const isListed = ({ job, end }: AttemptFacts): boolean =>
       end === null ||
       (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
@@ -188,7 +201,10 @@ export class ExecutorService implements ExecutorJobs {
     }
   }
 
-  /** Cancels an origin's jobs, waits up to FORGET_MS_MAX for them, and deletes the records and logs of ended ones. */
+  /**
+   * Cancels an origin's jobs, waits up to FORGET_MS_MAX for them, and deletes the records and logs
+   * of ended ones.
+   */
   async forget(origin: NodeId): Promise<void> {
     const { records } = this.#options.attempts;
     for (const { job, from } of records.running)
@@ -220,7 +236,10 @@ export class ExecutorService implements ExecutorJobs {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  /** Waits until nothing runs and all reachable origins have fetched their changes and acknowledged their results. */
+  /**
+   * Waits until nothing runs and all reachable origins have fetched their changes and acknowledged
+   * their results.
+   */
   async whenEndsAcked(waitMsMax: number): Promise<void> {
     const { attempts, jobLinks } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
@@ -230,12 +249,18 @@ export class ExecutorService implements ExecutorJobs {
       await pause(FORGET_CHECK_MS);
   }
 
-  /** Called when the runner has died. Does nothing while changes of its attempts are still being collected. */
+  /**
+   * Called when the runner has died. Does nothing while changes of its attempts are still being
+   * collected.
+   */
   runnerLost(message: string): void {
     if (this.#running.size === 0) this.post({ kind: 'runner_lost', message });
   }
 
-  /** Takes over what an earlier daemon left. Call this once, with the first runner, before any request is served. */
+  /**
+   * Takes over what an earlier daemon left. Call this once, with the first runner, before any
+   * request is served.
+   */
   async restore(): Promise<void> {
     const { attempts, workspaces } = this.#options;
     const runner = this.#options.runner();
@@ -258,7 +283,9 @@ export class ExecutorService implements ExecutorJobs {
     this.#options.attempts.compact(this.#options.mesh().id);
   }
 
-  /** Takes over the attempts that the runner still has. Those that are not in the journal are ended. */
+  /**
+   * Takes over the attempts that the runner still has. Those that are not in the journal are ended.
+   */
   #takeOverAttempts(runner: Runner): void {
     for (const attempt of runner.kept) {
       const key = attemptKey(attempt);
@@ -303,7 +330,10 @@ export class ExecutorService implements ExecutorJobs {
     await this.#options.attempts.close();
   }
 
-  /** Carries out an effect. If its attempt waits for the runner to answer, the effect waits too, in `#postponed`. */
+  /**
+   * Carries out an effect. If its attempt waits for the runner to answer, the effect waits too, in
+   * `#postponed`.
+   */
   #carryOut(effect: ExecutorEffect): void {
     const key = 'attach' in effect ? effect.attach : 'job' in effect ? effect : null;
     const postponed = key === null ? undefined : this.#postponed.get(attemptName(key));
@@ -348,7 +378,10 @@ export class ExecutorService implements ExecutorJobs {
     else link?.send(message);
   }
 
-  /** Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals, except of dry runs. */
+  /**
+   * Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals,
+   * except of dry runs.
+   */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     if (!reserve.dry_run) this.#heartbeat.pingAhead();
     const verdict = await this.#contexts.verdictOn(from, reserve);
@@ -368,7 +401,10 @@ export class ExecutorService implements ExecutorJobs {
     });
   }
 
-  /** Starts an attempt only once the runner answers: a silent runner might start the command much later. */
+  /**
+   * Starts an attempt only once the runner answers: a silent runner might start the command much
+   * later.
+   */
   #runWhenReady(effect: RunEffect): void {
     const { from, start, isShipped } = effect;
     const link = this.#options.jobLinks.origin(from);
@@ -392,7 +428,8 @@ export class ExecutorService implements ExecutorJobs {
         }
         for (const each of later) this.#carryOut(each);
       });
-    // `job.reserve` does not say whether a command gets stdin, so that part of the policy is checked only here.
+    // `job.reserve` does not say whether a command gets stdin, so that part of the policy is
+    // checked only here.
     const isFed = inputOf(start.spec) === 'stdin' && from !== this.#options.self();
     const denied = isFed ? whyNoInput(start.spec.command, this.#options.config.exec.deny) : null;
     if (denied !== null) {
@@ -403,7 +440,10 @@ export class ExecutorService implements ExecutorJobs {
     void this.#contexts.apply(effect, environmentOf(this.#options, effect, effect.cwd)).then(run);
   }
 
-  /** Gives an attempt to the runner once the journal has it. @returns null, or why that is impossible */
+  /**
+   * Gives an attempt to the runner once the journal has it.
+   * @returns null, or why that is impossible
+   */
   #run(effect: RunEffect, link: JobLink | null, applied: Required<Applied>): string | null {
     const { from, start, cwd, grant, isShipped } = effect;
     const { job, attempt, spec, streams } = start;
@@ -429,7 +469,8 @@ export class ExecutorService implements ExecutorJobs {
       unrecorded,
       startedAtMs: Date.now(),
     };
-    // Without this entry a restart of this daemon would end the command. A job in the background must outlive that.
+    // Without this entry a restart of this daemon would end the command. A job in the background
+    // must outlive that.
     if (!this.#record(startedEntry(entry)) && durable) {
       this.#options.attempts.records.withdraw({ job, attempt });
       return 'cannot write its journal of jobs, so it takes none that must outlive its daemon';
@@ -526,7 +567,9 @@ export class ExecutorService implements ExecutorJobs {
     this.#recordEnd(by, { ...result, changes, ...(await workspaces.changedDependencies(by)) });
   }
 
-  /** Writes an attempt's end to the journals, frees its workspace and slot, and notifies the origin. */
+  /**
+   * Writes an attempt's end to the journals, frees its workspace and slot, and notifies the origin.
+   */
   #recordEnd(by: EndedBy, result: AttemptResult): void {
     this.#running.delete(attemptName(by));
     this.#deadlines.delete(attemptName(by));
@@ -534,14 +577,18 @@ export class ExecutorService implements ExecutorJobs {
     const isKept = this.#record(endedEntry(by, result, Date.now()));
     this.#options.workspaces?.release(attemptKey(by));
     this.post({ kind: 'ended', job: by.job, attempt: by.attempt, result });
-    // The origin was told first, because it waits for the end. Acknowledging it to the runner is not urgent.
+    // The origin was told first, because it waits for the end. Acknowledging it to the runner is
+    // not urgent.
     if (isKept) this.#options.runner()?.acknowledge(attemptKey(by));
     this.#dropExpired();
     if (this.#running.size > 0) return;
     for (const settle of this.#idle.splice(0)) settle();
   }
 
-  /** Drops the attempts that are too many, too old or too large to be kept, unless the runner is being restarted. */
+  /**
+   * Drops the attempts that are too many, too old or too large to be kept, unless the runner is
+   * being restarted.
+   */
   #dropExpired(): void {
     if (this.#options.runner() === null) return;
     for (const due of this.#options.attempts.records.expired(Date.now())) this.#drop(due);
@@ -563,10 +610,12 @@ const inputOf = ({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null 
   terminal !== null ? 'terminal' : stdin ? 'stdin' : null;
 
 /**
- * After a restart, takes over the trees (`workspaces`) of running attempts, and collects the changes of ended ones.
+ * After a restart, takes over the trees (`workspaces`) of running attempts, and collects the
+ * changes of ended ones.
  * @param running the attempts that the journal lists as running
  * @param kept the attempts that the runner still has
- * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an unknown outcome
+ * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an
+ *   unknown outcome
  */
 async function takeOverWorkspaces(
   running: readonly AttemptFacts[],

@@ -1,6 +1,7 @@
-// Pipes an attempt's stdin, stdout and stderr between the runner and the origin. A `mux` carries many streams over one
-// connection, and a receiver grants credit for the bytes that it will take. If the link is lost, the attempt is
-// "parked": the runner keeps its output until the origin attaches again and says how much it has.
+// Pipes an attempt's stdin, stdout and stderr between the runner and the origin. A `mux` carries
+// many streams over one connection, and a receiver grants credit for the bytes that it will take.
+// If the link is lost, the attempt is "parked": the runner keeps its output until the origin
+// attaches again and says how much it has.
 import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
 import type { ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { RunHandlers, Runner, RunRequest } from '../../processes/index.ts';
@@ -16,9 +17,15 @@ import {
 import { AuditedRefusals, type ThisNode } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 
-/** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */
+/**
+ * How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut
+ * off.
+ */
 const CANCELLED_DRAIN_MS = 1000;
-/** While the runner restarts, `job.attach` is retried at this interval. After the last try it gets no output. */
+/**
+ * While the runner restarts, `job.attach` is retried at this interval. After the last try it gets
+ * no output.
+ */
 const RUNNER_WAIT_MS = 250;
 const RUNNER_WAITS_MAX = 40;
 export const STREAMS_IN_USE = 'the streams of the request are in use or too many';
@@ -32,9 +39,9 @@ export type ResolvedRun = Omit<
 >;
 
 /**
- * Runs an attempt and pipes its streams to the origin, if the origin reads them now. `onEnded` waits until the last
- * output byte was handed to the link, so `job.ended` never overtakes the output. An origin that stops reading blocks
- * only its own job's slot.
+ * Runs an attempt and pipes its streams to the origin, if the origin reads them now. `onEnded`
+ * waits until the last output byte was handed to the link, so `job.ended` never overtakes the
+ * output. An origin that stops reading blocks only its own job's slot.
  */
 export function runAttempt(
   origin: StreamMux,
@@ -77,7 +84,9 @@ class JoinedStreams {
   readonly #origin: StreamMux;
   readonly #runner: Runner;
   readonly #name: AttemptKey;
-  /** For each open pair of streams, the function that aborts it, by the id of the runner's stream. */
+  /**
+   * For each open pair of streams, the function that aborts it, by the id of the runner's stream.
+   */
   readonly #open = new Map<number, () => void>();
   readonly #onOutputClosed: () => void;
 
@@ -111,14 +120,20 @@ class JoinedStreams {
     this.#open.get(runnerStream)?.();
   }
 
-  /** Disconnects the attempt from its origin. A foreground job's unread output waits until the origin is back. */
+  /**
+   * Disconnects the attempt from its origin. A foreground job's unread output waits until the
+   * origin is back.
+   */
   close(): void {
     if (this.#open.size === 0) return;
     this.#runner.park(this.#name);
     for (const abort of this.#open.values()) abort();
   }
 
-  /** Connects a stream of the runner with one of the origin. If the link is lost, the runner keeps the output. */
+  /**
+   * Connects a stream of the runner with one of the origin. If the link is lost, the runner keeps
+   * the output.
+   */
   #join(
     runnerStream: number,
     from: JoinSource,
@@ -129,14 +144,16 @@ class JoinedStreams {
       this.#open.delete(runnerStream);
       onClosed?.();
     };
-    // Register the abort function first: on a dead link, `joinStreams` calls `closed` before it returns.
+    // Register the abort function first: on a dead link, `joinStreams` calls `closed` before it
+    // returns.
     this.#open.set(runnerStream, () => {
       incoming.abort();
       outgoing.abort();
       closed();
     });
     const { incoming, outgoing } = joinStreams(from, to, closed, () => {
-      // A lost link must not close the command's stdin and output, so the runner keeps them for the origin's return.
+      // A lost link must not close the command's stdin and output, so the runner keeps them for the
+      // origin's return.
       if (this.#origin.isDead) this.#runner.park(this.#name);
     });
     return incoming;
@@ -148,7 +165,10 @@ export function streamsAreFree(mux: StreamMux, streams: OriginStreams): boolean 
   return mux.canOpen(ids);
 }
 
-/** Carries a job's messages and streams to its other node: over their link or, if both are this node, in memory. */
+/**
+ * Carries a job's messages and streams to its other node: over their link or, if both are this
+ * node, in memory.
+ */
 export interface JobLink {
   readonly mux: StreamMux;
   /** Absent on the link of a node to itself. */
@@ -160,7 +180,10 @@ export interface JobLink {
 interface Attachment {
   readonly link: JobLink;
   streams: JoinedStreams | null;
-  /** True while output is sent over a resumed link. `ended`, the `job.ended` message, waits until that is done. */
+  /**
+   * True while output is sent over a resumed link. `ended`, the `job.ended` message, waits until
+   * that is done.
+   */
   isDraining: boolean;
   ended: JobMessage | null;
 }
@@ -171,7 +194,10 @@ interface Parts extends ThisNode {
   readonly accessRefusal: (origin: NodeId) => string | null;
 }
 
-/** Connects the stdin and output of each attempt on this node with its origin, over one link at a time. */
+/**
+ * Connects the stdin and output of each attempt on this node with its origin, over one link at a
+ * time.
+ */
 export class ExecutorStreams {
   readonly #node: Parts;
   readonly #post: (input: ExecutorInput) => void;
@@ -184,7 +210,10 @@ export class ExecutorStreams {
     this.#refusals = new AuditedRefusals(node.audit, nowMs);
   }
 
-  /** Runs an attempt. `onEnded` waits until its origin has been handed all of the output, or their link is gone. */
+  /**
+   * Runs an attempt. `onEnded` waits until its origin has been handed all of the output, or their
+   * link is gone.
+   */
   run(
     link: JobLink,
     runner: Runner,
@@ -197,7 +226,10 @@ export class ExecutorStreams {
     joined.streams = runAttempt(link.mux, runner, request, start, handlers);
   }
 
-  /** Joins an attempt to its origin's new link, and posts `attach_ready`. While the runner restarts, tries later. */
+  /**
+   * Joins an attempt to its origin's new link, and posts `attach_ready`. While the runner restarts,
+   * tries later.
+   */
   attach(effect: Attach, triesLeft = RUNNER_WAITS_MAX): void {
     const { streams } = effect.attach;
     const key = attemptKey(effect.attach);
@@ -231,7 +263,10 @@ export class ExecutorStreams {
     this.#attached(key);
   }
 
-  /** Resumes the streams over a new link: output from the offsets that the origin names, and stdin where it stopped. */
+  /**
+   * Resumes the streams over a new link: output from the offsets that the origin names, and stdin
+   * where it stopped.
+   */
   #resume(
     { from, attach, isRunning, isDurable }: Attach,
     streams: OriginStreams,
@@ -244,14 +279,16 @@ export class ExecutorStreams {
     });
     const joined: Attachment = { link, streams: pipes, isDraining: true, ended: null };
     this.#attachments.set(attemptName(key), joined);
-    // `holds` makes the command wait whenever this reader falls behind. Only a running foreground job does so.
+    // `holds` makes the command wait whenever this reader falls behind. Only a running foreground
+    // job does so.
     const how = {
       ...key,
       holds: isRunning && !isDurable,
       follow: true,
       window_bytes: STREAM_WINDOW_BYTES,
     };
-    // Open both streams before reading either: if the first ended at once, all output would seem to be sent.
+    // Open both streams before reading either: if the first ended at once, all output would seem to
+    // be sent.
     const stdout = pipes.joinOutput(streams.stdout, attach.window_bytes);
     const stderr = pipes.joinOutput(streams.stderr, attach.window_bytes);
     const read = (stream: 'stdout' | 'stderr', offset: number, streamId: number): void =>
@@ -273,7 +310,10 @@ export class ExecutorStreams {
     });
   }
 
-  /** Input may reach a shell, so it is refused. The job is ended: a closed stdin would pass for the whole input. */
+  /**
+   * Input may reach a shell, so it is refused. The job is ended: a closed stdin would pass for the
+   * whole input.
+   */
   #endForItsInput(key: AttemptKey, by: NodeId, refusal: string): void {
     const outcome = `its input was refused, and the job ended: this node ${refusal}`;
     this.#refusals.append(by, { event: 'refused', ...key, by, outcome });
@@ -292,7 +332,10 @@ export class ExecutorStreams {
     joined?.streams?.close();
   }
 
-  /** Sends `job.ended` after the last output that is on its way over the same link; not at all if that link is gone. */
+  /**
+   * Sends `job.ended` after the last output that is on its way over the same link; not at all if
+   * that link is gone.
+   */
   sendEnded(link: JobLink | null, message: JobMessageOf<'job.ended'>): void {
     const joined = this.#attachments.get(attemptName(message));
     if (joined?.isDraining === true) {

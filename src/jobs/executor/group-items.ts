@@ -19,7 +19,9 @@ export const OUTCOME_CHARS_MAX = 200;
 
 export type EndedBy = AttemptKey & { readonly by: NodeId };
 
-/** Where the output of an item lies in the log of its group. `until` is absent for the last item. */
+/**
+ * Where the output of an item lies in the log of its group. `until` is absent for the last item.
+ */
 export interface ItemOutput {
   readonly job: JobId;
   readonly from: number;
@@ -43,7 +45,10 @@ export function groupRefusals(
 /** A request to the runner has at most 1 MiB, and must also carry the environment. */
 const ITEMS_BYTES_MAX = 256 * 1024;
 
-/** Builds a group's part of the runner's request. The client resubmits items that don't fit, as unstarted ones. */
+/**
+ * Builds a group's part of the runner's request. The client resubmits items that don't fit, as
+ * unstarted ones.
+ */
 export function groupRequest(
   group: Group,
   wrap: (item: Command) => Command,
@@ -71,10 +76,16 @@ const endEntry = (by: EndedBy, { outcome, duration_ms: ms }: ItemEnd): AuditEntr
   duration_ms: Math.round(ms),
 });
 
-/** Tracks the items of groups (batch commands that share one job). The journal records only the groups. */
+/**
+ * Tracks the items of groups (batch commands that share one job). The journal records only the
+ * groups.
+ */
 export class GroupItems {
   readonly #records: AttemptRecords;
-  /** For each running group, the audit fields of its items' starts. Unknown for groups of an earlier daemon. */
+  /**
+   * For each running group, the audit fields of its items' starts. Unknown for groups of an earlier
+   * daemon.
+   */
   readonly #starts = new Map<string, readonly Start[]>();
   /** For each group whose last item is running, the results of the items before that one. */
   readonly #ended = new Map<string, readonly ItemEnd[]>();
@@ -92,7 +103,10 @@ export class GroupItems {
     this.#ended.set(attemptName(key), ended);
   }
 
-  /** Call this at the end of any attempt. @returns its entries for the audit log, with those of each item */
+  /**
+   * Call this at the end of any attempt.
+   * @returns its entries for the audit log, with those of each item
+   */
   ended(by: EndedBy, result: RunResult): AuditEntry[] {
     const starts = this.#starts.get(attemptName(by));
     this.#starts.delete(attemptName(by));
@@ -104,7 +118,10 @@ export class GroupItems {
     return [...items, endEntry(by, result)];
   }
 
-  /** Describes the item with this full id like an attempt, showing its group's command. Empty if it is unknown. */
+  /**
+   * Describes the item with this full id like an attempt, showing its group's command. Empty if it
+   * is unknown.
+   */
   factsOf(job: string): AttemptFacts[] {
     const { group, items } = (isJobId(job) ? this.#find(job) : null) ?? {};
     if (group === undefined || !isJobId(job)) return [];
@@ -114,7 +131,10 @@ export class GroupItems {
     return [{ ...group, job, end: { atMs: group.startedAtMs, acked: true, ...group.end, result } }];
   }
 
-  /** Where an item's output lies in its group's log. Null if the job is not an item that has started here. */
+  /**
+   * Where an item's output lies in its group's log. Null if the job is not an item that has started
+   * here.
+   */
   outputOf(job: JobId, stream: LogStream): ItemOutput | null {
     const found = this.#find(job);
     if (found === null) return null;

@@ -1,6 +1,6 @@
-// Checks a request for a slot (`job.reserve`) against this node: trust, the `exec.*` policy, tools and the directory.
-// An `explicit` request comes from a user who named this node; settings that differ then give a notice (`differs`), not
-// a refusal. With `workspace`, the job runs in a tree.
+// Checks a request for a slot (`job.reserve`) against this node: trust, the `exec.*` policy, tools
+// and the directory. An `explicit` request comes from a user who named this node; settings that
+// differ then give a notice (`differs`), not a refusal. With `workspace`, the job runs in a tree.
 import { relative } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
@@ -24,7 +24,10 @@ export interface JobCheckContext extends ThisNode {
   readonly directories: LocalDirectories;
 }
 
-/** Checks whether an origin may run a command here, and in which directory. The policy binds only other nodes. */
+/**
+ * Checks whether an origin may run a command here, and in which directory. The policy binds only
+ * other nodes.
+ */
 export async function checkJob(
   context: JobCheckContext,
   from: NodeId,
@@ -41,7 +44,8 @@ export async function checkJob(
         reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }],
       };
     }
-    // Return at once, so that an origin that may not submit here learns nothing else about this machine.
+    // Return at once, so that an origin that may not submit here learns nothing else about this
+    // machine.
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
@@ -85,7 +89,8 @@ export async function checkJob(
     toolsFound,
     differs: differs.map((text) => `${text}: ${SETTINGS_REMEDY}`.slice(0, REASON_CHARS_MAX)),
   };
-  // `exec.cwd_root` does not apply to workspaces: they are made for jobs and contain nothing of this machine.
+  // `exec.cwd_root` does not apply to workspaces: they are made for jobs and contain nothing of
+  // this machine.
   if (reserve.workspace && !isLocal)
     return reasons.length > 0 ? { ok: false, reasons } : { ok: true, cwd: '', ...found };
   const directory = await context.directories.resolve(reserve.cwd, !isLocal && reserve.explicit);
@@ -104,8 +109,9 @@ export async function checkJob(
 }
 
 /**
- * Why a node may not type into a job here, or stop it; null if it may. Keystrokes may reach a shell, so the node needs
- * the right to run any command here. The job's origin needs only the right to run that job.
+ * Why a node may not type into a job here, or stop it; null if it may. Keystrokes may reach a
+ * shell, so the node needs the right to run any command here. The job's origin needs only the right
+ * to run that job.
  */
 export function steeringRefusal(context: ThisNode, from: NodeId, origin: NodeId): string | null {
   if (from === context.self()) return null;
@@ -117,14 +123,18 @@ export function steeringRefusal(context: ThisNode, from: NodeId, origin: NodeId)
   );
 }
 
-/** Why this node takes no jobs of that origin, by its own settings and its own verified trust set; null if it does. */
+/**
+ * Why this node takes no jobs of that origin, by its own settings and its own verified trust set;
+ * null if it does.
+ */
 function whyNotAccepted(context: ThisNode, from: NodeId): Reason | null {
   const { trust, submitOnly } = context.mesh();
   const { accept } = context.config.exec;
   const roles = trust.members.get(from)?.roles ?? [];
   if (!roles.includes('submit'))
     return { code: 'not_accepted', text: 'does not let this origin submit (no role submit)' };
-  // The user's `--submit-only` on this node wins: a role that an admin grants later must not overrule it.
+  // The user's `--submit-only` on this node wins: a role that an admin grants later must not
+  // overrule it.
   if (submitOnly || trust.members.get(context.self())?.roles.includes('run') !== true) {
     return {
       code: 'not_accepted',

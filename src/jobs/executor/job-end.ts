@@ -64,7 +64,10 @@ function exitCodeOfSignal(signal: string): number | null {
   return number === undefined ? null : 128 + number;
 }
 
-/** Builds job records from what the executor knows. The origin's records are more complete, and are preferred. */
+/**
+ * Builds job records from what the executor knows. The origin's records are more complete, and are
+ * preferred.
+ */
 export function recordsOfAttempts(attempts: readonly AttemptFacts[], node: ThisNode): JobRecord[] {
   // A later attempt of a job replaces the earlier one.
   const newest = new Map(attempts.map((attempt) => [attempt.job, attempt]));

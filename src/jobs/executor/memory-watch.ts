@@ -26,7 +26,9 @@ interface Watched extends AttemptKey {
   peakBytes: number | null;
 }
 
-/** Measures about every second how much memory each command here takes, with all of its processes. */
+/**
+ * Measures about every second how much memory each command here takes, with all of its processes.
+ */
 export class MemoryWatch {
   readonly #log: Logger;
   readonly #watched = new Map<string, Watched>();
@@ -36,7 +38,10 @@ export class MemoryWatch {
     this.#log = log;
   }
 
-  /** Starts measuring. @param leaderPid the pid of the attempt's first process; null if an earlier daemon started it */
+  /**
+   * Starts measuring.
+   * @param leaderPid the pid of the attempt's first process; null if an earlier daemon started it
+   */
   started(attempt: AttemptKey, leaderPid: number | null): void {
     const fresh = {
       startedMs: performance.now(),
@@ -48,7 +53,10 @@ export class MemoryWatch {
     if (!this.#isScanning) this.#scanIn(SCAN_MS_MIN);
   }
 
-  /** Follows a group to its next item, since each item is the leader of a process session of its own. */
+  /**
+   * Follows a group to its next item, since each item is the leader of a process session of its
+   * own.
+   */
   leaderChanged(attempt: AttemptKey, leaderPid: number): void {
     const watched = this.#watched.get(attemptName(attempt));
     if (watched !== undefined) watched.leaderPid = leaderPid;
@@ -64,7 +72,10 @@ export class MemoryWatch {
     return this.#watched.get(attemptName(attempt));
   }
 
-  /** Stops measuring. @returns the peak in bytes; null for very short commands and those of an earlier daemon */
+  /**
+   * Stops measuring.
+   * @returns the peak in bytes; null for very short commands and those of an earlier daemon
+   */
   ended(attempt: AttemptKey): number | null {
     const name = attemptName(attempt);
     const peakBytes = this.#watched.get(name)?.peakBytes ?? null;
@@ -97,7 +108,8 @@ export class MemoryWatch {
 
   #updateMemory({ rows: table, bytesOf }: ProcessTable): void {
     for (const watched of this.#watched.values()) {
-      // Each command leads a session. Its processes inherit a variable that names the attempt: the "cookie".
+      // Each command leads a session. Its processes inherit a variable that names the attempt: the
+      // "cookie".
       watched.leaderPid ??=
         table.find(({ pid }) => carriesCookie(environmentOf(pid), watched))?.sid ?? null;
       if (watched.leaderPid === null) continue;

@@ -1,6 +1,7 @@
-// Builds the request by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
-// one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
-// `keeps_leftovers` spares the processes that the command leaves running; an `unrecorded` shell gets no log.
+// Builds the request by which the runner starts an attempt. If the job runs in a tree
+// (`isShipped`), or is submitted by one that does, its `place` wraps the command so that it enters
+// the view and sees the project at the origin's path. `keeps_leftovers` spares the processes that
+// the command leaves running; an `unrecorded` shell gets no log.
 import {
   droppedByShell,
   isDyldVariable,
@@ -19,7 +20,8 @@ import type { ResolvedRun } from './executor-streams.ts';
 export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
 
 /**
- * Describes an attempt to the runner. All options of `Execution` are copied, so a new option needs no change here.
+ * Describes an attempt to the runner. All options of `Execution` are copied, so a new option needs
+ * no change here.
  * @param applied the parts of the caller's context that the command gets
  */
 export function runRequestOf(
@@ -62,7 +64,10 @@ export function runRequestOf(
   };
 }
 
-/** A job's environment: the submitter's for a local job of the same account, else one based on a login shell's. */
+/**
+ * A job's environment: the submitter's for a local job of the same account, else one based on a
+ * login shell's.
+ */
 export function environmentOf(
   node: ExecutorServiceOptions,
   { from, start }: RunEffect,
@@ -83,7 +88,8 @@ export function environmentOf(
 
 /**
  * Wraps a command in a shell that sets its limits, so that they apply to nothing but the command.
- * @param passesShell the command starts through a view's shell, which may drop exported functions: they are set again
+ * @param passesShell the command starts through a view's shell, which may drop exported functions:
+ *   they are set again
  */
 function withContext(
   command: Command,

@@ -4,15 +4,22 @@ import type { Runner } from '../../processes/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 
 const BEAT_MS = 1000;
-/** After so many beats without an answer, the runner counts as silent. A runner that is only busy answers sooner. */
+/**
+ * After so many beats without an answer, the runner counts as silent. A runner that is only busy
+ * answers sooner.
+ */
 const SILENT_BEATS = 5;
-/** How long an answer to `pingAhead` stays valid: the usual time from `job.reserve` to `job.start` without a sync. */
+/**
+ * How long an answer to `pingAhead` stays valid: the usual time from `job.reserve` to `job.start`
+ * without a sync.
+ */
 const FRESH_MS = 50;
 const DUMMY_ATTEMPT: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 };
 
 /**
- * Pings the runner, since its connection stays open even if it is stopped or blocked on a hanging disk.
- * Counts beats, not time, so that a pause of this daemon itself does not look like a silent runner.
+ * Pings the runner, since its connection stays open even if it is stopped or blocked on a hanging
+ * disk. Counts beats, not time, so that a pause of this daemon itself does not look like a silent
+ * runner.
  */
 export class RunnerHeartbeat {
   readonly #runner: () => Runner | null;
@@ -35,11 +42,15 @@ export class RunnerHeartbeat {
     return this.#beats < SILENT_BEATS;
   }
 
-  /** Pings the runner in advance when a job is about to start, so that `whenAnswered` need not wait then. */
+  /**
+   * Pings the runner in advance when a job is about to start, so that `whenAnswered` need not wait
+   * then.
+   */
   pingAhead(): void {
     const heardAtMs = this.#runner()?.receivedAtMs ?? Number.NEGATIVE_INFINITY;
     if (this.#pinged === null && nowMs() - heardAtMs < FRESH_MS / 2) {
-      // Any recent message of the runner counts as an answer. In a batch, that saves two messages per job.
+      // Any recent message of the runner counts as an answer. In a batch, that saves two messages
+      // per job.
       this.#freshUntilMs = heardAtMs + FRESH_MS;
       return;
     }
@@ -47,7 +58,10 @@ export class RunnerHeartbeat {
     this.#ping();
   }
 
-  /** Calls back with true once the runner answers (at once if it just has), or with false if it stays silent. */
+  /**
+   * Calls back with true once the runner answers (at once if it just has), or with false if it
+   * stays silent.
+   */
   whenAnswered(callback: (answers: boolean) => void): void {
     if (!this.isResponsive) return callback(false);
     if (this.#pinged === null && nowMs() < this.#freshUntilMs) return callback(true);
@@ -69,7 +83,8 @@ export class RunnerHeartbeat {
     if (runner === null) return this.#settle();
     if (this.#pinged === runner) return;
     this.#pinged = runner;
-    // The ping is a request about an attempt that does not exist: runners of all versions answer it, and do nothing.
+    // The ping is a request about an attempt that does not exist: runners of all versions answer
+    // it, and do nothing.
     runner.resumeStdin(DUMMY_ATTEMPT, runner.mux.nextId(), () => {
       const wasSilent = !this.isResponsive;
       this.#pinged = null;

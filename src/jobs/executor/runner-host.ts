@@ -30,14 +30,18 @@ export class RunnerHost {
   }
 
   /**
-   * Connects to an earlier daemon's runner, or starts one. The caller must then adopt or cancel the attempts that the
-   * runner still has (`runner.kept`). @throws MeshError
+   * Connects to an earlier daemon's runner, or starts one. The caller must then adopt or cancel the
+   * attempts that the runner still has (`runner.kept`).
+   * @throws MeshError
    */
   async start(): Promise<void> {
     await this.#connect();
   }
 
-  /** Connects to a runner or starts one, and another if it dies. Null if this host was stopped meanwhile. */
+  /**
+   * Connects to a runner or starts one, and another if it dies. Null if this host was stopped
+   * meanwhile.
+   */
   async #connect(): Promise<Runner | null> {
     const { log, home, runnerPath, config, timings: patience } = this.#options;
     const logBytesMax = config.jobs.output_max_bytes;
@@ -80,7 +84,8 @@ export class RunnerHost {
   async #replaceRunner(): Promise<void> {
     try {
       const runner = await this.#connect();
-      // The new runner inherits the attempts of the dead one, whose ends have been reported already.
+      // The new runner inherits the attempts of the dead one, whose ends have been reported
+      // already.
       for (const name of runner?.kept ?? []) {
         runner?.adopt(name, {
           onStarted: () => undefined,

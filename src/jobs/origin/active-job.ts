@@ -1,4 +1,5 @@
-// The origin's in-memory state of an unfinished job, and the options of the classes that share this state.
+// The origin's in-memory state of an unfinished job, and the options of the classes that share this
+// state.
 import type { JobId, NodeId } from '../../util/index.ts';
 import type {
   AttemptPlace,
@@ -35,7 +36,10 @@ export interface ProjectSync {
     JobEnds,
     'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'
   >;
-  /** Called when the job has finished and its journal says so. @param ranOn the node that ran it; null if none did */
+  /**
+   * Called when the job has finished and its journal says so.
+   * @param ranOn the node that ran it; null if none did
+   */
   finished(job: JobId, ranOn: NodeId | null): void;
 }
 
@@ -44,7 +48,10 @@ export interface OriginServiceOptions extends ThisNode {
   readonly store: JobStore;
   readonly jobLinks: Pick<JobLinks, 'executor'>;
   readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
-  /** Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't be placed. */
+  /**
+   * Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't
+   * be placed.
+   */
   readonly prepare: (
     job: JobId,
     spec: JobSpec,
@@ -66,7 +73,10 @@ export interface OriginServiceOptions extends ThisNode {
 export interface OriginParts extends OriginServiceOptions {
   readonly jobs: Map<JobId, ActiveJob>;
   readonly post: (input: OriginInput) => void;
-  /** True once this daemon is ending: whatever is not in the journal by then is left to the next daemon. */
+  /**
+   * True once this daemon is ending: whatever is not in the journal by then is left to the next
+   * daemon.
+   */
   readonly isReleased: () => boolean;
   readonly answerWaits: (job: JobId) => void;
 }
@@ -103,22 +113,39 @@ export interface SentAttempt {
 
 /** How far an unfinished job has come, with the facts that exist only in that stage. */
 export type JobStage =
-  /** The job is in the journal. If it is cancelled now, it is ended just before it would be examined. */
+  /**
+   * The job is in the journal. If it is cancelled now, it is ended just before it would be
+   * examined.
+   */
   | { readonly at: 'accepted' }
-  /** The command and the project are being examined. If the job is cancelled now, it ends at once. */
+  /**
+   * The command and the project are being examined. If the job is cancelled now, it ends at once.
+   */
   | { readonly at: 'reading'; readonly waitsFor?: string }
   | {
       readonly at: 'scheduled';
-      /** The problem with the project's files that makes automatic routing keep the job here; null if there is none. */
+      /**
+       * The problem with the project's files that makes automatic routing keep the job here; null
+       * if there is none.
+       */
       readonly staysHere: StaysHere | null;
       readonly context: JobContext | undefined;
-      /** The attempt that the streams belong to; null if there is none, or if the link to its node is down. */
+      /**
+       * The attempt that the streams belong to; null if there is none, or if the link to its node
+       * is down.
+       */
       sent: SentAttempt | null;
       syncNotices: readonly string[];
-      /** Which of the submitter's variables the command got; null if it got all, or has not been sent yet. */
+      /**
+       * Which of the submitter's variables the command got; null if it got all, or has not been
+       * sent yet.
+       */
       passed: SentEnvironment | null;
     }
-  /** The command has ended, and its changes are being brought back. `reported` is the record shown until then. */
+  /**
+   * The command has ended, and its changes are being brought back. `reported` is the record shown
+   * until then.
+   */
   | {
       readonly at: 'returning';
       readonly reported: JobRecord;
@@ -135,32 +162,50 @@ interface JobClient {
 
 export interface ActiveJob {
   readonly job: JobId;
-  /** The journal entry as of the submission, or as of this daemon's start if an earlier daemon accepted the job. */
+  /**
+   * The journal entry as of the submission, or as of this daemon's start if an earlier daemon
+   * accepted the job.
+   */
   readonly entry: OpenEntry;
   /** `durable` becomes true when the client detaches; `terminal` has the client's present size. */
   spec: JobSpec;
   /** The submitter's environment; null if the submitter did not send it. */
   readonly environment: ClientEnvironment | null;
-  /** The submitter's PWD, once it is known to name the job's directory, maybe through links; else null. */
+  /**
+   * The submitter's PWD, once it is known to name the job's directory, maybe through links; else
+   * null.
+   */
   shownCwd: string | null;
   /** Null if nobody waits for the answer, or after it was given. */
   client: JobClient | null;
   /** Null if nobody reads the output here. */
   streams: OriginStreams | null;
-  /** Set once the job is to end. `lostBecause` says why this node ends it; null if its client cancelled it. */
+  /**
+   * Set once the job is to end. `lostBecause` says why this node ends it; null if its client
+   * cancelled it.
+   */
   end: { readonly lostBecause: string | null } | null;
   /** The first signal when the job is ended; null: SIGTERM. */
   stopSignal: StopSignal | null;
   /** For a group whose last item is still running: that item's index in the group. */
   lastItem?: number;
-  /** How long the executor was asked to wait if the link is lost; absent if its own `jobs.reconnect_s` applies. */
+  /**
+   * How long the executor was asked to wait if the link is lost; absent if its own
+   * `jobs.reconnect_s` applies.
+   */
   longWaitMs?: number | undefined;
-  /** The ports of localhost that the command names, and on which nothing listened here when it was examined. */
+  /**
+   * The ports of localhost that the command names, and on which nothing listened here when it was
+   * examined.
+   */
   silentPorts?: readonly NamedPort[] | undefined;
   /** Explains the present attempt's troubles with ports; absent if no attempt is under way. */
   portAdvice?: { readonly taken: TakenPorts; readonly late: LateServers } | undefined;
   notices: readonly string[];
-  /** The latest notices of `notifyFollowers`. They are shown while the job is unfinished, and are not in its result. */
+  /**
+   * The latest notices of `notifyFollowers`. They are shown while the job is unfinished, and are
+   * not in its result.
+   */
   news: readonly string[];
   stage: JobStage;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
@@ -188,7 +233,10 @@ export const activeJobOf = (
   steps,
 });
 
-/** Marks a job to be ended; the first reason wins. @param lostBecause null if its client cancelled it */
+/**
+ * Marks a job to be ended; the first reason wins.
+ * @param lostBecause null if its client cancelled it
+ */
 export function markToEnd(active: ActiveJob, lostBecause: string | null): void {
   active.end ??= { lostBecause };
 }
@@ -213,14 +261,20 @@ export function placeEntryOf(place: AttemptPlace): PlaceEntry {
   return { node, name, lease, instance, cwd, route: route.slice(0, 8192), tools, sync_ms: syncMs };
 }
 
-/** Restores a place from the journal. `reservedAtMs` is 0, since it was a time on an earlier daemon's clock. */
+/**
+ * Restores a place from the journal. `reservedAtMs` is 0, since it was a time on an earlier
+ * daemon's clock.
+ */
 export const placeOf = ({ sync_ms: syncMs, ...entry }: PlaceEntry): AttemptPlace => ({
   ...entry,
   reservedAtMs: 0,
   syncMs,
 });
 
-/** An attempt with an unknown end, from its journal entry. If it is `unwanted`, it is ended once its node is back. */
+/**
+ * An attempt with an unknown end, from its journal entry. If it is `unwanted`, it is ended once its
+ * node is back.
+ */
 export const unresolvedOf = ({
   job,
   attempt,

@@ -1,4 +1,5 @@
-// Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has ended.
+// Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has
+// ended.
 import { type JobId, MeshError, cliCommand } from '../../util/index.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -61,9 +62,10 @@ function viewOf(
 }
 
 /**
- * Sends a notice to all who follow an unfinished job: to its client as an event, and to `logs -f`, `attach`,
- * `job_output` and the page through its record. Those readers tell notices apart by text, so a repeated one gets the
- * time of day. A notice that also belongs in the result must be added to `active.notices` as well.
+ * Sends a notice to all who follow an unfinished job: to its client as an event, and to `logs -f`,
+ * `attach`, `job_output` and the page through its record. Those readers tell notices apart by text,
+ * so a repeated one gets the time of day. A notice that also belongs in the result must be added to
+ * `active.notices` as well.
  */
 export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, text: string): void {
   const isRepeated = active.news.some((one) => one.startsWith(text));
@@ -72,16 +74,20 @@ export function notifyFollowers(node: OriginServiceOptions, active: ActiveJob, t
     : text;
   if (active.news.includes(notice)) return;
   active.news = [...active.news, notice].slice(-NEWS_MAX);
-  // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it must be true.
+  // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it
+  // must be true.
   const { state, executed_on: name } = recordOfActive(node, active);
   if (state !== 'finished')
     active.client?.onEvent({ kind: 'state', state, node: name, detail: notice, notice });
 }
 
-/** Answers the client's `submit` with the job's current state. The client gets no further events. */
+/**
+ * Answers the client's `submit` with the job's current state. The client gets no further events.
+ */
 export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
   const { stage } = active;
-  // The job has not been sent, so the client would miss the notice about its tunnels `back` to servers here.
+  // The job has not been sent, so the client would miss the notice about its tunnels `back` to
+  // servers here.
   const back =
     stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
   const run = runObjectOf(recordOfActive(node, active));
@@ -91,7 +97,10 @@ export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob):
   active.client = null;
 }
 
-/** For a background job: waits while nodes are asked for a slot, so that the client learns whether it got one. */
+/**
+ * For a background job: waits while nodes are asked for a slot, so that the client learns whether
+ * it got one.
+ */
 export async function waitForFirstAnswer(
   origin: Origin,
   active: ActiveJob,

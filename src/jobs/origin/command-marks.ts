@@ -1,5 +1,6 @@
-// No built-in list knows all commands that need this machine. So a command gets a "mark", which keeps it here, once it
-// has failed on another node and then passed here on the same files, or once it has left processes running there.
+// No built-in list knows all commands that need this machine. So a command gets a "mark", which
+// keeps it here, once it has failed on another node and then passed here on the same files, or once
+// it has left processes running there.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
@@ -69,14 +70,20 @@ export class CommandMarks {
     this.#writeFailedList();
   }
 
-  /** Notes whether the sources are as at the failure. Call it before a local run, which may change them itself. */
+  /**
+   * Notes whether the sources are as at the failure. Call it before a local run, which may change
+   * them itself.
+   */
   async onBeginsHere(spec: JobSpec): Promise<void> {
     const failure = this.#failures.get(this.#options.history.idOf(spec));
     if (failure?.stamp != null)
       failure.isTried = failure.stamp === (await this.#options.projects.stampOf(spec));
   }
 
-  /** Forgets the command's failure. @returns a notice if the command got a mark */
+  /**
+   * Forgets the command's failure.
+   * @returns a notice if the command got a mark
+   */
   onEnded(spec: JobSpec, hasPassedHere: boolean): string[] {
     const id = this.#options.history.idOf(spec);
     const failure = this.#failures.get(id);
@@ -87,7 +94,10 @@ export class CommandMarks {
     return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
   }
 
-  /** Marks a command that left processes running on another node. @returns the notice for the user */
+  /**
+   * Marks a command that left processes running on another node.
+   * @returns the notice for the user
+   */
   onLeftRunning(spec: JobSpec, node: string): string[] {
     return this.#mark(
       this.#options.history.idOf(spec),
@@ -116,7 +126,10 @@ export class CommandMarks {
     return [`${why}, so it stays here from now on`];
   }
 
-  /** Lists the failed commands in a file. With MESHWORK=off, shims and hooks hand only those to meshwork. */
+  /**
+   * Lists the failed commands in a file. With MESHWORK=off, shims and hooks hand only those to
+   * meshwork.
+   */
   #writeFailedList(): void {
     const path = join(this.#options.home.shims, 'failed');
     this.#writeOrWarn(() => {

@@ -1,4 +1,5 @@
-// What is shown of the jobs of an earlier daemon. Their times come from the journal and the wall clock.
+// What is shown of the jobs of an earlier daemon. Their times come from the journal and the wall
+// clock.
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import type { JobView } from '../rules/scheduling/origin-job.ts';
@@ -9,7 +10,10 @@ import { runTimeMs } from './job-records.ts';
 export const queueMsOf = (entry: OpenEntry): number =>
   entry.place === null ? Math.max(0, Date.now() - entry.submitted_ms) : entry.queue_ms;
 
-/** Stands in for the scheduler's view of a job that it has not been given yet. @param nowMs on the monotonic clock */
+/**
+ * Stands in for the scheduler's view of a job that it has not been given yet.
+ * @param nowMs on the monotonic clock
+ */
 export function viewFromJournal(entry: OpenEntry, detail: string, nowMs: number): JobView {
   const { spec, place, attempt, reruns } = entry;
   return {
@@ -29,8 +33,9 @@ export function viewFromJournal(entry: OpenEntry, detail: string, nowMs: number)
 }
 
 /**
- * Gives an attempt that an earlier daemon has started its whole running time. The scheduler counts from this daemon's
- * start, so that no deadline has passed before the attempt's node could be asked.
+ * Gives an attempt that an earlier daemon has started its whole running time. The scheduler counts
+ * from this daemon's start, so that no deadline has passed before the attempt's node could be
+ * asked.
  * @param entry as this daemon found it in the journal
  */
 export function withEarlierRunTime(record: JobRecord, entry: OpenEntry): JobRecord {

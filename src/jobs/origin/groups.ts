@@ -1,4 +1,7 @@
-/** A group is several commands of a batch that run as one job. Each item that has run gets a record of its own. */
+/**
+ * A group is several commands of a batch that run as one job. Each item that has run gets a record
+ * of its own.
+ */
 import { type JobId, MeshError } from '../../util/index.ts';
 import {
   GROUP_ITEMS_MAX,
@@ -26,7 +29,10 @@ import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
 
-/** Gives a group its id and one command line for placement. Other jobs are returned unchanged. @throws MeshError */
+/**
+ * Gives a group its id and one command line for placement. Other jobs are returned unchanged.
+ * @throws MeshError
+ */
 export function asSubmitted(
   job: JobId,
   spec: JobSpec,
@@ -54,13 +60,16 @@ export function itemOf(group: ActiveJob, index: number): ActiveJob {
   return { ...group, job: itemIdOf(group.job, index), spec: { ...spec, command }, streams: null };
 }
 
-/** The items of a group that have started; null if unknown. A runner of an earlier release starts none. */
+/**
+ * The items of a group that have started; null if unknown. A runner of an earlier release starts
+ * none.
+ */
 export const begunItems = ({ ended }: EndedResult): readonly ItemEnd[] | null =>
   ended.items ?? (ended.outcome.kind === 'unknown' || ended.lost === true ? null : []);
 
 /**
- * The result of each item that has started. Facts that are known only for the whole attempt go to the last item. If the
- * executor's disk lost output, any item may be affected.
+ * The result of each item that has started. Facts that are known only for the whole attempt go to
+ * the last item. If the executor's disk lost output, any item may be affected.
  */
 export function itemResults(
   group: EndedResult,
@@ -75,7 +84,10 @@ export function itemResults(
   });
 }
 
-/** Makes a provisional result for a group whose last item still runs. Returns null if the group has no node yet. */
+/**
+ * Makes a provisional result for a group whose last item still runs. Returns null if the group has
+ * no node yet.
+ */
 export function resultSoFar(job: JobId, view: JobView | null): EndedResult | null {
   if (view?.place == null) return null;
   const { place, attempt, route, automatic, reruns, syncMs, submittedAtMs } = view;
@@ -90,7 +102,10 @@ export function resultSoFar(job: JobId, view: JobView | null): EndedResult | nul
   return { kind: 'ended', place, ended, attempts: attempt, ...times, route, automatic, reruns };
 }
 
-/** The outcome that decides if a group's changes come home. Its items share a tree: all do if one ended by itself. */
+/**
+ * The outcome that decides if a group's changes come home. Its items share a tree: all do if one
+ * ended by itself.
+ */
 export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefined {
   const whole = items.map(({ outcome }) => outcome).filter(endedByItself);
   return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];
@@ -106,7 +121,10 @@ export function withChanges(
 
 type Sized = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
 
-/** The event that tells a client that exactly `count` items have started. The last one has the remaining output. */
+/**
+ * The event that tells a client that exactly `count` items have started. The last one has the
+ * remaining output.
+ */
 export const begunEvent = (
   count: number,
   items: readonly Sized[],
@@ -118,7 +136,10 @@ export const begunEvent = (
     .map((item) => [item.stdout_bytes, item.stderr_bytes]),
 });
 
-/** Repeats the events of an ended group for a client that reconnects. Other jobs have no such events. */
+/**
+ * Repeats the events of an ended group for a client that reconnects. Other jobs have no such
+ * events.
+ */
 export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord>): GroupEvent[] {
   const group = finished.get(job);
   if (group?.group !== job) return [];

@@ -40,7 +40,10 @@ export interface HistoryJob {
   readonly cwd: { readonly path: string };
 }
 
-/** Stores the durations and memory peaks of earlier commands in `jobs/history.json`, by hashes of the commands. */
+/**
+ * Stores the durations and memory peaks of earlier commands in `jobs/history.json`, by hashes of
+ * the commands.
+ */
 export class HistoryStore {
   readonly #path: string;
   readonly #self: () => NodeId;
@@ -53,7 +56,10 @@ export class HistoryStore {
   #writing: Promise<void> = Promise.resolve();
   #isFailing = false;
 
-  /** Starts empty if the file is unusable. @param self returns this node's id; the constructor does not call it */
+  /**
+   * Starts empty if the file is unusable.
+   * @param self returns this node's id; the constructor does not call it
+   */
   constructor(path: string, self: () => NodeId, log: Logger) {
     this.#path = path;
     this.#self = self;
@@ -64,8 +70,10 @@ export class HistoryStore {
   }
 
   /**
-   * Records a job's memory peak and duration. Durations of failed or interactive jobs say little, and are skipped.
-   * @param loadFactor how many times longer its node's load made it. It is taken out, since estimates add the load anew
+   * Records a job's memory peak and duration. Durations of failed or interactive jobs say little,
+   * and are skipped.
+   * @param loadFactor how many times longer its node's load made it. It is taken out, since
+   *   estimates add the load anew
    */
   onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean, loadFactor = 1): void {
     const { reason, return_code: code, executed_on_id: node, duration_ms: durationMs } = record;
@@ -93,10 +101,15 @@ export class HistoryStore {
     await this.#places.load(cwd);
   }
 
-  /** The top of the work tree in which a directory lies; the directory itself outside of any project. */
+  /**
+   * The top of the work tree in which a directory lies; the directory itself outside of any
+   * project.
+   */
   readonly projectOf = (cwd: string): string => this.#places.at(cwd).root;
 
-  /** The id of a command within its project, which is the same in all work trees of a repository. */
+  /**
+   * The id of a command within its project, which is the same in all work trees of a repository.
+   */
   idOf({ cwd, command }: Pick<JobSpec, 'cwd' | 'command'>): string {
     return this.#keyOf(cwd, command).exact;
   }
@@ -111,7 +124,10 @@ export class HistoryStore {
     return this.#secondsHere(this.#keyOf(cwd, command));
   }
 
-  /** How many seconds the longest of the command's kept runs took, on any node; null if it has too few. */
+  /**
+   * How many seconds the longest of the command's kept runs took, on any node; null if it has too
+   * few.
+   */
   longestS(cwd: string, command: Command): number | null {
     return this.#history.longestS(this.#keyOf(cwd, command));
   }
@@ -127,7 +143,10 @@ export class HistoryStore {
     return found;
   }
 
-  /** The history of a job for placement. The key is kept, so asking again for the same object is cheap. */
+  /**
+   * The history of a job for placement. The key is kept, so asking again for the same object is
+   * cheap.
+   */
   readonly of = (job: HistoryJob): JobHistory => {
     const key = this.#keys.get(job) ?? this.#keyOf(job.cwd.path, job.command);
     this.#keys.set(job, key);
@@ -191,7 +210,9 @@ const SAMPLE_NODES_MAX = KEYS_MAX;
 const SECONDS_MAX = 1e9;
 const historyKey = z.string().regex(/^[0-9a-f]{16}$/);
 
-/** A flat list, which is parsed fast: for each sample the node's index in `ids`, and the seconds. */
+/**
+ * A flat list, which is parsed fast: for each sample the node's index in `ids`, and the seconds.
+ */
 const samplesSchema = z
   .array(z.number().min(0).max(SECONDS_MAX))
   .min(2)
@@ -206,7 +227,10 @@ const historyFileSchema = z.strictObject({
     )
     .max(NODES_MAX),
   runs: z.array(z.tuple([historyKey, samplesSchema])).max(KEYS_MAX),
-  /** Memory peaks in bytes of earlier runs, by the command's key. Files of the first release lack this field. */
+  /**
+   * Memory peaks in bytes of earlier runs, by the command's key. Files of the first release lack
+   * this field.
+   */
   memory: z
     .array(z.tuple([historyKey, z.array(z.number().nonnegative()).min(1).max(PEAKS_MAX)]))
     .max(KEYS_MAX)
@@ -243,7 +267,10 @@ function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeI
   return samples;
 }
 
-/** Replaces the whole file or, if that fails, nothing. @throws the system's error */
+/**
+ * Replaces the whole file or, if that fails, nothing.
+ * @throws the system's error
+ */
 async function writeHistory(path: string, { durations, memory }: KeptHistory): Promise<void> {
   const ids = [
     ...new Set(durations.runs.flatMap(({ samples }) => samples.map(({ node }) => node))),
@@ -265,14 +292,20 @@ const PLACES_MAX = 512;
 const GIT_FILE_BYTES_MAX = 8192;
 const PROJECT_MARKERS = ['.meshwork.toml', '.meshworkignore'];
 
-/** Finds the project of a directory, so that a command has the same history in all work trees of a repository. */
+/**
+ * Finds the project of a directory, so that a command has the same history in all work trees of a
+ * repository.
+ */
 export class ProjectLocator {
   readonly #known = new RecentMap<
     string,
     { place: ProjectLocation; readonly learnt: Promise<ProjectLocation> }
   >(PLACES_MAX);
 
-  /** Returns a directory's project without waiting. Until that is found, the directory counts as its own project. */
+  /**
+   * Returns a directory's project without waiting. Until that is found, the directory counts as its
+   * own project.
+   */
   at(cwd: string): ProjectLocation {
     return this.#entryOf(cwd).place;
   }
@@ -315,7 +348,10 @@ async function locateProject(cwd: string): Promise<ProjectLocation> {
   return { id: cwd, root: cwd, prefix: '' };
 }
 
-/** The top of the repository's main work tree, if `folder` is the top of any of its work trees; else null. */
+/**
+ * The top of the repository's main work tree, if `folder` is the top of any of its work trees; else
+ * null.
+ */
 async function repositoryOf(folder: string): Promise<string | null> {
   const path = join(folder, '.git');
   try {

@@ -1,5 +1,6 @@
-// The first steps of a job: a background (`durable`) job is written to the disk, and then every job is "prepared": its
-// command and project are examined for placement. A failure or a cancellation on the way finishes the job.
+// The first steps of a job: a background (`durable`) job is written to the disk, and then every job
+// is "prepared": its command and project are examined for placement. A failure or a cancellation on
+// the way finishes the job.
 import { type ErrorCode, errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
@@ -17,7 +18,10 @@ export function refusedResult(code: ErrorCode, message: string): JobResult {
   return { kind: 'refused', code, message, rejected: [], ...NOT_PLACED };
 }
 
-/** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
+/**
+ * Writes the job to the disk before it is placed, and answers the client without waiting for the
+ * job's end.
+ */
 export async function submitDurable(
   parts: IntakeParts,
   active: ActiveJob,

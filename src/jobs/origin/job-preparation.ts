@@ -1,9 +1,11 @@
-// Examines a submitted job before it is placed: classifies the command, finds the tools and versions that it needs, has
-// the project scanned, and looks for reasons to stay on this machine, such as a file outside of the project. The
-// `caller` is the submitter's environment with the programs that the command calls. `workspace` is what placement needs
-// to know of the project's files, or null if none are sent. `mustLeave` says why this machine can't run the job. A job
-// `isNamed` if the user named a node or required what this machine lacks, and `mayLeave` if automatic routing may send
-// it away. `served` is a reason to stay: the command needs a local server that no tunnel would reach.
+// Examines a submitted job before it is placed: classifies the command, finds the tools and
+// versions that it needs, has the project scanned, and looks for reasons to stay on this machine,
+// such as a file outside of the project. The `caller` is the submitter's environment with the
+// programs that the command calls. `workspace` is what placement needs to know of the project's
+// files, or null if none are sent. `mustLeave` says why this machine can't run the job. A job
+// `isNamed` if the user named a node or required what this machine lacks, and `mayLeave` if
+// automatic routing may send it away. `served` is a reason to stay: the command needs a local
+// server that no tunnel would reach.
 import { isTestRunner } from '../../commands/rules/test-runners.ts';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -74,10 +76,16 @@ import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { ApiResults } from '../../protocol/control-socket.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 
-/** Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing NUL. */
+/**
+ * Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing
+ * NUL.
+ */
 const COMMAND_BYTES_MAX = 131_071;
 
-/** Refuses a command that no shell could run, before anything starts. @throws MeshError `bad_command` */
+/**
+ * Refuses a command that no shell could run, before anything starts.
+ * @throws MeshError `bad_command`
+ */
 export function checkCommand({ command }: JobSpec): void {
   const bad = (what: string): MeshError => new MeshError('bad_command', `${what}; nothing was run`);
   const isLine = command.kind === 'line';
@@ -130,13 +138,17 @@ export type PreparedJob = Submission & {
 };
 
 const SCRIPT_FOLDERS_MAX = 16;
-/** `meshwork shell` is classified like this command. The real shell is chosen only when the job runs. */
+/**
+ * `meshwork shell` is classified like this command. The real shell is chosen only when the job
+ * runs.
+ */
 const INTERACTIVE_SHELL: JobSpec['command'] = { kind: 'argv', argv: ['sh', '-i'] };
 
 /**
- * Finds out what placement needs to know of a job: its class, tools, pinned versions, and where its directory is.
- * `context.projects` keeps what it has found until it is told to forget the job.
- * @param environment the submitter's variables; if null, or if the job must stay, the login PATH is searched for tools
+ * Finds out what placement needs to know of a job: its class, tools, pinned versions, and where its
+ * directory is. `context.projects` keeps what it has found until it is told to forget the job.
+ * @param environment the submitter's variables; if null, or if the job must stay, the login PATH is
+ *   searched for tools
  */
 export async function prepareJob(
   job: JobId,
@@ -213,7 +225,8 @@ export async function prepareJob(
     environment,
   );
   if (workspace !== null) found.reasonToStay ??= stayForMissing(served);
-  // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
+  // With `--no-sync` the command may still go to a node with the same checkout, so its variables
+  // are checked here.
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
     (mayLeave && mustLeave === undefined ? context.marks?.whyHere(spec) : null) ??
@@ -247,7 +260,8 @@ export async function prepareJob(
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
-  // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
+  // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only
+  // if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
   const missed = {
     ...classification,
@@ -294,7 +308,10 @@ const classifierOf =
 const nameOf = (target: JobSpec['target']): string =>
   target.kind === 'node' ? target.node : 'another node';
 
-/** The feature that the job needs and older releases lack. One is enough: a node that knows locks has the others. */
+/**
+ * The feature that the job needs and older releases lack. One is enough: a node that knows locks
+ * has the others.
+ */
 function releaseNeeds(
   { durable, terminal, group, unrecorded, locks = [] }: JobSpec,
   { servers, link }: PreparationContext,
@@ -321,8 +338,8 @@ interface GroupFindings {
 }
 
 /**
- * Checks that each item, submitted alone, would be placed like its group. One item may constrain all others, and the
- * bounded analysis of the whole group could miss a late item.
+ * Checks that each item, submitted alone, would be placed like its group. One item may constrain
+ * all others, and the bounded analysis of the whole group could miss a late item.
  * @throws MeshError `refused`
  */
 async function checkAlike(
@@ -334,7 +351,8 @@ async function checkAlike(
 ): Promise<void> {
   if (spec.group === undefined) return;
   const programs = new Set(calls.map(({ name }) => name));
-  // Alike reasons agree in having a warning for other nodes (`there`), and in refusing a named node (`bindsNamed`).
+  // Alike reasons agree in having a warning for other nodes (`there`), and in refusing a named node
+  // (`bindsNamed`).
   const kindOf = (one: ReasonToStay | null): string =>
     one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`;
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
@@ -357,7 +375,10 @@ async function checkAlike(
   if ((await Promise.all(spec.group.commands.map(isAlike))).includes(false)) throw notAlike();
 }
 
-/** Refuses a group if one item would change the environment or the notices of the others. @throws MeshError */
+/**
+ * Refuses a group if one item would change the environment or the notices of the others.
+ * @throws MeshError
+ */
 function withGroup(prepared: PreparedJob, { group }: JobSpec, view: ViewNeeds): PreparedJob {
   if (group === undefined) return prepared;
   if (
@@ -370,7 +391,10 @@ function withGroup(prepared: PreparedJob, { group }: JobSpec, view: ViewNeeds): 
   return { ...prepared, group };
 }
 
-/** Describes the job's directory to executors. A shell without a project opens in the home of its node. */
+/**
+ * Describes the job's directory to executors. A shell without a project opens in the home of its
+ * node.
+ */
 async function directoryOf(
   { cwd, shell, in_home: inHome }: JobSpec,
   isSent: boolean,
@@ -407,7 +431,9 @@ async function sentContextOf(
   };
 }
 
-/** The first reason why a command must stay on this machine even though these folders are synced. */
+/**
+ * The first reason why a command must stay on this machine even though these folders are synced.
+ */
 async function whyStayInProject(
   roots: readonly string[],
   classified: Classification,
@@ -445,7 +471,10 @@ interface ToolsOptions extends Pick<PreparationContext, 'probe' | 'login'> {
   readonly isOfCaller: boolean;
 }
 
-/** The tools that a job needs, with their local and pinned versions. @param caller null if the job stays here */
+/**
+ * The tools that a job needs, with their local and pinned versions.
+ * @param caller null if the job stays here
+ */
 async function toolNeedsOf(
   { cwd, requires, env: named }: JobSpec,
   classified: Classification,
@@ -457,7 +486,8 @@ async function toolNeedsOf(
     'tools' | 'toolsHere' | 'versionsHere' | 'innerTools' | 'platformTools' | 'pins'
   >
 > {
-  // Container tools are added: package scripts may find their programs in node_modules, but never these.
+  // Container tools are added: package scripts may find their programs in node_modules, but never
+  // these.
   const containers = mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
   const own = [...classified.tools, ...containers];
   const chosen =
@@ -498,7 +528,10 @@ function readerFor({ batch }: JobSpec): SmallFileReader {
   return lastReader.reader;
 }
 
-/** Describes the programs that a job runs, with the real path of its directory, from which they look for files. */
+/**
+ * Describes the programs that a job runs, with the real path of its directory, from which they look
+ * for files.
+ */
 async function callerOf(
   spec: JobSpec,
   invocations: Classification['invocations'],
@@ -512,8 +545,10 @@ async function callerOf(
 }
 
 /**
- * Why automatic routing has to find another node for a job; undefined if it need not, or if a node is named.
- * @param variables the submitter's environment, whose PATH is searched for tools; null: the login environment is used
+ * Why automatic routing has to find another node for a job; undefined if it need not, or if a node
+ * is named.
+ * @param variables the submitter's environment, whose PATH is searched for tools; null: the login
+ *   environment is used
  */
 async function whyItMustLeave(
   { requires, target, cwd }: Pick<JobSpec, 'requires' | 'target' | 'cwd'>,
@@ -542,7 +577,10 @@ async function whyItMustLeave(
   return containerTools.every(isHere) ? undefined : 'containers';
 }
 
-/** Classifies a command by its words, and by the package scripts and exported functions that it runs. */
+/**
+ * Classifies a command by its words, and by the package scripts and exported functions that it
+ * runs.
+ */
 async function classifyInProject(
   { command: typed, cwd, terminal, env, shell }: JobSpec,
   lists: ClassLists,
@@ -610,7 +648,10 @@ async function rootWithSettings(folder: string, reader: SmallFileReader): Promis
     : rootWithSettings(dirname(folder), reader);
 }
 
-/** Tells a command's class, such as `heavy`, and whether automatic routing runs it in place, without a slot. */
+/**
+ * Tells a command's class, such as `heavy`, and whether automatic routing runs it in place, without
+ * a slot.
+ */
 export async function classOf(
   spec: JobSpec,
   { lists, probe }: Pick<PreparationContext, 'lists' | 'probe'>,

@@ -1,5 +1,6 @@
-// Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result. A `durable` job
-// runs in the background. `serves` names the meshwork command, such as `cp`, for which a job works.
+// Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its
+// result. A `durable` job runs in the background. `serves` names the meshwork command, such as
+// `cp`, for which a job works.
 import { homedir } from 'node:os';
 import {
   type ErrorCode,
@@ -62,12 +63,18 @@ export interface RecordContext extends JobFacts {
   readonly finishedMs: number;
   /** The outputs that the client stopped reading, as in `run … | head`. */
   readonly unread?: readonly (keyof OutputBytes)[];
-  /** Whether this node asked to cancel the job. If not, a cancelled attempt means that its node went down. */
+  /**
+   * Whether this node asked to cancel the job. If not, a cancelled attempt means that its node went
+   * down.
+   */
   readonly cancelAsked: boolean;
   readonly lostBecause: string | null;
   readonly staysHere: StaysHere | null;
   readonly onFailure: readonly string[];
-  /** Filters the project's recurring notices down to those not shown recently. Without it, all are shown. */
+  /**
+   * Filters the project's recurring notices down to those not shown recently. Without it, all are
+   * shown.
+   */
   readonly due?: (recurring: readonly string[]) => readonly string[];
 }
 
@@ -100,7 +107,10 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
   };
 }
 
-/** Makes the record of an unfinished job. @param view null while the project is being read */
+/**
+ * Makes the record of an unfinished job.
+ * @param view null while the project is being read
+ */
 export function liveRecordOf(view: JobView | null, facts: JobFacts, nowMs: number): JobRecord {
   const plain = { ...recordOfSubmission(facts), notices: boundedNotices(facts.notices) };
   if (view === null)
@@ -132,7 +142,9 @@ export function liveRecordOf(view: JobView | null, facts: JobFacts, nowMs: numbe
   };
 }
 
-/** The record of a job that was reported with an unknown outcome, but turns out to be still running. */
+/**
+ * The record of a job that was reported with an unknown outcome, but turns out to be still running.
+ */
 export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
   return {
     ...record,
@@ -182,7 +194,10 @@ export const withNotice = (record: JobRecord, notice: string): JobRecord => ({
   notices: boundedNotices([...record.notices, notice]),
 });
 
-/** Removes the advice to run `meshwork apply`, because the changes were applied or newer advice follows. */
+/**
+ * Removes the advice to run `meshwork apply`, because the changes were applied or newer advice
+ * follows.
+ */
 export function withoutApplyAdvice(record: JobRecord): JobRecord {
   const isAdvice = (text: string): boolean => isAdviceOn(record.job, text);
   const { error, notices } = record;
@@ -238,7 +253,10 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
   };
 }
 
-/** What is needed besides the command to run a job again; undefined if the job had special variables or options. */
+/**
+ * What is needed besides the command to run a job again; undefined if the job had special variables
+ * or options.
+ */
 function rerunInfoOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
   const {
     cwd,
@@ -276,7 +294,10 @@ function rerunInfoOf({ spec, origin, environment }: JobFacts): JobRecord['again'
   };
 }
 
-/** The record's fields for the node, its system, the directory and the tools; none if no node is chosen yet. */
+/**
+ * The record's fields for the node, its system, the directory and the tools; none if no node is
+ * chosen yet.
+ */
 function placeFacts(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'factsOf'>) {
   if (place === null) return {};
   const facts = factsOf(place.node);
@@ -313,7 +334,10 @@ function boundedNotices(notices: readonly string[]): string[] {
   return shown;
 }
 
-/** Derives reason, exit code and error. A command that was cancelled without this node's request counts as lost. */
+/**
+ * Derives reason, exit code and error. A command that was cancelled without this node's request
+ * counts as lost.
+ */
 function endOf(
   result: JobResult,
   { cancelAsked, lostBecause, origin, spec }: RecordContext,
@@ -342,7 +366,10 @@ function failed(reason: JobEnd['reason'], code: ErrorCode, message: string): Job
 
 const lost = (message: string): JobEnd => failed('lost', 'lost', message);
 
-/** Warns that a named node ran the job in a folder of its own, unless expected: in the home, or with `--no-sync`. */
+/**
+ * Warns that a named node ran the job in a folder of its own, unless expected: in the home, or with
+ * `--no-sync`.
+ */
 export function otherFolderNotices(
   { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
   { name, cwd: there, isOtherDirectory }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
@@ -353,7 +380,10 @@ export function otherFolderNotices(
   return [`${text}. \`git init\` or \`--sync .\` sends yours`];
 }
 
-/** The first sentence is enough for a notice. `route` has the whole text, such as the largest folders. */
+/**
+ * The first sentence is enough for a notice. `route` has the whole text, such as the largest
+ * folders.
+ */
 const staysNotice = ({ text }: StaysHere): string => `ran here: ${text.split('. ')[0] ?? text}`;
 
 const INSTALL_REMEDY =
@@ -384,7 +414,8 @@ function noticesOf(result: JobResult, context: RecordContext): string[] {
     ...result.reruns.map((text) => `${text}; it was run again`),
   ];
   const { staysHere } = context;
-  // If the command's own words keep it here, there is nothing for the user to decide, and `route` is enough.
+  // If the command's own words keep it here, there is nothing for the user to decide, and `route`
+  // is enough.
   const isToDecide = staysHere !== null && staysHere.code !== 'files';
   if (isToDecide && staysBecause(result.route, staysHere)) notices.push(staysNotice(staysHere));
   if (result.kind !== 'ended') return notices;
@@ -422,7 +453,10 @@ function outputLossError(result: JobResult, context: RecordContext): JobRecord['
   return lostOutput(result, context) ? incompleteError('part of the output was lost') : null;
 }
 
-/** Whether output was lost on its way here. Output that the client stopped reading does not count as lost. */
+/**
+ * Whether output was lost on its way here. Output that the client stopped reading does not count as
+ * lost.
+ */
 function lostOutput(result: JobResult, { received, unread = [] }: RecordContext): boolean {
   if (received === null) return false;
   if (result.kind !== 'ended' || result.ended.truncated) return false;

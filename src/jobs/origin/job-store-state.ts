@@ -1,7 +1,8 @@
-// A job is `open` until it has `finished`, and `dropped` once its record is deleted. `late` replaces the record when an
-// outcome or notice comes afterwards. `place` is the node and lease of an attempt. `requeued` means that the attempt
-// did not start, `rerun` that its outcome is unknown and another follows. Unless the executor said that it is `over`,
-// it may still run: it is then `loose` until it is `settled`, which means that no more news of it is expected.
+// A job is `open` until it has `finished`, and `dropped` once its record is deleted. `late`
+// replaces the record when an outcome or notice comes afterwards. `place` is the node and lease of
+// an attempt. `requeued` means that the attempt did not start, `rerun` that its outcome is unknown
+// and another follows. Unless the executor said that it is `over`, it may still run: it is then
+// `loose` until it is `settled`, which means that no more news of it is expected.
 import {
   type AttemptKey,
   attemptName,
@@ -20,14 +21,20 @@ import type {
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
 
-/** An attempt for which the origin no longer waits, but which may still run. Its journal entry is called `loose`. */
+/**
+ * An attempt for which the origin no longer waits, but which may still run. Its journal entry is
+ * called `loose`.
+ */
 export interface UnresolvedEntry extends AttemptKey {
   readonly place: PlaceEntry;
   /** Its node is told to end it once that node is in reach, since nobody needs its result. */
   readonly unwanted: boolean;
 }
 
-/** The state that results from an origin's journal. Loading and appending share this code, so they can't disagree. */
+/**
+ * The state that results from an origin's journal. Loading and appending share this code, so they
+ * can't disagree.
+ */
 export class JobStoreState {
   readonly open = new Map<JobId, OpenEntry>();
   /** In the order in which they finished. */
@@ -45,7 +52,9 @@ export class JobStoreState {
     return this.#unresolved.has(attemptName({ job, attempt }));
   }
 
-  /** Entries that change an open job, such as `started`, have no effect on a job that is not open. */
+  /**
+   * Entries that change an open job, such as `started`, have no effect on a job that is not open.
+   */
   apply(entry: OriginEntry): void {
     switch (entry.e) {
       case 'open':
@@ -138,8 +147,9 @@ function withChange(open: OpenEntry, entry: Change): OpenEntry {
     case 'cancel':
       return { ...open, cancel_asked: true };
     case 'detached': {
-      // Here this means that the job went to the background (`durable`), not that a link is lost. With `values_apart`,
-      // its variables, which may be secrets, are stored in a file of their own instead of the journal.
+      // Here this means that the job went to the background (`durable`), not that a link is lost.
+      // With `values_apart`, its variables, which may be secrets, are stored in a file of their own
+      // instead of the journal.
       const { environment = open.environment, values_apart: apart = open.values_apart } = entry;
       return { ...open, spec: { ...open.spec, durable: true }, environment, values_apart: apart };
     }

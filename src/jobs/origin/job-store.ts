@@ -30,7 +30,10 @@ import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journ
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
-/** How many records are dropped at once. Without this limit, a lowered setting could block the daemon for long. */
+/**
+ * How many records are dropped at once. Without this limit, a lowered setting could block the
+ * daemon for long.
+ */
 const DROPPED_AT_ONCE_MAX = 256;
 
 export interface JobStoreOptions {
@@ -41,8 +44,9 @@ export interface JobStoreOptions {
 }
 
 /**
- * The jobs submitted here, in a journal: unfinished (`open`) ones for the next daemon, and finished ones for `jobs`. A
- * job's variables may be secrets, so they go to a file that is deleted when it ends; its entry then has `values_apart`.
+ * The jobs submitted here, in a journal: unfinished (`open`) ones for the next daemon, and finished
+ * ones for `jobs`. A job's variables may be secrets, so they go to a file that is deleted when it
+ * ends; its entry then has `values_apart`.
  */
 export class JobStore {
   readonly #options: JobStoreOptions;
@@ -56,7 +60,10 @@ export class JobStore {
   readonly #variables: VariableStore;
   readonly #variablesLost = new Set<JobId>();
 
-  /** Never throws: if the journal cannot be opened, the node still runs foreground jobs, and `status` says so. */
+  /**
+   * Never throws: if the journal cannot be opened, the node still runs foreground jobs, and
+   * `status` says so.
+   */
   static open(path: string, options: JobStoreOptions): JobStore {
     return new JobStore(
       tryOpenJournal(path),
@@ -95,7 +102,10 @@ export class JobStore {
     if (this.#journal.skippedCount > 0) this.#journal.rewrite();
   }
 
-  /** Whether the damaged journal may have lost the start of the job, which must not be started again then. */
+  /**
+   * Whether the damaged journal may have lost the start of the job, which must not be started again
+   * then.
+   */
   isUncertain(job: JobId): boolean {
     return this.#uncertain.has(job);
   }
@@ -108,8 +118,8 @@ export class JobStore {
   }
 
   /**
-   * Attempts that were given up but may still end. The current attempt of an unfinished job is left out: it can be
-   * listed only if a power cut lost the journal entry about the job's end.
+   * Attempts that were given up but may still end. The current attempt of an unfinished job is left
+   * out: it can be listed only if a power cut lost the journal entry about the job's end.
    */
   get unresolved(): readonly UnresolvedEntry[] {
     return this.#state.unresolved.filter(
@@ -117,7 +127,10 @@ export class JobStore {
     );
   }
 
-  /** Drops finished jobs that are too many or too old, and rewrites the journal. @param mesh for jobs that name none */
+  /**
+   * Drops finished jobs that are too many or too old, and rewrites the journal.
+   * @param mesh for jobs that name none
+   */
   compact(mesh: MeshId): void {
     this.#state.assignMissingMesh(mesh);
     for (const entry of this.#state.open.values()) {
@@ -140,7 +153,10 @@ export class JobStore {
     return this.#variablesLost.has(job);
   }
 
-  /** Applies an entry and writes it to the disk. @returns false if the disk refused it, see `StateJournal.append` */
+  /**
+   * Applies an entry and writes it to the disk.
+   * @returns false if the disk refused it, see `StateJournal.append`
+   */
   note(entry: OriginEntry): boolean {
     const ended = entry.e === 'finished' ? this.#state.open.get(entry.record.job) : undefined;
     const { noted, line, values } = this.#splitOffVariables(entry);
@@ -152,11 +168,15 @@ export class JobStore {
     return written;
   }
 
-  /** As `note`, but resolves when all that the next daemon needs is on the disk. @throws MeshError `io` if it is not */
+  /**
+   * As `note`, but resolves when all that the next daemon needs is on the disk.
+   * @throws MeshError `io` if it is not
+   */
   async noteDurably(entry: OriginEntry): Promise<void> {
     const { noted, line, values } = this.#splitOffVariables(entry);
     this.#state.apply(noted);
-    // The entry is appended before the variables are saved, because later entries must find their job.
+    // The entry is appended before the variables are saved, because later entries must find their
+    // job.
     this.#journal.append(line);
     const saved = values === null ? null : this.#variables.saveDurably(values);
     await Promise.all([this.sync(), saved]).catch((error: unknown) => {
@@ -174,7 +194,10 @@ export class JobStore {
     return splitOffVariables(entry, 'job' in entry ? this.#state.open.get(entry.job) : undefined);
   }
 
-  /** Saves variables, which may be secrets, apart from the journal. @returns false if the disk refuses them */
+  /**
+   * Saves variables, which may be secrets, apart from the journal.
+   * @returns false if the disk refuses them
+   */
   #saveVariables(values: JobVariables): boolean {
     try {
       this.#variables.save(values);
@@ -192,7 +215,10 @@ export class JobStore {
     tryOrWarn(this.#options.log, warning, { job }, () => this.#variables.remove(job));
   }
 
-  /** Resolves once all entries are on the disk. @throws MeshError `io` */
+  /**
+   * Resolves once all entries are on the disk.
+   * @throws MeshError `io`
+   */
   sync(): Promise<void> {
     return this.#journal.sync();
   }
@@ -206,7 +232,10 @@ export class JobStore {
     }
   }
 
-  /** Yields a `dropped` entry for each expired or surplus record. Apply each entry before taking the next. */
+  /**
+   * Yields a `dropped` entry for each expired or surplus record. Apply each entry before taking the
+   * next.
+   */
   *#recordsToDrop(): Iterable<DroppedEntry> {
     const { keepMax, keepDays } = this.#options;
     const nowMs = this.#options.wallMs();

@@ -13,7 +13,10 @@ const STEPS: Readonly<Record<ReportedState, TracedStep>> = {
   cancelling: 'running',
 };
 
-/** Measures how long a job is in each step, on this node's clock. Steps of several attempts are added up. */
+/**
+ * Measures how long a job is in each step, on this node's clock. Steps of several attempts are
+ * added up.
+ */
 export class StepTimes {
   readonly #spentMs = new Map<TracedStep, number>();
   #step: TracedStep = 'reading';

@@ -1,5 +1,5 @@
-// The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin, such as a sleeping
-// laptop. A shell also survives the closing of its terminal.
+// The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin,
+// such as a sleeping laptop. A shell also survives the closing of its terminal.
 import { MS_PER_SECOND, cliCommand } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
@@ -12,7 +12,10 @@ import type { ActiveJob, OriginParts } from './active-job.ts';
 export const outlastsClient = ({ shell, terminal }: JobSpec): boolean =>
   shell === true && terminal !== null;
 
-/** How long this link's executor should wait for a lost origin; undefined if its own `jobs.reconnect_s` applies. */
+/**
+ * How long this link's executor should wait for a lost origin; undefined if its own
+ * `jobs.reconnect_s` applies.
+ */
 export function longWaitMsAt(
   link: { readonly protocol?: number },
   spec: JobSpec,
@@ -26,7 +29,10 @@ export function longWaitMsAt(
 export const olderLimitNotice = (node: string, origin: string): string =>
   `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
 
-/** Notices for a new shell: earlier ones in the background (`durable`), and if its node is too old to wait long. */
+/**
+ * Notices for a new shell: earlier ones in the background (`durable`), and if its node is too old
+ * to wait long.
+ */
 export function noticesAtStart(
   active: ActiveJob,
   place: AttemptPlace,

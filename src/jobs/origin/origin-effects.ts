@@ -1,8 +1,9 @@
-// The origin's I/O. The pure scheduler returns effects such as `start` or `attach`; this class first writes them to the
-// journal, then sends the messages and tells the client. A `place` is the node and lease of an attempt. An "unresolved"
-// attempt was given up with an unknown outcome, and may still run. Its end may come `late`, or never (`given_up`);
-// either way it is then `settled`. A `durable` job runs in the background. A "way back" is a tunnel by which the
-// command reaches a server on this machine.
+// The origin's I/O. The pure scheduler returns effects such as `start` or `attach`; this class
+// first writes them to the journal, then sends the messages and tells the client. A `place` is the
+// node and lease of an attempt. An "unresolved" attempt was given up with an unknown outcome, and
+// may still run. Its end may come `late`, or never (`given_up`); either way it is then `settled`. A
+// `durable` job runs in the background. A "way back" is a tunnel by which the command reaches a
+// server on this machine.
 import {
   type AttemptKey,
   type JobId,
@@ -68,7 +69,8 @@ export class OriginEffects {
         const { job, attempt, place } = effect;
         const active = jobs.get(job);
         if (active === undefined) return;
-        // Variables with a path in the project are left out, since the tree's path on the executor is not known yet.
+        // Variables with a path in the project are left out, since the tree's path on the executor
+        // is not known yet.
         const env = environments?.to(place.node, active)?.everywhere ?? active.spec.env;
         return projects?.sync.begin(
           job,
@@ -129,7 +131,10 @@ export class OriginEffects {
     }
   }
 
-  /** Handles messages from executors. If the output is read here, the result waits until all of it has arrived. */
+  /**
+   * Handles messages from executors. If the output is read here, the result waits until all of it
+   * has arrived.
+   */
   receive(from: NodeId, message: JobMessage): void {
     const { post, store, jobs } = this.#options;
     const active = 'job' in message ? this.#activeJobFor(from, message) : undefined;
@@ -139,14 +144,16 @@ export class OriginEffects {
         // The executor missed the acknowledgement and repeats the end.
         if (!jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job))
           return this.#options.ends.ack(from, job, attempt);
-        // The command may have failed for want of a server that has come up here just now. Its result then says so.
+        // The command may have failed for want of a server that has come up here just now. Its
+        // result then says so.
         const late = active?.portAdvice?.late;
         if (late?.isAwaiting === true && hasFailed(message))
           return void late.lookLastTime().then(() => this.receive(from, message));
         if (active === undefined || active.streams === null)
           return post({ kind: 'message', from, message });
         const sent = attemptOf(active);
-        // A node before protocol 4 does not say why it ended a command, so a notice names its limit on lost links.
+        // A node before protocol 4 does not say why it ended a command, so a notice names its limit
+        // on lost links.
         const mayBeLimit =
           sent?.by === 'attach' && message.outcome.kind === 'cancelled' && active.end === null;
         if (mayBeLimit && isBeforeProtocol4(this.#options.jobLinks.executor(from)))
@@ -155,7 +162,8 @@ export class OriginEffects {
             olderLimitNotice(this.#options.nameIfKnown(from), this.#options.name),
           ];
         active.streams.whenOutputsClosed(() => {
-          // If the link was lost, the output is read over the next one, and the executor repeats the end.
+          // If the link was lost, the output is read over the next one, and the executor repeats
+          // the end.
           if (this.#isCurrent(active, sent)) post({ kind: 'message', from, message });
         });
         return;
@@ -175,7 +183,9 @@ export class OriginEffects {
     }
   }
 
-  /** Called when an attempt that had been given up has ended after all, or its node is lost again. */
+  /**
+   * Called when an attempt that had been given up has ended after all, or its node is lost again.
+   */
   #onUnresolvedSettled(job: JobId): void {
     // If another attempt of the job is under way, callers of `wait` keep waiting for that one.
     if (!this.#options.jobs.has(job)) this.#options.answerWaits(job);
@@ -186,7 +196,10 @@ export class OriginEffects {
     this.#options.post({ kind: 'cancel', job: active.job });
   }
 
-  /** Sends `job.start`, or tells the scheduler why not. A background job's start is first flushed to the disk. */
+  /**
+   * Sends `job.start`, or tells the scheduler why not. A background job's start is first flushed to
+   * the disk.
+   */
   #start({ job, attempt, place }: EffectOf<'start'>): void {
     const { jobs, store, post, origin, projects } = this.#options;
     const active = jobs.get(job);
@@ -201,7 +214,8 @@ export class OriginEffects {
     if (unrecorded === true && isBeforeProtocol4(executor))
       return notWritten('its release records every shell');
     active.longWaitMs = longWaitMsAt(executor, active.spec, this.#options.config);
-    // The earlier notices are about files that were sent to another node; this attempt runs without them.
+    // The earlier notices are about files that were sent to another node; this attempt runs without
+    // them.
     if (projects?.returns.nodeOf({ job, attempt }) !== place.node) {
       active.stage.syncNotices = otherFolderNotices(active.spec, place);
     }
@@ -229,7 +243,8 @@ export class OriginEffects {
     store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
     const sent: SentAttempt = { node: place.node, attempt, mux: executor.mux, by: 'start' };
     active.stage.sent = sent;
-    // The user must be told of a tunnel to a local server before the command starts. No notice means no tunnel.
+    // The user must be told of a tunnel to a local server before the command starts. No notice
+    // means no tunnel.
     const wayBack = place.differs?.find(isPortNotice);
     const ofShell = noticesAtStart(active, place, this.#options);
     for (const notice of wayBack === undefined ? ofShell : [...ofShell, `${place.name} ${wayBack}`])
@@ -267,20 +282,25 @@ export class OriginEffects {
       if (!isSent) notWritten('the link is down');
     };
     if (!active.spec.durable) return send();
-    // A background job may outlive this daemon, so the journal must record its start before it really starts.
+    // A background job may outlive this daemon, so the journal must record its start before it
+    // really starts.
     store.sync().then(
       () => (this.#isCurrent(active, sent) ? send() : notWritten('the link went down')),
       (error: unknown) => notWritten(`the journal of jobs cannot be written: ${messageOf(error)}`),
     );
   }
 
-  /** Asks the executor to go on with an attempt over new streams. One that was given up (`unresolved`) gets none. */
+  /**
+   * Asks the executor to go on with an attempt over new streams. One that was given up
+   * (`unresolved`) gets none.
+   */
   #attach({ job, attempt, place, unresolved }: EffectOf<'attach'>): void {
     const executor = this.#options.jobLinks.executor(place.node);
     // The link is down again, which the scheduler learns by `link_down`.
     if (executor === null) return;
     const active = unresolved ? undefined : this.#options.jobs.get(job);
-    // The job may have gone to the background since it was sent. Telling the executor twice does no harm.
+    // The job may have gone to the background since it was sent. Telling the executor twice does no
+    // harm.
     if (active?.spec.durable === true) executor.send({ t: 'job.detach', job, attempt });
     const received = active?.streams?.received ?? { stdout: 0, stderr: 0 };
     const streams = active?.streams?.open(executor.mux) ?? null;
@@ -325,7 +345,10 @@ export class OriginEffects {
     });
   }
 
-  /** Resends the stdin that the command has not received. If part of that is no longer buffered, ends the job. */
+  /**
+   * Resends the stdin that the command has not received. If part of that is no longer buffered,
+   * ends the job.
+   */
   #onAttached(
     active: ActiveJob,
     { running, stdin_offset: offset }: JobMessageOf<'job.attached'>,
@@ -337,7 +360,10 @@ export class OriginEffects {
       );
   }
 
-  /** Journals why an attempt is retried, and its output's size. `over`: its executor has reported that it ended. */
+  /**
+   * Journals why an attempt is retried, and its output's size. `over`: its executor has reported
+   * that it ended.
+   */
   #rerun({ unresolved, over, text }: EffectOf<'rerun'>): void {
     const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;
@@ -394,7 +420,10 @@ export class OriginEffects {
     );
   }
 
-  /** Removes the tunnels back for local ports that are forwarded to `node`: their servers run on that node already. */
+  /**
+   * Removes the tunnels back for local ports that are forwarded to `node`: their servers run on
+   * that node already.
+   */
   #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
     if (context?.ports === undefined) return context;
     const back = context.ports.back.filter(
@@ -403,7 +432,10 @@ export class OriginEffects {
     return { ...context, ports: { ...context.ports, back } };
   }
 
-  /** Sends a message once. No resend is needed: the scheduler learns of a lost link, and reservations time out. */
+  /**
+   * Sends a message once. No resend is needed: the scheduler learns of a lost link, and
+   * reservations time out.
+   */
   send(to: NodeId, message: JobMessage): boolean {
     const signal =
       message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
@@ -417,7 +449,10 @@ export class OriginEffects {
     return sent;
   }
 
-  /** The job that a message is about. Undefined if it is from another node, or about an earlier attempt. */
+  /**
+   * The job that a message is about. Undefined if it is from another node, or about an earlier
+   * attempt.
+   */
   #activeJobFor(from: NodeId, { job, attempt }: AttemptKey): ActiveJob | undefined {
     const active = this.#options.jobs.get(job);
     const sent = active === undefined ? null : attemptOf(active);
@@ -425,14 +460,17 @@ export class OriginEffects {
   }
 }
 
-/** Adapts a `job.reserve` request to the protocol version of the node at the other end of `link`. */
+/**
+ * Adapts a `job.reserve` request to the protocol version of the node at the other end of `link`.
+ */
 function reserveForPeer(
   reserve: JobMessageOf<'job.reserve'>,
   link: JobLink | null,
   context: JobContext | undefined,
 ): JobMessage {
   const { command, settings } = reserve;
-  // An older node can't receive shell functions. Requiring them as programs makes that node refuse the job.
+  // An older node can't receive shell functions. Requiring them as programs makes that node refuse
+  // the job.
   const named = knowsContext(link)
     ? []
     : Object.keys(namedFunctions(command, context?.functions ?? {}));

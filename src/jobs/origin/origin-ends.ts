@@ -1,10 +1,12 @@
-// An executor keeps an attempt's result until the origin acknowledges it. So a job ends in this order: its changes come
-// home, its record is written, and only then the end is acknowledged. If the outcome is unknown, the journal keeps the
-// attempt as `loose` (unresolved), since its end may still come late. A `durable` job runs in the background. An
-// `unwanted` attempt is ended once its node is back, and a `settled` one is no longer awaited. A `late` entry replaces
-// the job's record, which is `untold` until a notice has reported it. `marks` learns which commands must stay here:
-// from failures of those routed automatically (target `bash`), and from processes left running by those typed without
-// meshwork (`keeps_leftovers`). A record's `again` is what is needed to repeat the job.
+// An executor keeps an attempt's result until the origin acknowledges it. So a job ends in this
+// order: its changes come home, its record is written, and only then the end is acknowledged. If
+// the outcome is unknown, the journal keeps the attempt as `loose` (unresolved), since its end may
+// still come late. A `durable` job runs in the background. An `unwanted` attempt is ended once its
+// node is back, and a `settled` one is no longer awaited. A `late` entry replaces the job's record,
+// which is `untold` until a notice has reported it. `marks` learns which commands must stay here:
+// from failures of those routed automatically (target `bash`), and from processes left running by
+// those typed without meshwork (`keeps_leftovers`). A record's `again` is what is needed to repeat
+// the job.
 import {
   type AttemptKey,
   type JobId,
@@ -45,14 +47,19 @@ import { timeHereMs, type MeasuredRun } from '../rules/history/same-work.ts';
 import { shownCommand } from '../executor/job-end.ts';
 import type { JobStore } from './job-store.ts';
 
-/** How many acknowledgements per node are kept for resending. A broken link loses fewer than this. */
+/**
+ * How many acknowledgements per node are kept for resending. A broken link loses fewer than this.
+ */
 const ACKS_MAX = 64;
 const ACKED_NODES_MAX = 256;
 
 /** The record of a job, and those of its items if it is a group. */
 type JobRecords = readonly [JobRecord, ...JobRecord[]];
 
-/** Rewrites the notices about withheld variables, after searching the project for the names of those variables. */
+/**
+ * Rewrites the notices about withheld variables, after searching the project for the names of those
+ * variables.
+ */
 async function withVariablesNamed(
   [job, ...items]: JobRecords,
   passed: SentEnvironment | null,
@@ -70,7 +77,10 @@ async function withVariablesNamed(
 
 export class OriginEnds {
   readonly #options: OriginParts;
-  /** The last acknowledgements of each executor. Those lost with a link are repeated over the next one. */
+  /**
+   * The last acknowledgements of each executor. Those lost with a link are repeated over the next
+   * one.
+   */
   readonly #acked = new RecentMap<NodeId, readonly AttemptKey[]>(ACKED_NODES_MAX);
   readonly #recurring = new RepeatedNotices();
 
@@ -81,7 +91,8 @@ export class OriginEnds {
   /** Finishes a job. If it ran in a tree, its changes are first brought back from there. */
   finish(job: JobId, result: JobResult): void {
     const active = this.#options.jobs.get(job);
-    // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
+    // Work that fails because this daemon stops is not the job's end: the next daemon finds the job
+    // in the journal.
     if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased())
       return;
     this.#options.ports?.origin.forget(job);
@@ -193,7 +204,10 @@ export class OriginEnds {
     ];
   }
 
-  /** Closes the job once its changes have arrived or can't be fetched, unless another daemon takes it over. */
+  /**
+   * Closes the job once its changes have arrived or can't be fetched, unless another daemon takes
+   * it over.
+   */
   async #finishWithChanges(
     active: ActiveJob,
     records: Promise<JobRecords>,
@@ -209,7 +223,8 @@ export class OriginEnds {
       await this.#options.marks?.onFailedThere(active.spec, record.executed_on ?? '');
     if (this.#options.isReleased()) return;
     this.#closeItems(active, result, items, returned);
-    // If the node went down, the record's error does not say where the changes are, so a notice is added.
+    // If the node went down, the record's error does not say where the changes are, so a notice is
+    // added.
     const isLeft = returned.missing !== null && endedByShutdown(record) && result.kind === 'ended';
     const left = isLeft
       ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? [])
@@ -272,7 +287,8 @@ export class OriginEnds {
     streams?.finish();
     const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
     const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
-    // The stored record has a shortened refusal. The waiting client gets the whole one, with each node's reasons.
+    // The stored record has a shortened refusal. The waiting client gets the whole one, with each
+    // node's reasons.
     const isRefusal = result.kind === 'refused';
     client?.resolve(
       isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object,
@@ -280,7 +296,10 @@ export class OriginEnds {
     this.#onRecorded(record, active, result);
   }
 
-  /** Reports a command's end to `CommandMarks`. A failure on another node is reported in `#finishWithChanges`. */
+  /**
+   * Reports a command's end to `CommandMarks`. A failure on another node is reported in
+   * `#finishWithChanges`.
+   */
   #markNotices(spec: JobSpec, record: JobRecord, result: JobResult): string[] {
     const { marks, self } = this.#options;
     if (marks === undefined || result.kind !== 'ended') return [];
@@ -299,7 +318,10 @@ export class OriginEnds {
     this.#options.answerWaits(record.job);
   }
 
-  /** Handles the end of an attempt that was given up. Its outcome counts only if the job's outcome is unknown. */
+  /**
+   * Handles the end of an attempt that was given up. Its outcome counts only if the job's outcome
+   * is unknown.
+   */
   onLateEnd({ unresolved, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
     const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;
@@ -311,7 +333,8 @@ export class OriginEnds {
     if (isNews && active !== undefined) active.notices = [...active.notices, notice];
     else if (isNews && record !== undefined) {
       const at = { finishedMs: Date.now(), cancelAsked: unresolved.unwanted };
-      // The late outcome does not replace the result of a later attempt, nor a cancellation between two attempts.
+      // The late outcome does not replace the result of a later attempt, nor a cancellation between
+      // two attempts.
       const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
       const updated = isSuperseded
         ? withNotice(record, notice)
@@ -328,7 +351,10 @@ export class OriginEnds {
     for (const { job, attempt } of acked) this.ack(node, job, attempt);
   }
 
-  /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
+  /**
+   * Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk
+   * first.
+   */
   ackAfterWrite(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
     const ack = (): void => this.ack(node, job, attempt);
     // Deferred, so that the waiting client gets its answer first.
@@ -354,7 +380,10 @@ const workOf = (record: JobRecord): MeasuredRun => ({
   outputBytes: record.stdout_bytes + record.stderr_bytes,
 });
 
-/** How long the job's work takes here, by earlier runs in `cwd`; null if unknown, or if it ran here or failed. */
+/**
+ * How long the job's work takes here, by earlier runs in `cwd`; null if unknown, or if it ran here
+ * or failed.
+ */
 function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): number | null {
   const isHere = (one: JobRecord): boolean => one.executed_on_id === record.origin_id;
   if (isHere(record) || !hasSucceeded(record)) return null;
@@ -365,7 +394,10 @@ function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): num
   return timeHereMs(workOf(record), here.map(workOf));
 }
 
-/** Notices about a project's results that came late and were never reported. Marks these results as reported. */
+/**
+ * Notices about a project's results that came late and were never reported. Marks these results as
+ * reported.
+ */
 function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
   const unreported = [...store.finished.values()].filter(
     (one) => one.untold === true && one.project === project,

@@ -1,7 +1,8 @@
-// A `durable` job runs in the background, and the journal entry `detached` makes it so. A `loose` entry is an attempt
-// that was given up but may still run; if `unwanted`, its node is told to end it. `late` replaces a finished job's
-// record, which is `untold` until the user has heard of it. A job's `stage` is `reading` while its command and project
-// are examined, `scheduled` once the scheduler has it, and `returning` while its changes come home.
+// A `durable` job runs in the background, and the journal entry `detached` makes it so. A `loose`
+// entry is an attempt that was given up but may still run; if `unwanted`, its node is told to end
+// it. `late` replaces a finished job's record, which is `untold` until the user has heard of it. A
+// job's `stage` is `reading` while its command and project are examined, `scheduled` once the
+// scheduler has it, and `returning` while its changes come home.
 import { randomBytes } from 'node:crypto';
 import {
   isJobId,
@@ -61,7 +62,10 @@ export interface SubmittedJob {
 /** The jobs that were submitted at this node, including ended ones that are still kept. */
 export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 'wait' | 'cancel'>;
 
-/** Manages the jobs that were submitted at this node, from the client's request to the record that is kept. */
+/**
+ * Manages the jobs that were submitted at this node, from the client's request to the record that
+ * is kept.
+ */
 export class OriginService {
   readonly #jobs = new Map<JobId, ActiveJob>();
   /** Callers that wait for a job's end, each by the function that answers it. */
@@ -100,7 +104,10 @@ export class OriginService {
     return this.#parts.store.notices;
   }
 
-  /** The unfinished jobs, including restored ones that wait for their clients, and "unknown" ones that still run. */
+  /**
+   * The unfinished jobs, including restored ones that wait for their clients, and "unknown" ones
+   * that still run.
+   */
   get openJobs(): readonly JobId[] {
     return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#parts.origin.resumedJobs];
   }
@@ -133,7 +140,10 @@ export class OriginService {
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
-  /** Takes over an earlier daemon's jobs. Call it once, after the local executor's restore; links may be up or not. */
+  /**
+   * Takes over an earlier daemon's jobs. Call it once, after the local executor's restore; links
+   * may be up or not.
+   */
   restore(): void {
     this.#restore.begin();
   }
@@ -147,7 +157,10 @@ export class OriginService {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  /** Submits a job. A background job is answered once it is on the disk and the first nodes have answered. */
+  /**
+   * Submits a job. A background job is answered once it is on the disk and the first nodes have
+   * answered.
+   */
   submit(
     asked: JobSpec,
     client: ClientStreams,
@@ -160,7 +173,8 @@ export class OriginService {
       throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
     }
     const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#parts.mesh().id };
-    // A foreground job's client resends the environment after a restart, so its secrets need not go to the disk.
+    // A foreground job's client resends the environment after a restart, so its secrets need not go
+    // to the disk.
     const entry = spec.durable && environment !== null ? { ...open, environment } : open;
     const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
     this.#openStreams(active, client);
@@ -176,7 +190,10 @@ export class OriginService {
     return { job, result };
   }
 
-  /** Connects a client again after this daemon restarted. @param received how much of both outputs the client has */
+  /**
+   * Connects a client again after this daemon restarted.
+   * @param received how much of both outputs the client has
+   */
   attach(
     job: JobId,
     client: ClientStreams,
@@ -203,7 +220,8 @@ export class OriginService {
 
   /**
    * Leaves a foreground job in the background. Its `submit` is answered with the unfinished job.
-   * @returns false if the job is unknown or has finished @throws MeshError `io`; it then stays in the foreground
+   * @returns false if the job is unknown or has finished
+   * @throws MeshError `io`; it then stays in the foreground
    */
   async detach(job: JobId): Promise<boolean> {
     const active = this.#jobs.get(job);
@@ -224,7 +242,10 @@ export class OriginService {
     return true;
   }
 
-  /** Ends a foreground job whose client is gone. A shell that has been sent goes to the background instead. */
+  /**
+   * Ends a foreground job whose client is gone. A shell that has been sent goes to the background
+   * instead.
+   */
   clientGone(job: JobId): void {
     const { spec, end } = this.#jobs.get(job) ?? {};
     const isSent = this.#parts.origin.view(job, nowMs())?.isSent === true;
@@ -239,7 +260,10 @@ export class OriginService {
     });
   }
 
-  /** Keeps the new size of the submitter's terminal, and passes it on. @returns false if no attempt could be told */
+  /**
+   * Keeps the new size of the submitter's terminal, and passes it on.
+   * @returns false if no attempt could be told
+   */
   resize(job: JobId, size: TerminalSize): boolean {
     const active = this.#jobs.get(job);
     if (active === undefined || active.spec.terminal === null) return false;
@@ -250,7 +274,10 @@ export class OriginService {
     return link?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
   }
 
-  /** Cancels the job. @returns false if it is unknown or has finished */
+  /**
+   * Cancels the job.
+   * @returns false if it is unknown or has finished
+   */
   cancel(job: JobId): boolean {
     return this.#endJob(this.#groupEndingWith(job)?.job ?? job, null);
   }
@@ -261,7 +288,10 @@ export class OriginService {
     return group?.lastItem === itemIndexOf(item) ? group : undefined;
   }
 
-  /** Sets the signal that a later `cancel` sends first. The job keeps running. @returns false if it has ended */
+  /**
+   * Sets the signal that a later `cancel` sends first. The job keeps running.
+   * @returns false if it has ended
+   */
   setStopSignal(job: JobId, signal: StopSignal): boolean {
     const active = this.#jobs.get(job);
     if (active !== undefined) active.stopSignal = signal;
@@ -273,7 +303,10 @@ export class OriginService {
     for (const job of this.openJobs) this.#endJob(job, DAEMON_DOWN);
   }
 
-  /** Ends a job; false if it has ended. @param lostBecause why this node ends it; null if its client cancelled it */
+  /**
+   * Ends a job; false if it has ended.
+   * @param lostBecause why this node ends it; null if its client cancelled it
+   */
   #endJob(job: JobId, lostBecause: string | null): boolean {
     const active = this.#jobs.get(job);
     if (this.#released) return false;
@@ -287,7 +320,10 @@ export class OriginService {
     return true;
   }
 
-  /** Ends a job that was reported as unknown but is still running. @returns false if the job is not such a job */
+  /**
+   * Ends a job that was reported as unknown but is still running.
+   * @returns false if the job is not such a job
+   */
   #endResumed(job: JobId): boolean {
     const { origin, store } = this.#parts;
     if (!origin.resumedJobs.includes(job)) return false;
@@ -297,14 +333,20 @@ export class OriginService {
     return true;
   }
 
-  /** Called when the daemon ends, with or without its jobs: from now on nothing is cancelled or written here. */
+  /**
+   * Called when the daemon ends, with or without its jobs: from now on nothing is cancelled or
+   * written here.
+   */
   async release(): Promise<void> {
     this.#released = true;
     clearInterval(this.#compaction);
     await this.#parts.store.close();
   }
 
-  /** Newest first. @param isWanted by default, groups that have ended are left out */
+  /**
+   * Newest first.
+   * @param isWanted by default, groups that have ended are left out
+   */
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
     const atMs = nowMs();
     const resumed = this.#parts.origin.resumedJobs;
@@ -325,7 +367,10 @@ export class OriginService {
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
-  /** When the record of a job with this id prefix was deleted (wall clock), if known. `only`: its mesh; null: any. */
+  /**
+   * When the record of a job with this id prefix was deleted (wall clock), if known. `only`: its
+   * mesh; null: any.
+   */
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
     return droppedAt(this.#parts.store.dropped, prefix, only);
   }
@@ -351,7 +396,10 @@ export class OriginService {
     return this.#parts.store.parents.get(job) ?? null;
   }
 
-  /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
+  /**
+   * Whether `name`, an id or the beginning of one, means a job that the job `parent` itself
+   * submitted.
+   */
   isChildOf(name: string, parent: string): boolean {
     const id = name.toUpperCase();
     for (const [job, within] of this.#parts.store.parents)
@@ -377,8 +425,8 @@ export class OriginService {
   }
 
   /**
-   * Resolves with the job once it has finished, `waitMs` have passed or `signal` is aborted; null if unknown.
-   * Resolves early, maybe with an unfinished job, if too many callers wait.
+   * Resolves with the job once it has finished, `waitMs` have passed or `signal` is aborted; null
+   * if unknown. Resolves early, maybe with an unfinished job, if too many callers wait.
    */
   wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     const now = this.record(job);
@@ -397,7 +445,9 @@ export class OriginService {
     });
   }
 
-  /** Sets the notices about the files that were sent for an attempt, and notes how many these were. */
+  /**
+   * Sets the notices about the files that were sent for an attempt, and notes how many these were.
+   */
   noteSync(job: JobId, notices: readonly string[], sent: SentFiles): void {
     const active = this.#jobs.get(job);
     if (active?.stage.at !== 'scheduled') return;
@@ -413,13 +463,19 @@ export class OriginService {
     this.showNotice(job, notice);
   }
 
-  /** Tells all who follow the job at once, see `notifyFollowers`. Does nothing if the job has finished. */
+  /**
+   * Tells all who follow the job at once, see `notifyFollowers`. Does nothing if the job has
+   * finished.
+   */
   showNotice(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active !== undefined) notifyFollowers(this.#parts, active, notice);
   }
 
-  /** Removes the advice to run `meshwork apply` from the job's record, since all held changes were applied. */
+  /**
+   * Removes the advice to run `meshwork apply` from the job's record, since all held changes were
+   * applied.
+   */
   noteApplied(job: JobId): void {
     const { store } = this.#parts;
     const record = store.finished.get(job);
@@ -431,10 +487,16 @@ export class OriginService {
     this.#effects.receive(from, message);
   }
 
-  /** Sends a message as the scheduler does. `explain` uses it, so that a dry run asks what a real job would ask. */
+  /**
+   * Sends a message as the scheduler does. `explain` uses it, so that a dry run asks what a real
+   * job would ask.
+   */
   readonly send = (to: NodeId, message: JobMessage): boolean => this.#effects.send(to, message);
 
-  /** Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier link. */
+  /**
+   * Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier
+   * link.
+   */
   linkUp(node: NodeId): void {
     this.#parts.ends.repeatAcks(node);
     this.post({ kind: 'link_up', node });
@@ -442,7 +504,8 @@ export class OriginService {
 
   linkDown(node: NodeId): void {
     this.post({ kind: 'link_down', node });
-    // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job are held anyway.
+    // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job
+    // are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       const isOver =
         stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
@@ -465,7 +528,10 @@ export class OriginService {
     return { active, result: new Promise((resolve) => (active.client = { onEvent, resolve })) };
   }
 
-  /** Opens the client's streams. The end of stdin is journalled, so that another daemon can take the job over. */
+  /**
+   * Opens the client's streams. The end of stdin is journalled, so that another daemon can take the
+   * job over.
+   */
   #openStreams(active: ActiveJob, client: ClientStreams, earlier?: Progress): void {
     const { job, spec } = active;
     const onStdinEnded = (bytes: number): void => {

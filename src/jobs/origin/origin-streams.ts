@@ -6,11 +6,16 @@ import {
 } from '../../protocol/stream-mux.ts';
 import { StdinBuffer } from './stdin-buffer.ts';
 
-/** The client's streams of a job on the control socket. The client opened them when it submitted the job. */
+/**
+ * The client's streams of a job on the control socket. The client opened them when it submitted the
+ * job.
+ */
 export interface ClientStreams extends AttemptStreams {
   readonly mux: StreamMux;
   readonly windowBytes: number;
-  /** The job outlasts its client, so a lost connection must close neither its input nor its output. */
+  /**
+   * The job outlasts its client, so a lost connection must close neither its input nor its output.
+   */
   readonly isOutlasted?: boolean;
 }
 
@@ -25,7 +30,9 @@ export interface OutputBytes {
   readonly stderr: number;
 }
 
-/** What had gone through the streams of an earlier daemon, for a job that this daemon takes over. */
+/**
+ * What had gone through the streams of an earlier daemon, for a job that this daemon takes over.
+ */
 export interface Progress {
   /** How much output the client has. */
   readonly received: OutputBytes;
@@ -49,12 +56,18 @@ interface Output {
   /** Bytes of the present attempt; a stream over the next link goes on from here. */
   bytes: number;
   before: number;
-  /** Bytes from earlier `source` streams that are still queued for the client. `source` gets no credit for them. */
+  /**
+   * Bytes from earlier `source` streams that are still queued for the client. `source` gets no
+   * credit for them.
+   */
   staleBytes: number;
   isUnread: boolean;
 }
 
-/** Relays stdin and output between a job's client and its executor, and resumes them after a lost link. */
+/**
+ * Relays stdin and output between a job's client and its executor, and resumes them after a lost
+ * link.
+ */
 export class OriginStreams {
   readonly #outputs: readonly [Output, Output];
   readonly #stdin: StdinBuffer | null;
@@ -137,7 +150,8 @@ export class OriginStreams {
           if (output.source !== source) return;
           output.bytes += bytes.byteLength;
           this.onOutput(bytes);
-          // If the client has gone, credit returns nevertheless, so that the executor does not stall.
+          // If the client has gone, credit returns nevertheless, so that the executor does not
+          // stall.
           if (output.client.closed) source.consumed(bytes.byteLength);
           else output.client.write(bytes);
         },
@@ -155,7 +169,10 @@ export class OriginStreams {
     return { stdin: this.#stdin?.open(peer) ?? null, stdout, stderr };
   }
 
-  /** Starts the flow of stdin at that offset. @returns false if bytes that the process lacks are no longer buffered */
+  /**
+   * Starts the flow of stdin at that offset.
+   * @returns false if bytes that the process lacks are no longer buffered
+   */
   startStdin(stdinOffset = 0): boolean {
     return this.#stdin?.sendFrom(stdinOffset) ?? true;
   }
@@ -175,12 +192,18 @@ export class OriginStreams {
     onClosed?.();
   }
 
-  /** Lets go of the streams to the executor without aborting them, since the same attempt may go on over others. */
+  /**
+   * Lets go of the streams to the executor without aborting them, since the same attempt may go on
+   * over others.
+   */
   detach(): void {
     this.#dropAttemptStreams(false);
   }
 
-  /** Call this if the attempt did not start or is lost. The next attempt's output is then counted from zero. */
+  /**
+   * Call this if the attempt did not start or is lost. The next attempt's output is then counted
+   * from zero.
+   */
   dropAttempt(): void {
     this.#dropAttemptStreams(true);
     for (const output of this.#outputs) {
@@ -189,7 +212,10 @@ export class OriginStreams {
     }
   }
 
-  /** Ends the client's streams. @param goesOn true if the attempt goes on without a reader */
+  /**
+   * Ends the client's streams.
+   * @param goesOn true if the attempt goes on without a reader
+   */
   finish(goesOn = false): void {
     this.#dropAttemptStreams(!goesOn);
     for (const output of this.#outputs) output.client.end();

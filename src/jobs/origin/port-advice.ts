@@ -1,4 +1,5 @@
-// Joins an attempt to the two parts of `src/ports` that explain its troubles with ports of localhost.
+// Joins an attempt to the two parts of `src/ports` that explain its troubles with ports of
+// localhost.
 import { LateServers, TakenPorts } from '../../ports/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { ActiveJob, OriginParts } from './active-job.ts';
@@ -37,7 +38,8 @@ export function beginPortAdvice(
     },
     log,
   });
-  // What comes up here during a batch is mostly the server of another item, so an item is told only if it fails.
+  // What comes up here during a batch is mostly the server of another item, so an item is told only
+  // if it fails.
   if (spec.batch === undefined) late.watch();
   active.portAdvice = { taken, late };
 }

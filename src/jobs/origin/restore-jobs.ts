@@ -1,7 +1,8 @@
-// After a restart, the journal lists the jobs that were unfinished. A background (`durable`) job goes back to the
-// scheduler at once, and a foreground job when its client has reconnected. An entry's `place` is the node that its
-// attempt was sent to, or null if it was still queued. The entry `detached` moves a job to the background, while the
-// state `detached` means a lost link. `restore_loose` hands over an attempt that was given up but may still run.
+// After a restart, the journal lists the jobs that were unfinished. A background (`durable`) job
+// goes back to the scheduler at once, and a foreground job when its client has reconnected. An
+// entry's `place` is the node that its attempt was sent to, or null if it was still queued. The
+// entry `detached` moves a job to the background, while the state `detached` means a lost link.
+// `restore_loose` hands over an attempt that was given up but may still run.
 import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
 import type { RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
@@ -25,7 +26,10 @@ import { outlastsClient } from './long-waits.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type IntakeParts, refusedResult } from './job-intake.ts';
 
-/** Takes over an earlier daemon's jobs. A foreground job, except a shell, ends if its client is not back in time. */
+/**
+ * Takes over an earlier daemon's jobs. A foreground job, except a shell, ends if its client is not
+ * back in time.
+ */
 export class OriginRestore {
   readonly #options: IntakeParts;
   readonly #waiting = new Map<JobId, OpenEntry>();
@@ -45,7 +49,8 @@ export class OriginRestore {
       post({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
     const open = [...store.open.values()];
     for (const entry of open) {
-      // An uncertain job is ended now, since the journal has been rewritten and the next daemon would see no damage.
+      // An uncertain job is ended now, since the journal has been rewritten and the next daemon
+      // would see no damage.
       if (entry.place === null && store.isUncertain(entry.job))
         this.#endJob(entry, JOURNAL_DAMAGED);
       else if (entry.place === null && store.hasLostVariables(entry.job))
@@ -62,7 +67,10 @@ export class OriginRestore {
       setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
   }
 
-  /** Hands out the entry of a job whose client has reconnected; null if the job is not waiting for a client. */
+  /**
+   * Hands out the entry of a job whose client has reconnected; null if the job is not waiting for a
+   * client.
+   */
   takeForClient(job: JobId): OpenEntry | null {
     const entry = this.#waiting.get(job) ?? null;
     this.#waiting.delete(job);
@@ -95,7 +103,10 @@ export class OriginRestore {
     return withEarlierRunTime(record, entry);
   }
 
-  /** Gives the job to the scheduler in its earlier state. Jobs are resumed one at a time, which keeps their order. */
+  /**
+   * Gives the job to the scheduler in its earlier state. Jobs are resumed one at a time, which
+   * keeps their order.
+   */
   resume(active: ActiveJob): void {
     this.#options.jobs.set(active.job, active);
     this.#resumeQueue = this.#resumeQueue.then(() => this.#resume(active));
@@ -105,7 +116,8 @@ export class OriginRestore {
     const { job, entry, spec } = active;
     const { jobs, post, ends } = this.#options;
     if (entry.cancel_asked) markToEnd(active, null);
-    // The job needs all of its stdin, or a client that sends the rest. At a terminal the user just goes on typing.
+    // The job needs all of its stdin, or a client that sends the rest. At a terminal the user just
+    // goes on typing.
     const hasStdin = active.streams?.hasStdin === true || entry.stdin_bytes !== null;
     if (spec.stdin && spec.terminal === null && !hasStdin) {
       markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
@@ -153,7 +165,10 @@ export class OriginRestore {
     this.#waiting.clear();
   }
 
-  /** Ends a job of the earlier daemon. @param lostBecause why this node ends it; null if its client cancelled it */
+  /**
+   * Ends a job of the earlier daemon.
+   * @param lostBecause why this node ends it; null if its client cancelled it
+   */
   #endJob(entry: OpenEntry, lostBecause: string | null): void {
     const active = activeJobOf(entry);
     markToEnd(active, lostBecause);

@@ -18,7 +18,10 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { namesInProject, VariableMentions } from './variable-mentions.ts';
 
 const TOP_NAMES_MS = 1000;
-/** For this long, successful commands and the items of a batch reuse one search of their project for variable names. */
+/**
+ * For this long, successful commands and the items of a batch reuse one search of their project for
+ * variable names.
+ */
 const SEARCH_SHARED_MS = 60_000;
 /** A search reads every source file, so a slow one is reused for this many times its duration. */
 const SEARCH_SHARED_DURATIONS = 1000;
@@ -39,13 +42,19 @@ interface SubmittedJob {
 }
 
 export interface SentEnvironment {
-  /** Notices about withheld variables. They name those that the command, its output or its project mention so far. */
+  /**
+   * Notices about withheld variables. They name those that the command, its output or its project
+   * mention so far.
+   */
   readonly notices: (hasFailed: boolean) => readonly string[];
   readonly onOutput?: (bytes: Uint8Array) => void;
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
   /** The variables that name no path in the project, and so are the same on every node. */
   readonly everywhere: Readonly<Record<string, string>>;
-  /** All variables for a given directory. @param cwd the job's directory on its executor */
+  /**
+   * All variables for a given directory.
+   * @param cwd the job's directory on its executor
+   */
   readonly at: (
     cwd: string,
   ) => Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
@@ -63,7 +72,10 @@ export function oddNamesLost(
   ];
 }
 
-/** Decides which variables go to another node: no secrets without consent, and none that are only valid here. */
+/**
+ * Decides which variables go to another node: no secrets without consent, and none that are only
+ * valid here.
+ */
 export class EnvironmentFilter {
   readonly #options: EnvironmentFilterOptions;
   readonly #recurring = new RepeatedNotices();
@@ -72,14 +84,19 @@ export class EnvironmentFilter {
   );
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
-  /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
+  /**
+   * A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond.
+   */
   #last: { readonly of: Submitter; readonly key: string; readonly passed: PassedOn } | null = null;
 
   constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
   }
 
-  /** Picks the variables for a job on that node. @returns null if the node gets all, or if the submitter sent none */
+  /**
+   * Picks the variables for a job on that node.
+   * @returns null if the node gets all, or if the submitter sent none
+   */
   to(node: NodeId, { job, spec, environment, shownCwd }: SubmittedJob): SentEnvironment | null {
     const { projects, self, user } = this.#options;
     // If jobs run as another account, they get that account's environment, as on another node.
@@ -131,7 +148,10 @@ export class EnvironmentFilter {
     };
   }
 
-  /** The variables that a node of this platform would get, except those whose values have a path in the project. */
+  /**
+   * The variables that a node of this platform would get, except those whose values have a path in
+   * the project.
+   */
   sent({ job, spec, environment }: SubmittedJob): ClientEnvironment {
     const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
@@ -144,7 +164,10 @@ export class EnvironmentFilter {
     }).everywhere;
   }
 
-  /** Searches a project for variable names. @param asker a result is reused only for the same asker and names */
+  /**
+   * Searches a project for variable names.
+   * @param asker a result is reused only for the same asker and names
+   */
   async #search(root: string, names: readonly string[], asker: string): Promise<string> {
     const key = [asker, root, ...names].join('\0');
     const known = this.#searches.get(key);

@@ -1,5 +1,6 @@
-// Recognises a command that stays on this machine because it is known to be short, before its project is scanned.
-// Shims and hooks put meshwork in front of every build, and most builds have nothing to do.
+// Recognises a command that stays on this machine because it is known to be short, before its
+// project is scanned. Shims and hooks put meshwork in front of every build, and most builds have
+// nothing to do.
 import type { Classification } from '../../commands/rules/classify.ts';
 import { hasRequirements, SHORT_COMMAND_S } from '../../commands/rules/placement-request.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
@@ -29,7 +30,8 @@ export async function isTooShortToSend(
   if (projects?.hasProductsElsewhere(spec.cwd) === true) return false;
   const load = ownLoad();
   if (load.slots_free <= 0) return false;
-  // An overloaded node passes commands on. It keeps only a build that has never had any work to speak of.
+  // An overloaded node passes commands on. It keeps only a build that has never had any work to
+  // speak of.
   const longestS = history.longestS(spec.cwd, spec.command) ?? Number.POSITIVE_INFINITY;
   const isIdleBuild = classified.class === 'heavy' && longestS < SHORT_COMMAND_S;
   if (load.overloaded && !isIdleBuild) return false;
@@ -38,7 +40,8 @@ export async function isTooShortToSend(
 }
 
 function mayStayForItsLength(spec: JobSpec, classified: Pick<Classification, 'class'>): boolean {
-  // The items of a batch are examined before any of them takes a slot, so all of them would find one free.
+  // The items of a batch are examined before any of them takes a slot, so all of them would find
+  // one free.
   const isAlone = spec.batch === undefined && spec.avoid.length === 0;
   const isSendable = classified.class === 'heavy' || classified.class === 'other';
   return spec.target.kind === 'bash' && isAlone && isSendable && !hasRequirements(spec.requires);

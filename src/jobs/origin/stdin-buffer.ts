@@ -6,12 +6,16 @@ import {
   STREAM_WINDOW_BYTES,
 } from '../../protocol/stream-mux.ts';
 
-/** How much sent stdin is kept for resending: each of the two hops to the process may lose one flow-control window. */
+/**
+ * How much sent stdin is kept for resending: each of the two hops to the process may lose one
+ * flow-control window.
+ */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;
 
 /**
- * Carries stdin from the client to the attempt, and resumes it over a new link at the offset that had arrived. The
- * client sends only once a process exists, and at most one window more than the executor has taken.
+ * Carries stdin from the client to the attempt, and resumes it over a new link at the offset that
+ * had arrived. The client sends only once a process exists, and at most one window more than the
+ * executor has taken.
  */
 export class StdinBuffer {
   /** The client's stream; null if an earlier daemon had already forwarded all of stdin. */
@@ -33,7 +37,10 @@ export class StdinBuffer {
   #aborted = false;
   #flowing = false;
 
-  /** @param from the client's stream; or the size of the whole input, if an earlier daemon had passed it on */
+  /**
+   * @param from the client's stream; or the size of the whole input, if an earlier daemon had
+   *   passed it on
+   */
   constructor(
     from: { readonly mux: StreamMux; readonly id: number; readonly isOutlasted?: boolean } | number,
     onEnded: (bytes: number) => void,
@@ -78,7 +85,8 @@ export class StdinBuffer {
         if (this.#sink === sink) this.#onEnded(this.#received);
       },
       onAbort: () => {
-        // Neither a lost link nor an attempt lost before its start means that the command has closed its stdin.
+        // Neither a lost link nor an attempt lost before its start means that the command has
+        // closed its stdin.
         if (this.#sink === sink && !peer.isDead && this.#flowing) this.#stopReading();
       },
     });
@@ -87,15 +95,18 @@ export class StdinBuffer {
   }
 
   /**
-   * Sends stdin from an offset on, once the process exists. An earlier daemon may have sent the preceding bytes.
-   * @returns false if the bytes at the offset are no longer kept, so that the command's input would have a gap
+   * Sends stdin from an offset on, once the process exists. An earlier daemon may have sent the
+   * preceding bytes.
+   * @returns false if the bytes at the offset are no longer kept, so that the command's input would
+   *   have a gap
    */
   sendFrom(from: number): boolean {
     const sink = this.#sink;
     if (sink === null || this.#flowing) return true;
     this.#flowing = true;
     if (this.#received === 0) this.#received = this.#keptFrom = this.#consumed = from;
-    // The executor also reports offset 0 if the command has closed its stdin or has received all of it.
+    // The executor also reports offset 0 if the command has closed its stdin or has received all of
+    // it.
     if (sink.closed || (from === 0 && this.#keptFrom > 0)) {
       this.#stopReading();
       return true;
@@ -112,7 +123,10 @@ export class StdinBuffer {
     return true;
   }
 
-  /** Lets go of the stream to the attempt. @param abort false if the attempt goes on over another stream */
+  /**
+   * Lets go of the stream to the attempt.
+   * @param abort false if the attempt goes on over another stream
+   */
   drop(abort: boolean): void {
     const sink = this.#sink;
     this.#sink = null;
@@ -120,7 +134,10 @@ export class StdinBuffer {
     if (abort) sink?.abort();
   }
 
-  /** Closes both the stream to the attempt and the stream from the client, since stdin is no longer needed. */
+  /**
+   * Closes both the stream to the attempt and the stream from the client, since stdin is no longer
+   * needed.
+   */
   close(): void {
     this.drop(true);
     this.#stopReading();

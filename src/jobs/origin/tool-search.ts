@@ -1,5 +1,6 @@
-// Nodes look at their tools only once a minute. If tools are all that keeps a job from a node, that node is asked to
-// look again before the job is placed, so that a tool is found as soon as it is installed.
+// Nodes look at their tools only once a minute. If tools are all that keeps a job from a node, that
+// node is asked to look again before the job is placed, so that a tool is found as soon as it is
+// installed.
 import { isDeepStrictEqual } from 'node:util';
 import { type NodeId, type Random, RecentMap } from '../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../commands/rules/placement-request.ts';
@@ -41,7 +42,10 @@ export class ToolSearch {
     this.#rules = rules;
   }
 
-  /** Asks the nodes that lack only tools for the job. It waits for them only if no other node could be sent the job. */
+  /**
+   * Asks the nodes that lack only tools for the job. It waits for them only if no other node could
+   * be sent the job.
+   */
   async askNodesThatLackTools(request: PlacementRequest, batch: string | undefined): Promise<void> {
     const { origin, link, random } = this.#options;
     const required = requiredTools(request.requires);
@@ -75,7 +79,10 @@ export class ToolSearch {
     return done;
   }
 
-  /** Resolves once the node's facts here show what it has found. Without an answer, the known facts count. */
+  /**
+   * Resolves once the node's facts here show what it has found. Without an answer, the known facts
+   * count.
+   */
   async #search(node: NodeId, names: string[]): Promise<void> {
     const { jobs, factsOf } = this.#options;
     const answer = await jobs.questions.ask(node, { kind: 'tools', names }, ANSWER_MS_MAX);

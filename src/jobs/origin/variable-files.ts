@@ -1,5 +1,6 @@
-// A job's variables come with its `open` entry, at submission, or with `detached`, when it goes to the background.
-// `values_apart` marks an entry whose variables are in a file. Those that all jobs inherit, like LANG, are not moved.
+// A job's variables come with its `open` entry, at submission, or with `detached`, when it goes to
+// the background. `values_apart` marks an entry whose variables are in a file. Those that all jobs
+// inherit, like LANG, are not moved.
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,10 +18,14 @@ const valuesSchema = z.strictObject({
   job: jobIdSchema,
   /** The variables of `--env`. */
   env: clientEnvironmentSchema,
-  /** The submitter's environment. It is stored only for jobs that can start without their client. */
+  /**
+   * The submitter's environment. It is stored only for jobs that can start without their client.
+   */
   environment: clientEnvironmentSchema.optional(),
 });
-/** A job's variables, which may be secrets. They are needed to start the job, and not after its end. */
+/**
+ * A job's variables, which may be secrets. They are needed to start the job, and not after its end.
+ */
 export type JobVariables = Readonly<z.infer<typeof valuesSchema>>;
 
 export interface SplitEntry {
@@ -31,7 +36,10 @@ export interface SplitEntry {
   readonly values: JobVariables | null;
 }
 
-/** Separates an entry from its variables, which may be secrets. @param open the entry's job, if it is known */
+/**
+ * Separates an entry from its variables, which may be secrets.
+ * @param open the entry's job, if it is known
+ */
 export function splitOffVariables(entry: OriginEntry, open: OpenEntry | undefined): SplitEntry {
   const whole = { noted: entry, line: entry, values: null };
   if (entry.e === 'detached') {
@@ -62,10 +70,15 @@ export function withVariables(entry: OpenEntry, { env, environment }: JobVariabl
   return environment === undefined ? whole : { ...whole, environment };
 }
 
-/** Stores the variables of unfinished jobs outside of the append-only journal, so that they can be deleted. */
+/**
+ * Stores the variables of unfinished jobs outside of the append-only journal, so that they can be
+ * deleted.
+ */
 export type VariableStore = Pick<VariableFiles, keyof VariableFiles>;
 
-/** Stores each job's variables in a file in `MESHWORK_HOME/jobs/values`, readable only by its owner. */
+/**
+ * Stores each job's variables in a file in `MESHWORK_HOME/jobs/values`, readable only by its owner.
+ */
 export class VariableFiles {
   readonly #folder: string;
 

@@ -1,13 +1,19 @@
-// Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So notices name only
-// the withheld variables that the command, its output or its project mention.
+// Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So
+// notices name only the withheld variables that the command, its output or its project mention.
 import { MIB } from '../../util/index.ts';
 import { outputOf } from '../../platform/run-program.ts';
 
 const SEARCH_MS_MAX = 10_000;
 const FOUND_BYTES_MAX = 4 * MIB;
-/** So much of a chunk of output is searched again with the next one, since a name may lie across both. */
+/**
+ * So much of a chunk of output is searched again with the next one, since a name may lie across
+ * both.
+ */
 const OVERLAP_BYTES = 256;
-/** Each name costs a pass over the bytes, so beyond this much output only the last few chunks are searched. */
+/**
+ * Each name costs a pass over the bytes, so beyond this much output only the last few chunks are
+ * searched.
+ */
 const HEAD_BYTES_MAX = 16 * MIB;
 const TAIL_CHUNKS_MAX = 16;
 const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
@@ -48,7 +54,10 @@ export class VariableMentions {
   }
 }
 
-/** Returns the names that occur in a project's sources, one per line. Empty also if git is missing or too slow. */
+/**
+ * Returns the names that occur in a project's sources, one per line. Empty also if git is missing
+ * or too slow.
+ */
 export async function namesInProject(
   root: string,
   names: readonly string[],

@@ -32,20 +32,29 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long to wait for a member whose answer is optional. */
 const ANSWER_MS_MAX = 2000;
-/** How long to wait for a member whose silence would mean "no such job". Longer than a busy machine stalls. */
+/**
+ * How long to wait for a member whose silence would mean "no such job". Longer than a busy machine
+ * stalls.
+ */
 const SURE_ANSWER_MS_MAX = 10_000;
 /** A long `wait` is split into requests of this length, so that a link that hangs is noticed. */
 const WAIT_SLICE_MS = 20_000;
 /** How often to look for a job whose nodes are all out of reach, and for how long. */
 const RECHECK_MS = 500;
 export const UNREACHABLE_MS_MAX = 60_000;
-/** After a job's origin has answered, or several jobs match, other nodes have this long to add their answers. */
+/**
+ * After a job's origin has answered, or several jobs match, other nodes have this long to add their
+ * answers.
+ */
 const CLAIMS_MS = 100;
 const PREFIX_CHARS_MIN = 4;
 const PREFIX = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 const MATCHES_SHOWN_MAX = 8;
 const COMMAND_SHOWN_CHARS = 60;
-/** How many origins of recently found jobs are cached. The cached origin is asked first about its job. */
+/**
+ * How many origins of recently found jobs are cached. The cached origin is asked first about its
+ * job.
+ */
 const ORIGINS_KNOWN_MAX = 4096;
 
 export interface JobDirectoryOptions extends ThisNode {
@@ -61,7 +70,10 @@ interface MeshAnswers {
   readonly silent: readonly string[];
 }
 
-/** Finds, awaits and cancels jobs of the whole mesh by asking its members. The control socket's handlers call it. */
+/**
+ * Finds, awaits and cancels jobs of the whole mesh by asking its members. The control socket's
+ * handlers call it.
+ */
 export class JobDirectory {
   readonly #options: JobDirectoryOptions;
   readonly #origins = new RecentMap<JobId, NodeId>(ORIGINS_KNOWN_MAX);
@@ -75,7 +87,10 @@ export class JobDirectory {
     return [...mesh().trust.members.keys()].filter((id) => id !== self());
   }
 
-  /** Lists unfinished and newest jobs of nodes in reach; with `all`, older ones, too. Notices name silent members. */
+  /**
+   * Lists unfinished and newest jobs of nodes in reach; with `all`, older ones, too. Notices name
+   * silent members.
+   */
   async jobs(all: boolean, signal: AbortSignal): Promise<JobsReport> {
     const { reported, more, silent } = await this.#askAll(
       { kind: 'list', all },
@@ -106,7 +121,10 @@ export class JobDirectory {
     return (await this.locate(name, signal)).record;
   }
 
-  /** Finds the job whose id begins with `name`, and who reported it. @throws `job_unknown`, `job_ambiguous`, … */
+  /**
+   * Finds the job whose id begins with `name`, and who reported it.
+   * @throws `job_unknown`, `job_ambiguous`, …
+   */
   async locate(name: string, signal: AbortSignal): Promise<ReportedRecord> {
     const prefix = name.trim().toUpperCase();
     if (!PREFIX.test(prefix)) {
@@ -133,7 +151,10 @@ export class JobDirectory {
     return found;
   }
 
-  /** Waits until the job has finished, or for `waitMs` (null: no limit). @throws as `locate`, and `job_unreachable` */
+  /**
+   * Waits until the job has finished, or for `waitMs` (null: no limit).
+   * @throws as `locate`, and `job_unreachable`
+   */
   async wait(name: string, waitMs: number | null, signal: AbortSignal): Promise<JobRecord> {
     const startedMs = performance.now();
     let reportedMs = startedMs;
@@ -155,14 +176,18 @@ export class JobDirectory {
     return record;
   }
 
-  /** Cancels a job at its origin or, if that is unreachable, at its executor. @throws as `wait`, and `job_finished` */
+  /**
+   * Cancels a job at its origin or, if that is unreachable, at its executor.
+   * @throws as `wait`, and `job_finished`
+   */
   async cancel(name: string, signal: AbortSignal): Promise<ApiResults['cancel']> {
     const { record, by } = await this.locate(name, signal);
     const { job } = record;
     if (record.state === 'finished') {
       throw new MeshError('job_finished', `job ${job} ${endText(record)}; nothing was done`);
     }
-    // Ask the node that reported the job first: it is the origin (even if its id has changed) or the executor.
+    // Ask the node that reported the job first: it is the origin (even if its id has changed) or
+    // the executor.
     const targets = new Set([by, record.origin_id, record.executed_on_id ?? by]);
     for (const node of targets) {
       const answer = await this.ask(node, { kind: 'cancel', job }, SURE_ANSWER_MS_MAX, signal);
@@ -177,7 +202,10 @@ export class JobDirectory {
     );
   }
 
-  /** Asks a node, possibly this one. The promise never rejects: failures are answers, too (see PeerQuestions). */
+  /**
+   * Asks a node, possibly this one. The promise never rejects: failures are answers, too (see
+   * PeerQuestions).
+   */
   async ask(
     node: NodeId,
     question: PlainQuestion,
@@ -198,7 +226,10 @@ export class JobDirectory {
     return `${names.join(' and ')} each say that job ${job} was submitted at them: one of them lies; ask where you submitted it`;
   }
 
-  /** @returns the job once it has finished, or after about `waitMs` at most; null if no node in reach knows it */
+  /**
+   * @returns the job once it has finished, or after about `waitMs` at most; null if no node in
+   *   reach knows it
+   */
   async #waitOnce(
     record: JobRecord,
     by: NodeId,
@@ -212,7 +243,8 @@ export class JobDirectory {
       const answer = await this.ask(by, question, waitMs + ANSWER_MS_MAX, signal);
       const reported = answer.kind === 'records' ? answer.records[0] : undefined;
       if (reported !== undefined) {
-        // The node answered too early, maybe because too many wait there. A pause keeps this loop from spinning.
+        // The node answered too early, maybe because too many wait there. A pause keeps this loop
+        // from spinning.
         const isEarly = reported.state !== 'finished' && performance.now() - askedMs < waitMs;
         if (isEarly) await pause(Math.min(RECHECK_MS, waitMs), signal);
         return { record: reported, by };
@@ -233,7 +265,10 @@ export class JobDirectory {
     return answer.kind === 'records' ? reportedBy(node, answer.records) : [];
   }
 
-  /** Asks this node, then all members, until all have answered, `enough` is true, or several jobs fit a `find`. */
+  /**
+   * Asks this node, then all members, until all have answered, `enough` is true, or several jobs
+   * fit a `find`.
+   */
   async #askAll(
     question: PlainQuestion,
     signal: AbortSignal,
@@ -301,7 +336,10 @@ function notFound(prefix: string, { dropped, silent }: MeshAnswers): MeshError {
   return new MeshError('job_unknown', `no node of this mesh knows a job ${prefix}${unasked}`);
 }
 
-/** Lists the matches in the order of `jobs`: the job that somebody means is most often one of the newest. */
+/**
+ * Lists the matches in the order of `jobs`: the job that somebody means is most often one of the
+ * newest.
+ */
 function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: number): MeshError {
   const sorted = sortRecords(reported.map(({ record }) => record));
   const lineOf = ({ job, state, command }: JobRecord): string =>

@@ -28,9 +28,9 @@ export class JobOutput {
   }
 
   /**
-   * Sends output into `sink`, up to the first range that the log no longer has, and leaves the sink open. A read
-   * that loses its link goes on over the next link; without `follow`, only if that link comes at once.
-   * If the job is run again, the answer names the new attempt.
+   * Sends output into `sink`, up to the first range that the log no longer has, and leaves the sink
+   * open. A read that loses its link goes on over the next link; without `follow`, only if that
+   * link comes at once. If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
   async read(
@@ -82,7 +82,8 @@ export class JobOutput {
         if (!isAway || !(isWorthWaiting || wasLinked || isLinkAwaited)) throw errorOf(answer);
       }
       silentSinceMs = read === null ? (silentSinceMs ?? performance.now()) : null;
-      // While the origin still waits for the job's node, which may be long for a shell, this read waits too.
+      // While the origin still waits for the job's node, which may be long for a shell, this read
+      // waits too.
       const isAwaited = (record.away?.in_ms ?? 0) > 0;
       if (
         silentSinceMs !== null &&
@@ -107,7 +108,10 @@ export class JobOutput {
     return current;
   }
 
-  /** Reads from an offset on: from this node's runner, or from the job's node for as long as one link lasts. */
+  /**
+   * Reads from an offset on: from this node's runner, or from the job's node for as long as one
+   * link lasts.
+   */
   async #readAt(
     record: JobRecord,
     request: OutputRequest,
@@ -145,7 +149,8 @@ export class JobOutput {
         window_bytes: STREAM_WINDOW_BYTES,
       } as const;
       const answer = await questions.ask(node, question, null, aborter.signal);
-      // A refusal opens no stream. Output comes on another socket than the answer, so its end is awaited separately.
+      // A refusal opens no stream. Output comes on another socket than the answer, so its end is
+      // awaited separately.
       if (answer.kind === 'error') transfer.stop();
       const how = await transfer.done;
       if (answer.kind === 'read' && how === 'lost')
@@ -157,11 +162,17 @@ export class JobOutput {
   }
 }
 
-/** While files travel and dependencies are prepared, a job has an executor, but no attempt has begun there. */
+/**
+ * While files travel and dependencies are prepared, a job has an executor, but no attempt has begun
+ * there.
+ */
 const hasBegun = ({ executed_on_id: node, attempt, state }: JobRecord): boolean =>
   node !== null && attempt > 0 && state !== 'syncing' && state !== 'preparing';
 
-/** The answer for a job that has written nothing. @throws MeshError `offset_out_of_range` unless `offset` is 0 */
+/**
+ * The answer for a job that has written nothing.
+ * @throws MeshError `offset_out_of_range` unless `offset` is 0
+ */
 function emptyRead(record: JobRecord, offset: number): LogRead {
   if (offset > 0) {
     const text = `offset ${offset} is past the end: job ${record.job} has written nothing; nothing was read`;
@@ -170,7 +181,10 @@ function emptyRead(record: JobRecord, offset: number): LogRead {
   return { from: 0, next_offset: 0, ended: record.state === 'finished' };
 }
 
-/** Treats "no such attempt" at offset 0 as an empty read, unless the job has ended with output. Otherwise null. */
+/**
+ * Treats "no such attempt" at offset 0 as an empty read, unless the job has ended with output.
+ * Otherwise null.
+ */
 function emptyReadFor(answer: JobAnswer, record: JobRecord, offset: number): LogRead | null {
   if (answer.kind !== 'error' || answer.code !== 'job_unknown' || offset > 0) return null;
   const finished = record.state === 'finished';

@@ -8,7 +8,10 @@ import {
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ListedJob } from '../../protocol/control-socket.ts';
 
-/** Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1 MiB. */
+/**
+ * Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1
+ * MiB.
+ */
 const RECORDS_BYTES_MAX = 640 * 1024;
 const ENDED_LISTED = 20;
 
@@ -28,8 +31,9 @@ export const reportedBy = (by: NodeId, records: readonly JobRecord[]): ReportedR
   records.map((record) => ({ record, by }));
 
 /**
- * Keeps one record of each job: the origin's, else that of the newest attempt, else the first. `stopped` and
- * `cluster_wait` are added from the executor's record, since only the executor knows them.
+ * Keeps one record of each job: the origin's, else that of the newest attempt, else the first.
+ * `stopped` and `cluster_wait` are added from the executor's record, since only the executor knows
+ * them.
  */
 export function mergeReported(reported: readonly ReportedRecord[]): ReportedRecord[] {
   const isOrigin = ({ record, by }: ReportedRecord): boolean => record.origin_id === by;
@@ -54,7 +58,10 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
   return [...best.values()];
 }
 
-/** Finds jobs for which several other nodes claim to be the origin. One of them lies, but it is unknown which. */
+/**
+ * Finds jobs for which several other nodes claim to be the origin. One of them lies, but it is
+ * unknown which.
+ */
 export function contestedJobs(
   reported: readonly ReportedRecord[],
   self: NodeId,
@@ -66,7 +73,10 @@ export function contestedJobs(
   return claims;
 }
 
-/** Checks an answer of node `by`: keeps only requested records, of jobs that were submitted or run at that node. */
+/**
+ * Checks an answer of node `by`: keeps only requested records, of jobs that were submitted or run
+ * at that node.
+ */
 export function validRecords(
   by: NodeId,
   question: PlainQuestion,
@@ -81,7 +91,10 @@ export function validRecords(
   return records.filter((record) => wanted(record.job) && isOwn(record));
 }
 
-/** Puts unfinished jobs first, then the newest. Ids begin with the time of submission, so they sort by age. */
+/**
+ * Puts unfinished jobs first, then the newest. Ids begin with the time of submission, so they sort
+ * by age.
+ */
 export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
   const rank = ({ state }: JobRecord): number => (state === 'finished' ? 1 : 0);
   return [...records].sort(
@@ -89,7 +102,10 @@ export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
   );
 }
 
-/** Keeps all unfinished jobs and the newest ended ones, or all with `all`; never more than JOBS_LISTED_MAX. */
+/**
+ * Keeps all unfinished jobs and the newest ended ones, or all with `all`; never more than
+ * JOBS_LISTED_MAX.
+ */
 export function listRecords(records: readonly JobRecord[], all: boolean): RecordList {
   const sorted = sortRecords(records);
   const unfinished = sorted.filter(({ state }) => state !== 'finished').length;
@@ -112,7 +128,10 @@ export function withinBytes(
   return { records: fitting, more: records.length - fitting.length };
 }
 
-/** One line for `status` about jobs submitted here whose outcome has become unknown lately; empty if there are none. */
+/**
+ * One line for `status` about jobs submitted here whose outcome has become unknown lately; empty if
+ * there are none.
+ */
 export function unknownEndNotices(records: readonly JobRecord[], wallMs: number): string[] {
   const isRecent = ({ finished_ms: atMs }: JobRecord): boolean =>
     atMs !== null && wallMs - atMs < UNKNOWN_REPORTED_MS;
@@ -150,7 +169,10 @@ export function endText(record: JobRecord): string {
 
 const WAITS_FOR_MAX = 16;
 
-/** Adds what each queued job waits for: the job before it or, for the first, jobs on the nodes that could run it. */
+/**
+ * Adds what each queued job waits for: the job before it or, for the first, jobs on the nodes that
+ * could run it.
+ */
 export function withWaits(records: readonly JobRecord[]): ListedJob[] {
   const oldestFirst = records.toSorted((a, b) => (a.job < b.job ? -1 : 1));
   const holding = oldestFirst.filter(

@@ -11,7 +11,10 @@ import { LocalSteering } from './own-steering.ts';
 import { ONLY_COPIES_PROTOCOL, type OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { JobSteering } from './steering.ts';
 
-/** How long a member may take to answer `forget`, for which it ends this node's jobs and removes their files. */
+/**
+ * How long a member may take to answer `forget`, for which it ends this node's jobs and removes
+ * their files.
+ */
 const FORGET_MS_MAX = 20_000;
 /** How long a member may take to read all trees of this node's projects. */
 const PROOF_MS_MAX = 120_000;
@@ -66,13 +69,17 @@ export class MeshJobs {
     return this.directory.cancel(job, signal);
   }
 
-  /** Asks a node for its jobs that have changed. An earlier release lists only its newest jobs. @throws MeshError */
+  /**
+   * Asks a node for its jobs that have changed. An earlier release lists only its newest jobs.
+   * @throws MeshError
+   */
   async watch(
     { node, ...asked }: ApiParams<'watch'>,
     signal: AbortSignal,
   ): Promise<ApiResults['watch']> {
     const { link, self } = this.#options;
-    // Without a link the node's release is unknown, and an older node would close its next link over `watch`.
+    // Without a link the node's release is unknown, and an older node would close its next link
+    // over `watch`.
     const isOlder = node !== self() && (link(node as NodeId)?.protocol ?? 1) < WATCH_PROTOCOL;
     const question: PlainQuestion = isOlder
       ? { kind: 'list', all: asked.since_ms === 0 }
@@ -94,7 +101,8 @@ export class MeshJobs {
     to: LogsTarget,
     signal: AbortSignal,
   ): Promise<ApiResults['logs']> {
-    // AbortSignal.any would keep a listener for each link that was tried, and a client may follow a log for days.
+    // AbortSignal.any would keep a listener for each link that was tried, and a client may follow a
+    // log for days.
     const gone = new AbortController();
     const leave = (): void => gone.abort();
     signal.addEventListener('abort', leave);
@@ -112,7 +120,10 @@ export class MeshJobs {
     }
   }
 
-  /** Asks a member to end this node's commands and remove its projects and output. @returns null, or why it did not */
+  /**
+   * Asks a member to end this node's commands and remove its projects and output.
+   * @returns null, or why it did not
+   */
   async askToForget(node: NodeId, givesUp: boolean): Promise<string | null> {
     if (this.#options.link(node)?.protocol === 1) return 'its release cannot be asked';
     const answer = await this.questions.ask(
@@ -123,14 +134,20 @@ export class MeshJobs {
     return answer.kind === 'error' ? answer.message : null;
   }
 
-  /** Asks a linked member for the files that only it has of this node's projects. One that does not say gives none. */
+  /**
+   * Asks a linked member for the files that only it has of this node's projects. One that does not
+   * say gives none.
+   */
   async askForOnlyCopies(node: NodeId): Promise<readonly OnlyCopies[]> {
     if ((this.#options.link(node)?.protocol ?? 0) < ONLY_COPIES_PROTOCOL) return [];
     const answer = await this.questions.ask(node, { kind: 'only_copies' }, PROOF_MS_MAX);
     return answer.kind === 'only_copies' ? answer.trees : [];
   }
 
-  /** Asks a linked member for the path of its shared tree of a project. @returns null if it has none, or does not say */
+  /**
+   * Asks a linked member for the path of its shared tree of a project.
+   * @returns null if it has none, or does not say
+   */
   async askForTreeRoot(node: NodeId, project: string): Promise<string | null> {
     if ((this.#options.link(node)?.protocol ?? 0) < TREE_ROOT_PROTOCOL) return null;
     const answer = await this.questions.ask(node, { kind: 'tree_root', project }, TREE_ROOT_MS_MAX);
@@ -142,7 +159,10 @@ export class MeshJobs {
     else this.#answers.receive(from, message);
   }
 
-  /** Called once at the daemon's start. For a second, queries to a member without a link wait for its first link. */
+  /**
+   * Called once at the daemon's start. For a second, queries to a member without a link wait for
+   * its first link.
+   */
   begin(): void {
     const { link } = this.#options;
     for (const node of this.directory.otherMembers)
@@ -150,7 +170,10 @@ export class MeshJobs {
     void this.#localSteering.restore();
   }
 
-  /** Aborts the peer's open queries. This node's queries that can be repeated wait a second for the next link. */
+  /**
+   * Aborts the peer's open queries. This node's queries that can be repeated wait a second for the
+   * next link.
+   */
   linkDown(peer: NodeId): void {
     this.questions.linkDown(peer);
     this.#answers.linkDown(peer);

@@ -5,28 +5,42 @@ import {
   STREAM_WINDOW_BYTES,
 } from '../../protocol/stream-mux.ts';
 
-/** `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's reader left. */
+/**
+ * `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's
+ * reader left.
+ */
 type SourceEnd = 'ended' | 'lost' | 'gone';
 
-/** The transfer from one source stream into the sink. `done` says how it ended, and `stop` aborts it. */
+/**
+ * The transfer from one source stream into the sink. `done` says how it ended, and `stop` aborts
+ * it.
+ */
 export interface SourceTransfer {
   readonly done: Promise<SourceEnd>;
   stop(): void;
 }
 
-/** The stream to a client that reads a log, and how many bytes that client allows to be sent at first. */
+/**
+ * The stream to a client that reads a log, and how many bytes that client allows to be sent at
+ * first.
+ */
 export interface LogsTarget {
   readonly mux: StreamMux;
   readonly id: number;
   readonly creditBytes: number;
 }
 
-/** Writes a log to a client from a series of source streams, one for each link, with back pressure. */
+/**
+ * Writes a log to a client from a series of source streams, one for each link, with back pressure.
+ */
 export class OutputSink {
   readonly #outgoing: OutgoingStream;
   #source: IncomingStream | null = null;
   #settle: (end: SourceEnd) => void = () => undefined;
-  /** Bytes of earlier sources that are still queued for the reader. Sending them earns the current source no credit. */
+  /**
+   * Bytes of earlier sources that are still queued for the reader. Sending them earns the current
+   * source no credit.
+   */
   #staleBytes = 0;
   #bytes = 0;
 
@@ -49,7 +63,9 @@ export class OutputSink {
     return this.#bytes;
   }
 
-  /** Makes the stream `id` of `mux` the current source, and lets it send STREAM_WINDOW_BYTES ahead. */
+  /**
+   * Makes the stream `id` of `mux` the current source, and lets it send STREAM_WINDOW_BYTES ahead.
+   */
   switchTo(mux: StreamMux, id: number): SourceTransfer {
     this.#staleBytes = this.#outgoing.queuedBytes;
     const done = new Promise<SourceEnd>((resolve) => {

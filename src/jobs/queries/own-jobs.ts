@@ -30,11 +30,17 @@ export interface LocalJobsOptions extends ThisNode {
   readonly output: LocalOutput;
   readonly localSteering?: { isStopped(attempt: AttemptKey): boolean };
   readonly state?: { loadOfDay(seconds: number): Promise<LoadHistoryReport> };
-  /** Only jobs of this mesh are reported, so that members learn nothing about earlier meshes. Null: all jobs. */
+  /**
+   * Only jobs of this mesh are reported, so that members learn nothing about earlier meshes. Null:
+   * all jobs.
+   */
   readonly only: () => MeshId | null;
 }
 
-/** Answers questions about jobs that were submitted or run here, from this node's clients and from other members. */
+/**
+ * Answers questions about jobs that were submitted or run here, from this node's clients and from
+ * other members.
+ */
 export class LocalJobs {
   readonly #options: LocalJobsOptions;
 
@@ -53,7 +59,8 @@ export class LocalJobs {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load =
           seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
-        // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has ended.
+        // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has
+        // ended.
         const changed = origin.records(({ finished_ms: atMs }) => (atMs ?? sinceMs) >= sinceMs);
         const page = watchedPage(this.#merged(changed, '', sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
@@ -90,7 +97,8 @@ export class LocalJobs {
     if (!this.#isVisible(job))
       return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
-    // An unrecorded job can be read only as `attach` does it: the origin follows the output from its current end.
+    // An unrecorded job can be read only as `attach` does it: the origin follows the output from
+    // its current end.
     if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
       const text = `job ${job} was opened with --no-record: no output is kept, and only its origin can attach to it`;
       return errorAnswer('not_permitted', text);
@@ -157,7 +165,10 @@ export class LocalJobs {
     }
   }
 
-  /** Merges `asOrigin` with the jobs run here whose ids begin with `prefix`. Leaves out meshes that `only` excludes. */
+  /**
+   * Merges `asOrigin` with the jobs run here whose ids begin with `prefix`. Leaves out meshes that
+   * `only` excludes.
+   */
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
     const { executorJobs, localSteering } = this.#options;
     const withStop = (one: JobRecord): JobRecord =>
@@ -217,7 +228,9 @@ export class RunnerOutput {
     this.#runner = runner;
   }
 
-  /** Leaves `sink` open, and ends early if its reader leaves. The job does not wait for this reader. */
+  /**
+   * Leaves `sink` open, and ends early if its reader leaves. The job does not wait for this reader.
+   */
   read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
     const runner = this.#runner();
     if (runner === null) return Promise.resolve(failed('the runner is starting again'));

@@ -5,14 +5,23 @@ import type { ExecutorJobs } from '../executor/executor-options.ts';
 import { errorAnswer } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** Limit of remembered pairs of a job and a node that types into it. Each pair gets one line in the audit log. */
+/**
+ * Limit of remembered pairs of a job and a node that types into it. Each pair gets one line in the
+ * audit log.
+ */
 const AUDITED_MAX = 1024;
-/** Limit of remembered stopped attempts. One that ends while stopped stays until newer entries evict it. */
+/**
+ * Limit of remembered stopped attempts. One that ends while stopped stays until newer entries evict
+ * it.
+ */
 const STOPPED_MAX = 1024;
 
 export type LocalSteeringOptions = ThisNode & { readonly executorJobs: ExecutorJobs };
 
-/** Applies keystrokes, stop and continue ("steering") to the commands that run here, if the asking node may do so. */
+/**
+ * Applies keystrokes, stop and continue ("steering") to the commands that run here, if the asking
+ * node may do so.
+ */
 export class LocalSteering {
   readonly #options: LocalSteeringOptions;
   readonly #audited = new RecentMap<string, true>(AUDITED_MAX);
@@ -27,7 +36,10 @@ export class LocalSteering {
     return this.#stopped.has(attemptName(attempt));
   }
 
-  /** After a restart of the daemon, asks the runner which of the surviving commands are stopped. Never rejects. */
+  /**
+   * After a restart of the daemon, asks the runner which of the surviving commands are stopped.
+   * Never rejects.
+   */
   async restore(): Promise<void> {
     const runner = this.#options.runner();
     const checks = runner?.kept.map(async (attempt) => {
@@ -38,7 +50,10 @@ export class LocalSteering {
     await Promise.all(checks ?? []);
   }
 
-  /** `look` only asks for the command's state, so even a node that may not steer gets it, with why it is `barred`. */
+  /**
+   * `look` only asks for the command's state, so even a node that may not steer gets it, with why
+   * it is `barred`.
+   */
   async answer(from: NodeId, { job, attempt, steering }: SteerQuestion): Promise<JobAnswer> {
     const { self, name: nodeName, mesh, executorJobs, audit } = this.#options;
     const [record] = executorJobs.records(job);

@@ -21,14 +21,26 @@ import { errorAnswer, type LocalJobs } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { LocalSteering } from './own-steering.ts';
 
-/** How many queries of one member may be unanswered at once, including `wait` and reads that follow a log. */
+/**
+ * How many queries of one member may be unanswered at once, including `wait` and reads that follow
+ * a log.
+ */
 const OPEN_PER_PEER_MAX = 128;
-/** Limit of one member's open reads: each may buffer a full stream window here if the member does not read. */
+/**
+ * Limit of one member's open reads: each may buffer a full stream window here if the member does
+ * not read.
+ */
 const READS_PER_PEER_MAX = 32;
-/** Rate limit for a member's queries that list or count jobs, because each one scans all stored jobs. */
+/**
+ * Rate limit for a member's queries that list or count jobs, because each one scans all stored
+ * jobs.
+ */
 const LISTS_PER_S = 10;
 const LISTS_BURST = 40;
-/** Members with one of these roles in this node's own trust set may list, read and cancel the jobs here. */
+/**
+ * Members with one of these roles in this node's own trust set may list, read and cancel the jobs
+ * here.
+ */
 const MAY_ASK = ['submit', 'admin'] as const;
 
 export interface JobAnswersOptions extends ThisNode {
@@ -36,7 +48,10 @@ export interface JobAnswersOptions extends ThisNode {
   readonly localSteering: Pick<LocalSteering, 'answer'>;
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
   readonly projects: {
-    /** Removes a member's projects. @returns how many of them remain, and the only copies for which some do */
+    /**
+     * Removes a member's projects.
+     * @returns how many of them remain, and the only copies for which some do
+     */
     forget(
       node: NodeId,
       givesUp: boolean,
@@ -50,12 +65,18 @@ export interface JobAnswersOptions extends ThisNode {
 
 type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
 
-/** Answers other members' questions about jobs here, and their requests to cancel, steer, drain, upgrade or forget. */
+/**
+ * Answers other members' questions about jobs here, and their requests to cancel, steer, drain,
+ * upgrade or forget.
+ */
 export class PeerAnswers {
   readonly #options: JobAnswersOptions;
   readonly #open = new Map<NodeId, Map<number, AbortController>>();
   readonly #reads = new Map<NodeId, number>();
-  /** Rate limits for lists, by member. They outlive links, so reconnecting resets none. Only members get an entry. */
+  /**
+   * Rate limits for lists, by member. They outlive links, so reconnecting resets none. Only members
+   * get an entry.
+   */
   readonly #lists = new Map<NodeId, TokenBucket>();
 
   constructor(options: JobAnswersOptions) {
@@ -78,7 +99,10 @@ export class PeerAnswers {
     this.#open.delete(node);
   }
 
-  /** The error that refuses a query, or null if it may be answered. Charges a query for a list to the rate limit. */
+  /**
+   * The error that refuses a query, or null if it may be answered. Charges a query for a list to
+   * the rate limit.
+   */
   #refusal(
     from: NodeId,
     open: ReadonlyMap<number, unknown>,
@@ -118,7 +142,8 @@ export class PeerAnswers {
       return errorAnswer('internal', 'it could not be answered (see the daemon.log there)');
     });
     const open = this.#open.get(from);
-    // The member may have reconnected and reused this id, so the entry is deleted only if it is still this query's.
+    // The member may have reconnected and reused this id, so the entry is deleted only if it is
+    // still this query's.
     if (open?.get(id)?.signal === dropped) open.delete(id);
     if (open?.size === 0) this.#open.delete(from);
     if (!dropped.aborted) this.#send(from, id, answer);

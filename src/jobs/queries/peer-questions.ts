@@ -5,7 +5,10 @@ import type { ThisNode } from '../../mesh/index.ts';
 
 /** Limit of this node's unanswered queries, to all members together. */
 const OPEN_MAX = 1024;
-/** How long questions wait for the next link. When both ends dial, one of the two links is closed at once. */
+/**
+ * How long questions wait for the next link. When both ends dial, one of the two links is closed at
+ * once.
+ */
 const RELINK_MS_MAX = 1000;
 
 interface Asked {
@@ -20,9 +23,10 @@ const unreachable = (message: string): JobAnswer => ({
 });
 
 /**
- * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as `job_unreachable`. If a
- * link is lost and the next one comes within a second, open queries are sent again, as that does no harm. The
- * exceptions are `read` (its stream is gone), `steer` and `upgrade`.
+ * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as
+ * `job_unreachable`. If a link is lost and the next one comes within a second, open queries are
+ * sent again, as that does no harm. The exceptions are `read` (its stream is gone), `steer` and
+ * `upgrade`.
  */
 export class PeerQuestions {
   readonly #node: ThisNode;
@@ -37,7 +41,10 @@ export class PeerQuestions {
     this.#relinkMs = relinkMs;
   }
 
-  /** @param waitMs the timeout; null waits for as long as the link lasts @param signal aborts the query */
+  /**
+   * @param waitMs the timeout; null waits for as long as the link lasts
+   * @param signal aborts the query
+   */
   ask(
     node: NodeId,
     question: JobQuestion,
@@ -70,12 +77,17 @@ export class PeerQuestions {
     return this.#awaitedLinks.has(node);
   }
 
-  /** Ignores answers from a node that was not asked, and answers to questions that were given up. */
+  /**
+   * Ignores answers from a node that was not asked, and answers to questions that were given up.
+   */
   receive(from: NodeId, id: number, answer: JobAnswer): void {
     if (this.#open.contextOf(id)?.node === from) this.#open.settle(id, answer);
   }
 
-  /** Called after this node's start: questions to the member wait for its first link as they would after a lost one. */
+  /**
+   * Called after this node's start: questions to the member wait for its first link as they would
+   * after a lost one.
+   */
   linkExpected(node: NodeId): void {
     this.#awaitLink(node, `${this.#node.mesh().nameOf(node)} is not reachable`);
   }
@@ -98,7 +110,10 @@ export class PeerQuestions {
     }
   }
 
-  /** Lets queries to the node wait for its next link. @param text the error that they get if no link comes in time */
+  /**
+   * Lets queries to the node wait for its next link.
+   * @param text the error that they get if no link comes in time
+   */
   #awaitLink(node: NodeId, text: string): void {
     this.#stopAwaitingLink(node);
     const giveUp = (): void => {
@@ -120,7 +135,10 @@ export class PeerQuestions {
   }
 }
 
-/** Error codes that a member's answer may carry. Any other comes from a newer version and becomes `refused`. */
+/**
+ * Error codes that a member's answer may carry. Any other comes from a newer version and becomes
+ * `refused`.
+ */
 const ANSWER_CODES: readonly string[] = [
   'bad_argument',
   'not_permitted',

@@ -21,19 +21,30 @@ interface Place {
   readonly name: string;
 }
 
-/** Forwards a client's keystrokes, stop and continue ("steering") to the executor of any running job of the mesh. */
+/**
+ * Forwards a client's keystrokes, stop and continue ("steering") to the executor of any running job
+ * of the mesh.
+ */
 export class JobSteering {
   readonly #options: JobSteeringOptions;
-  /** Caches where jobs run, so that keystrokes neither wait for a search of the mesh nor need the origin. */
+  /**
+   * Caches where jobs run, so that keystrokes neither wait for a search of the mesh nor need the
+   * origin.
+   */
   readonly #places = new RecentMap<string, Place>(PLACES_MAX);
-  /** For each job, the latest `stop` or `continue` request that has not reached its executor yet. */
+  /**
+   * For each job, the latest `stop` or `continue` request that has not reached its executor yet.
+   */
   readonly #pending = new Map<string, Steering>();
 
   constructor(options: JobSteeringOptions) {
     this.#options = options;
   }
 
-  /** @throws as `JobDirectory.find`, and `job_finished`, `job_unreachable`, `not_permitted`, `protocol_mismatch` */
+  /**
+   * @throws as `JobDirectory.find`, and `job_finished`, `job_unreachable`, `not_permitted`,
+   *   `protocol_mismatch`
+   */
   async steer({ job, steering }: ApiParams<'steer'>, signal: AbortSignal): Promise<Steered> {
     if (steering.act === 'stop' || steering.act === 'continue')
       return this.#sendWithRetry(job, steering, signal);
@@ -42,8 +53,8 @@ export class JobSteering {
   }
 
   /**
-   * Repeats `stop` or `continue` until it arrives, the client has gone, or the opposite is asked for. The daemon does
-   * this because a client that is stopped itself can't repeat its request.
+   * Repeats `stop` or `continue` until it arrives, the client has gone, or the opposite is asked
+   * for. The daemon does this because a client that is stopped itself can't repeat its request.
    */
   async #sendWithRetry(job: string, steering: Steering, signal: AbortSignal): Promise<Steered> {
     this.#pending.set(job, steering);

@@ -1,4 +1,5 @@
-// The messages about jobs whose node is out of reach or was shut down, and about results that arrive late.
+// The messages about jobs whose node is out of reach or was shut down, and about results that
+// arrive late.
 import { formatDuration, MS_PER_SECOND, cliCommand, shortened } from '../../util/index.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { NodeAway, JobRecord } from '../../protocol/job-record.ts';
@@ -9,7 +10,10 @@ export const DAEMON_DOWN =
 export const executorDownText = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;
 
-/** Whether `jobs.terminal_reconnect_s` applies: to shells and commands `typed` at a terminal, unless they retry. */
+/**
+ * Whether `jobs.terminal_reconnect_s` applies: to shells and commands `typed` at a terminal, unless
+ * they retry.
+ */
 export const waitsLong = ({ shell, typed, retries = 0 }: Partial<JobSpec>): boolean =>
   (shell === true || typed === true) && retries === 0;
 
@@ -29,14 +33,20 @@ export const originAwayText = (
 ): string =>
   `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part. ${limitAdvice(isLong)}`;
 
-/** Whether a job is `lost` because a node was shut down. A record shows that only by the text of its error. */
+/**
+ * Whether a job is `lost` because a node was shut down. A record shows that only by the text of its
+ * error.
+ */
 export const endedByShutdown = ({
   error,
   executed_on: node,
 }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
   error !== null && [DAEMON_DOWN, executorDownText(node ?? '')].includes(error.message);
 
-/** Says that a job's node is out of reach, what follows if it stays so, and when; or that it only restarts. */
+/**
+ * Says that a job's node is out of reach, what follows if it stays so, and when; or that it only
+ * restarts.
+ */
 export function awayText({ node, fate, in_ms: inMs, restarting }: NodeAway): string {
   if (restarting === true) return `${node} is restarting its daemon; its jobs go on`;
   const time = waitText(inMs);
@@ -73,7 +83,10 @@ const LATE_COMMAND_CHARS_MAX = 40;
 export const hasPendingChanges = ({ job, error }: JobRecord): boolean =>
   error?.code === 'incomplete' && isAdviceOn(job, error.message);
 
-/** The message for a job whose outcome or changes were late: how it ended, and how to get changes that still wait. */
+/**
+ * The message for a job whose outcome or changes were late: how it ended, and how to get changes
+ * that still wait.
+ */
 export function lateText(record: JobRecord): string {
   const { job, command, executed_on: node, reason, return_code: code, signal } = record;
   const short = shortened(command, LATE_COMMAND_CHARS_MAX);

@@ -1,4 +1,7 @@
-/** The shell line of each job of a split test suite begins with a comment, its title. Lists of jobs show the title. */
+/**
+ * The shell line of each job of a split test suite begins with a comment, its title. Lists of jobs
+ * show the title.
+ */
 const START = '# split: ';
 const COMMAND_CHARS_MAX = 120;
 /** The `what` in the title of the job that submits the parts, if a split suite has such a job. */
@@ -7,7 +10,10 @@ export const WHOLE_RUN = 'all parts';
 export const partTitle = (command: string, what: string): string =>
   `${START}${command.replaceAll(/\s+/g, ' ').slice(0, COMMAND_CHARS_MAX)} (${what})`;
 
-/** Parses a title into the command that was split and the part that this job runs; null for any other job. */
+/**
+ * Parses a title into the command that was split and the part that this job runs; null for any
+ * other job.
+ */
 export function readPartTitle(
   line: string,
 ): { readonly command: string; readonly what: string } | null {

@@ -43,7 +43,10 @@ export const hasSucceeded = ({
 }: Pick<JobRecord, 'reason' | 'return_code' | 'error'>) =>
   reason === 'exited' && code === 0 && error === null;
 
-/** Makes the run object (docs/cli.md) of a job, finished or not. The client fills in stdout and stderr. */
+/**
+ * Makes the run object (docs/cli.md) of a job, finished or not. The client fills in stdout and
+ * stderr.
+ */
 export function runObjectOf(
   record: Omit<JobRecord, Submitted> & { readonly job: string },
 ): RunObject {

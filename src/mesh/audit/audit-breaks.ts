@@ -1,4 +1,5 @@
-// Explains where the hash chain of the audit log is broken: which lines are missing, inserted or moved.
+// Explains where the hash chain of the audit log is broken: which lines are missing, inserted or
+// moved.
 /** The position of a line in the audit log. A segment is one of the log's files. */
 export interface LinePosition {
   readonly segment: string;
@@ -23,14 +24,20 @@ export interface Fault {
   readonly what: string;
 }
 
-/** Distinguishes missing lines from inserted or moved ones, which break the chain twice but are reported once. */
+/**
+ * Distinguishes missing lines from inserted or moved ones, which break the chain twice but are
+ * reported once.
+ */
 export function explainBreaks(
   breaks: readonly ChainBreak[],
   lines: readonly { at: LinePosition; hash: string }[],
 ): Fault[] {
   const indexes = new Map(lines.map(({ at, hash }) => [hash, at.index]));
   const explained: Fault[] = [];
-  /** Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no fault of its own. */
+  /**
+   * Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no
+   * fault of its own.
+   */
   const known = new Set<number>();
   const originOf = new Map(breaks.map(({ at, prev }) => [at.index, indexes.get(prev)]));
   for (const { at, isBeforeSound } of breaks) {
@@ -50,7 +57,8 @@ export function explainBreaks(
       known.add(origin);
       explained.push(misplacedLine(at, true));
     } else if (!known.has(index - 1)) {
-      // This line was written right after the line at `origin`, so whatever stands between them was inserted.
+      // This line was written right after the line at `origin`, so whatever stands between them was
+      // inserted.
       explained.push(misplacedLine(lines[origin + 1]?.at ?? at, false));
     }
   }

@@ -30,8 +30,9 @@ export const hashOf = (line: string | Uint8Array): string =>
 const sumOf = (line: string | Uint8Array): string => hashOf(line).slice(0, SUM_CHARS);
 
 /**
- * Makes a line of the log. `prev`, the hash of the line before, reveals lines that are later changed, removed, inserted
- * or moved. No line follows the last one, so each line also has `sum`, a hash of the rest of that line.
+ * Makes a line of the log. `prev`, the hash of the line before, reveals lines that are later
+ * changed, removed, inserted or moved. No line follows the last one, so each line also has `sum`, a
+ * hash of the rest of that line.
  */
 export function chainedLine(body: { readonly at: string }, prev: string): Buffer {
   const start = `${JSON.stringify(body).slice(0, -1)},`;
@@ -39,14 +40,19 @@ export function chainedLine(body: { readonly at: string }, prev: string): Buffer
   return Buffer.from(`${start}"sum":"${sumOf(start + end)}",${end}`, 'utf8');
 }
 
-/** Entries that could not be written, for example because the disk was full. Nobody removed them. */
+/**
+ * Entries that could not be written, for example because the disk was full. Nobody removed them.
+ */
 export interface Gap {
   readonly entries: number;
   /** When the first of them should have been written. */
   readonly since: string;
 }
 
-/** The entry that reports a gap. Its keys must stay in this order, because the pattern GAP matches them. */
+/**
+ * The entry that reports a gap. Its keys must stay in this order, because the pattern GAP matches
+ * them.
+ */
 export const gapEntry = (at: string, { entries, since }: Gap) => ({
   at,
   event: 'gap',
@@ -68,7 +74,10 @@ export interface AuditGap extends Gap {
   readonly until: string;
 }
 
-/** The result of verifying the log. Each list has at most `LISTED_MAX` entries, and `more` counts the rest. */
+/**
+ * The result of verifying the log. Each list has at most `LISTED_MAX` entries, and `more` counts
+ * the rest.
+ */
 export interface AuditCheck {
   readonly segments: number;
   readonly lines: number;
@@ -85,11 +94,17 @@ export interface AuditCheck {
 
 export interface CheckOptions {
   readonly newestOnly?: boolean;
-  /** Hash of the line that the running daemon wrote last. If no line has this hash, lines are missing at the end. */
+  /**
+   * Hash of the line that the running daemon wrote last. If no line has this hash, lines are
+   * missing at the end.
+   */
   readonly written?: string | null;
 }
 
-/** Checks that all segments' lines are one chain. A daemon may write meanwhile, and the oldest segments may be gone. */
+/**
+ * Checks that all segments' lines are one chain. A daemon may write meanwhile, and the oldest
+ * segments may be gone.
+ */
 export function checkAudit(
   path: string,
   { newestOnly = false, written = null }: CheckOptions = {},
@@ -109,7 +124,10 @@ interface Line {
   readonly hash: string;
   readonly prev: string | null;
   readonly text: string;
-  /** `sound`: its `sum` is right. `unproven`: it has no `sum`. `unread`: it does not end as LINE_END expects. */
+  /**
+   * `sound`: its `sum` is right. `unproven`: it has no `sum`. `unread`: it does not end as LINE_END
+   * expects.
+   */
   readonly state: 'sound' | 'unproven' | 'changed' | 'unread';
   readonly gap?: AuditGap | undefined;
 }
@@ -125,7 +143,8 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
 
 /**
  * Goes through the lines from the oldest to the newest, and collects what does not fit.
- * `hasFirstLine`: no older segment was rotated away, so the first line must be the first that was ever written.
+ * `hasFirstLine`: no older segment was rotated away, so the first line must be the first that was
+ * ever written.
  */
 function checkChain(segments: readonly Segment[], hasFirstLine: boolean, written: string | null) {
   const faults: Fault[] = [];
@@ -185,7 +204,8 @@ function auditFaultOf({ at, kind, what }: Fault): AuditFault {
 
 function parseLine(at: LinePosition, bytes: Buffer): Line {
   const text = bytes.toString('latin1');
-  // A line is hashed with its newline even if a crash cut that off, because the daemon's next start adds it.
+  // A line is hashed with its newline even if a crash cut that off, because the daemon's next start
+  // adds it.
   const whole = text.endsWith('\n') ? bytes : Buffer.concat([bytes, Buffer.from('\n')]);
   const hash = hashOf(whole);
   const [end, sumPart = '', sum, prev] = LINE_END.exec(text.slice(-LINE_END_BYTES)) ?? [];

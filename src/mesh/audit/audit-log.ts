@@ -13,7 +13,10 @@ import { requireFile } from './audit-segments.ts';
 import { RotatingFile, type Rotation } from '../../platform/storage/rotating-file.ts';
 
 const COMMAND_CHARS_MAX = 4000;
-/** The arguments of a long script stand at its end. This is room for a path of the greatest length, and more. */
+/**
+ * The arguments of a long script stand at its end. This is room for a path of the greatest length,
+ * and more.
+ */
 const COMMAND_END_CHARS_MAX = 5000;
 
 /** One line of the audit log: who ran what here, when, and how it ended. */
@@ -22,13 +25,24 @@ export interface AuditEntry {
   readonly job?: string;
   readonly attempt?: number;
   readonly by?: string;
-  /** What runs. Of a long one the log has the beginning, the end in `command_end`, and `command_sha256` of the whole. */
+  /**
+   * What runs. Of a long one the log has the beginning, the end in `command_end`, and
+   * `command_sha256` of the whole.
+   */
   readonly command?: string;
-  /** What runs is exactly a script of this release. `command` has its name and arguments in place of its text. */
+  /**
+   * What runs is exactly a script of this release. `command` has its name and arguments in place of
+   * its text.
+   */
   readonly own_script?: true;
-  /** The meshwork command for which the job works, such as `cp a tower:`. That is the origin's word, and not checked. */
+  /**
+   * The meshwork command for which the job works, such as `cp a tower:`. That is the origin's word,
+   * and not checked.
+   */
   readonly asked?: string;
-  /** The port of localhost here to which the job's origin wants to connect, whoever listens on it. */
+  /**
+   * The port of localhost here to which the job's origin wants to connect, whoever listens on it.
+   */
   readonly port?: number;
   readonly cwd?: string;
   readonly user?: string;
@@ -42,18 +56,23 @@ export interface AuditEntry {
 
 export type AuditLog = Pick<ChainedLog, 'append' | 'close'>;
 
-/** Opens the audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are `<path>.1` … `.N`. */
+/**
+ * Opens the audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are
+ * `<path>.1` … `.N`.
+ */
 export function openAuditLog(path: string, options: Rotation, log: Logger): ChainedLog {
   requireFile(path);
   return new ChainedLog(path, options, log);
 }
 
 /**
- * Appends hash-chained lines to the audit log. A full disk must not stop the node, so entries that can't be written
- * are counted, and the next line that is written reports them.
+ * Appends hash-chained lines to the audit log. A full disk must not stop the node, so entries that
+ * can't be written are counted, and the next line that is written reports them.
  */
 export class ChainedLog {
-  /** A notice about what was wrong with the newest segment when it was opened; null if nothing was. */
+  /**
+   * A notice about what was wrong with the newest segment when it was opened; null if nothing was.
+   */
   readonly notice: string | null;
   readonly #path: string;
   readonly #log: Logger;
@@ -91,8 +110,8 @@ export class ChainedLog {
   }
 
   /**
-   * Which entries could not be written, as a phrase to follow the log's name; null if none are missing. Tries first to
-   * write the line about the gap.
+   * Which entries could not be written, as a phrase to follow the log's name; null if none are
+   * missing. Tries first to write the line about the gap.
    */
   lossNotice(): string | null {
     this.#writeGap();
@@ -117,7 +136,10 @@ export class ChainedLog {
     if (this.#gap !== null) this.#write(new Date().toISOString(), []);
   }
 
-  /** Writes entries, after a line about the gap if earlier ones are missing. @returns false if nothing was written */
+  /**
+   * Writes entries, after a line about the gap if earlier ones are missing.
+   * @returns false if nothing was written
+   */
   #write(at: string, entries: readonly { readonly at: string }[]): boolean {
     let last = this.#lastHash;
     const lines = [...(this.#gap === null ? [] : [gapEntry(at, this.#gap)]), ...entries].map(
@@ -156,12 +178,18 @@ function shortenedCommand({ command }: AuditEntry): object {
   };
 }
 
-/** Rate limit for logging one origin's refused requests: a burst, then lines per second. The rest are only counted. */
+/**
+ * Rate limit for logging one origin's refused requests: a burst, then lines per second. The rest
+ * are only counted.
+ */
 export const REFUSALS_BURST_MAX = 100;
 export const REFUSALS_PER_S = 1;
 export const REFUSING_ORIGINS_MAX = 1024;
 
-/** Writes refused requests at a limited rate, so that they can't push the record of what did run out of the log. */
+/**
+ * Writes refused requests at a limited rate, so that they can't push the record of what did run out
+ * of the log.
+ */
 export class AuditedRefusals {
   readonly #audit: AuditLog;
   readonly #nowMs: () => number;

@@ -7,7 +7,10 @@ import { explainingFaults } from '../../platform/file-fault.ts';
 import { readAt } from '../../platform/descriptors.ts';
 
 const READ_BYTES = 64 * KIB;
-/** No valid line is this long. Of a longer line only the beginning is read, which then fails verification. */
+/**
+ * No valid line is this long. Of a longer line only the beginning is read, which then fails
+ * verification.
+ */
 export const LINE_BYTES_MAX = MIB;
 /** The error codes for a home that does not exist, or that is a file. */
 const MISSING = ['ENOENT', 'ENOTDIR'];
@@ -19,7 +22,10 @@ export interface Segment {
   readonly fd: number;
 }
 
-/** Opens all segments, the oldest first; `closeSegments` closes them. @throws MeshError `io` */
+/**
+ * Opens all segments, the oldest first; `closeSegments` closes them.
+ * @throws MeshError `io`
+ */
 export function openSegments(path: string): readonly Segment[] {
   for (let tries = 0; tries < OPEN_TRIES_MAX; tries++) {
     const opened = segmentNames(path).flatMap((name) => {
@@ -41,7 +47,10 @@ function openForReading(path: string): number | null {
   return explainingFaults(path, () => ifThere(() => openSync(path, 'r'), MISSING));
 }
 
-/** Accepts a file, /dev/null or a missing path. @throws MeshError `io` for a folder, or a FIFO, which blocks readers */
+/**
+ * Accepts a file, /dev/null or a missing path.
+ * @throws MeshError `io` for a folder, or a FIFO, which blocks readers
+ */
 export function requireFile(path: string): void {
   const stats = explainingFaults(path, () => ifThere(() => statSync(path), MISSING));
   if (stats === null || stats.isFile() || stats.isCharacterDevice()) return;
@@ -63,10 +72,15 @@ function segmentNames(path: string): string[] {
   return [...numbers.sort((a, b) => b - a).map((number) => `${name}.${number}`), name];
 }
 
-/** Reads a file's lines with their newlines. The last one may lack it; one over LINE_BYTES_MAX is cut off. */
+/**
+ * Reads a file's lines with their newlines. The last one may lack it; one over LINE_BYTES_MAX is
+ * cut off.
+ */
 export function* linesOf({ fd }: Segment): Generator<Buffer> {
   let rest: Buffer = Buffer.alloc(0);
-  /** True while skipping the rest of a line that was too long, whose beginning was already returned. */
+  /**
+   * True while skipping the rest of a line that was too long, whose beginning was already returned.
+   */
   let isSkipping = false;
   for (let at = 0; ;) {
     const chunk = readAt(fd, at, READ_BYTES);

@@ -1,10 +1,19 @@
 import { RecentMap, TokenBucket } from '../../util/index.ts';
 
-/** Our announcements have about 400 bytes. One packet should fit into an Ethernet frame (RFC 6762 §17). */
+/**
+ * Our announcements have about 400 bytes. One packet should fit into an Ethernet frame (RFC 6762
+ * §17).
+ */
 export const DATAGRAM_BYTES_MAX = 2048;
-/** Limit for the records in one packet, because the library's work grows with the square of their number. */
+/**
+ * Limit for the records in one packet, because the library's work grows with the square of their
+ * number.
+ */
 const RECORDS_MAX = 64;
-/** Limits for datagrams decoded per second, from one source and in all, and for the first burst after a quiet time. */
+/**
+ * Limits for datagrams decoded per second, from one source and in all, and for the first burst
+ * after a quiet time.
+ */
 const SOURCE_PER_SECOND_MAX = 20;
 export const SOURCE_BURST_MAX = 60;
 const ALL_PER_SECOND_MAX = 200;
@@ -18,7 +27,10 @@ const COUNTS_AT = [4, 6, 8, 10];
 
 type Verdict = { readonly kind: 'query' | 'response' | 'irrelevant' | 'excess' };
 
-/** Filters and rate-limits packets for the mDNS library, which would need most of a minute for 20,000 forged names. */
+/**
+ * Filters and rate-limits packets for the mDNS library, which would need most of a minute for
+ * 20,000 forged names.
+ */
 export class DatagramGate {
   readonly #ownLabel: string;
   readonly #all: TokenBucket;
@@ -29,12 +41,16 @@ export class DatagramGate {
     this.#all = new TokenBucket(ALL_PER_SECOND_MAX, ALL_BURST_MAX, nowMs);
   }
 
-  /** Decides whether the library may decode a packet. Packets that concern this node count towards the limits. */
+  /**
+   * Decides whether the library may decode a packet. Packets that concern this node count towards
+   * the limits.
+   */
   check(datagram: Buffer, source: string, nowMs: number): Verdict {
     if (datagram.byteLength < HEADER_BYTES) return { kind: 'irrelevant' };
     const isResponse = ((datagram[2] ?? 0) & RESPONSE_BIT) !== 0;
     const text = datagram.toString('latin1', 0, DATAGRAM_BYTES_MAX).toLowerCase();
-    // The first occurrence of a label is plain text, and only later ones are compressed (RFC 1035 §4.1.4).
+    // The first occurrence of a label is plain text, and only later ones are compressed (RFC 1035
+    // §4.1.4).
     const isOurType = text.includes(TYPE_LABEL);
     const isAboutUs = text.includes(this.#ownLabel);
     // Responses about this node are its own packets, which multicast returns to the sender.
@@ -58,5 +74,8 @@ export class DatagramGate {
 const label = (text: string): string => `${String.fromCharCode(text.length)}${text}`;
 
 const TYPE_LABEL = label('_meshwork');
-/** From `_services._dns-sd._udp`, with which tools list all service types of a network (RFC 6763 §9). */
+/**
+ * From `_services._dns-sd._udp`, with which tools list all service types of a network (RFC 6763
+ * §9).
+ */
 const LISTING_LABEL = label('_dns-sd');

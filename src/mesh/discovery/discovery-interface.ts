@@ -1,4 +1,7 @@
-/** An address at which a node may be, from mDNS discovery. Anyone can announce one, so it is only a hint. */
+/**
+ * An address at which a node may be, from mDNS discovery. Anyone can announce one, so it is only a
+ * hint.
+ */
 export interface PeerHint {
   readonly host: string;
   readonly port: number;
@@ -23,6 +26,9 @@ export type DiscoveryState =
 export interface DiscoveryHandlers {
   readonly onHint: (hint: PeerHint) => void;
   readonly onGone: (claimedId: string) => void;
-  /** Discovery reports a failure as a state and never throws it. The daemon goes on, and `status` shows it. */
+  /**
+   * Discovery reports a failure as a state and never throws it. The daemon goes on, and `status`
+   * shows it.
+   */
   readonly onState: (state: DiscoveryState) => void;
 }

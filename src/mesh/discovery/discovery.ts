@@ -13,7 +13,10 @@ const TIMING = {
   stopMsMax: 1500,
 };
 const UNANSWERED_PINGS_MAX = 2;
-/** Heap limits of the mDNS thread, enough for a busy network. If it needs more, the thread ends, not the daemon. */
+/**
+ * Heap limits of the mDNS thread, enough for a busy network. If it needs more, the thread ends, not
+ * the daemon.
+ */
 const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 8 };
 
 export interface DiscoveryOptions {
@@ -23,9 +26,10 @@ export interface DiscoveryOptions {
 }
 
 /**
- * Finds other nodes by multicast DNS (RFC 6762, 6763) in a worker thread, which it restarts if it dies or hangs. After
- * construction, no method throws or rejects. The hints of one announcement come in the order in which to dial them. An
- * unchanged announcement is reported again after 30 s at the earliest.
+ * Finds other nodes by multicast DNS (RFC 6762, 6763) in a worker thread, which it restarts if it
+ * dies or hangs. After construction, no method throws or rejects. The hints of one announcement
+ * come in the order in which to dial them. An unchanged announcement is reported again after 30 s
+ * at the earliest.
  */
 export class Discovery {
   readonly #workerUrl: URL;
@@ -91,7 +95,8 @@ export class Discovery {
         // The library prints to stdout and stderr. Its output goes to the log instead.
         stdout: true,
         stderr: true,
-        // The thread reads packets from the network, so it gets neither the daemon's environment nor its flags.
+        // The thread reads packets from the network, so it gets neither the daemon's environment
+        // nor its flags.
         env: {},
         execArgv: [],
       });
@@ -117,7 +122,10 @@ export class Discovery {
     );
   }
 
-  /** Restarts a thread that does not answer pings. Missed pings are counted, not timed: the machine may have slept. */
+  /**
+   * Restarts a thread that does not answer pings. Missed pings are counted, not timed: the machine
+   * may have slept.
+   */
   #keepPinging(thread: Worker): void {
     this.#setTimer(this.#timing.pingMs, () => {
       if (this.#unanswered >= UNANSWERED_PINGS_MAX)
@@ -152,7 +160,10 @@ export class Discovery {
     }
   }
 
-  /** Ends a thread that failed or hangs, and starts another later. Only the first call for a thread has an effect. */
+  /**
+   * Ends a thread that failed or hangs, and starts another later. Only the first call for a thread
+   * has an effect.
+   */
   #onThreadLost(thread: Worker, reason: string): void {
     if (thread !== this.#thread || this.#isStopped) return;
     this.#thread = null;
@@ -188,7 +199,10 @@ export class Discovery {
 export const RESTARTS_PER_HOUR_MAX = 10;
 const DELAY_MS_MAX = 60 * MS_PER_SECOND;
 
-/** Decides how long to wait before a restart: longer after several in an hour, with at most RESTARTS_PER_HOUR_MAX. */
+/**
+ * Decides how long to wait before a restart: longer after several in an hour, with at most
+ * RESTARTS_PER_HOUR_MAX.
+ */
 export class RestartBudget {
   readonly #firstDelayMs: number;
   #restartsMs: number[] = [];
@@ -197,7 +211,10 @@ export class RestartBudget {
     this.#firstDelayMs = firstDelayMs;
   }
 
-  /** @param random in [0, 1) @returns the delay in milliseconds; a restart at that time is counted */
+  /**
+   * @param random in [0, 1)
+   * @returns the delay in milliseconds; a restart at that time is counted
+   */
   next(nowMs: number, random: number): number {
     this.#restartsMs = this.#restartsMs.filter((atMs) => nowMs - atMs < HOUR_MS);
     const recent = this.#restartsMs.length;

@@ -4,13 +4,22 @@ import type { PeerHint } from './discovery-interface.ts';
 
 /** Limit for remembered announcements. The one that was received longest ago is dropped first. */
 export const KNOWN_MAX = 256;
-/** Limit for remembered announcements from one source. One machine may run several nodes, but not hundreds. */
+/**
+ * Limit for remembered announcements from one source. One machine may run several nodes, but not
+ * hundreds.
+ */
 export const KNOWN_PER_SOURCE_MAX = 16;
-/** Announcements passed on per second, and at once after a quiet time: a whole LAN answers the first query. */
+/**
+ * Announcements passed on per second, and at once after a quiet time: a whole LAN answers the first
+ * query.
+ */
 export const FORWARDED_PER_SECOND_MAX = 20;
 export const FORWARDED_BURST_MAX = 100;
 export const ADDRESSES_MAX = 4;
-/** An unchanged announcement is passed on again if it is heard after this time: the node is still there. */
+/**
+ * An unchanged announcement is passed on again if it is heard after this time: the node is still
+ * there.
+ */
 export const REPEAT_MS = 30_000;
 
 /** An mDNS answer as it came from the network. Nothing in it is authenticated or checked yet. */
@@ -46,7 +55,10 @@ export class HintFilter {
     return this.#known.size;
   }
 
-  /** @returns hints in the order in which to dial them; none for an invalid answer, a recent repeat or a flood */
+  /**
+   * @returns hints in the order in which to dial them; none for an invalid answer, a recent repeat
+   *   or a flood
+   */
   offer(sighting: Sighting, nowMs: number): readonly PeerHint[] {
     const { id, name, port, source } = sighting;
     if (typeof id !== 'string' || !isNodeId(id) || id === this.#ownId) return [];
@@ -71,7 +83,10 @@ export class HintFilter {
     return forwards ? hosts.map((host) => ({ host, port, claimedId: id, claimedName })) : [];
   }
 
-  /** Forgets a node that said goodbye, so that its return counts as new. @returns false if it was not known */
+  /**
+   * Forgets a node that said goodbye, so that its return counts as new.
+   * @returns false if it was not known
+   */
   forget(id: string): boolean {
     const keys = [...this.#known.keys()].filter((key) => key.startsWith(`${id} `));
     for (const key of keys) this.#known.delete(key);
@@ -79,7 +94,10 @@ export class HintFilter {
   }
 }
 
-/** False for multicast, loopback and unspecified addresses, and for IPv6 link-local ones, which need a scope. */
+/**
+ * False for multicast, loopback and unspecified addresses, and for IPv6 link-local ones, which need
+ * a scope.
+ */
 function isDialable(host: string): boolean {
   if (isIP(host) === 6) return /^[23fF]/.test(host) && !/^f[ef]/i.test(host);
   const first = Number(host.split('.')[0]);

@@ -10,13 +10,25 @@ import type { Announcement } from './discovery-interface.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;
 const SERVICE_NAME = '_meshwork._tcp.local';
-/** Early queries may get lost, so waits shorter than this get a timer. Longer ones end at a regular check. */
+/**
+ * Early queries may get lost, so waits shorter than this get a timer. Longer ones end at a regular
+ * check.
+ */
 const EARLY_WAIT_MS_MAX = 10 * MS_PER_SECOND;
-/** Our query is left out if another node asked this recently: answers reach everybody (RFC 6762 §7.3). */
+/**
+ * Our query is left out if another node asked this recently: answers reach everybody (RFC 6762
+ * §7.3).
+ */
 const QUESTION_FRESH_MS = 10 * MS_PER_SECOND;
-/** Offset of the answer count in a DNS header. A query lists the answers its sender knows; nobody repeats those. */
+/**
+ * Offset of the answer count in a DNS header. A query lists the answers its sender knows; nobody
+ * repeats those.
+ */
 const KNOWN_ANSWERS_AT = 6;
-/** Multicast echoes our own queries. If no packet arrives after more than this many, multicast seems blocked. */
+/**
+ * Multicast echoes our own queries. If no packet arrives after more than this many, multicast seems
+ * blocked.
+ */
 const UNECHOED_QUERIES_MAX = 3;
 const SETTLE_MS = 5 * MS_PER_SECOND;
 const GOODBYE_MS_MAX = 500;
@@ -32,9 +44,14 @@ interface PresenceOptions {
   /** Addresses to announce on this interface. If empty, this node only searches. */
   readonly advertised: readonly string[];
   readonly gate: DatagramGate;
-  /** The schedule outlives a failed socket, so that its replacement does not begin the queries anew. */
+  /**
+   * The schedule outlives a failed socket, so that its replacement does not begin the queries anew.
+   */
   readonly schedule: QuerySchedule;
-  /** True if packets from this source belong to another interface, whose own socket receives them, too. */
+  /**
+   * True if packets from this source belong to another interface, whose own socket receives them,
+   * too.
+   */
   readonly isForeignSource: (source: string) => boolean;
   readonly onSighting: (sighting: Sighting) => void;
   /** Gets the names of nodes that said goodbye, unchecked. */
@@ -57,14 +74,18 @@ interface DnsPacket {
 
 type SendCallback = (error?: Error | null) => void;
 
-/** An inner object of bonjour-service. It emits the library's errors, and all packets leave through its `send`. */
+/**
+ * An inner object of bonjour-service. It emits the library's errors, and all packets leave through
+ * its `send`.
+ */
 interface InnerMdns extends EventEmitter {
   send(packet: DnsPacket, to: unknown, sent?: SendCallback): void;
 }
 
 /**
- * Announces this node on one network interface, and finds others there. Without the option `interface`, bonjour-service
- * sends nothing if there is no default route. With that option, it receives nothing on Linux unless `bind` is set, too.
+ * Announces this node on one network interface, and finds others there. Without the option
+ * `interface`, bonjour-service sends nothing if there is no default route. With that option, it
+ * receives nothing on Linux unless `bind` is set, too.
  */
 export class InterfacePresence {
   readonly #options: PresenceOptions;
@@ -94,7 +115,8 @@ export class InterfacePresence {
     };
     this.#bonjour = new Bonjour(mdnsOptions, (error: unknown) => this.#onSent(error));
     const inner = innerMdnsOf(this.#bonjour);
-    // Emitted twice if the port is taken, whatever callback the library has. Unhandled, it would end the thread.
+    // Emitted twice if the port is taken, whatever callback the library has. Unhandled, it would
+    // end the thread.
     inner.on('error', (error: unknown) => this.#fail(error));
     inner.on('warning', (error: unknown) => (this.#warning = messageOf(error)));
     inner.on('response', ({ answers = [] }: DnsPacket) => {
@@ -129,7 +151,10 @@ export class InterfacePresence {
     return { kind: this.#hasReceived ? 'up' : 'opening' };
   }
 
-  /** True if a new socket might help: right after an error, but after mere silence only when the next query is due. */
+  /**
+   * True if a new socket might help: right after an error, but after mere silence only when the
+   * next query is due.
+   */
   isStale(): boolean {
     if (this.state().kind !== 'failed') return false;
     return (
@@ -139,7 +164,10 @@ export class InterfacePresence {
     );
   }
 
-  /** Sends a query if one is due. Skips it if another node has just asked, but never skips two in a row. */
+  /**
+   * Sends a query if one is due. Skips it if another node has just asked, but never skips two in a
+   * row.
+   */
   queryIfDue(): void {
     const nowMs = performance.now();
     if (this.#isClosed || !this.#isReady || !this.#options.schedule.isDue(nowMs)) return;
@@ -166,14 +194,20 @@ export class InterfacePresence {
     this.#bonjour.destroy();
   }
 
-  /** The IPv4 address to send from: the announced one if it is the only one, else the first of the interface. */
+  /**
+   * The IPv4 address to send from: the announced one if it is the only one, else the first of the
+   * interface.
+   */
   #bindAddress(): string {
     const { advertised, link } = this.#options;
     const only = advertised.length === 1 ? advertised[0] : undefined;
     return only === undefined || isIPv6(only) ? link.address : only;
   }
 
-  /** Filters all packets before the library gets them, and catches errors that it throws at strange ones. */
+  /**
+   * Filters all packets before the library gets them, and catches errors that it throws at strange
+   * ones.
+   */
   #guardSocket(): void {
     const socket = this.#socket;
     const emit = socket.emit.bind(socket) as (event: string, ...args: unknown[]) => boolean;
@@ -191,7 +225,10 @@ export class InterfacePresence {
     socket.emit = guarded as Socket['emit'];
   }
 
-  /** Whether the library may get a packet. Also notes that multicast works, and which queries others have sent. */
+  /**
+   * Whether the library may get a packet. Also notes that multicast works, and which queries others
+   * have sent.
+   */
   #admits(datagram: Buffer, source: string): boolean {
     const { gate, isForeignSource, link } = this.#options;
     if (this.#isClosed || isForeignSource(source)) return false;
@@ -221,8 +258,8 @@ export class InterfacePresence {
         name: settings.nodeId,
         host: `${settings.nodeId}.local`,
         port: settings.port,
-        // Node ids are unique, so no probe for name conflicts is needed. After a conflict, the library would send
-        // a goodbye packet for the name's first owner.
+        // Node ids are unique, so no probe for name conflicts is needed. After a conflict, the
+        // library would send a goodbye packet for the name's first owner.
         probe: false,
         disableIPv6: !advertised.some((address) => isIPv6(address)),
         txt: {
@@ -241,7 +278,10 @@ export class InterfacePresence {
     this.#timers.push(setTimeout(settled, SETTLE_MS));
   }
 
-  /** Begins the wait for the next query, after one was sent or left out. Sets a timer if the wait is short. */
+  /**
+   * Begins the wait for the next query, after one was sent or left out. Sets a timer if the wait is
+   * short.
+   */
   #scheduleNextQuery(): void {
     const { schedule } = this.#options;
     schedule.noteQuery(performance.now());
@@ -271,7 +311,10 @@ export class InterfacePresence {
     this.#options.onSighting({ id, name: service.txt?.name, port, source, addresses });
   }
 
-  /** Removes addresses of other interfaces, and the claim that the service type is gone: other nodes still offer it. */
+  /**
+   * Removes addresses of other interfaces, and the claim that the service type is gone: other nodes
+   * still offer it.
+   */
   #withoutForeignRecords(packet: DnsPacket): DnsPacket {
     const { advertised } = this.#options;
     const isOurs = (record: DnsRecord): boolean => {
@@ -301,7 +344,10 @@ export class InterfacePresence {
   }
 }
 
-/** The library's browser reports each name once, and keeps it forever. Clearing it makes every answer count as new. */
+/**
+ * The library's browser reports each name once, and keeps it forever. Clearing it makes every
+ * answer count as new.
+ */
 function forgetServices(browser: Browser): void {
   browser.services.length = 0;
   Reflect.set(browser, 'serviceMap', {});
@@ -321,7 +367,10 @@ function innerMdnsOf(bonjour: Bonjour): InnerMdns {
 const FIRST_WAIT_MS = 1 * MS_PER_SECOND;
 export const WAIT_MS_MAX = 3600 * MS_PER_SECOND;
 
-/** When to query an interface again (RFC 6762 §5.2): each wait is at least twice the last, up to an hour. */
+/**
+ * When to query an interface again (RFC 6762 §5.2): each wait is at least twice the last, up to an
+ * hour.
+ */
 export class QuerySchedule {
   #lastQueryMs = Number.NEGATIVE_INFINITY;
   waitMs = 0;

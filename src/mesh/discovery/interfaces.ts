@@ -19,7 +19,10 @@ export interface LanInterface {
 
 type Interfaces = Readonly<Record<string, NetworkInterfaceInfo[] | undefined>>;
 
-/** Interfaces with an IPv4 address that may reach other machines. Those of containers and VPNs come last. */
+/**
+ * Interfaces with an IPv4 address that may reach other machines. Those of containers and VPNs come
+ * last.
+ */
 export function listInterfaces(all: Interfaces = networkInterfaces()): LanInterface[] {
   const found = Object.entries(all).flatMap(
     ([name, infos = []]) => toLanInterface(name, infos) ?? [],
@@ -42,7 +45,8 @@ function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): L
     name,
     address: ipv4[0].address,
     addresses: usable.map((info) => info.address),
-    // The scope of IPv6 addresses is the interface's index, which changes when a device is removed and comes back.
+    // The scope of IPv6 addresses is the interface's index, which changes when a device is removed
+    // and comes back.
     key: [name, ...usable.map((info) => `${info.cidr} ${info.mac} ${info.scopeid ?? 0}`)].join('|'),
     contains: (address) => isIP(address) === 4 && subnets.check(address, 'ipv4'),
   };

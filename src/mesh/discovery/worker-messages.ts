@@ -1,4 +1,5 @@
-// Messages between the daemon and its mDNS thread, which are checked, since that thread reads the network.
+// Messages between the daemon and its mDNS thread, which are checked, since that thread reads the
+// network.
 import { z } from 'zod';
 import { isNodeName } from '../../util/index.ts';
 

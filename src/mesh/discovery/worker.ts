@@ -1,4 +1,7 @@
-/** Entry point of the mDNS thread. It keeps errors of the library and floods of forged names away from the daemon. */
+/**
+ * Entry point of the mDNS thread. It keeps errors of the library and floods of forged names away
+ * from the daemon.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, MS_PER_SECOND } from '../../util/index.ts';
 import { DatagramGate } from './datagram-gate.ts';
@@ -8,7 +11,10 @@ import { isLoopback, listInterfaces, type LanInterface } from './interfaces.ts';
 import { MESSAGE_CHARS_MAX, type FromThread, type ToThread } from './worker-messages.ts';
 import type { Announcement } from './discovery-interface.ts';
 
-/** Time between two checks of the interfaces and due queries. It is random, so that nodes don't ask all at once. */
+/**
+ * Time between two checks of the interfaces and due queries. It is random, so that nodes don't ask
+ * all at once.
+ */
 const CHECK_MS_MIN = 10 * MS_PER_SECOND;
 const CHECK_MS_MAX = 30 * MS_PER_SECOND;
 const REFRESH_MS = 500;
@@ -22,7 +28,10 @@ const settings = workerData as Announcement;
 const { nodeId, onlyHost } = settings;
 const filter = new HintFilter(nodeId, performance.now());
 const gate = new DatagramGate(nodeId, performance.now());
-/** The mDNS socket of each network interface (here called a link). This map and the next use its `key`. */
+/**
+ * The mDNS socket of each network interface (here called a link). This map and the next use its
+ * `key`.
+ */
 const presences = new Map<string, InterfacePresence>();
 const schedules = new Map<string, QuerySchedule>();
 let links: readonly LanInterface[] = [];
@@ -32,7 +41,10 @@ let reported = '';
 let excess = 0;
 let noticeMs = Number.NEGATIVE_INFINITY;
 
-/** Reopens all sockets after a short delay, once for several calls: an interface may change and yet keep its name. */
+/**
+ * Reopens all sockets after a short delay, once for several calls: an interface may change and yet
+ * keep its name.
+ */
 function refresh(): void {
   refreshTimer ??= setTimeout(() => {
     refreshTimer = undefined;
@@ -49,7 +61,10 @@ function stop(): void {
   );
 }
 
-/** Checks for changed interfaces and sends the queries that are due, then schedules its own next run. */
+/**
+ * Checks for changed interfaces and sends the queries that are due, then schedules its own next
+ * run.
+ */
 function checkRegularly(): void {
   updateInterfaces((presence) => presence.isStale());
   for (const presence of presences.values()) presence.queryIfDue();
@@ -110,7 +125,10 @@ function postHints(sighting: Sighting): void {
   }
 }
 
-/** Reports `running` if any interface works, else a failure once none is still being opened. Repeats neither. */
+/**
+ * Reports `running` if any interface works, else a failure once none is still being opened. Repeats
+ * neither.
+ */
 function reportState(): void {
   const states = [...presences.values()].map((presence) => presence.state());
   const isUp = states.some(({ kind }) => kind === 'up');

@@ -43,8 +43,9 @@ export interface LoadedIdentity {
 }
 
 /**
- * Makes a key and certificate if the folder is missing or empty. Damaged ones are never replaced, since a new key means
- * a new node. @throws MeshError `identity_corrupt`, also if others may read the key; `home_not_writable`
+ * Makes a key and certificate if the folder is missing or empty. Damaged ones are never replaced,
+ * since a new key means a new node.
+ * @throws MeshError `identity_corrupt`, also if others may read the key; `home_not_writable`
  */
 export async function loadOrCreateIdentity(
   directory: string,
@@ -55,7 +56,8 @@ export async function loadOrCreateIdentity(
 }
 
 /**
- * Replaces the node's key. After leaving a mesh, a node could never return with the old one, which is revoked for good.
+ * Replaces the node's key. After leaving a mesh, a node could never return with the old one, which
+ * is revoked for good.
  * @throws MeshError `home_not_writable`; the old identity is then still in place
  */
 export async function renewIdentity(directory: string, nowWallMs: number): Promise<LoadedIdentity> {
@@ -84,13 +86,17 @@ function isEmptyOrMissing(directory: string): boolean {
   try {
     return readdirSync(directory).length === 0;
   } catch (error) {
-    // The folder is missing, or its path leads through a file. In the second case, making it will fail with the reason.
+    // The folder is missing, or its path leads through a file. In the second case, making it will
+    // fail with the reason.
     if (!existsSync(directory)) return true;
     throw corrupt(directory, `cannot be read as a folder (${messageOf(error)})`, error);
   }
 }
 
-/** Renames a complete folder, so a crash can't leave half an identity. @returns null if another process was faster */
+/**
+ * Renames a complete folder, so a crash can't leave half an identity.
+ * @returns null if another process was faster
+ */
 async function createIdentity(
   directory: string,
   nowWallMs: number,
@@ -167,7 +173,10 @@ function identityOf(privateKey: KeyObject, publicKey: KeyObject): Identity {
   return { nodeId: nodeIdOf(spki), spki, sign: (bytes) => sign(null, bytes, privateKey) };
 }
 
-/** @throws MeshError `identity_corrupt` if the file is missing or too large; `io` for known faults of the system */
+/**
+ * @throws MeshError `identity_corrupt` if the file is missing or too large; `io` for known faults
+ *   of the system
+ */
 function readPem(path: string): string {
   try {
     if (statSync(path).size > PEM_BYTES_MAX)
@@ -211,12 +220,16 @@ function notWritable(path: string, cause: unknown): MeshError {
   return new MeshError('home_not_writable', message, cause);
 }
 
-/** Trust depends on the key, not on dates. So the certificate is valid for so long that no software complains. */
+/**
+ * Trust depends on the key, not on dates. So the certificate is valid for so long that no software
+ * complains.
+ */
 const VALID_YEARS = 20;
 
 /**
- * Returns PEM. The X.509 library is loaded only here, since that takes 190 ms. It would sign through WebCrypto, whose
- * Ed25519 prints a warning in early releases of Node.js 20, so `sign` of `node:crypto` takes its place.
+ * Returns PEM. The X.509 library is loaded only here, since that takes 190 ms. It would sign
+ * through WebCrypto, whose Ed25519 prints a warning in early releases of Node.js 20, so `sign` of
+ * `node:crypto` takes its place.
  */
 async function selfSignedCertificate(identity: Identity, nowWallMs: number): Promise<string> {
   await import('reflect-metadata');

@@ -1,4 +1,5 @@
-// Pairing: how a joining node proves to its inviter that it knows the invitation's secret, without sending it.
+// Pairing: how a joining node proves to its inviter that it knows the invitation's secret, without
+// sending it.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { assert, base32, type InviteId, isInviteId, type NodeId } from '../../util/index.ts';
 import { PAIR_EXPORTER_BYTES } from '../../protocol/hello.ts';
@@ -13,15 +14,24 @@ export interface PairProofInput {
   readonly invite: InviteId;
 }
 
-/** The secret for unknown invitations, so that checking them takes as long as checking known ones. */
+/**
+ * The secret for unknown invitations, so that checking them takes as long as checking known ones.
+ */
 const DECOY_SECRET = randomBytes(INVITE_SECRET_BYTES);
 
-/** The joiner's proof that it knows the secret: base64 of HMAC-SHA256(secret, exporter ‖ inviter ‖ joiner ‖ invite). */
+/**
+ * The joiner's proof that it knows the secret: base64 of HMAC-SHA256(secret, exporter ‖ inviter ‖
+ * joiner ‖ invite).
+ */
 export function makePairProof(secret: Uint8Array, input: PairProofInput): string {
   return proofBytes(secret, input).toString('base64');
 }
 
-/** Checks a proof in constant time. @param secret null if the invitation is unknown @param mac base64, as received */
+/**
+ * Checks a proof in constant time.
+ * @param secret null if the invitation is unknown
+ * @param mac base64, as received
+ */
 export function checkPairProof(
   secret: Uint8Array | null,
   input: PairProofInput,

@@ -24,13 +24,19 @@ export interface Identity {
 }
 
 const SIGNATURE_BYTES = 64;
-/** RFC 8410 §4: `SEQUENCE { SEQUENCE { OID 1.3.101.112 } BIT STRING (33) }`, followed by the 32 bytes of the key. */
+/**
+ * RFC 8410 §4: `SEQUENCE { SEQUENCE { OID 1.3.101.112 } BIT STRING (33) }`, followed by the 32
+ * bytes of the key.
+ */
 const ED25519_SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 const ED25519_SPKI_BYTES = 44;
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest();
 
-/** A node's id is the hash of its public key. @param spki SubjectPublicKeyInfo, DER */
+/**
+ * A node's id is the hash of its public key.
+ * @param spki SubjectPublicKeyInfo, DER
+ */
 export const nodeIdOf = (spki: Uint8Array): NodeId => base32(sha256(spki)) as NodeId;
 
 /** @returns false also for a key that is malformed or not Ed25519 */
@@ -70,7 +76,10 @@ function signed<S extends UnsignedGrant | UnsignedRevoke>(signer: Signer, unsign
   return { statement, hash: hashOf(statement) };
 }
 
-/** Makes a mesh of one: this node grants itself all roles. The hash of that statement is the mesh's id. */
+/**
+ * Makes a mesh of one: this node grants itself all roles. The hash of that statement is the mesh's
+ * id.
+ */
 export function createGenesis(identity: Identity, name: string, nowWallMs: number) {
   const genesis = signGrant(identity, {
     kind: 'grant',
@@ -87,8 +96,9 @@ export function createGenesis(identity: Identity, name: string, nowWallMs: numbe
 }
 
 /**
- * Returns the genuine statements: those signed with a key whose hash is the signer's id. A grant must also contain the
- * key of the node that it names. Each check takes about 0.15 ms of processor time.
+ * Returns the genuine statements: those signed with a key whose hash is the signer's id. A grant
+ * must also contain the key of the node that it names. Each check takes about 0.15 ms of processor
+ * time.
  */
 export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
   const genuine: VerifiedStatement[] = [];
@@ -106,7 +116,10 @@ export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
 const keyMatchesNode = (grant: Grant): boolean =>
   nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
 
-/** Checks a complete set of statements, in which grants name the keys of all signers. @returns the genuine ones */
+/**
+ * Checks a complete set of statements, in which grants name the keys of all signers.
+ * @returns the genuine ones
+ */
 export function verifySet(statements: readonly Statement[]): VerifiedStatement[] {
   const keys = new Map<string, string>();
   for (const statement of statements) {

@@ -1,18 +1,28 @@
-// Measures a link's speed. A ping carries its send time and a byte count, which the pong echoes (RFC 6455 §5.5.3).
+// Measures a link's speed. A ping carries its send time and a byte count, which the pong echoes
+// (RFC 6455 §5.5.3).
 import { KIB, median, MS_PER_SECOND } from '../../util/index.ts';
 
-/** The bulk socket sends a ping after every this many bytes. The time between two pongs then gives the throughput. */
+/**
+ * The bulk socket sends a ping after every this many bytes. The time between two pongs then gives
+ * the throughput.
+ */
 export const METERED_BYTES = 256 * KIB;
 /** Single samples mislead, since either process may have been busy. */
 const SAMPLES_MIN = 3;
 const SAMPLES_MAX = 15;
-/** A rate is forgotten after this time. Otherwise a link that was slow once might never be tried again. */
+/**
+ * A rate is forgotten after this time. Otherwise a link that was slow once might never be tried
+ * again.
+ */
 const RATE_AGE_MS_MAX = 30 * 60 * MS_PER_SECOND;
 
 /** What is known of a link's speed. A figure is absent until it has been measured. */
 export interface LinkSpeed {
   readonly rttMs?: number;
-  /** Throughput towards the peer. It is measured only while the link is saturated, so that bytes queue up. */
+  /**
+   * Throughput towards the peer. It is measured only while the link is saturated, so that bytes
+   * queue up.
+   */
   readonly bytesPerS?: number;
 }
 
@@ -44,7 +54,8 @@ export class LinkMeter {
   onBulkPong(sentAtMs: number, bytes: number, nowMs: number): void {
     const last = this.#lastPong;
     this.#lastPong = { bytes, atMs: nowMs };
-    // If the previous ping had left the send queue before this one was sent, the link may have idled in between.
+    // If the previous ping had left the send queue before this one was sent, the link may have
+    // idled in between.
     const wasBusy = last !== null && sentAtMs + Math.min(...this.#rttsMs) < last.atMs;
     if (!wasBusy || bytes - last.bytes < METERED_BYTES) return;
     const bytesPerS = ((bytes - last.bytes) / Math.max(1, nowMs - last.atMs)) * MS_PER_SECOND;

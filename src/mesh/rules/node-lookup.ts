@@ -23,14 +23,18 @@ export interface LookupRefusal {
 
 const NAMES_SHOWN_MAX = 50;
 const TYPED_CHARS_SHOWN = 80;
-/** A similar name is suggested only if it has at most this many typos, and at most one per CHARS_PER_TYPO typed. */
+/**
+ * A similar name is suggested only if it has at most this many typos, and at most one per
+ * CHARS_PER_TYPO typed.
+ */
 const TYPOS_MAX = 2;
 const CHARS_PER_TYPO = 2;
 
 /**
- * Finds the node that a person means by its whole id, its exact name, or the first 4 or more characters of its id. Of
- * several nodes with one name, dead ones and those that left count only if there are no others. A name that is also the
- * beginning of another node's id is ambiguous. If nothing matches exactly, the case of names does not matter.
+ * Finds the node that a person means by its whole id, its exact name, or the first 4 or more
+ * characters of its id. Of several nodes with one name, dead ones and those that left count only if
+ * there are no others. A name that is also the beginning of another node's id is ambiguous. If
+ * nothing matches exactly, the case of names does not matter.
  */
 export function lookupNode<T extends Named>(
   typed: string,
@@ -60,7 +64,10 @@ export function lookupNode<T extends Named>(
   return err({ code: 'unknown_node', message });
 }
 
-/** Suggests what `typed` may have meant: all nodes, a similar name, or the start of an id. '' if nothing fits. */
+/**
+ * Suggests what `typed` may have meant: all nodes, a similar name, or the start of an id. '' if
+ * nothing fits.
+ */
 function hintFor(typed: string, nodes: readonly Named[]): string {
   if (typed.toLowerCase() === 'all') return ' (only `meshwork run --on all` means each node)';
   const typosMax =

@@ -1,6 +1,9 @@
 import { bytesOfText } from '../../util/index.ts';
 
-/** Splits a list into messages, in its order. An item that exceeds `bytesMax` by itself gets a page of its own. */
+/**
+ * Splits a list into messages, in its order. An item that exceeds `bytesMax` by itself gets a page
+ * of its own.
+ */
 export function pagesOf<T>(items: readonly T[], countMax: number, bytesMax: number): T[][] {
   const pages: T[][] = [];
   let bytesLeft = 0;

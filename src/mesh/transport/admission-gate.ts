@@ -1,4 +1,5 @@
-// Protects the listening port from floods: limits on connections before and after their key is known, and on logging.
+// Protects the listening port from floods: limits on connections before and after their key is
+// known, and on logging.
 import { createHmac } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import {
@@ -11,17 +12,26 @@ import {
 } from '../../util/index.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';
 
-/** Limits for one address's connections that have not authenticated yet: open ones, and failures per second. */
+/**
+ * Limits for one address's connections that have not authenticated yet: open ones, and failures per
+ * second.
+ */
 export const PENDING_PER_ADDRESS_MAX = 10;
 const FAILURES_PER_ADDRESS_PER_S = 5;
 export const FAILURES_PER_ADDRESS_BURST = 10;
-/** The same limits for connections that send the mesh's knock (`knockOf`), used once those above are reached. */
+/**
+ * The same limits for connections that send the mesh's knock (`knockOf`), used once those above are
+ * reached.
+ */
 export const MEMBER_PENDING_PER_ADDRESS_MAX = 8;
 const MEMBERS_PER_ADDRESS_PER_S = 20;
 export const MEMBERS_PER_ADDRESS_BURST = 20;
 const MEMBER_PENDING_MAX = 32;
 export const PENDING_MAX = 64;
-/** A pending connection of this age gives way to a newer one. An honest handshake on a LAN takes a few milliseconds. */
+/**
+ * A pending connection of this age gives way to a newer one. An honest handshake on a LAN takes a
+ * few milliseconds.
+ */
 export const PENDING_YIELDS_AFTER_MS = 250;
 export const ADDRESSES_MAX = 4096;
 export const PEER_PENDING_MAX = 8;
@@ -30,11 +40,17 @@ export const PEER_SOCKETS_BURST = 40;
 export const PEER_LINKS_MAX = 8;
 const PEERS_MAX = 4096;
 
-/** Stands for an admitted connection that has not authenticated yet. Only the first call of either method counts. */
+/**
+ * Stands for an admitted connection that has not authenticated yet. Only the first call of either
+ * method counts.
+ */
 export interface Ticket {
   /** Call this when the key is trusted. The connection then no longer counts for its address. */
   trusted(): void;
-  /** Call this when the key is unknown or the connection ended early. It counts as a failure of its address. */
+  /**
+   * Call this when the key is unknown or the connection ended early. It counts as a failure of its
+   * address.
+   */
   failed(nowMs: number): void;
 }
 
@@ -53,12 +69,14 @@ interface AddressEntry {
 
 /**
  * Decides right after TCP accept, when no key is known yet, whether an address may start TLS.
- * - The number of connections without a trusted key is limited, for each address and in all. Beyond that, one that is
- *   older than PENDING_YIELDS_AFTER_MS gives way to a new one, so that unfinished handshakes can't keep others out.
+ * - The number of connections without a trusted key is limited, for each address and in all. Beyond
+ *   that, one that is older than PENDING_YIELDS_AFTER_MS gives way to a new one, so that unfinished
+ *   handshakes can't keep others out.
  * - An address whose connections fail may only try again at a limited rate.
- * - A connection that is refused may still knock (`knockOf`): if it knows the mesh, `admitMember` lets it in, with
- *   limits of its own. So a flood from strangers does not keep peers out, even if it comes from a peer's address. But a
- *   knock proves nothing: whoever overheard one can use up these limits for his own address.
+ * - A connection that is refused may still knock (`knockOf`): if it knows the mesh, `admitMember`
+ *   lets it in, with limits of its own. So a flood from strangers does not keep peers out, even if
+ *   it comes from a peer's address. But a knock proves nothing: whoever overheard one can use up
+ *   these limits for his own address.
  */
 export class AdmissionGate {
   readonly #addresses = new Map<string, AddressEntry>();
@@ -73,7 +91,10 @@ export class AdmissionGate {
     return this.#addresses.size;
   }
 
-  /** Null if refused. @param evict closes this connection if a newer one displaces it, which counts as a failure */
+  /**
+   * Null if refused.
+   * @param evict closes this connection if a newer one displaces it, which counts as a failure
+   */
   admit(host: string, nowMs: number, evict: () => void): Ticket | null {
     const entry = this.#entry(addressGroup(host), nowMs);
     if (entry === null || !entry.failures.has(nowMs)) return null;
@@ -82,7 +103,10 @@ export class AdmissionGate {
     return countPending(entry, [entry.pending, this.#pending], { sinceMs: nowMs, evict });
   }
 
-  /** For a connection that `admit` refused and that then knocked. @returns null if refused again */
+  /**
+   * For a connection that `admit` refused and that then knocked.
+   * @returns null if refused again
+   */
   admitMember(host: string, nowMs: number, evict: () => void): Ticket | null {
     const entry = this.#entry(addressGroup(host), nowMs);
     if (entry === null || !makeSpace(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs))
@@ -95,7 +119,10 @@ export class AdmissionGate {
     });
   }
 
-  /** Gets or makes an address's entry, and marks it as most recently used. Null if there are too many addresses. */
+  /**
+   * Gets or makes an address's entry, and marks it as most recently used. Null if there are too
+   * many addresses.
+   */
   #entry(group: string, nowMs: number): AddressEntry | null {
     const known = this.#addresses.get(group);
     this.#addresses.delete(group);
@@ -110,7 +137,10 @@ export class AdmissionGate {
     return entry;
   }
 
-  /** Drops the entry of an address without connections: one with no recent failures, else the least recently used. */
+  /**
+   * Drops the entry of an address without connections: one with no recent failures, else the least
+   * recently used.
+   */
   #forgetAddress(nowMs: number): boolean {
     let fallback: string | null = null;
     let checked = 0;
@@ -125,7 +155,10 @@ export class AdmissionGate {
   }
 }
 
-/** Number of addresses that are looked at to find one to remove. It limits the work for each new connection. */
+/**
+ * Number of addresses that are looked at to find one to remove. It limits the work for each new
+ * connection.
+ */
 const FORGET_CHECKS_MAX = 64;
 
 function countPending(
@@ -142,7 +175,10 @@ function countPending(
   return { failed: fail, trusted: () => void end() };
 }
 
-/** If the set is full, closes its oldest connection. @returns false if even that one is too young to give way */
+/**
+ * If the set is full, closes its oldest connection.
+ * @returns false if even that one is too young to give way
+ */
 function makeSpace(pending: ReadonlySet<Pending>, max: number, nowMs: number): boolean {
   if (pending.size < max) return true;
   const [oldest] = pending;
@@ -158,11 +194,17 @@ interface PeerEntry {
   links: number;
 }
 
-/** Limits the sockets and links of each trusted peer separately, so that no stranger or other peer can use them up. */
+/**
+ * Limits the sockets and links of each trusted peer separately, so that no stranger or other peer
+ * can use them up.
+ */
 export class PeerLimits {
   readonly #peers = new Map<NodeId, PeerEntry>();
 
-  /** Counts a socket as pending; null if over the limit. Call the result once the socket is in a link or closed. */
+  /**
+   * Counts a socket as pending; null if over the limit. Call the result once the socket is in a
+   * link or closed.
+   */
   admitSocket(peer: NodeId, nowMs: number): (() => void) | null {
     const entry = this.#entry(peer, nowMs);
     if (entry === null || entry.pending.size >= PEER_PENDING_MAX || !entry.sockets.take(nowMs))
@@ -205,15 +247,18 @@ export class PeerLimits {
   }
 }
 
-/** How many refused connections may still knock, and for how long. A knock comes within one round trip. */
+/**
+ * How many refused connections may still knock, and for how long. A knock comes within one round
+ * trip.
+ */
 const KNOCKS_MAX = 32;
 const KNOCK_MS = 1_000;
 
 const KNOCK_BYTES = 16;
 
 /**
- * A "knock" is the TLS server name (RFC 6066 §3) by which a flooded node recognises members of its mesh. It is sent
- * openly, so it proves nothing.
+ * A "knock" is the TLS server name (RFC 6066 §3) by which a flooded node recognises members of its
+ * mesh. It is sent openly, so it proves nothing.
  */
 export function knockOf(mesh: MeshId): string {
   const mac = createHmac('sha256', mesh).update('meshwork knock 1').digest();
@@ -224,7 +269,10 @@ export function knockOf(mesh: MeshId): string {
 export class KnockWaiters {
   readonly #waiting = new Set<Socket>();
 
-  /** Tells `onDone` whether the first bytes, which stay unread, are a knock. If too many wait, the oldest is closed. */
+  /**
+   * Tells `onDone` whether the first bytes, which stay unread, are a knock. If too many wait, the
+   * oldest is closed.
+   */
   listen(raw: Socket, knock: string, onDone: (knocked: boolean) => void): void {
     const [oldest] = this.#waiting;
     if (oldest !== undefined && this.#waiting.size >= KNOCKS_MAX)
@@ -253,14 +301,19 @@ export class KnockWaiters {
   }
 }
 
-/** `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`. */
+/**
+ * `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`.
+ */
 export const normaliseHost = (host: string): string =>
   host.replace(/^::ffff:(?=\d+\.\d+\.\d+\.\d+$)/i, '');
 
 /** `10.0.0.1:47470`, `[fe80::1]:47470`. */
 export const formatAddress = (host: string, port: number): string => formatHostPort({ host, port });
 
-/** Limits count the /64 of an IPv6 address as one, since one machine may own it; link-local addresses count singly. */
+/**
+ * Limits count the /64 of an IPv6 address as one, since one machine may own it; link-local
+ * addresses count singly.
+ */
 export function addressGroup(host: string): string {
   const normal = normaliseHost(host);
   if (isIP(normal) !== 6 || /^fe[89ab]/i.test(normal)) return normal;
@@ -295,7 +348,10 @@ export type RefusalKind =
   | 'wrong_mesh'
   | 'bad_pairing';
 
-/** Logs refused connections, one line for each kind and interval, so that a flood can't fill the disk. */
+/**
+ * Logs refused connections, one line for each kind and interval, so that a flood can't fill the
+ * disk.
+ */
 export class RefusalLog {
   readonly #kinds = new Map<RefusalKind, { readonly loggedAtMs: number; suppressed: number }>();
   readonly #log: Logger;

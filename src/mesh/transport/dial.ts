@@ -1,4 +1,5 @@
-// Dials another node, directly or through ssh: opens TLS connections, checks that node's key, and makes a link of them.
+// Dials another node, directly or through ssh: opens TLS connections, checks that node's key, and
+// makes a link of them.
 import type { IncomingMessage } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
 import { randomBytes } from 'node:crypto';
@@ -75,7 +76,10 @@ export interface Dial extends Address {
   readonly due: AbortSignal;
 }
 
-/** Calls `onFailure` with the reason when the dial times out or is cancelled. @returns a function that unsubscribes */
+/**
+ * Calls `onFailure` with the reason when the dial times out or is cancelled.
+ * @returns a function that unsubscribes
+ */
 export function onGiveUp({ due }: Dial, onFailure: (failure: DialFailure) => void): () => void {
   const report = (): void => queueMicrotask(() => onFailure(due.reason as DialFailure));
   if (due.aborted) report();
@@ -97,7 +101,9 @@ interface SecureConnection {
 /** Checks the other node's key before any application data is sent to it. Null accepts the key. */
 type KeyCheck = (key: PeerKey) => DialFailure | null;
 
-/** The rule for links: the key must be trusted, not our own, and the expected one if there is one. */
+/**
+ * The rule for links: the key must be trusted, not our own, and the expected one if there is one.
+ */
 function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
   const { local, at } = dial;
   return (key) => {
@@ -121,13 +127,19 @@ export function keyCheckForKey({ at }: Dial, expected: NodeId): KeyCheck {
       : { kind: 'wrong_key', message: `${at} has the key of ${peer}, not of ${expected}` };
 }
 
-/** Pause before the next attempt if a connection was cut during TLS, since the other node may be flooded. */
+/**
+ * Pause before the next attempt if a connection was cut during TLS, since the other node may be
+ * flooded.
+ */
 const RETRY_MIN_MS = 100;
 const RETRY_SPREAD_MS = 200;
 /** Through ssh, TLS begins after ssh has connected, logged in and started `meshwork link`. */
 const SSH_HANDSHAKE_MS = 15_000;
 
-/** Connects by TLS and checks the key. If a flooded node cuts TLS off, connects again until the dial is `due`. */
+/**
+ * Connects by TLS and checks the key. If a flooded node cuts TLS off, connects again until the dial
+ * is `due`.
+ */
 export async function connectSecure(
   dial: Dial,
   knock: string,
@@ -169,7 +181,8 @@ function tryConnect(
       message: `${at} did not finish TLS within ${handshakeMs / 1000} s`,
     } as const;
     const timer = deadline(() => fail(late), handshakeMs);
-    // This listener stays for the socket's whole life: an error without a listener would end the process.
+    // This listener stays for the socket's whole life: an error without a listener would end the
+    // process.
     socket.on('error', (error) => {
       // If ssh has exited, its own error message is reported instead of this socket error.
       if (pipe !== null && !isTlsFault(error)) return;
@@ -187,7 +200,10 @@ function tryConnect(
   });
 }
 
-/** Whether the other side closed the TCP connection during TLS, as opposed to rejecting something that we sent. */
+/**
+ * Whether the other side closed the TCP connection during TLS, as opposed to rejecting something
+ * that we sent.
+ */
 const isReset = (error: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes(systemCodeOf(error));
 
 const isTlsFault = (error: unknown): boolean => /^(?:EPROTO|ERR_SSL)/.test(systemCodeOf(error));
@@ -263,7 +279,8 @@ export async function dialLink(
       ? linkOver(dial, linkState, first.value, (peer) => open(keyCheckForKey(dial, peer)))
       : first;
   }
-  // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it has the first.
+  // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it
+  // has the first.
   const [first, second] = await Promise.all([open(checkKey), open(checkKey)]);
   const end = <T extends Dialled<unknown>>(failure: T): T => {
     for (const one of [first, second]) if (one.ok) one.value.socket.destroy();
@@ -277,7 +294,10 @@ export async function dialLink(
   return link.ok ? link : end(link);
 }
 
-/** Makes the link over a first connection, and calls `connectSecond` once the peer has answered the hello. */
+/**
+ * Makes the link over a first connection, and calls `connectSecond` once the peer has answered the
+ * hello.
+ */
 async function linkOver(
   dial: Dial,
   linkState: LinkState,
@@ -309,7 +329,10 @@ interface OpenedSocket {
   readonly protocol: number;
 }
 
-/** Upgrades a checked connection to a WebSocket. For a link's second socket, `bulk.onOpen` runs before any message. */
+/**
+ * Upgrades a checked connection to a WebSocket. For a link's second socket, `bulk.onOpen` runs
+ * before any message.
+ */
 export async function openSocket(
   dial: Dial,
   connection: SecureConnection,
@@ -326,7 +349,8 @@ export async function openSocket(
       },
       createConnection: () => connection.socket,
       followRedirects: false,
-      // TLS encrypts already, and `ws` skips masking if the mask is zeros. Masks only guard proxies (RFC 6455 §5.3).
+      // TLS encrypts already, and `ws` skips masking if the mask is zeros. Masks only guard proxies
+      // (RFC 6455 §5.3).
       generateMask: (mask) => mask.fill(0),
     });
     let theirs: ProtocolRange = protocolsOf(undefined);
@@ -416,10 +440,13 @@ async function exchangeHello(
 const STDERR_CHARS_MAX = 1000;
 
 /**
- * Opens a tunnel to another node's port by running `meshwork link` there through the user's ssh, without prompts. It
- * neither uses nor makes a shared connection (ControlMaster), because links must outlive the user's sessions.
- * @param key an ssh key to offer besides the user's own @param onEnd called with the reason when ssh has exited
- * @returns the stream, and `end` to call once it has closed: ssh then exits by itself, or is killed if it hangs
+ * Opens a tunnel to another node's port by running `meshwork link` there through the user's ssh,
+ * without prompts. It neither uses nor makes a shared connection (ControlMaster), because links
+ * must outlive the user's sessions.
+ * @param key an ssh key to offer besides the user's own
+ * @param onEnd called with the reason when ssh has exited
+ * @returns the stream, and `end` to call once it has closed: ssh then exits by itself, or is killed
+ *   if it hangs
  */
 function openSshPipe(to: Address, key: string | undefined, onEnd: (failure: DialFailure) => void) {
   const at = formatSshUrl(to);

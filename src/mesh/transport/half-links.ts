@@ -21,7 +21,10 @@ import {
   closeSocket,
 } from './web-socket.ts';
 
-/** Time from the upgrade of the control socket until both sockets are up and both hellos were exchanged. */
+/**
+ * Time from the upgrade of the control socket until both sockets are up and both hellos were
+ * exchanged.
+ */
 const LINK_UP_MS = 5_000;
 
 export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefused'> {
@@ -31,7 +34,10 @@ export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefu
   readonly refusals: RefusalLog;
 }
 
-/** Builds links on the listening side: a control socket with hellos, then a bulk socket with its key and link id. */
+/**
+ * Builds links on the listening side: a control socket with hellos, then a bulk socket with its key
+ * and link id.
+ */
 export class HalfLinks {
   readonly #options: HalfLinksOptions;
   readonly #half = new Map<
@@ -48,7 +54,10 @@ export class HalfLinks {
     return this.#half.has(halfLinkKey(peer, linkId));
   }
 
-  /** Exchanges hellos on the first socket of a link, which then waits for `acceptBulk`. A wrong hello closes it. */
+  /**
+   * Exchanges hellos on the first socket of a link, which then waits for `acceptBulk`. A wrong
+   * hello closes it.
+   */
   acceptControl(
     socket: WebSocket,
     key: PeerKey,
@@ -168,5 +177,8 @@ const publicFault = (fault: HelloFault): PeerRefusal['fault'] =>
     ? { kind: fault.code, theirs: fault.theirs }
     : { kind: fault.code };
 
-/** The map key includes the peer's id, so a bulk socket can only join a control socket of the same peer. */
+/**
+ * The map key includes the peer's id, so a bulk socket can only join a control socket of the same
+ * peer.
+ */
 const halfLinkKey = (peer: NodeId, linkId: string): string => `${peer}/${linkId}`;

@@ -5,10 +5,16 @@ import { HANDSHAKE_MS, type PeerKey } from './tls-peer.ts';
 import { LINGER_MS } from './web-socket.ts';
 import { deadline } from '../../platform/pause.ts';
 
-/** An accepted TCP connection until it belongs to a link. If it is no WebSocket after HANDSHAKE_MS, it is closed. */
+/**
+ * An accepted TCP connection until it belongs to a link. If it is no WebSocket after HANDSHAKE_MS,
+ * it is closed.
+ */
 export class InboundConnection {
   readonly remoteAddress: string;
-  /** The key that TLS has proved, trusted or not. Null before that, and without a usable certificate. */
+  /**
+   * The key that TLS has proved, trusted or not. Null before that, and without a usable
+   * certificate.
+   */
   key: PeerKey | null = null;
   readonly #raw: Socket;
   #release: (() => void) | null = null;
@@ -31,7 +37,10 @@ export class InboundConnection {
     });
   }
 
-  /** Called once the key is trusted, so the peer's limits apply. `release` frees its place among pending sockets. */
+  /**
+   * Called once the key is trusted, so the peer's limits apply. `release` frees its place among
+   * pending sockets.
+   */
   trust(release: (() => void) | null): void {
     this.#release = release;
     this.#ticket.trusted();
@@ -42,7 +51,10 @@ export class InboundConnection {
     clearTimeout(this.#timer);
   }
 
-  /** Call this when the connection is part of a link. From then on only the link closes it, and `drop` does nothing. */
+  /**
+   * Call this when the connection is part of a link. From then on only the link closes it, and
+   * `drop` does nothing.
+   */
   markLinked(): void {
     this.#isLinked = true;
     this.#release?.();

@@ -1,35 +1,51 @@
-// The interfaces between the mesh and its transport: links to peers, dialling, listening and pairing.
+// The interfaces between the mesh and its transport: links to peers, dialling, listening and
+// pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
 import type { DialAddress } from '../../protocol/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
 import type { LinkSpeed } from '../rules/link-meter.ts';
 
-/** An authenticated link to a peer: a control socket for JSON messages, and a bulk socket for stream data. */
+/**
+ * An authenticated link to a peer: a control socket for JSON messages, and a bulk socket for stream
+ * data.
+ */
 export interface PeerLink {
   readonly peer: NodeId;
   /** The public key in the peer's certificate (SubjectPublicKeyInfo, DER). */
   readonly peerSpki: Uint8Array;
-  /** The incarnation with which the peer's process started. A link to a newer process replaces one to an older. */
+  /**
+   * The incarnation with which the peer's process started. A link to a newer process replaces one
+   * to an older.
+   */
   readonly peerIncarnation: number;
   readonly protocol: number;
   /** Whether commands at the peer see projects at the projects' own paths. */
   readonly ownPaths: boolean;
   readonly peerName: string;
   readonly dialledByUs: boolean;
-  /** The `host:port` from which the packets come, `[host]:port` for IPv6; `ssh://…` if this node dialled by ssh. */
+  /**
+   * The `host:port` from which the packets come, `[host]:port` for IPv6; `ssh://…` if this node
+   * dialled by ssh.
+   */
   readonly remoteAddress: string;
   /** When the last message, ping or pong came, on the monotonic clock. */
   readonly heardAtMs: number;
   readonly speed: LinkSpeed;
   /** Asks for a pong, which peers of every release send. */
   ping(): void;
-  /** Returns false if the link is closed, or had to be closed because too many control bytes were queued. */
+  /**
+   * Returns false if the link is closed, or had to be closed because too many control bytes were
+   * queued.
+   */
   sendControl(json: string): boolean;
-  /** Sends one stream frame on the bulk socket; its bytes must not change afterwards. A closed link drops it. */
+  /**
+   * Sends one stream frame on the bulk socket; its bytes must not change afterwards. A closed link
+   * drops it.
+   */
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void;
   /**
-   * Sets the receiver, once. It first gets the messages that came before. `onClose` is called exactly once, never
-   * during a call to the link, and nothing is delivered after `close`.
+   * Sets the receiver, once. It first gets the messages that came before. `onClose` is called
+   * exactly once, never during a call to the link, and nothing is delivered after `close`.
    */
   attach(handlers: PeerLinkHandlers): void;
   /** Closes both sockets. The reason, cut to 123 bytes, also reaches the peer's `onClose`. */
@@ -44,12 +60,20 @@ export interface PeerLinkHandlers {
 
 export type Address = DialAddress;
 
-/** Why a dial failed. `refused`: nobody listens there, so a peer whose link just closed is suspect at once. */
+/**
+ * Why a dial failed. `refused`: nobody listens there, so a peer whose link just closed is suspect
+ * at once.
+ */
 export type DialFailure =
   | { readonly kind: 'refused' | 'unreachable' | 'timeout' | 'other'; readonly message: string }
-  /** The peer has another key than expected, or one of the two sides does not trust the other's key. */
+  /**
+   * The peer has another key than expected, or one of the two sides does not trust the other's key.
+   */
   | { readonly kind: 'untrusted' | 'wrong_key'; readonly message: string }
-  /** The peer knows that this node's key was revoked in the mesh. Peers of the first release say `untrusted`. */
+  /**
+   * The peer knows that this node's key was revoked in the mesh. Peers of the first release say
+   * `untrusted`.
+   */
   | { readonly kind: 'revoked'; readonly message: string }
   | { readonly kind: 'protocol_mismatch'; readonly message: string; readonly theirs: ProtocolRange }
   /** ssh refused the login of this node's user. Frequent retries could get that user locked out. */
@@ -68,7 +92,10 @@ export type Trust = 'trusted' | 'unknown' | 'revoked';
 export interface PairContext {
   readonly peer: NodeId;
   readonly peerSpki: Uint8Array;
-  /** 32 bytes that only the two ends of this TLS connection know (RFC 8446 §7.5). Proofs over them can't be relayed. */
+  /**
+   * 32 bytes that only the two ends of this TLS connection know (RFC 8446 §7.5). Proofs over them
+   * can't be relayed.
+   */
   readonly exporter: Uint8Array;
   readonly remoteAddress: string;
   /** The version that both sides speak. At the inviter it is null if there is none. */
@@ -103,7 +130,10 @@ export interface DialOptions extends Address {
   /** The id that belongs to the key found there; null accepts any trusted key. */
   readonly expectedPeer: NodeId | null;
   readonly signal?: AbortSignal;
-  /** Limit for the whole dial, both sockets with TLS and hello: by default 6 s. Through ssh it is always 20 s. */
+  /**
+   * Limit for the whole dial, both sockets with TLS and hello: by default 6 s. Through ssh it is
+   * always 20 s.
+   */
   readonly timeoutMs?: number;
 }
 

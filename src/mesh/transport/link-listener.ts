@@ -1,5 +1,6 @@
-// A link is two WebSockets, and `HalfLinks` keeps the first until the second has come. The admission gate limits the
-// connections of each address. A member that it refuses may still "knock": its first bytes name the mesh.
+// A link is two WebSockets, and `HalfLinks` keeps the first until the second has come. The
+// admission gate limits the connections of each address. A member that it refuses may still
+// "knock": its first bytes name the mesh.
 import { once } from 'node:events';
 import { createServer as createHttpServer, type IncomingMessage, STATUS_CODES } from 'node:http';
 import { type AddressInfo, createServer as createNetServer, type Socket } from 'node:net';
@@ -63,13 +64,17 @@ export interface LinkListenerOptions extends HalfLinksOptions, Pick<ListenOption
   readonly gate: AdmissionGate;
 }
 
-/** Accepts connections of other nodes, each after admission by address, TLS, a check of its key, and the upgrade. */
+/**
+ * Accepts connections of other nodes, each after admission by address, TLS, a check of its key, and
+ * the upgrade.
+ */
 export class LinkListener {
   readonly #options: LinkListenerOptions;
   readonly #half: HalfLinks;
   readonly #tcpServer = createNetServer({ noDelay: true }, (raw) => this.#accept(raw));
   readonly #tls;
-  // Limits the size of headers, not their number (`maxHeadersCount`): Node.js would drop further ones unchecked.
+  // Limits the size of headers, not their number (`maxHeadersCount`): Node.js would drop further
+  // ones unchecked.
   readonly #http = createHttpServer({ maxHeaderSize: UPGRADE_HEADER_BYTES_MAX });
   readonly #links = new WebSocketServer(SERVER_OPTIONS);
   readonly #pairs = new WebSocketServer({ ...SERVER_OPTIONS, maxPayload: PAIR_REQUEST_BYTES_MAX });
@@ -137,9 +142,13 @@ export class LinkListener {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Starts TLS. If the gate refuses the connection, it goes on only once its first bytes have named the mesh. */
+  /**
+   * Starts TLS. If the gate refuses the connection, it goes on only once its first bytes have named
+   * the mesh.
+   */
   #accept(raw: Socket): void {
-    // A 'close' event follows, which does the rest. An error without a listener would end the process.
+    // A 'close' event follows, which does the rest. An error without a listener would end the
+    // process.
     raw.on('error', () => raw.destroy());
     const { gate, local } = this.#options;
     const host = raw.remoteAddress;
@@ -269,8 +278,8 @@ type Checked = Result<Upgrade, { readonly status: number; readonly kind: Refusal
 const refuse = (status: number, kind: RefusalKind): Checked => err({ status, kind });
 
 /**
- * Checks an upgrade by its headers and the key that TLS proved. An `Origin` header means a browser, and no web page may
- * connect. The reply must tell a stranger nothing about the mesh.
+ * Checks an upgrade by its headers and the key that TLS proved. An `Origin` header means a browser,
+ * and no web page may connect. The reply must tell a stranger nothing about the mesh.
  */
 function checkUpgrade(request: IncomingMessage, key: PeerKey | null, local: LocalPeer): Checked {
   const { headers } = request;

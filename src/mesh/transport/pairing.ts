@@ -25,7 +25,9 @@ import { deadline } from '../../platform/pause.ts';
 
 export const PAIR_MS = 10_000;
 
-/** The joining side of a pairing: checks the inviter's key, sends one request and gets one reply. */
+/**
+ * The joining side of a pairing: checks the inviter's key, sends one request and gets one reply.
+ */
 export async function pairWith(dial: Dial, options: PairOptions): Promise<Dialled<unknown>> {
   const connection = await connectSecure(dial, '', keyCheckForKey(dial, options.expectedPeer));
   if (!connection.ok) return connection;
@@ -80,7 +82,10 @@ export interface PairServeOptions {
   readonly onFault: (detail: string) => void;
 }
 
-/** The inviting side of a pairing: takes one request in time, sends one reply, and closes the socket. */
+/**
+ * The inviting side of a pairing: takes one request in time, sends one reply, and closes the
+ * socket.
+ */
 export function servePairing(socket: WebSocket, serving: PairServeOptions): void {
   const close = (code: number, reason: string, detail = reason): void => {
     clearTimeout(timer);

@@ -18,9 +18,15 @@ import {
 } from './web-socket.ts';
 
 const CONTROL_QUEUED_BYTES_MAX = 4 * MIB;
-/** Flow control (credit) keeps the queue far below this, unless a peer grants credit but does not read. */
+/**
+ * Flow control (credit) keeps the queue far below this, unless a peer grants credit but does not
+ * read.
+ */
 const BULK_QUEUED_BYTES_MAX = 256 * MIB;
-/** Frames are put together in one buffer of this size. A new buffer for each would keep the garbage collector busy. */
+/**
+ * Frames are put together in one buffer of this size. A new buffer for each would keep the garbage
+ * collector busy.
+ */
 const SEND_BUFFER_BYTES = 2 * (STREAM_HEADER_BYTES + STREAM_LARGE_CHUNK_BYTES_MAX);
 const UNATTACHED_MESSAGES_MAX = 1024;
 const UNATTACHED_BYTES_MAX = 8 * MIB;
@@ -50,9 +56,10 @@ export interface LinkFacts {
 type LinkMessage = string | Uint8Array;
 
 /**
- * A link over two WebSockets. It begins with the control socket, and `joinBulk` adds the one for bytes. The link closes
- * both sockets if one side calls `close`, if a socket fails or is silent for `silenceMs`, if a message is invalid, or
- * if too much data waits to be sent or has arrived before `attach`.
+ * A link over two WebSockets. It begins with the control socket, and `joinBulk` adds the one for
+ * bytes. The link closes both sockets if one side calls `close`, if a socket fails or is silent for
+ * `silenceMs`, if a message is invalid, or if too much data waits to be sent or has arrived before
+ * `attach`.
  */
 export class PeerSocketLink implements PeerLink {
   readonly peer: PeerLink['peer'];
@@ -70,7 +77,10 @@ export class PeerSocketLink implements PeerLink {
   readonly #unsent: (readonly [header: Uint8Array, payload: Uint8Array])[] = [];
   #unsentBytes = 0;
   readonly #sendBuffer = Buffer.allocUnsafe(SEND_BUFFER_BYTES);
-  /** How many bytes of the send buffer the socket is still using. It is reset once the last frame is written. */
+  /**
+   * How many bytes of the send buffer the socket is still using. It is reset once the last frame is
+   * written.
+   */
   #inUseBytes = 0;
   readonly #meter = new LinkMeter();
   #sentBytes = 0;
@@ -129,7 +139,10 @@ export class PeerSocketLink implements PeerLink {
     this.ping();
   }
 
-  /** Ends the link if too much waits to be sent. @returns false if the link has ended */
+  /**
+   * Ends the link if too much waits to be sent.
+   * @returns false if the link has ended
+   */
   sendControl(json: string): boolean {
     if (this.endReason !== null) return false;
     assert(
@@ -151,7 +164,10 @@ export class PeerSocketLink implements PeerLink {
     this.#end(CLOSE_OVERFLOW, 'the peer grants credit but does not read');
   }
 
-  /** Hands frames to the socket while they fit into the send buffer, and all of them once the link has ended. */
+  /**
+   * Hands frames to the socket while they fit into the send buffer, and all of them once the link
+   * has ended.
+   */
   #writeBulk(): void {
     for (
       let [parts] = this.#unsent;
@@ -188,7 +204,8 @@ export class PeerSocketLink implements PeerLink {
     this.#handlers = handlers;
     const reason = this.endReason;
     for (const message of this.#waiting.splice(0)) {
-      // Messages that came before the end of the link are still delivered, unless a handler has closed it.
+      // Messages that came before the end of the link are still delivered, unless a handler has
+      // closed it.
       if (this.endReason !== reason) return;
       deliver(handlers, message);
     }
@@ -218,7 +235,10 @@ export class PeerSocketLink implements PeerLink {
     socket.on('close', (code, reason) => this.#end(CLOSE_ASKED, closeText(code, reason)));
   }
 
-  /** Delivers a message or, before `attach`, keeps it. Ends the link if it is malformed, or too much is kept. */
+  /**
+   * Delivers a message or, before `attach`, keeps it. Ends the link if it is malformed, or too much
+   * is kept.
+   */
   #receive(kind: 'control' | 'bulk', bytes: Buffer, isBinary: boolean): void {
     if (isBinary !== (kind === 'bulk'))
       return this.#end(
@@ -241,7 +261,8 @@ export class PeerSocketLink implements PeerLink {
   #checkSilence(): void {
     const nowMs = performance.now();
     const { pingMs, silenceMs } = this.#facts.linkState.keepalive;
-    // This process was frozen, so messages of the peer may be waiting unread. The peer was not silent.
+    // This process was frozen, so messages of the peer may be waiting unread. The peer was not
+    // silent.
     const frozen = nowMs - this.#tickedAtMs > 2 * pingMs;
     this.#tickedAtMs = nowMs;
     for (const [socket, heardAtMs] of this.#heardAtMs) {

@@ -25,11 +25,17 @@ export interface PeerTransportOptions extends LocalPeer {
 
 const DIAL_MS = 6_000;
 const SSH_DIAL_MS = 20_000;
-/** Pause after ssh refused a login: many machines lock out whoever fails five times within ten minutes. */
+/**
+ * Pause after ssh refused a login: many machines lock out whoever fails five times within ten
+ * minutes.
+ */
 const REFUSED_LOGIN_MS = 15 * 60_000;
 const REFUSED_LOGINS_MAX = 256;
 
-/** Connects nodes by links over WebSockets in mutual TLS 1.3. The daemon has one transport for all peers. */
+/**
+ * Connects nodes by links over WebSockets in mutual TLS 1.3. The daemon has one transport for all
+ * peers.
+ */
 export class WebSocketTransport {
   readonly #local: PeerTransportOptions;
   readonly #linkState: LinkState;
@@ -64,7 +70,10 @@ export class WebSocketTransport {
     return listening;
   }
 
-  /** Makes a link to a peer, directly or through ssh. An ssh address that refused a login is left alone for a while. */
+  /**
+   * Makes a link to a peer, directly or through ssh. An ssh address that refused a login is left
+   * alone for a while.
+   */
   async dial(options: DialOptions): Promise<Result<PeerLink, DialFailure>> {
     const key = formatSshUrl(options);
     const refused = options.ssh === true ? this.#refusedLogins.get(key) : undefined;

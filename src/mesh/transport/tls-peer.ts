@@ -5,7 +5,9 @@ import type { NodeId } from '../../util/index.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
 import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/hello.ts';
 
-/** Time from TCP accept to the finished upgrade; when dialling, from TCP connect to the end of TLS. */
+/**
+ * Time from TCP accept to the finished upgrade; when dialling, from TCP connect to the end of TLS.
+ */
 export const HANDSHAKE_MS = 5_000;
 
 export interface LocalPeer {
@@ -34,14 +36,16 @@ export interface PeerKey {
 }
 
 /**
- * Certificates are self-signed and only carry a key, which is checked by its hash, so `rejectUnauthorized` is off.
- * OpenSSL still checks that the other side owns the key (RFC 8446 §4.4.3). Resumed sessions skip that check.
+ * Certificates are self-signed and only carry a key, which is checked by its hash, so
+ * `rejectUnauthorized` is off. OpenSSL still checks that the other side owns the key (RFC 8446
+ * §4.4.3). Resumed sessions skip that check.
  */
 export const tlsOptionsOf = (local: LocalPeer) =>
   ({
     key: local.keyPem,
     cert: local.certPem,
-    // Without this, Node.js loads its built-in CA certificates, which takes 14 ms although they are not used here.
+    // Without this, Node.js loads its built-in CA certificates, which takes 14 ms although they are
+    // not used here.
     ca: [],
     minVersion: 'TLSv1.3',
     maxVersion: 'TLSv1.3',

@@ -38,7 +38,10 @@ const STANDARD_CLOSES: Readonly<Record<number, string>> = {
   1011: 'an internal error at the peer',
 };
 
-/** The reason in a close frame, or what its code means if it gives none. Control characters are replaced. */
+/**
+ * The reason in a close frame, or what its code means if it gives none. Control characters are
+ * replaced.
+ */
 export function closeText(code: number, reason: Buffer): string {
   const text = reason.toString().replaceAll(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\u2028\u2029]/gu, '?');
   return text === '' ? (STANDARD_CLOSES[code] ?? `closed with code ${code}`) : text;

@@ -9,7 +9,10 @@ interface Limit {
   readonly used: () => number | null;
 }
 
-/** Limits that control groups set for this process (containers, systemd slices). `node:os` does not know them. */
+/**
+ * Limits that control groups set for this process (containers, systemd slices). `node:os` does not
+ * know them.
+ */
 export interface CgroupLimits {
   /** The limit is in cores, the use in nanoseconds. */
   readonly cpu?: Limit | undefined;
@@ -19,7 +22,10 @@ export interface CgroupLimits {
 /** cgroup v1 shows "no limit" as the largest page-aligned 63-bit number. */
 const V1_UNLIMITED_BYTES = 2 ** 62;
 
-/** Reads the lowest limits of this process's cgroup (v1, v2) and its ancestors. @param root `/` except in tests */
+/**
+ * Reads the lowest limits of this process's cgroup (v1, v2) and its ancestors.
+ * @param root `/` except in tests
+ */
 export function findCgroupLimits(root: string): CgroupLimits {
   const groupsOf = (controller: string): string[] => groupDirectories(root, controller);
   const v2 = groupsOf('');
@@ -65,7 +71,10 @@ function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheFie
   return { limit: Number(readText(dir, limitFile)), used };
 }
 
-/** The folders of this process's cgroup for a controller ('' in v2), and of its ancestors up to the mount point. */
+/**
+ * The folders of this process's cgroup for a controller ('' in v2), and of its ancestors up to the
+ * mount point.
+ */
 function groupDirectories(root: string, controller: string): string[] {
   const mount = mountOf(readText(root, 'proc/self/mountinfo'), controller);
   const lines = [...readText(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)];
@@ -74,7 +83,8 @@ function groupDirectories(root: string, controller: string): string[] {
   )?.[2];
   if (mount === null || own === undefined) return [];
   const below = relative(mount.root, own);
-  // In a container without its own cgroup namespace, the path lies outside of the mount. Then the mounted group counts.
+  // In a container without its own cgroup namespace, the path lies outside of the mount. Then the
+  // mounted group counts.
   return withParents(below.startsWith('..') ? '/' : `/${below}`).map((group) =>
     join(root, mount.point, group),
   );
@@ -102,6 +112,9 @@ const numberIn = (text = ''): number | null => (/^\d+$/.test(text) ? Number(text
 const fieldOf = (text: string, name: string): number | null =>
   numberIn(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
 
-/** Reads a file of /proc or /sys. '' if it is missing, as in the other cgroup version or if a feature is switched off. */
+/**
+ * Reads a file of /proc or /sys. '' if it is missing, as in the other cgroup version or if a
+ * feature is switched off.
+ */
 export const readText = (dir: string, name: string): string =>
   ifThere(() => readFileSync(join(dir, name), 'utf8').trim(), UNREADABLE) ?? '';

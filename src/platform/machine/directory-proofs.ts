@@ -1,5 +1,5 @@
-// Decides in which directory of the executor a job runs if its files are not synced. Unless the user named the node,
-// that directory must provably have the same files as the one at the origin.
+// Decides in which directory of the executor a job runs if its files are not synced. Unless the
+// user named the node, that directory must provably have the same files as the one at the origin.
 import { isAbsolute, join, relative } from 'node:path';
 import { isAtOrBelow, MeshError, sharedRuns, systemCodeOf } from '../../util/index.ts';
 import { UNREADABLE, NO_ACCESS, whenThere } from '../if-there.ts';
@@ -11,11 +11,17 @@ import { findExecutable } from './path-scan.ts';
 import { withParents } from '../with-parents.ts';
 
 type Resolved =
-  /** `isOtherDirectory`: the user named this node, and nothing proves that its directory has the same files. */
+  /**
+   * `isOtherDirectory`: the user named this node, and nothing proves that its directory has the
+   * same files.
+   */
   | { readonly ok: true; readonly cwd: string; readonly isOtherDirectory?: boolean }
   | { readonly ok: false; readonly code: 'files' | 'cwd_missing'; readonly message: string };
 
-/** At the origin, describes a directory and its files; at the executor, finds the directory that fits this evidence. */
+/**
+ * At the origin, describes a directory and its files; at the executor, finds the directory that
+ * fits this evidence.
+ */
 export class LocalDirectories {
   readonly #home: string;
   readonly #bootId: string | null;
@@ -27,7 +33,10 @@ export class LocalDirectories {
     this.#checkouts = createGitCheckouts(options);
   }
 
-  /** Describes `cwd`. The `git` state takes milliseconds; named nodes need none. @throws MeshError `cwd_missing` */
+  /**
+   * Describes `cwd`. The `git` state takes milliseconds; named nodes need none.
+   * @throws MeshError `cwd_missing`
+   */
   async evidence(cwd: string, options = { git: true }): Promise<CwdEvidence> {
     if (!isAbsolute(cwd))
       throw new MeshError(
@@ -53,12 +62,18 @@ export class LocalDirectories {
     };
   }
 
-  /** Finds the directory at the executor. @param explicit whether the user named this node, so no proof is needed */
+  /**
+   * Finds the directory at the executor.
+   * @param explicit whether the user named this node, so no proof is needed
+   */
   async resolve(evidence: CwdEvidence, explicit: boolean): Promise<Resolved> {
     return explicit ? this.#resolveExplicit(evidence) : this.#resolveProven(evidence);
   }
 
-  /** For jobs whose user named this node. A path below the origin's home means one below this home, and must exist. */
+  /**
+   * For jobs whose user named this node. A path below the origin's home means one below this home,
+   * and must exist.
+   */
   async #resolveExplicit(evidence: CwdEvidence): Promise<Resolved> {
     const cwd =
       evidence.home_relative === null ? evidence.path : this.#underHome(evidence.home_relative);
@@ -77,7 +92,10 @@ export class LocalDirectories {
     );
   }
 
-  /** For automatic routing: the same directory, or a clean checkout of its commit at this path or below the home. */
+  /**
+   * For automatic routing: the same directory, or a clean checkout of its commit at this path or
+   * below the home.
+   */
   async #resolveProven(evidence: CwdEvidence): Promise<Resolved> {
     if (!isAbsolute(evidence.path))
       return refuse('files', `"${evidence.path}" is not an absolute path`);
@@ -113,7 +131,10 @@ export class LocalDirectories {
     );
   }
 
-  /** Null if the directory is the same part of a clean checkout of the same commit; else the difference, for people. */
+  /**
+   * Null if the directory is the same part of a clean checkout of the same commit; else the
+   * difference, for people.
+   */
   async #whyOtherFiles(candidate: string, evidence: CwdEvidence): Promise<string | null> {
     const checkout = await this.#checkouts.inspect(candidate);
     if (checkout === null)
@@ -130,9 +151,13 @@ export class LocalDirectories {
     return null;
   }
 
-  /** The path relative to the home; null if it lies elsewhere. Also resolves symlinks, since the home may be one. */
+  /**
+   * The path relative to the home; null if it lies elsewhere. Also resolves symlinks, since the
+   * home may be one.
+   */
   async #homeRelative(cwd: string): Promise<string | null> {
-    // A service account may have `/` as its home. Paths relative to that mean nothing on other nodes.
+    // A service account may have `/` as its home. Paths relative to that mean nothing on other
+    // nodes.
     if (this.#home === '/') return null;
     return below(this.#home, cwd) ?? below(await realOf(this.#home), await realOf(cwd));
   }
@@ -150,7 +175,10 @@ const SYNC_HINT =
 
 type DirectoryId = Pick<CwdEvidence, 'device' | 'inode'>;
 
-/** The directory's device and inode; else the end of a sentence that says what is wrong with the path. */
+/**
+ * The directory's device and inode; else the end of a sentence that says what is wrong with the
+ * path.
+ */
 async function findDirectory(path: string): Promise<DirectoryId | string> {
   try {
     const stats = await userFiles.stat(path, { bigint: true });
@@ -186,7 +214,10 @@ const refuse = (code: 'files' | 'cwd_missing', message: string): Resolved => ({
   message,
 });
 
-/** A directory's place in a git work tree, and whether its files are those of a commit, apart from ignored ones. */
+/**
+ * A directory's place in a git work tree, and whether its files are those of a commit, apart from
+ * ignored ones.
+ */
 interface GitCheckout {
   readonly top: string;
   readonly prefix: string;
@@ -197,14 +228,22 @@ interface GitCheckout {
 
 interface GitOptions {
   readonly env: Readonly<Record<string, string>>;
-  /** A work tree at this home directory, or above it, is no project: it often contains only the user's settings. */
+  /**
+   * A work tree at this home directory, or above it, is no project: it often contains only the
+   * user's settings.
+   */
   readonly home: string;
-  /** The user that jobs run as, if not this process's own. Git runs as that user: repositories can run programs. */
+  /**
+   * The user that jobs run as, if not this process's own. Git runs as that user: repositories can
+   * run programs.
+   */
   readonly user?: { readonly uid: number; readonly gid: number } | null;
   readonly timeoutMs?: number;
 }
 
-/** A work tree does not count as clean if git takes longer, or lists more than about 100,000 paths. */
+/**
+ * A work tree does not count as clean if git takes longer, or lists more than about 100,000 paths.
+ */
 const GIT_TIMEOUT_MS = 5000;
 const GIT_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -223,11 +262,17 @@ const GIT_REDIRECTIONS = [
   'GIT_OBJECT_DIRECTORY',
 ];
 
-/** Runs git for each call, as edits may leave no trace in `.git`. Concurrent calls share the next run of git. */
+/**
+ * Runs git for each call, as edits may leave no trace in `.git`. Concurrent calls share the next
+ * run of git.
+ */
 export function createGitCheckouts(options: GitOptions) {
   const inspectShared = sharedRuns((top) => inspectTree(top, options));
   return {
-    /** Null if the directory is in no git work tree, or in one that is no project (see `GitOptions.home`). */
+    /**
+     * Null if the directory is in no git work tree, or in one that is no project (see
+     * `GitOptions.home`).
+     */
     async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
       const top = await findTop(
@@ -249,7 +294,10 @@ type TreeState =
   | { readonly commit: null; readonly why: string }
   | { readonly commit: string; readonly holdsTracked: (prefix: string) => boolean };
 
-/** The commit of a work tree if no file is changed, new or hidden from `git status`; else why it does not count. */
+/**
+ * The commit of a work tree if no file is changed, new or hidden from `git status`; else why it
+ * does not count.
+ */
 async function inspectTree(top: string, options: GitOptions): Promise<TreeState> {
   const git = await findExecutable('git', options.env['PATH'] ?? '');
   if (git === null) return { commit: null, why: 'git is not on PATH here' };
@@ -295,7 +343,8 @@ function treeStateOf(gitStatus: string, gitLsFiles: string): TreeState {
   if (changed !== undefined)
     return { commit: null, why: `it has uncommitted or new files (${statusPathOf(changed)})` };
   const tracked = gitLsFiles.split('\0').filter((entry) => entry !== '');
-  // git-ls-files(1) -v: lower case means assume-unchanged, S skip-worktree. `git status` sees no change in such files.
+  // git-ls-files(1) -v: lower case means assume-unchanged, S skip-worktree. `git status` sees no
+  // change in such files.
   const hidden = tracked.find((entry) => !entry.startsWith('H '));
   if (hidden !== undefined)
     return { commit: null, why: `git does not watch all of its files (${hidden.slice(2)})` };
@@ -306,7 +355,10 @@ function treeStateOf(gitStatus: string, gitLsFiles: string): TreeState {
 
 const SHOWN_CHARS_MAX = 100;
 
-/** git-status(1), porcelain v2: `? path`, `1 XY sub mH mI mW hH hI path`, `u XY sub m1 m2 m3 mW h1 h2 h3 path`. */
+/**
+ * git-status(1), porcelain v2: `? path`, `1 XY sub mH mI mW hH hI path`,
+ * `u XY sub m1 m2 m3 mW h1 h2 h3 path`.
+ */
 function statusPathOf(entry: string): string {
   const fieldsBefore = entry.startsWith('? ') ? 1 : entry.startsWith('u ') ? 10 : 8;
   return entry.split(' ').slice(fieldsBefore).join(' ').slice(0, SHOWN_CHARS_MAX);
@@ -320,7 +372,10 @@ function whyGitFailed(end: ProgramEnd): string {
   return `failed (${firstLine.slice(0, SHOWN_CHARS_MAX)})`;
 }
 
-/** Finds the folder with the nearest `.git` upwards, which may be a file. Null if that is `home` or above it. */
+/**
+ * Finds the folder with the nearest `.git` upwards, which may be a file. Null if that is `home` or
+ * above it.
+ */
 async function findTop(real: string, home: string): Promise<string | null> {
   for (const directory of withParents(real)) {
     if (isAtOrBelow(directory, home)) return null;

@@ -1,4 +1,5 @@
-// MESHWORK_FACTS_FILE: a file whose values override the detected facts and load of this machine, mostly for tests.
+// MESHWORK_FACTS_FILE: a file whose values override the detected facts and load of this machine,
+// mostly for tests.
 import { isDeepStrictEqual } from 'node:util';
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
@@ -6,7 +7,10 @@ import { type Logger, MeshError, messageOf, systemCodeOf } from '../../util/inde
 import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
 import { factsSchema, loadSchema } from '../../protocol/facts.ts';
 
-/** Content of MESHWORK_FACTS_FILE. `tools` replaces all detected tools, so that one of them can be missing. */
+/**
+ * Content of MESHWORK_FACTS_FILE. `tools` replaces all detected tools, so that one of them can be
+ * missing.
+ */
 const overridesSchema = z
   .strictObject({
     ...factsSchema.pick({ os: true, arch: true, cores: true, tools: true, labels: true }).shape,
@@ -20,13 +24,19 @@ const WARNING_INTERVAL_MS = 60_000;
 
 export type FactsFile = ReturnType<typeof openFactsFile>;
 
-/** Throws `bad_config` if the file is invalid now. If that happens later, `poll` warns, and the old content counts. */
+/**
+ * Throws `bad_config` if the file is invalid now. If that happens later, `poll` warns, and the old
+ * content counts.
+ */
 export function openFactsFile(path: string, log: Logger, nowMs: () => number) {
   let overrides = readFacts(path);
   let warnedAtMs = -Infinity;
   return {
     current: (): FactsOverrides => overrides,
-    /** Checks the file; to be called every second. @returns true if its content has changed */
+    /**
+     * Checks the file; to be called every second.
+     * @returns true if its content has changed
+     */
     poll(): boolean {
       const before = overrides;
       try {
@@ -61,7 +71,10 @@ export function overrideFacts(detected: DetectedFacts, overrides: FactsOverrides
   };
 }
 
-/** Replaces measured values by those of the file. Values that follow from them, such as free memory, are adapted. */
+/**
+ * Replaces measured values by those of the file. Values that follow from them, such as free memory,
+ * are adapted.
+ */
 export function overrideLoad(
   measured: MeasuredLoad,
   overrides: FactsOverrides,

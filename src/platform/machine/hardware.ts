@@ -20,7 +20,10 @@ export interface HardwareOptions {
   readonly timeoutMs?: number;
 }
 
-/** Names of the GPUs that jobs can use: NVIDIA's, from /proc or `nvidia-smi`; other makes only if both are missing. */
+/**
+ * Names of the GPUs that jobs can use: NVIDIA's, from /proc or `nvidia-smi`; other makes only if
+ * both are missing.
+ */
 export async function detectGpus(options: HardwareOptions): Promise<readonly string[]> {
   const nvidia = await nvidiaGpus(options);
   const mayHaveOthers =
@@ -32,7 +35,8 @@ export async function detectGpus(options: HardwareOptions): Promise<readonly str
 }
 
 async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> {
-  // Containers see the host's /proc/driver/nvidia. Only a device file shows that they may use the GPU.
+  // Containers see the host's /proc/driver/nvidia. Only a device file shows that they may use the
+  // GPU.
   const hasDevice = (await namesIn(join(options.root, 'dev'))).some((name) =>
     /^nvidia\d+$/.test(name),
   );
@@ -66,7 +70,10 @@ async function mayHaveGraphics(options: HardwareOptions): Promise<boolean> {
 const LIST_CARDS_SCRIPT =
   'require(process.argv[1]).graphics().then((found) => console.log(JSON.stringify(found.controllers)))';
 
-/** `systeminformation` runs programs synchronously here, so it gets its own process instead of blocking the daemon. */
+/**
+ * `systeminformation` runs programs synchronously here, so it gets its own process instead of
+ * blocking the daemon.
+ */
 async function graphicsCards({
   env,
   timeoutMs = PROBE_TIMEOUT_MS,

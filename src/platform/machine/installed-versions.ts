@@ -14,12 +14,18 @@ import { findExecutable } from './path-scan.ts';
 type Environment = Readonly<Record<string, string>>;
 
 interface Manager {
-  /** The environment variable that names the manager's folder. If it is unset, that folder is `usual` in the home. */
+  /**
+   * The environment variable that names the manager's folder. If it is unset, that folder is
+   * `usual` in the home.
+   */
   readonly variable: string;
   readonly usual: string;
   /** The subfolder of the manager's folder that contains one folder for each installed version. */
   readonly versions: string;
-  /** The one tool that it manages. If absent, it manages many, and the layout is `versions`/TOOL/VERSION. */
+  /**
+   * The one tool that it manages. If absent, it manages many, and the layout is
+   * `versions`/TOOL/VERSION.
+   */
   readonly tool?: string;
 }
 
@@ -40,7 +46,10 @@ const MANAGERS: readonly Manager[] = [
   { variable: 'VOLTA_HOME', usual: '.volta', versions: 'tools/image' },
 ];
 const PROGRAM_FOLDERS = ['bin', 'installation/bin', 'go/bin', '.'];
-/** A folder's name gives the version only if it has all three numbers. Otherwise the program is run to get it. */
+/**
+ * A folder's name gives the version only if it has all three numbers. Otherwise the program is run
+ * to get it.
+ */
 const WHOLE_VERSION = /^v?(\d+\.\d+\.\d+)(?:-[a-z]\w*-[\w-]+)?$/;
 const FOLDERS_MAX = 128;
 const INSTALLED_MAX = 48;
@@ -49,12 +58,18 @@ const JOBS_MAX = 4096;
 
 interface Installed {
   readonly version: string;
-  /** The folder of the version's programs, to put first in the PATH; null if `variables` alone select the version. */
+  /**
+   * The folder of the version's programs, to put first in the PATH; null if `variables` alone
+   * select the version.
+   */
   readonly programs: string | null;
   readonly variables: Environment;
 }
 
-/** Finds the tool versions that the account's version managers (nvm, pyenv, …) have installed. No manager is run. */
+/**
+ * Finds the tool versions that the account's version managers (nvm, pyenv, …) have installed. No
+ * manager is run.
+ */
 export class InstalledVersions {
   readonly #env: Environment;
   readonly #home: string;
@@ -64,7 +79,10 @@ export class InstalledVersions {
   #installed: ReadonlyMap<string, Installed> = new Map();
   #listed: string | null = null;
 
-  /** @param completePath appends the folders of tools that were installed after the login environment was read */
+  /**
+   * @param completePath appends the folders of tools that were installed after the login
+   *   environment was read
+   */
   constructor(
     env: Environment,
     home: string,
@@ -82,7 +100,10 @@ export class InstalledVersions {
     return Object.fromEntries([...this.#installed].map(([name, { version }]) => [name, version]));
   }
 
-  /** Finds out which versions are installed. @returns false if the managers' folders have not changed */
+  /**
+   * Finds out which versions are installed.
+   * @returns false if the managers' folders have not changed
+   */
   async probe(): Promise<boolean> {
     const all = (await Promise.all(MANAGERS.map((manager) => this.#foldersOf(manager)))).flat();
     // With FNM_DIR, all three entries of fnm name one folder.
@@ -101,12 +122,17 @@ export class InstalledVersions {
     return true;
   }
 
-  /** Makes the next probe read every folder again, since one may have been filled after it was seen. */
+  /**
+   * Makes the next probe read every folder again, since one may have been filled after it was seen.
+   */
   forget(): void {
     this.#listed = null;
   }
 
-  /** Remembers which installed versions, such as `node@22.1.0`, a job is to get. `loginFor` applies them. */
+  /**
+   * Remembers which installed versions, such as `node@22.1.0`, a job is to get. `loginFor` applies
+   * them.
+   */
   choose(job: JobId, tools: readonly string[]): void {
     const chosen = tools.filter((name) => this.#installed.has(name));
     if (chosen.length > 0) this.#chosen.set(job, chosen);
@@ -117,7 +143,10 @@ export class InstalledVersions {
     return this.#chosen.get(job) ?? [];
   }
 
-  /** The login environment in which a job finds the versions that were chosen for it, and tools installed since. */
+  /**
+   * The login environment in which a job finds the versions that were chosen for it, and tools
+   * installed since.
+   */
   loginFor<T extends { readonly env: Environment }>(job: JobId, login: T): T {
     const chosen = this.chosenFor(job).flatMap((name) => this.#installed.get(name) ?? []);
     const usual = login.env['PATH'] ?? '';
@@ -163,7 +192,8 @@ export class InstalledVersions {
       if (file === null) continue;
       const version = WHOLE_VERSION.exec(name)?.[1] ?? (await this.#ask(program, file));
       if (version === '' || version.length > VERSION_CHARS_MAX) return null;
-      // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject `cargo +nightly`.
+      // Select the toolchain by variable: a `cargo` ahead of rustup's in the PATH would reject
+      // `cargo +nightly`.
       if (dirname(folder).endsWith('/toolchains') && (await this.#hasRustupFirst()))
         return { version, programs: null, variables: { RUSTUP_TOOLCHAIN: name } };
       return {

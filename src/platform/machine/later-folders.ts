@@ -1,9 +1,13 @@
-// Finds tools that were installed after the daemon's start into a folder that was not in its PATH then. The installers
-// of pnpm, Volta, rustup and uv make such folders, and add them to the files that a shell reads at its start.
+// Finds tools that were installed after the daemon's start into a folder that was not in its PATH
+// then. The installers of pnpm, Volta, rustup and uv make such folders, and add them to the files
+// that a shell reads at its start.
 import { dirname, join, resolve } from 'node:path';
 import { findExecutable, pathDirectories, pathStamp } from './path-scan.ts';
 
-/** Installers may name these folders only in files that no login shell reads, such as `.bashrc` on Debian. */
+/**
+ * Installers may name these folders only in files that no login shell reads, such as `.bashrc` on
+ * Debian.
+ */
 const INSTALLERS_FOLDERS = [
   '.local/bin',
   '.local/share/pnpm',
@@ -14,7 +18,10 @@ const INSTALLERS_FOLDERS = [
   '.bun/bin',
   '.deno/bin',
 ];
-/** A login shell is slow, so it is asked again only if one of these has changed. Profiles add `bin` once it exists. */
+/**
+ * A login shell is slow, so it is asked again only if one of these has changed. Profiles add `bin`
+ * once it exists.
+ */
 const START_FILES = [
   '.profile',
   '.bash_profile',
@@ -32,7 +39,10 @@ const START_FILES = [
 ];
 const FOLDERS_MAX = 16;
 
-/** The folders that jobs get at the end of their PATH, where they can't hide any tool that was found before. */
+/**
+ * The folders that jobs get at the end of their PATH, where they can't hide any tool that was found
+ * before.
+ */
 export class LaterFolders {
   readonly #home: string;
   readonly #readLoginPath: () => Promise<string>;
@@ -55,7 +65,10 @@ export class LaterFolders {
     this.#startFilesStamp = await this.#stampOfStartFiles();
   }
 
-  /** Adds the folder of each of these programs, which the PATH lacks, if a new login or an installer has one. */
+  /**
+   * Adds the folder of each of these programs, which the PATH lacks, if a new login or an installer
+   * has one.
+   */
   async addFoldersOf(missing: readonly string[]): Promise<void> {
     const stamp = await this.#stampOfStartFiles();
     if (stamp !== this.#startFilesStamp) this.#loginPath = await this.#readLoginPath();

@@ -12,11 +12,17 @@ export interface LoadSamplerOptions {
   readonly hasProc: boolean;
   readonly root: string;
   readonly nowMs: () => number;
-  /** macOS: the memory, measured in the background. `os.freemem` leaves out memory that can be reclaimed. */
+  /**
+   * macOS: the memory, measured in the background. `os.freemem` leaves out memory that can be
+   * reclaimed.
+   */
   readonly memory: () => MemoryReading | null;
 }
 
-/** In a shorter interval there are too few clock ticks (10 ms each), so the last CPU value is given again. */
+/**
+ * In a shorter interval there are too few clock ticks (10 ms each), so the last CPU value is given
+ * again.
+ */
 const INTERVAL_MS_MIN = 200;
 
 interface CpuTimes {
@@ -27,7 +33,10 @@ interface CpuTimes {
   readonly groupNanoseconds: number | null;
 }
 
-/** `sample` measures CPU use since the last call, memory, and CPU pressure. Cgroup limits count for the first two. */
+/**
+ * `sample` measures CPU use since the last call, memory, and CPU pressure. Cgroup limits count for
+ * the first two.
+ */
 export function createLoadSampler(options: LoadSamplerOptions) {
   const linux = options.hasProc;
   const proc = join(options.root, 'proc');
@@ -45,7 +54,9 @@ export function createLoadSampler(options: LoadSamplerOptions) {
     allowed = allowedCoresIn(readText(proc, 'self/status'));
     machineCores = countCores(readText(proc, 'stat')) || machineCores;
   };
-  /** Cores that this process may use, by affinity and quota. With a quota, this may be a fraction. */
+  /**
+   * Cores that this process may use, by affinity and quota. With a quota, this may be a fraction.
+   */
   const cores = (): number =>
     Math.min(allowed?.size ?? machineCores, limits.cpu?.limit ?? Infinity);
   const readTimes = (): CpuTimes => ({
@@ -55,7 +66,8 @@ export function createLoadSampler(options: LoadSamplerOptions) {
   });
   const load1m = (): number => {
     const whole = linux ? Number.parseFloat(readText(proc, 'loadavg')) || 0 : (loadavg()[0] ?? 0);
-    // The kernel counts the whole machine. This node gets the same share of the load as of the cores.
+    // The kernel counts the whole machine. This node gets the same share of the load as of the
+    // cores.
     return round(whole * (cores() / machineCores), 2);
   };
   const measureCpu = (load: number): number => {
@@ -89,7 +101,10 @@ export function createLoadSampler(options: LoadSamplerOptions) {
   };
 }
 
-/** CPU use in percent: of the allowed cores or of the cgroup's quota, whichever is higher. Null if no tick passed. */
+/**
+ * CPU use in percent: of the allowed cores or of the cgroup's quota, whichever is higher. Null if
+ * no tick passed.
+ */
 function busyPercent(
   before: CpuTimes,
   after: CpuTimes,
@@ -113,7 +128,10 @@ function busyPercent(
 
 type MachineMemory = Readonly<Record<'total' | 'available', number>>;
 
-/** Takes the tighter of two: the machine's memory (`measuredAvailable` if known), and the control group's limit. */
+/**
+ * Takes the tighter of two: the machine's memory (`measuredAvailable` if known), and the control
+ * group's limit.
+ */
 function measureMemory(
   machine: MachineMemory,
   group: CgroupLimits['memory'],
@@ -141,7 +159,10 @@ function machineMemory(linux: boolean, proc: string): MachineMemory {
   };
 }
 
-/** Clock ticks of the allowed cores (null: all). proc(5): user nice system idle iowait irq softirq steal, guests. */
+/**
+ * Clock ticks of the allowed cores (null: all). proc(5): user nice system idle iowait irq softirq
+ * steal, guests.
+ */
 function procTimes(
   stat: string,
   allowed: ReadonlySet<number> | null,
@@ -172,7 +193,10 @@ function timesOfAllCores(): { busy: number; total: number } {
   return { busy, total: all.reduce((sum, { idle }) => sum + idle, busy) };
 }
 
-/** Percentage of the last 10 s in which a process waited for a CPU; null if the kernel does not tell. */
+/**
+ * Percentage of the last 10 s in which a process waited for a CPU; null if the kernel does not
+ * tell.
+ */
 function pressureIn(text: string): number | null {
   const match = /^some avg10=([\d.]+)/m.exec(text);
   return match === null ? null : Math.min(100, Number(match[1]));

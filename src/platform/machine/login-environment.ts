@@ -10,7 +10,10 @@ import type { LoginEnvironment } from './machine-interface.ts';
 import { findExecutable, pathDirectories } from './path-scan.ts';
 import { MeshError, splitAtEquals, systemCodeOf } from '../../util/index.ts';
 
-/** Profiles may start version managers, which takes seconds on a busy machine. If they are killed, locks may remain. */
+/**
+ * Profiles may start version managers, which takes seconds on a busy machine. If they are killed,
+ * locks may remain.
+ */
 const LOGIN_SHELL_TIMEOUT_MS = 10_000;
 const LOGIN_OUTPUT_BYTES_MAX = 1024 * 1024;
 
@@ -31,7 +34,10 @@ interface LoginOptions {
   readonly timeoutMs?: number;
 }
 
-/** Gets the jobs' environment from a login shell, run without the daemon's secrets. Falls back to a minimal one. */
+/**
+ * Gets the jobs' environment from a login shell, run without the daemon's secrets. Falls back to a
+ * minimal one.
+ */
 export async function captureLoginEnvironment(options: LoginOptions): Promise<LoginEnvironment> {
   const { user } = options;
   const shell = await usableShell(user.shell);
@@ -55,8 +61,9 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
     warning = null,
     printed = '',
   } = await runLoginShell(shell, minimal, options);
-  // nvm and Homebrew may set PATH in interactive shells only, such as the one where the user typed `meshwork up`.
-  // So the daemon's PATH, from that shell, is appended: at the end, where it can't shadow other tools.
+  // nvm and Homebrew may set PATH in interactive shells only, such as the one where the user typed
+  // `meshwork up`. So the daemon's PATH, from that shell, is appended: at the end, where it can't
+  // shadow other tools.
   const env = {
     ...found,
     HOME: user.home,
@@ -91,8 +98,8 @@ async function runLoginShell(
   const mark = `meshwork-${randomBytes(12).toString('hex')}`;
   const end = await runProgram({
     file: shell,
-    // As in login(1), a leading `-` asks for a login shell. So does `-l`. Both are used, since csh and Elvish don't
-    // know `-l`, and shells that are scripts don't see their argv[0].
+    // As in login(1), a leading `-` asks for a login shell. So does `-l`. Both are used, since csh
+    // and Elvish don't know `-l`, and shells that are scripts don't see their argv[0].
     argv0: `-${basename(shell)}`,
     args: [...(/^(?:t?csh|elvish)$/.test(basename(shell)) ? [] : ['-l']), '-c', printCommand(mark)],
     env,
@@ -119,16 +126,23 @@ function whyNoEnvironment(end: ProgramEnd, timeoutMs: number): string {
   return `printed more than ${LOGIN_OUTPUT_BYTES_MAX} bytes`;
 }
 
-/** A command that prints the environment between two marker lines, since login profiles may print text, too. */
+/**
+ * A command that prints the environment between two marker lines, since login profiles may print
+ * text, too.
+ */
 function printCommand(mark: string): string {
-  // Single-quoted arguments work in every shell. The environment is read raw, as `sh` would omit bash functions.
+  // Single-quoted arguments work in every shell. The environment is read raw, as `sh` would omit
+  // bash functions.
   const print = system.hasProc
     ? 'PATH=$PATH:/usr/bin:/bin cat /proc/$$/environ'
     : `"${process.execPath}" -e "${PRINT_ENVIRONMENT}"`;
   return `/bin/sh -c 'echo ${mark}; ${print}; echo; echo ${mark}'`;
 }
 
-/** A script for macOS, whose older versions lack `env -0`. It is nested in both kinds of quotes, so it may use none. */
+/**
+ * A script for macOS, whose older versions lack `env -0`. It is nested in both kinds of quotes, so
+ * it may use none.
+ */
 const PRINT_ENVIRONMENT =
   'for (const k in process.env) process.stdout.write(k + String.fromCharCode(61) + process.env[k] + String.fromCharCode(0))';
 
@@ -155,7 +169,10 @@ function parseEnvironment(nulSeparated: string): Record<string, string> {
   return env;
 }
 
-/** Appends what only the second PATH has. Relative directories are dropped: their meaning depends on the cwd. */
+/**
+ * Appends what only the second PATH has. Relative directories are dropped: their meaning depends on
+ * the cwd.
+ */
 export function joinPaths(first: string, second: string): string {
   return pathDirectories(`${first}:${second}`).join(':');
 }
@@ -178,7 +195,10 @@ export interface ExecUser {
 }
 
 const LOOKUP_TIMEOUT_MS = 15_000;
-/** Names that useradd(8) and directory services allow. None can be mistaken for an option of getent or id. */
+/**
+ * Names that useradd(8) and directory services allow. None can be mistaken for an option of getent
+ * or id.
+ */
 const USER_NAME = /^[A-Za-z_][A-Za-z0-9._@-]{0,255}$/;
 
 /** The user of this process. HOME wins over the account database, as in every program. */
@@ -206,7 +226,10 @@ export function currentUser(env: Readonly<Record<string, string | undefined>>): 
   }
 }
 
-/** Finds the user that `exec.user` names; '' is this process's own. Throws if commands can't be run as that user. */
+/**
+ * Finds the user that `exec.user` names; '' is this process's own. Throws if commands can't be run
+ * as that user.
+ */
 export async function resolveExecUser(
   name: string,
   env: NodeJS.ProcessEnv,

@@ -9,7 +9,10 @@ type CountedByDaemon =
   | 'overloaded';
 
 export type MeasuredLoad = Omit<Load, CountedByDaemon> & {
-  /** Whether macOS reports memory pressure. If set, it counts instead of `memory_percent`. It is not sent to peers. */
+  /**
+   * Whether macOS reports memory pressure. If set, it counts instead of `memory_percent`. It is not
+   * sent to peers.
+   */
   readonly isMemoryShort?: boolean | undefined;
 };
 
@@ -22,7 +25,9 @@ export interface LoginEnvironment {
   readonly user: string;
   /** Set if the login shell failed or hung, and a minimal environment is used instead. */
   readonly warning: string | null;
-  /** What the shell's start files print to stdout, which breaks scp and rsync. Jobs do not notice. */
+  /**
+   * What the shell's start files print to stdout, which breaks scp and rsync. Jobs do not notice.
+   */
   readonly printed?: string;
   /** What `locale -a` lists; empty on a machine without that program. */
   readonly locales?: readonly string[];

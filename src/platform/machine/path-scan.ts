@@ -9,13 +9,19 @@ import { KNOWN_TOOLS } from './version-questions.ts';
 const PATH_DIRECTORIES_MAX = 64;
 const PATH_ENTRIES_MAX = 20_000;
 
-/** The directories of a PATH, without duplicates, shims and relative ones, which depend on the current directory. */
+/**
+ * The directories of a PATH, without duplicates, shims and relative ones, which depend on the
+ * current directory.
+ */
 export function pathDirectories(path: string): readonly string[] {
   const usable = path.split(':').filter((dir) => isAbsolute(dir) && !isShimFolder(dir));
   return [...new Set(usable)].slice(0, PATH_DIRECTORIES_MAX);
 }
 
-/** Finds an executable as a shell does. Null if there is none. @param name a bare name, or an absolute path */
+/**
+ * Finds an executable as a shell does. Null if there is none.
+ * @param name a bare name, or an absolute path
+ */
 export async function findExecutable(name: string, searchPath: string): Promise<string | null> {
   if (name === '' || name.includes('\0')) return null;
   if (name.includes('/')) return isAbsolute(name) && (await isExecutable(name)) ? name : null;
@@ -48,7 +54,10 @@ export async function scanTools(path: string): Promise<ReadonlyMap<string, strin
   return found;
 }
 
-/** Modification times of all directories in a PATH, which change when a tool is installed or removed. */
+/**
+ * Modification times of all directories in a PATH, which change when a tool is installed or
+ * removed.
+ */
 export async function pathStamp(path: string): Promise<string> {
   const stamps: string[] = [];
   for (const dir of pathDirectories(path)) {

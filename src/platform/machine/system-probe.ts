@@ -52,7 +52,10 @@ interface CalledTool {
   readonly version: string;
 }
 
-/** Detects this machine's facts (cores, memory, tools, GPUs) every minute. MESHWORK_FACTS_FILE can override them. */
+/**
+ * Detects this machine's facts (cores, memory, tools, GPUs) every minute. MESHWORK_FACTS_FILE can
+ * override them.
+ */
 export class MachineProbe {
   readonly managers: InstalledVersions;
   readonly #options: SystemProbeOptions;
@@ -82,7 +85,10 @@ export class MachineProbe {
   #firstProbe: Promise<void> = Promise.resolve();
   #onFacts: (facts: DetectedFacts) => void = () => undefined;
 
-  /** @throws MeshError `bad_config` if the facts file is unusable, `daemon_start_failed` on an unknown system */
+  /**
+   * @throws MeshError `bad_config` if the facts file is unusable, `daemon_start_failed` on an
+   *   unknown system
+   */
   constructor(options: SystemProbeOptions) {
     this.#options = options;
     this.#laterFolders = new LaterFolders(options.home, options.readLoginPath ?? (async () => ''));
@@ -101,7 +107,10 @@ export class MachineProbe {
     return this.#laterFolders.appendedTo(this.#options.env['PATH'] ?? '');
   }
 
-  /** Resolves with the facts known within START_WAIT_MS. `onFacts` gets each later change, by a scan or facts file. */
+  /**
+   * Resolves with the facts known within START_WAIT_MS. `onFacts` gets each later change, by a scan
+   * or facts file.
+   */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.readMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
     this.#firstProbe = this.#logFailure(() => this.#laterFolders.begin()).then(() =>
@@ -123,18 +132,27 @@ export class MachineProbe {
     return overrideLoad(measured, this.#factsFile.current(), this.#sampler.memoryBytes());
   }
 
-  /** Resolves after the first full check. From then on, versions are known, except of tools that printed none. */
+  /**
+   * Resolves after the first full check. From then on, versions are known, except of tools that
+   * printed none.
+   */
   whenProbed(): Promise<void> {
     return this.#firstProbe;
   }
 
-  /** Rescans what version managers (nvm, …) have installed, unless just done. Call it before choosing for a job. */
+  /**
+   * Rescans what version managers (nvm, …) have installed, unless just done. Call it before
+   * choosing for a job.
+   */
   async refreshManagers(): Promise<void> {
     if (performance.now() - this.#managersSeenMs >= MANAGERS_AGE_MS_MAX)
       await this.#logFailure(() => this.#detectInstalled());
   }
 
-  /** Looks for these programs afresh, since they may have been installed just now, and reports the changed facts. */
+  /**
+   * Looks for these programs afresh, since they may have been installed just now, and reports the
+   * changed facts.
+   */
   async lookFor(names: readonly string[]): Promise<void> {
     for (const name of names) if (!(await this.hasTool(name))) this.#missed.add(name);
     await this.#logFailure(this.#lookAgain);
@@ -148,7 +166,10 @@ export class MachineProbe {
     this.#reportChangedFacts();
   });
 
-  /** If a facts file lists tools, KNOWN_TOOLS that it omits count as missing. Other programs are searched in PATH. */
+  /**
+   * If a facts file lists tools, KNOWN_TOOLS that it omits count as missing. Other programs are
+   * searched in PATH.
+   */
   async hasTool(name: string): Promise<boolean> {
     const overridden = this.#factsFile?.current().tools;
     if (Object.hasOwn(overridden ?? this.#tools, name) || Object.hasOwn(this.managers.tools, name))
@@ -157,7 +178,10 @@ export class MachineProbe {
     return (await findExecutable(name, this.#path)) !== null;
   }
 
-  /** Finds the tools that `caller` would run by these names, with versions ('' if unknown). Omits those not found. */
+  /**
+   * Finds the tools that `caller` would run by these names, with versions ('' if unknown). Omits
+   * those not found.
+   */
   async toolsOf(
     names: readonly string[],
     caller: ToolCaller,
@@ -167,7 +191,8 @@ export class MachineProbe {
     const { tools, overridden } = this.facts();
     for (const name of new Set(names)) {
       const usual = await findExecutable(name, this.#path);
-      // If jobs run as another user, they get that user's login environment, whatever the caller's PATH is.
+      // If jobs run as another user, they get that user's login environment, whatever the caller's
+      // PATH is.
       const path =
         this.#options.user === null
           ? await findExecutable(name, caller.env['PATH'] ?? this.#path)
@@ -190,7 +215,10 @@ export class MachineProbe {
     this.#onFacts = () => undefined;
   }
 
-  /** Reports a change of the facts file. If the file no longer lists tools, scans for the real ones, unless done. */
+  /**
+   * Reports a change of the facts file. If the file no longer lists tools, scans for the real ones,
+   * unless done.
+   */
   async #pollFactsFile(): Promise<void> {
     if (this.#factsFile?.poll() !== true) return;
     this.#reportChangedFacts();
@@ -215,7 +243,10 @@ export class MachineProbe {
     this.#memory = (await system.readMemory?.()) ?? null;
   }
 
-  /** Detects the facts and reports changes; once an hour also GPUs and all versions. Calls never overlap. */
+  /**
+   * Detects the facts and reports changes; once an hour also GPUs and all versions. Calls never
+   * overlap.
+   */
   async #detect(): Promise<void> {
     if (this.#probing) return;
     this.#probing = true;
@@ -245,10 +276,14 @@ export class MachineProbe {
   /** Scans never overlap, so that each caller goes on only once the versions are known. */
   readonly #detectTools = sharedRuns(() => this.#scanPath());
 
-  /** Scans the PATH for tools and gets their versions, if a directory of it has changed since the last scan. */
+  /**
+   * Scans the PATH for tools and gets their versions, if a directory of it has changed since the
+   * last scan.
+   */
   async #scanPath(): Promise<void> {
     const stamp = await pathStamp(this.#path);
-    // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20 programs.
+    // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20
+    // programs.
     if (this.#factsFile?.current().tools !== undefined) return;
     if (stamp === this.#pathStamp) return;
     const stubs = await system.stubs();
@@ -308,7 +343,10 @@ export class MachineProbe {
   }
 }
 
-/** Compares two paths with symlinks resolved, since /bin often links to /usr/bin. True if both are null. */
+/**
+ * Compares two paths with symlinks resolved, since /bin often links to /usr/bin. True if both are
+ * null.
+ */
 async function isSameFile(one: string | null, other: string | null): Promise<boolean> {
   if (one === null || other === null || one === other) return one === other;
   const realOf = (path: string): Promise<string | null> =>

@@ -10,7 +10,10 @@ const VERSION_TIMEOUT_MS = 3000;
 const CONCURRENCY = 2;
 const VERSION_CHARS_MAX = 64;
 
-/** The context in which a tool would be run. `pins` has the versions that the project asks for, as in `.nvmrc`. */
+/**
+ * The context in which a tool would be run. `pins` has the versions that the project asks for, as
+ * in `.nvmrc`.
+ */
 export interface ToolCaller {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
@@ -26,14 +29,20 @@ export const isShim = (path: string): boolean => SHIM.test(path);
 
 export interface ToolVersionsOptions {
   readonly env: Readonly<Record<string, string>>;
-  /** The directory to run tools in: a home, since a project's version files (`.nvmrc`) would affect the answer. */
+  /**
+   * The directory to run tools in: a home, since a project's version files (`.nvmrc`) would affect
+   * the answer.
+   */
   readonly cwd: string;
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly log: Logger;
   readonly timeoutMs?: number;
 }
 
-/** Asks tools for their versions, two at a time. Answers are kept until `forget` or a change of the tool's file. */
+/**
+ * Asks tools for their versions, two at a time. Answers are kept until `forget` or a change of the
+ * tool's file.
+ */
 export class ToolVersions {
   readonly #options: ToolVersionsOptions;
   readonly #answers = new RecentMap<string, string>(ANSWERS_KEPT_MAX);
@@ -42,15 +51,22 @@ export class ToolVersions {
     this.#options = options;
   }
 
-  /** Forgets all answers. The tool behind a shim (pyenv, rustup) may change without a change of the shim itself. */
+  /**
+   * Forgets all answers. The tool behind a shim (pyenv, rustup) may change without a change of the
+   * shim itself.
+   */
   forget(): void {
     this.#answers.clear();
   }
 
-  /** The version that the caller would get; '' if unknown. A version manager's shim picks it by cwd, env and pins. */
+  /**
+   * The version that the caller would get; '' if unknown. A version manager's shim picks it by cwd,
+   * env and pins.
+   */
   async versionFor(name: string, path: string, { env, cwd, pins }: ToolCaller): Promise<string> {
     const own = this.#options;
-    // Only settings of version managers are taken from the caller's environment, since others may be secrets.
+    // Only settings of version managers are taken from the caller's environment, since others may
+    // be secrets.
     const settings = Object.entries(env).filter(
       ([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable),
     );
@@ -64,7 +80,10 @@ export class ToolVersions {
     return (await whenThere(this.#versionOf(name, path, where, dependsOn), NO_ACCESS)) ?? '';
   }
 
-  /** Gives `onVersion` each tool's version, '' if it prints none. @returns false if a tool timed out: retry later */
+  /**
+   * Gives `onVersion` each tool's version, '' if it prints none.
+   * @returns false if a tool timed out: retry later
+   */
   async detectAll(
     tools: ReadonlyMap<string, string>,
     onVersion: (name: string, version: string) => void,
@@ -87,7 +106,10 @@ export class ToolVersions {
     return complete;
   }
 
-  /** Like `versionByRunning`, but cached. @param dependsOn what the version depends on besides the tool's file */
+  /**
+   * Like `versionByRunning`, but cached.
+   * @param dependsOn what the version depends on besides the tool's file
+   */
   async #versionOf(
     name: string,
     path: string,
@@ -129,7 +151,10 @@ async function versionByRunning(
   return end.kind === 'timeout' ? null : '';
 }
 
-/** Null if the output contains no version. Java's old form `1.8.0_392` becomes 8.0.392, as everybody calls it. */
+/**
+ * Null if the output contains no version. Java's old form `1.8.0_392` becomes 8.0.392, as everybody
+ * calls it.
+ */
 export function parseVersion(output: string, question: VersionProbe): string | null {
   const version = question.pattern.exec(output)?.[1];
   return version === undefined ? null : modernJava(version).slice(0, VERSION_CHARS_MAX);
@@ -138,7 +163,10 @@ export function parseVersion(output: string, question: VersionProbe): string | n
 const modernJava = (version: string): string =>
   version.replace(/^1\.(\d+)\.(\d+)_(\d+)$/, '$1.$2.$3');
 
-/** Finds out the version without running the tool, mostly from a file near it, which is faster. Null if that fails. */
+/**
+ * Finds out the version without running the tool, mostly from a file near it, which is faster. Null
+ * if that fails.
+ */
 async function versionByFile(name: string, path: string): Promise<string | null> {
   const real = await userFiles.realpath(path);
   // …/npm/bin/npm-cli.js, …/typescript/bin/tsc, …/java-17-openjdk-amd64/bin/java

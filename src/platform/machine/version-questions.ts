@@ -1,4 +1,5 @@
-// The developer tools that a node reports, and how to get their versions. Jobs may find other tools in the PATH.
+// The developer tools that a node reports, and how to get their versions. Jobs may find other tools
+// in the PATH.
 const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran rustc swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc tsc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `node deno bun java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono go
@@ -29,10 +30,16 @@ export interface VersionProbe {
 
 const ANY_VERSION = /(\d+(?:\.\d+)+)/;
 const DASHED: VersionProbe = { args: ['--version'], pattern: ANY_VERSION };
-/** In `gcc (Debian 12.2.0-14) 12.2.0`, the packager's text comes first. On macOS, gcc is clang and says so. */
+/**
+ * In `gcc (Debian 12.2.0-14) 12.2.0`, the packager's text comes first. On macOS, gcc is clang and
+ * says so.
+ */
 const GNU: VersionProbe = { args: ['--version'], pattern: /(?:\) |version )(\d+(?:\.\d+)+)/ };
 
-/** Only these programs are run for their versions, in this order. yarn, for example, might download something. */
+/**
+ * Only these programs are run for their versions, in this order. yarn, for example, might download
+ * something.
+ */
 export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map([
   ['node', { args: ['--version'], pattern: /v(\d+(?:\.\d+)+)/ }],
   ['git', DASHED],

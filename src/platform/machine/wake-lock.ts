@@ -5,7 +5,10 @@ import type { System } from '../system/system-interface.ts';
 import { system } from '../system/this-system.ts';
 import { nowMs } from '../machine-loop.ts';
 
-/** How long to wait after a failure. systemd refuses the lock for as long as nobody is logged in, for example. */
+/**
+ * How long to wait after a failure. systemd refuses the lock for as long as nobody is logged in,
+ * for example.
+ */
 const RETRY_MS = 600_000;
 const REASON_CHARS_MAX = 500;
 
@@ -29,7 +32,10 @@ export class WakeLock {
     this.#nowMs = options.nowMs ?? nowMs;
   }
 
-  /** Starts or ends the program that keeps this machine awake. After a failure it starts none for RETRY_MS. */
+  /**
+   * Starts or ends the program that keeps this machine awake. After a failure it starts none for
+   * RETRY_MS.
+   */
   keepAwake(isWanted: boolean): void {
     if (!isWanted) {
       this.#child?.stdin.destroy();

@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import { managerOf, PNPM } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../if-there.ts';
 
-/** Package managers that remove the folder of a version at an upgrade, and keep a link to the one in use. */
+/**
+ * Package managers that remove the folder of a version at an upgrade, and keep a link to the one in
+ * use.
+ */
 const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [
   // Homebrew: /opt/homebrew/Cellar/node/22.1.0/bin/node
   [/^(.*)\/Cellar\/([^/]+)\/[^/]+\//, '$1/opt/$2/'],
@@ -15,7 +18,10 @@ const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [
   [/^(.*)\/\.pnpm\/[^/]+\/node_modules\//, '$1/node_modules/'],
 ];
 
-/** Since pnpm 11, a global package lies in a new folder after each install, and a link beside that leads to it. */
+/**
+ * Since pnpm 11, a global package lies in a new folder after each install, and a link beside that
+ * leads to it.
+ */
 const PNPM_INSTALL = /^(.*\/v\d+)\/[^/]+\/(node_modules\/meshwork\/dist\/cli\.js)$/;
 
 const realPathOf = (path: string): string | null => ifThere(() => realpathSync(path), NO_ACCESS);
@@ -29,9 +35,11 @@ export function stablePath(path: string, realPath = realPathOf): string {
 }
 
 /**
- * The path of dist/cli.js that services, shims and agents are given. Mostly that is its real path. But pnpm removes an
- * earlier version from its store, so there it is the path through pnpm's link to the version in use.
- * @param called the path by which this process was started. Only that shows where pnpm's global folder is
+ * The path of dist/cli.js that services, shims and agents are given. Mostly that is its real path.
+ * But pnpm removes an earlier version from its store, so there it is the path through pnpm's link
+ * to the version in use.
+ * @param called the path by which this process was started. Only that shows where pnpm's global
+ *   folder is
  */
 export function lastingProgramPath(real: string, called: string): string {
   if (managerOf(real) !== PNPM) return real;
@@ -44,5 +52,8 @@ export function lastingProgramPath(real: string, called: string): string {
   return links.find((link) => realPathOf(link) === real) ?? real;
 }
 
-/** True for paths such as nvm's and fnm's, which name a version of Node.js and vanish when that version is removed. */
+/**
+ * True for paths such as nvm's and fnm's, which name a version of Node.js and vanish when that
+ * version is removed.
+ */
 export const isVersionedPath = (path: string): boolean => /\/v?\d+\.\d+\.\d+\//.test(path);

@@ -17,7 +17,10 @@ import {
 const UNLOAD_MS_MAX = 30_000;
 const RECHECK_MS = 100;
 
-/** A node's service at launchd. The caller writes `file`, `remove` deletes it. `ServiceHost` explains the methods. */
+/**
+ * A node's service at launchd. The caller writes `file`, `remove` deletes it. `ServiceHost`
+ * explains the methods.
+ */
 export class Launchd implements ServiceHost {
   readonly manager = 'launchd';
   readonly editCommand = null;
@@ -31,7 +34,8 @@ export class Launchd implements ServiceHost {
       scope === 'system' ? '/Library/LaunchDaemons' : join(homedir(), 'Library/LaunchAgents');
     this.file = file ?? join(folder, `${name}.plist`);
     this.#scope = scope;
-    // `gui/UID` is the user's graphical login session. It is used even if this process was started through ssh.
+    // `gui/UID` is the user's graphical login session. It is used even if this process was started
+    // through ssh.
     this.#domain = scope === 'system' ? 'system' : `gui/${process.getuid?.()}`;
     this.#target = `${this.#domain}/${basename(this.file, '.plist')}`;
   }
@@ -53,7 +57,10 @@ export class Launchd implements ServiceHost {
       : `${reason}. Its user must be logged in at the screen`;
   }
 
-  /** Stops the service first, because launchd reads the plist only when it loads a service that is not loaded yet. */
+  /**
+   * Stops the service first, because launchd reads the plist only when it loads a service that is
+   * not loaded yet.
+   */
   async enable(): Promise<void> {
     await this.stop();
     mustSucceed('launchctl', await launchctl('enable', this.#target), 'refused');
@@ -66,7 +73,10 @@ export class Launchd implements ServiceHost {
     mustSucceed('launchctl', await launchctl(...words), 'daemon_start_failed');
   }
 
-  /** Has launchd forget the service until the next login or boot. Else it would restart a failing daemon for ever. */
+  /**
+   * Has launchd forget the service until the next login or boot. Else it would restart a failing
+   * daemon for ever.
+   */
   async stop(): Promise<void> {
     await launchctl('bootout', this.#target);
     const deadlineMs = performance.now() + UNLOAD_MS_MAX;
@@ -88,7 +98,9 @@ export class Launchd implements ServiceHost {
     return Promise.resolve(this.#scope === 'system');
   }
 
-  /** Does nothing: a launch agent needs the login keychain, which is locked until the user logs in. */
+  /**
+   * Does nothing: a launch agent needs the login keychain, which is locked until the user logs in.
+   */
   requestStartAtBoot(): Promise<null> {
     return Promise.resolve(null);
   }
@@ -136,7 +148,8 @@ export function launchdPlist(
     // The runner, which owns the jobs, must outlive a restart of the daemon.
     AbandonProcessGroup: true,
     ExitTimeOut: 30,
-    // With any other type, the daemon would get less CPU time and slower disk access than the user's programs.
+    // With any other type, the daemon would get less CPU time and slower disk access than the
+    // user's programs.
     ProcessType: 'Interactive',
     // Only in the graphical login session is the login keychain unlocked, which code signing needs.
     ...(scope === 'user' ? { LimitLoadToSessionType: 'Aqua' } : {}),

@@ -2,7 +2,10 @@
 import { MeshError } from '../../util/index.ts';
 import { outputOnSuccess, type ProgramEnd, runProgram } from '../run-program.ts';
 
-/** Whose service manager starts the daemon: the account's own, or that of the whole machine, as root. */
+/**
+ * Whose service manager starts the daemon: the account's own, or that of the whole machine, as
+ * root.
+ */
 export type ServiceScope = 'user' | 'system';
 
 export interface ServiceCommand {
@@ -24,13 +27,21 @@ export interface ServiceHost {
   readonly file: string;
   /** The deepest folder that writing and enabling the service makes if it is missing. */
   readonly deepestFolder: string;
-  /** The command by which people change the service without changing the file; null if there is none. */
+  /**
+   * The command by which people change the service without changing the file; null if there is
+   * none.
+   */
   readonly editCommand: string | null;
-  /** The content of `file`, a systemd unit or a launchd plist, for a service that runs this command. */
+  /**
+   * The content of `file`, a systemd unit or a launchd plist, for a service that runs this command.
+   */
   textOf(command: ServiceCommand): string;
   /** The reason why this service manager can't be used on this machine; null if it can. */
   whyUnusable(): Promise<string | null>;
-  /** Has the manager read the file, and start the service at each boot or login. The service must not be running. */
+  /**
+   * Has the manager read the file, and start the service at each boot or login. The service must
+   * not be running.
+   */
   enable(): Promise<void>;
   /** @throws MeshError `daemon_start_failed` */
   start(): Promise<void>;
@@ -41,7 +52,10 @@ export interface ServiceHost {
   state(): Promise<ServiceState>;
   /** False if the service starts only when its user logs in. */
   startsAtBoot(): Promise<boolean>;
-  /** Asks for a start at boot. @returns why that was refused; null if it was not */
+  /**
+   * Asks for a start at boot.
+   * @returns why that was refused; null if it was not
+   */
   requestStartAtBoot(): Promise<string | null>;
 }
 

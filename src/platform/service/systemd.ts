@@ -21,14 +21,20 @@ function unitFile(name: string, scope: ServiceScope): string {
   );
 }
 
-/** Supplies XDG_RUNTIME_DIR if it is unset, as under cron or `su`. systemctl needs it to find the user's manager. */
+/**
+ * Supplies XDG_RUNTIME_DIR if it is unset, as under cron or `su`. systemctl needs it to find the
+ * user's manager.
+ */
 function managerEnvironment(scope: ServiceScope): NodeJS.ProcessEnv {
   if (scope === 'system' || process.env['XDG_RUNTIME_DIR'] !== undefined) return {};
   const folder = `/run/user/${process.getuid?.()}`;
   return existsSync(folder) ? { XDG_RUNTIME_DIR: folder } : {};
 }
 
-/** A node's systemd service. The caller writes `file`, `remove` deletes it. Only `start` and `stop` touch a daemon. */
+/**
+ * A node's systemd service. The caller writes `file`, `remove` deletes it. Only `start` and `stop`
+ * touch a daemon.
+ */
 export class Systemd implements ServiceHost {
   readonly manager = 'systemd';
   readonly file: string;
@@ -64,7 +70,8 @@ export class Systemd implements ServiceHost {
 
   async enable(): Promise<void> {
     mustSucceed('systemctl', await this.#systemctl('daemon-reload'), 'refused');
-    // With a path, this works even if the manager has another XDG_CONFIG_HOME: it then makes a link.
+    // With a path, this works even if the manager has another XDG_CONFIG_HOME: it then makes a
+    // link.
     mustSucceed('systemctl', await this.#systemctl('enable', this.file), 'refused');
   }
 
@@ -111,7 +118,8 @@ export class Systemd implements ServiceHost {
 
   async requestStartAtBoot(): Promise<string | null> {
     if (await this.startsAtBoot()) return null;
-    // Without a name, loginctl means the owner of the login session, who is somebody else after `su`.
+    // Without a name, loginctl means the owner of the login session, who is somebody else after
+    // `su`.
     const end = await runManager('loginctl', [
       '--no-ask-password',
       'enable-linger',
@@ -137,7 +145,10 @@ const escaped = (text: string): string => text.replaceAll('%', '%%');
 /** See "Quoting" in systemd.syntax(7). */
 const quoted = (text: string): string =>
   PLAIN.test(text) ? text : `"${escaped(text).replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
-/** Quotes an argument of ExecStart. `$` is doubled, since in command lines, and only there, it begins a variable. */
+/**
+ * Quotes an argument of ExecStart. `$` is doubled, since in command lines, and only there, it
+ * begins a variable.
+ */
 const word = (text: string): string => quoted(text).replaceAll('$', '$$$$');
 
 export function systemdUnit(

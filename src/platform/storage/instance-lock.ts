@@ -8,7 +8,10 @@ export type LockResult =
   | { readonly ok: true; readonly release: () => void }
   | { readonly ok: false; readonly holder: number };
 
-/** Takes the runner's lock unless its holder lives. Node.js has no flock, so the file has a pid and a start time. */
+/**
+ * Takes the runner's lock unless its holder lives. Node.js has no flock, so the file has a pid and
+ * a start time.
+ */
 export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;
@@ -18,7 +21,8 @@ export function takeLock(file: string): LockResult {
   writeFileSync(mine, content, { mode: 0o600 });
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      // The file is written under another name and then hard-linked, so it appears with its whole content.
+      // The file is written under another name and then hard-linked, so it appears with its whole
+      // content.
       if (tryLink(mine, file)) return { ok: true, release };
       const found = readIfThere(file);
       if (found === null) continue;
@@ -47,7 +51,10 @@ function livingHolder(content: string): number | null {
   return system.isStillRunning(pid, tag.join(' ')) ? pid : null;
 }
 
-/** Removes the lock file of a dead process. If another process has just taken the lock, puts its file back. */
+/**
+ * Removes the lock file of a dead process. If another process has just taken the lock, puts its
+ * file back.
+ */
 function removeStale(file: string, aside: string, staleContent: string): void {
   ifThere(() => {
     renameSync(file, aside);

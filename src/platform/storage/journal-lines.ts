@@ -1,9 +1,13 @@
-// A record is a line `crc32 of the JSON (8 hex digits) SPACE json NEWLINE`. So damage affects only single lines.
+// A record is a line `crc32 of the JSON (8 hex digits) SPACE json NEWLINE`. So damage affects only
+// single lines.
 import { crc32 } from 'node:zlib';
 import { NEWLINE, parseJson } from '../../util/index.ts';
 
 const HEADER_BYTES = 9;
-/** A lost newline joins two records. At most this many places in a line are tried as the start of one. */
+/**
+ * A lost newline joins two records. At most this many places in a line are tried as the start of
+ * one.
+ */
 const SPLITS_MAX = 32;
 const HEADER = /[0-9a-f]{8} (?=[{[])/g;
 export const DAMAGE_LISTED_MAX = 100;
@@ -21,8 +25,8 @@ export function encodeEntry(entry: object): Uint8Array {
 }
 
 /**
- * Reads all records that are intact; never throws. After `wholeBytes` there is only an incomplete line. `endsOpen` is
- * true if the last record is complete except for its newline.
+ * Reads all records that are intact; never throws. After `wholeBytes` there is only an incomplete
+ * line. `endsOpen` is true if the last record is complete except for its newline.
  */
 export function decodeJournal(content: Uint8Array) {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
@@ -53,8 +57,8 @@ export function decodeJournal(content: Uint8Array) {
 }
 
 /**
- * Finds the intact records of a line: several if the newlines between them were lost. `what` says what is damaged, and
- * `wholeBytes` where the last intact record ends.
+ * Finds the intact records of a line: several if the newlines between them were lost. `what` says
+ * what is damaged, and `wholeBytes` where the last intact record ends.
  */
 function decodeLine(line: Buffer): { entries: unknown[]; what: string | null; wholeBytes: number } {
   const record = recordOf(line);

@@ -26,7 +26,10 @@ const BYTES_MAX = 256 * MIB;
 const RECORD_BYTES_MAX = 4 * MIB;
 /** A rewrite pauses each time it has written this much. */
 const REWRITE_SLICE_BYTES = MIB;
-/** Records appended during a rewrite are copied in further passes. The last pass is synchronous, so none can follow. */
+/**
+ * Records appended during a rewrite are copied in further passes. The last pass is synchronous, so
+ * none can follow.
+ */
 const REWRITE_ROUNDS_MAX = 4;
 /** Command lines may contain secrets, so only the owner may read the file. */
 const FILE_MODE = 0o600;
@@ -42,7 +45,10 @@ export interface OpenedJournal {
   readonly journal: Journal;
 }
 
-/** Opens or makes a journal. Cuts off an incomplete last line, and all beyond `bytesMax`. @throws the system's error */
+/**
+ * Opens or makes a journal. Cuts off an incomplete last line, and all beyond `bytesMax`.
+ * @throws the system's error
+ */
 export function openJournal(path: string, { bytesMax = BYTES_MAX } = {}): OpenedJournal {
   rmSync(temporaryOf(path), { recursive: true, force: true });
   const isNew = !existsSync(path);
@@ -70,7 +76,9 @@ export function openJournal(path: string, { bytesMax = BYTES_MAX } = {}): Opened
   }
 }
 
-/** An append-only file of JSON records. Its owner watches `bytes` and decides when to rewrite it. */
+/**
+ * An append-only file of JSON records. Its owner watches `bytes` and decides when to rewrite it.
+ */
 class FileJournal {
   readonly #path: string;
   readonly #bytesMax: number;
@@ -98,8 +106,10 @@ class FileJournal {
   }
 
   /**
-   * Appends a record. It survives a crash of this process at once, and a power cut only after `sync`.
-   * @throws MeshError `io`, or `limit` if the record or the journal would be too large; nothing was appended then
+   * Appends a record. It survives a crash of this process at once, and a power cut only after
+   * `sync`.
+   * @throws MeshError `io`, or `limit` if the record or the journal would be too large; nothing was
+   *   appended then
    */
   append(entry: object): void {
     assert(!this.#isClosed, 'appended to a journal that was closed');
@@ -124,7 +134,10 @@ class FileJournal {
     if (this.#rewriting !== null) this.#rewriteBacklog.push(line);
   }
 
-  /** Resolves when all that was appended before is on the disk. Calls share a flush. @throws MeshError `io` */
+  /**
+   * Resolves when all that was appended before is on the disk. Calls share a flush.
+   * @throws MeshError `io`
+   */
   async sync(): Promise<void> {
     assert(!this.#isClosed, 'synced a journal that was closed');
     const wanted = this.#appended;
@@ -136,8 +149,9 @@ class FileJournal {
   }
 
   /**
-   * Replaces the content by `entries`, which must not change meanwhile, plus later appends. A crash leaves the old
-   * content or the new; a MeshError `io` leaves the old. Must not be called while `isRewriting`.
+   * Replaces the content by `entries`, which must not change meanwhile, plus later appends. A crash
+   * leaves the old content or the new; a MeshError `io` leaves the old. Must not be called while
+   * `isRewriting`.
    */
   rewrite(entries: readonly object[]): Promise<void> {
     assert(!this.#isClosed, 'rewrote a journal that was closed');
@@ -183,7 +197,8 @@ class FileJournal {
         if (round < REWRITE_ROUNDS_MAX) await forceToDisk(fd);
         else fsyncSync(fd);
       }
-      // Nothing can be appended between the check above and this exchange, since no other code runs in between.
+      // Nothing can be appended between the check above and this exchange, since no other code runs
+      // in between.
       renameSync(temporary, this.#path);
       const old = this.#fd;
       this.#fd = fd;
@@ -208,7 +223,10 @@ class FileJournal {
     this.#hasTornEnd = false;
   }
 
-  /** Cuts off what a failed append has written, or leaves that to the next append. @returns the error to throw */
+  /**
+   * Cuts off what a failed append has written, or leaves that to the next append.
+   * @returns the error to throw
+   */
   #undoAppend(error: unknown): MeshError {
     const what = `the journal ${this.#path} cannot be written`;
     try {
@@ -223,7 +241,10 @@ class FileJournal {
   }
 }
 
-/** Lets other code run between slices. @returns the number of bytes written */
+/**
+ * Lets other code run between slices.
+ * @returns the number of bytes written
+ */
 async function writeEntries(fd: number, entries: readonly object[]): Promise<number> {
   let bytes = 0;
   let pausedAt = 0;

@@ -13,7 +13,10 @@ import { readAt, writeWhole } from '../descriptors.ts';
 
 export type Rotation = { readonly bytesMax: number; readonly segmentsMax: number };
 
-/** A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to `<path>.N`. */
+/**
+ * A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to
+ * `<path>.N`.
+ */
 export class RotatingFile {
   readonly #path: string;
   readonly #bytesMax: number;
@@ -33,7 +36,9 @@ export class RotatingFile {
       this.#bytes += writeSync(this.#fd, '\n');
   }
 
-  /** Writes the whole line, or throws and writes nothing: half a line would spoil the next one, too. */
+  /**
+   * Writes the whole line, or throws and writes nothing: half a line would spoil the next one, too.
+   */
   append(line: Uint8Array): void {
     if (this.#bytes + line.byteLength > this.#bytesMax && this.#bytes > 0) this.#beginNewFile();
     try {
@@ -53,13 +58,17 @@ export class RotatingFile {
     // If opening the new file failed last time, the segments have moved already.
     if (existsSync(this.#path)) this.#moveSegments();
     const fresh = openSync(this.#path, 'a+', 0o600);
-    // Closed last: if opening fails, the old file is still needed, and its number must not name another file.
+    // Closed last: if opening fails, the old file is still needed, and its number must not name
+    // another file.
     closeSync(this.#fd);
     this.#fd = fresh;
     this.#bytes = fstatSync(fresh).size;
   }
 
-  /** Moves each file up by one number. Files beyond `segmentsMax` are deleted: several if the setting was lowered. */
+  /**
+   * Moves each file up by one number. Files beyond `segmentsMax` are deleted: several if the
+   * setting was lowered.
+   */
   #moveSegments(): void {
     const segment = (index: number): string =>
       index === 0 ? this.#path : `${this.#path}.${index}`;

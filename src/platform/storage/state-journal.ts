@@ -4,10 +4,15 @@ import { type Journal, type OpenedJournal, openJournal } from './journal.ts';
 
 const REWRITE_GROWTH = 2;
 const DAMAGE_LOGGED_MAX = 20;
-/** How often the owners of journals rewrite them, so that expired entries are removed from the disk. */
+/**
+ * How often the owners of journals rewrite them, so that expired entries are removed from the disk.
+ */
 export const COMPACTION_MS = DAY_MS;
 
-/** Opens a journal, or returns the error message. Without its journal, a node still runs foreground jobs. */
+/**
+ * Opens a journal, or returns the error message. Without its journal, a node still runs foreground
+ * jobs.
+ */
 export function tryOpenJournal(path: string): OpenedJournal | string {
   try {
     return openJournal(path);
@@ -22,19 +27,26 @@ export interface StateJournalOptions<E> {
   readonly log: Logger;
   readonly schema: z.ZodType<E>;
   readonly apply: (entry: E) => void;
-  /** Returns entries that together make up the present state; rewriting replaces the journal by them. */
+  /**
+   * Returns entries that together make up the present state; rewriting replaces the journal by
+   * them.
+   */
   readonly entries: () => readonly E[];
   readonly rewriteBytesMin: number;
 }
 
 /**
- * Keeps a state that lives in memory on the disk as well. The owner applies each entry to the state and appends it
- * here. If an append fails, the whole state is written again once a later append succeeds.
+ * Keeps a state that lives in memory on the disk as well. The owner applies each entry to the state
+ * and appends it here. If an append fails, the whole state is written again once a later append
+ * succeeds.
  */
 export class StateJournal<E extends object> {
   /** How many damaged lines and unrecognised entries were skipped when the journal was opened. */
   readonly skippedCount: number;
-  /** True if an entry was lost that had taken effect. A torn last line never took effect, so it does not count. */
+  /**
+   * True if an entry was lost that had taken effect. A torn last line never took effect, so it does
+   * not count.
+   */
   readonly hasLostEntries: boolean;
   readonly #options: StateJournalOptions<E>;
   #journal: Journal | null;
@@ -76,7 +88,10 @@ export class StateJournal<E extends object> {
     return this.#writeError;
   }
 
-  /** @returns false if the entry could not be written. It is then only in memory until a rewrite succeeds */
+  /**
+   * @returns false if the entry could not be written. It is then only in memory until a rewrite
+   *   succeeds
+   */
   append(entry: E): boolean {
     const journal = this.#journal;
     if (journal === null) return false;
@@ -102,7 +117,10 @@ export class StateJournal<E extends object> {
     );
   }
 
-  /** Begins to replace the journal by the present state. That drops damaged lines, so they are reported only once. */
+  /**
+   * Begins to replace the journal by the present state. That drops damaged lines, so they are
+   * reported only once.
+   */
   rewrite(): void {
     const journal = this.#journal;
     if (journal?.isRewriting === true) this.#rewriteAgain = true;

@@ -1,4 +1,5 @@
-// Reads the resource limits (`ulimit`) of processes, so that a command can get the limits that its submitter has set.
+// Reads the resource limits (`ulimit`) of processes, so that a command can get the limits that its
+// submitter has set.
 import { readFileSync } from 'node:fs';
 import { type Limits, ULIMITS, limitsToCarry, UNLIMITED } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../if-there.ts';
@@ -22,7 +23,10 @@ export function limitsOf(pid: number | 'self'): Limits | null {
   );
 }
 
-/** Without /proc, the diagnostic report of Node.js is the only way to learn the limits without starting a process. */
+/**
+ * Without /proc, the diagnostic report of Node.js is the only way to learn the limits without
+ * starting a process.
+ */
 function reportedLimits(): Limits {
   // The report would otherwise ask the name service about each socket.
   Object.assign(process.report, { excludeNetwork: true });
@@ -46,7 +50,8 @@ let carried: ReturnType<typeof limitsToCarry> | undefined;
 /** The limits that the caller of this process has set, and that its commands therefore get. */
 export function callersLimits(): ReturnType<typeof limitsToCarry> {
   if (!system.hasProc) return (carried ??= limitsToCarry(ownLimits(), null, null));
-  // The session's parent, such as a terminal or sshd, has the default limits. Differences are the user's choice.
+  // The session's parent, such as a terminal or sshd, has the default limits. Differences are the
+  // user's choice.
   const starter = (): number => system.process(system.process(process.pid)?.sid ?? 0)?.ppid || 1;
   return (carried ??= limitsToCarry(ownLimits(), limitsOf(process.ppid), limitsOf(starter())));
 }

@@ -13,16 +13,25 @@ import type {
 const DIGITS = /^[0-9]+$/;
 /** Every Linux has at least this many pids, unless somebody has lowered pid_max. */
 export const PIDS_MIN = 32_768;
-/** A range of up to this many pids is probed pid by pid, which is faster than listing /proc on a large machine. */
+/**
+ * A range of up to this many pids is probed pid by pid, which is faster than listing /proc on a
+ * large machine.
+ */
 const PIDS_TRIED_MAX = 32;
 /** O_WRONLY or O_RDWR. The kernel shows the flags as an octal number. */
 const WRITING = 0o3;
-/** A shared, writable mapping in /proc/PID/maps, see proc(5): permissions, offset, device, inode and path. */
+/**
+ * A shared, writable mapping in /proc/PID/maps, see proc(5): permissions, offset, device, inode and
+ * path.
+ */
 const WRITABLE_MAPPING = /w[x-]s [\da-f]+ ([\da-f]+):([\da-f]+) (\d+) +(\/[^\n]*)/g;
 const ANY_DISK = '*';
 /** TCP_LISTEN in /proc/net/tcp: see proc(5) and the kernel's tcp_states.h. */
 const LISTENS = '0A';
-/** Localhost and the wildcard address, as /proc/net/tcp has them on x64 and arm64. Java maps IPv4 addresses to IPv6. */
+/**
+ * Localhost and the wildcard address, as /proc/net/tcp has them on x64 and arm64. Java maps IPv4
+ * addresses to IPv6.
+ */
 const LOCAL_ADDRESSES: ReadonlyMap<string, Listener['on']> = new Map([
   ['00000000', 'ipv4'],
   ['0100007F', 'ipv4'],
@@ -36,13 +45,19 @@ const LOCAL_DISKS = [
   0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630,
 ];
 
-/** A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are slow. */
+/**
+ * A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are
+ * slow.
+ */
 const readProc = (file: string): string =>
   ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS) ?? '';
 const allPids = (): number[] =>
   readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
 
-/** The fields of `/proc/PID/stat` from the state on, see proc(5). The name before it may hold any byte. */
+/**
+ * The fields of `/proc/PID/stat` from the state on, see proc(5). The name before it may hold any
+ * byte.
+ */
 function statOf(pid: number | 'self'): string[] {
   const stat = readProc(`/proc/${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -83,7 +98,10 @@ export class Linux implements System {
     return this.isStillRunning(pid, startTag);
   }
 
-  /** A short range is probed pid by pid. The result then ends at `toPid`, and also contains the ids of threads. */
+  /**
+   * A short range is probed pid by pid. The result then ends at `toPid`, and also contains the ids
+   * of threads.
+   */
   async processes(fromPid = 1, toPid = Number.POSITIVE_INFINITY): Promise<ProcessTable> {
     const count = toPid - fromPid + 1;
     const pids =
@@ -118,7 +136,8 @@ export class Linux implements System {
 
   isInForeground(): boolean {
     const { 2: group, 5: foreground } = statOf('self');
-    // 0 or less: no controlling terminal, or one of another pid namespace. Nothing stops the process then.
+    // 0 or less: no controlling terminal, or one of another pid namespace. Nothing stops the
+    // process then.
     return foreground === group || Number(foreground) <= 0;
   }
 
@@ -139,7 +158,10 @@ export class Linux implements System {
     return new Set(openPortsInProc(await tcpTables()));
   }
 
-  /** Counts the TCP sockets in use. Listing them would take the kernel many milliseconds, however few they are. */
+  /**
+   * Counts the TCP sockets in use. Listing them would take the kernel many milliseconds, however
+   * few they are.
+   */
   async listenersMark(servers: readonly number[]): Promise<string> {
     return ['', '6']
       .flatMap(
@@ -242,8 +264,9 @@ const socketsOf = (pid: number): string[] =>
   );
 
 /**
- * Finds which of the files another process has open or mapped for writing. Compares inodes, since processes may see a
- * tree at other paths. Names are checked first, because reading them never waits for a mount, as `stat` may.
+ * Finds which of the files another process has open or mapped for writing. Compares inodes, since
+ * processes may see a tree at other paths. Names are checked first, because reading them never
+ * waits for a mount, as `stat` may.
  */
 function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
   const names = new Set(files.map(({ path }) => basename(path)));
@@ -259,7 +282,8 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
     for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
       const target =
         ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
-      // A file that was hard-linked to another name and then replaced still shows its old name, marked as deleted.
+      // A file that was hard-linked to another name and then replaced still shows its old name,
+      // marked as deleted.
       const mayBe = hasOtherNames || names.has(basename(target)) || target.endsWith(' (deleted)');
       if (!target.startsWith('/') || !mayBe) continue;
       const info =
@@ -268,7 +292,8 @@ function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<number> {
       const stat = ifThere(() => statSync(`/proc/${pid}/fd/${fd}`), UNREADABLE);
       if (stat !== null && isWanted(stat)) open.add(stat.ino);
     }
-    // On Btrfs and overlayfs a mapping has another device than `stat` gives, so the name may stand in for that.
+    // On Btrfs and overlayfs a mapping has another device than `stat` gives, so the name may stand
+    // in for that.
     for (const mapped of writableMappingsOf(pid))
       if (isWanted(mapped) || names.has(mapped.name)) open.add(mapped.ino);
   }
@@ -281,15 +306,19 @@ interface MappedFile {
   readonly name: string;
 }
 
-/** What was last read of each living process. `activity` is its start, its page faults and the size of its memory. */
+/**
+ * What was last read of each living process. `activity` is its start, its page faults and the size
+ * of its memory.
+ */
 const knownMappings = new Map<
   number,
   { readonly activity: string; readonly files: readonly MappedFile[] }
 >();
 
 /**
- * The files that a process can write through memory, which needs no open descriptor. The list of all mappings is long,
- * and most processes sleep. One that maps a file grows, and its first write is a page fault; only then is it read anew.
+ * The files that a process can write through memory, which needs no open descriptor. The list of
+ * all mappings is long, and most processes sleep. One that maps a file grows, and its first write
+ * is a page fault; only then is it read anew.
  */
 function writableMappingsOf(pid: number): readonly MappedFile[] {
   const { 7: minorFaults, 9: majorFaults, 19: startTicks, 20: virtualBytes } = statOf(pid);
@@ -310,13 +339,19 @@ function readWritableMappings(pid: number): MappedFile[] {
   }));
 }
 
-/** As makedev(3): the low byte of the minor number, 12 bits of the major one, and the rest of the minor one. */
+/**
+ * As makedev(3): the low byte of the minor number, 12 bits of the major one, and the rest of the
+ * minor one.
+ */
 const deviceNumber = (major: number, minor: number): number =>
   (minor % 2 ** 8) + major * 2 ** 8 + Math.floor(minor / 2 ** 8) * 2 ** 20;
 
 // The functions below need /proc. On macOS they find none, and return their value for "unknown".
 
-/** CPU ticks and state of a process whose stdin is a pipe; else null. Shells give other background jobs /dev/null. */
+/**
+ * CPU ticks and state of a process whose stdin is a pipe; else null. Shells give other background
+ * jobs /dev/null.
+ */
 export function pipeReaderAt(
   pid: number,
 ): { readonly ticks: number; readonly isBusy: boolean } | null {
@@ -342,13 +377,18 @@ export function terminalOf(): string | null {
   return `pts/${(major - PTS_MAJOR_MIN) * 256 + (device & 0xff) + ((device >> 20) << 8)}`;
 }
 
-/** The environment with which a process was started, with a NUL before and after each entry. '' if it is unknown. */
+/**
+ * The environment with which a process was started, with a NUL before and after each entry. '' if
+ * it is unknown.
+ */
 export function environmentOf(pid: number): string {
   const entries = readProc(`/proc/${pid}/environ`);
   return entries === '' ? '' : `\0${entries}`;
 }
 
-/** The pid that the system gave out last, in this pid namespace; null if the system doesn't tell. */
+/**
+ * The pid that the system gave out last, in this pid namespace; null if the system doesn't tell.
+ */
 export function lastPid(): number | null {
   const last = Number(readProc('/proc/loadavg').trim().split(' ')[4]);
   return Number.isInteger(last) && last > 0 ? last : null;

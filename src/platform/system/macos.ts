@@ -18,26 +18,38 @@ const PS = '/bin/ps';
 const LSOF = '/usr/sbin/lsof';
 const SYSCTL = '/usr/sbin/sysctl';
 const PS_COLUMNS = ['-o', 'pid=,ppid=,pgid=,rss=,stat=,lstart='];
-/** Without TZ, `ps` gives start times in the zone of the system's settings, which changes when a laptop travels. */
+/**
+ * Without TZ, `ps` gives start times in the zone of the system's settings, which changes when a
+ * laptop travels.
+ */
 const PROGRAM_OPTIONS = {
   env: { LC_ALL: 'C', TZ: 'UTC0' },
   encoding: 'utf8',
   timeout: 10_000,
   maxBuffer: 256 * MIB,
 } as const;
-/** Minimum time between two runs of `ps` for all processes. Callers that come in between share the next result. */
+/**
+ * Minimum time between two runs of `ps` for all processes. Callers that come in between share the
+ * next result.
+ */
 const LIST_EVERY_MS_MIN = 250;
 /** Time zones differ from UTC by quarters of an hour, and by at most 14 hours. */
 const ZONE_STEP_MS = 900_000;
 const ZONE_MS_MAX = 56 * ZONE_STEP_MS;
-/** `kern.memorystatus_vm_pressure_level` is 1 while all is well, 2 as a warning, and 4 when memory is critical. */
+/**
+ * `kern.memorystatus_vm_pressure_level` is 1 while all is well, 2 as a warning, and 4 when memory
+ * is critical.
+ */
 const PRESSURE_NORMAL = 1;
 /** At most this many paths are put on a command line of lsof. */
 const PATHS_PER_LSOF_MAX = 256;
 const XCODE_STUBS =
   'ar as c++ c++filt cc clang clang++ g++ gcc git gnumake gmake ld lldb make nm objdump pip3 python3 strip swift swiftc xcodebuild m4';
 
-/** Implements `System` for macOS, by running `ps`, `lsof` and others. The interface explains the members. */
+/**
+ * Implements `System` for macOS, by running `ps`, `lsof` and others. The interface explains the
+ * members.
+ */
 export class Macos implements System {
   readonly hasProc = false;
   readonly hasNamespaces = false;
@@ -62,7 +74,8 @@ export class Macos implements System {
   process(pid: number): ProcessRow | null {
     if (!isIdInUse(pid)) return null;
     const output = this.#runSync(PS, '-p', String(pid), ...PS_COLUMNS);
-    // A process must not be taken for dead because `ps` has failed: another one would take over its lock.
+    // A process must not be taken for dead because `ps` has failed: another one would take over its
+    // lock.
     if (output === '' && isIdInUse(pid))
       throw new Error(`${PS} says nothing about the process ${pid}`);
     return tableIn(output).rows[0] ?? null;
@@ -156,7 +169,10 @@ export class Macos implements System {
     return files.filter(({ stat }) => inodes.has(stat.ino));
   }
 
-  /** macOS numbers file systems as it loads them, so the type is compared with that of its system disk. */
+  /**
+   * macOS numbers file systems as it loads them, so the type is compared with that of its system
+   * disk.
+   */
   isOwnDisk(type: number): boolean {
     return type === statfsSync('/').type;
   }
@@ -169,7 +185,10 @@ export class Macos implements System {
     return `ports ${[...(await this.listeningPorts())].toSorted((one, other) => one - other).join()}`;
   }
 
-  /** lsof is asked about all processes, since a pid that has ended makes it fail. It also fails if it finds nothing. */
+  /**
+   * lsof is asked about all processes, since a pid that has ended makes it fail. It also fails if
+   * it finds nothing.
+   */
   async listenersOf(pids: readonly number[]): Promise<Listener[]> {
     const output = await this.#run(LSOF, '-w', '-n', '-P', '-iTCP', '-sTCP:LISTEN', '-F', 'tn');
     return listenersInLsof(output ?? '').filter(({ pid }) => pids.includes(pid));
@@ -193,7 +212,10 @@ export class Macos implements System {
     );
   }
 
-  /** A healthy Mac keeps its memory full and compresses idle pages, so only the pressure says whether it is short. */
+  /**
+   * A healthy Mac keeps its memory full and compresses idle pages, so only the pressure says
+   * whether it is short.
+   */
   readonly readMemory = async (): Promise<MemoryReading> => {
     const level = await this.#run(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');
     const availableBytes = availableIn((await this.#run('/usr/bin/vm_stat')) ?? '', totalmem());
@@ -204,7 +226,10 @@ export class Macos implements System {
     return (await this.#run('/usr/bin/pmset', '-g', 'batt'))?.includes("'Battery Power'") === true;
   }
 
-  /** If Xcode's tools or Java are not installed, /usr/bin has stubs for them, which open a dialog when run. */
+  /**
+   * If Xcode's tools or Java are not installed, /usr/bin has stubs for them, which open a dialog
+   * when run.
+   */
   async stubs(): Promise<ReadonlySet<string>> {
     const xcode =
       (await this.#run('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
@@ -221,7 +246,10 @@ export class Macos implements System {
     });
   }
 
-  /** lsof ends with 1 whenever a file is not open, and complains of one that is gone. Anything else is a failure. */
+  /**
+   * lsof ends with 1 whenever a file is not open, and complains of one that is gone. Anything else
+   * is a failure.
+   */
   #runLsof(named: readonly string[]): string {
     const args = ['-w', '-n', '-P', '-F', 'fai', ...named];
     const { status, signal, error, stdout, stderr } = spawnSync(
@@ -237,7 +265,10 @@ export class Macos implements System {
     throw new MeshError('io', `${LSOF} has failed (${why}), ${left}`);
   }
 
-  /** Blocks this thread. The exit code does not count, since `ps` fails whenever it misses something. */
+  /**
+   * Blocks this thread. The exit code does not count, since `ps` fails whenever it misses
+   * something.
+   */
   #runSync(program: string, ...args: readonly string[]): string {
     const output: string | null = spawnSync(this.#pathOf(program), args, PROGRAM_OPTIONS).stdout;
     return output ?? '';
@@ -267,7 +298,10 @@ function tableIn(text: string): ProcessTable {
   return { rows, bytesOf: (pid) => bytes.get(pid) ?? 0 };
 }
 
-/** @param vmStat output of vm_stat(1) @returns null if numbers are missing in it */
+/**
+ * @param vmStat output of vm_stat(1)
+ * @returns null if numbers are missing in it
+ */
 export function availableIn(vmStat: string, totalBytes: number): number | null {
   const figure = (pattern: RegExp): number => Number(pattern.exec(vmStat)?.[1] ?? Number.NaN);
   const used =
@@ -284,7 +318,10 @@ export const openPortsInNetstat = (table: string): number[] =>
     Number(port),
   );
 
-/** In the output of lsof(8) for programs, `p` begins a process, `t` is the type of a file and `n` its address. */
+/**
+ * In the output of lsof(8) for programs, `p` begins a process, `t` is the type of a file and `n`
+ * its address.
+ */
 export function listenersInLsof(text: string): Listener[] {
   const found: Listener[] = [];
   let pid = 0;

@@ -2,6 +2,9 @@
 export interface ShownFolder {
   readonly folder: string;
   readonly path: string;
-  /** `path` is an extra path in this node's home. If no folder can be made there, the view leaves this path out. */
+  /**
+   * `path` is an extra path in this node's home. If no folder can be made there, the view leaves
+   * this path out.
+   */
   readonly isInHome?: true;
 }

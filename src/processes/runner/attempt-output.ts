@@ -6,25 +6,37 @@ import { type CutBy, LogReader, type ReadOrder } from './log-reader.ts';
 import type { Offsets } from './log-segment.ts';
 import { offsetIn, OutputLog, type OutputStream } from './output-log.ts';
 
-/** How far a foreground command may get ahead of its reader. Its pipe is then paused until half of that is read. */
+/**
+ * How far a foreground command may get ahead of its reader. Its pipe is then paused until half of
+ * that is read.
+ */
 export const AHEAD_BYTES_MAX = 1024 * 1024;
-/** The limit while the reader's link is lost and may return, and for terminals, which are better not paused. */
+/**
+ * The limit while the reader's link is lost and may return, and for terminals, which are better not
+ * paused.
+ */
 export const FAR_AHEAD_BYTES_MAX = 32 * 1024 * 1024;
-/** How much already sent output is kept for resending: a lost link may drop what two sockets had in flight. */
+/**
+ * How much already sent output is kept for resending: a lost link may drop what two sockets had in
+ * flight.
+ */
 const KEPT_BEHIND_BYTES = 2 * STREAM_CREDIT_BYTES_MAX;
 
 type OutputOrder = Pick<RunnerRun, 'log_bytes_max' | 'durable' | 'terminal'>;
 
 /**
- * The position of a "holding" reader, which must miss no byte, so that the command waits for it. The position outlives
- * a lost link, so that the next reader can resume there.
+ * The position of a "holding" reader, which must miss no byte, so that the command waits for it.
+ * The position outlives a lost link, so that the next reader can resume there.
  */
 interface BlockingReader {
   reader: LogReader | null;
   offset: number;
 }
 
-/** Aborts a holder's reader but keeps its position. The reader is detached first, so `#onHolderEnd` ignores its end. */
+/**
+ * Aborts a holder's reader but keeps its position. The reader is detached first, so `#onHolderEnd`
+ * ignores its end.
+ */
 function cutOff(holder: BlockingReader): void {
   const { reader } = holder;
   holder.reader = null;
@@ -38,7 +50,10 @@ export interface OutputHandlers {
   readonly onReaderGone: (stream: LogStream) => void;
 }
 
-/** An attempt's output log and its readers. Slow readers pause the command, unless it is `durable` (background). */
+/**
+ * An attempt's output log and its readers. Slow readers pause the command, unless it is `durable`
+ * (background).
+ */
 export class AttemptOutput {
   readonly log: OutputLog;
   readonly #holders = new Map<LogStream, BlockingReader>();
@@ -56,17 +71,26 @@ export class AttemptOutput {
     this.log = new OutputLog(folder, order.log_bytes_max, (end) => this.#mayDrop(end), log);
   }
 
-  /** Whether output is missing: the disk refused it, or the log was full and nobody had read it in time. */
+  /**
+   * Whether output is missing: the disk refused it, or the log was full and nobody had read it in
+   * time.
+   */
   get isCut(): boolean {
     return this.#isDropped || this.isLost;
   }
 
-  /** Whether writing a background job's log to the disk failed, so that no reader will get that output. */
+  /**
+   * Whether writing a background job's log to the disk failed, so that no reader will get that
+   * output.
+   */
   get isLost(): boolean {
     return this.isDurable && this.#isRecorded && this.log.isInMemory;
   }
 
-  /** Whether the command is so far ahead of a holding reader that its pipe must be paused, until `hasCapacity`. */
+  /**
+   * Whether the command is so far ahead of a holding reader that its pipe must be paused, until
+   * `hasCapacity`.
+   */
   isAhead(stream: OutputStream): boolean {
     return this.#ahead(stream) > 1;
   }
@@ -75,7 +99,10 @@ export class AttemptOutput {
     return this.#ahead(stream) <= 0.5;
   }
 
-  /** Sends output to a reader. A foreground command waits for a reader that `holds`, which replaces the earlier one. */
+  /**
+   * Sends output to a reader. A foreground command waits for a reader that `holds`, which replaces
+   * the earlier one.
+   */
   read(mux: StreamMux, order: ReadOrder, onEnd: (end: ReadEnd) => void): void {
     const { stream, offset } = order;
     if (!order.holds || this.isDurable || this.log.isEnded)
@@ -117,7 +144,10 @@ export class AttemptOutput {
     this.#holders.clear();
   }
 
-  /** If the reader itself closed the stream, drops its position. After a lost link, the position is kept. */
+  /**
+   * If the reader itself closed the stream, drops its position. After a lost link, the position is
+   * kept.
+   */
   #onHolderEnd(stream: LogStream, holder: BlockingReader, reader: LogReader, cutBy: CutBy): void {
     if (holder.reader !== reader) return;
     holder.reader = null;
@@ -128,7 +158,10 @@ export class AttemptOutput {
     this.#handlers.onCapacity();
   }
 
-  /** How far the command is ahead of its slowest holding reader, as a share of what is allowed: above 1 it waits. */
+  /**
+   * How far the command is ahead of its slowest holding reader, as a share of what is allowed:
+   * above 1 it waits.
+   */
   #ahead(stream: OutputStream): number {
     let ahead = 0;
     for (const [held, { offset, reader }] of this.#holders) {
@@ -139,7 +172,10 @@ export class AttemptOutput {
     return ahead;
   }
 
-  /** Allows dropping the bytes before `end` if no holding reader needs them. In the background, notes the loss. */
+  /**
+   * Allows dropping the bytes before `end` if no holding reader needs them. In the background,
+   * notes the loss.
+   */
   #mayDrop(end: Offsets): boolean {
     for (const [stream, { offset }] of this.#holders) {
       if (offsetIn(end, stream) > offset - KEPT_BEHIND_BYTES) return false;

@@ -30,9 +30,15 @@ import { CommandSteering } from './steering.ts';
 import type { ForkWrapper, ProcessOrder } from '../launch-description.ts';
 
 const CANCELLED_DRAIN_MS = 1000;
-/** How long a launcher such as `srun` may take to exit, once the command's own grace time has passed. */
+/**
+ * How long a launcher such as `srun` may take to exit, once the command's own grace time has
+ * passed.
+ */
 const LAUNCHER_GRACE_MS = 2000;
-/** With `keeps_leftovers`: how long busy leftover processes can delay the report of their command's end. */
+/**
+ * With `keeps_leftovers`: how long busy leftover processes can delay the report of their command's
+ * end.
+ */
 const KEPT_LEFTOVER_WAIT_MS = 1000;
 const MESSAGE_CHARS_MAX = 500;
 const NO_EXIT: Exit = { code: null, signal: null };
@@ -43,7 +49,10 @@ export interface AttemptHost {
   readonly groups: ControlGroups;
   readonly log: Logger;
   readonly folder: string;
-  /** From SIGTERM to SIGKILL when a time limit, a cancellation or the loss of the daemon ends an attempt. */
+  /**
+   * From SIGTERM to SIGKILL when a time limit, a cancellation or the loss of the daemon ends an
+   * attempt.
+   */
   readonly stopGraceMs: number;
   readonly onStarted: (pid: number) => void;
   readonly onWaiting: () => void;
@@ -64,9 +73,10 @@ interface RunningCommand {
  *         │           └─ cancel, time limit: signals, KILL ─────────┘
  *         └─ cannot start (126, 127, spawn_failed), cancelled meanwhile ──► ended
  *
- * "All gone" means that the whole process tree has ended. In a group of batch items, each item takes these steps.
- * If several causes end a command, the result names the first. An attempt does not depend on the readers of its output
- * or on a daemon: AttemptOutput and DaemonConnection deal with those.
+ * "All gone" means that the whole process tree has ended. In a group of batch items, each item
+ * takes these steps. If several causes end a command, the result names the first. An attempt does
+ * not depend on the readers of its output or on a daemon: AttemptOutput and DaemonConnection deal
+ * with those.
  */
 export class Attempt {
   #order: ProcessOrder;
@@ -74,7 +84,10 @@ export class Attempt {
   readonly output: AttemptOutput;
   #pumps: readonly OutputPump[];
   readonly #stdin: StdinPump | null;
-  /** Set if a launcher such as `srun` runs the command on a cluster. Null if the command is the runner's child. */
+  /**
+   * Set if a launcher such as `srun` runs the command on a cluster. Null if the command is the
+   * runner's child.
+   */
   readonly #launch: Launch | null;
   /** Null unless this attempt runs a group of batch items. */
   readonly #items: GroupRun | null;
@@ -173,8 +186,10 @@ export class Attempt {
   }
 
   /**
-   * Sends the signal, then SIGTERM and SIGKILL to processes that stay. Does nothing if the command is ending already.
-   * @param signal SIGTERM goes to the whole process tree at once; any other only to the command's own process group
+   * Sends the signal, then SIGTERM and SIGKILL to processes that stay. Does nothing if the command
+   * is ending already.
+   * @param signal SIGTERM goes to the whole process tree at once; any other only to the command's
+   *   own process group
    */
   end(cause: 'timeout' | 'cancelled', signal: StopSignal = 'SIGTERM'): void {
     this.#items?.close();
@@ -192,7 +207,10 @@ export class Attempt {
     this.#command?.steering.resize(size);
   }
 
-  /** Serves `attach` and Ctrl-Z. Never rejects. Until there is a process, it only reports the state, as `look` does. */
+  /**
+   * Serves `attach` and Ctrl-Z. Never rejects. Until there is a process, it only reports the state,
+   * as `look` does.
+   */
   async steer(steering: Steering): Promise<Steered> {
     await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
     const isAsked = steering.act === 'look' && steering.asks_reading === true;
@@ -206,13 +224,19 @@ export class Attempt {
     return { ...state, ...reading, offset: offsetIn(this.output.log.ends, 'merged') };
   }
 
-  /** Called when the link to the origin is lost: keeps unread output, and stdin open, until the origin is back. */
+  /**
+   * Called when the link to the origin is lost: keeps unread output, and stdin open, until the
+   * origin is back.
+   */
   park(): void {
     this.output.park();
     this.#stdin?.park();
   }
 
-  /** Continues stdin over a new stream. @returns how many bytes had arrived before, or null if stdin is closed */
+  /**
+   * Continues stdin over a new stream.
+   * @returns how many bytes had arrived before, or null if stdin is closed
+   */
   resumeStdin(mux: StreamMux, stream: number): number | null {
     if (this.#stdin === null) return null;
     const { bytes } = this.#stdin;
@@ -234,7 +258,8 @@ export class Attempt {
   #endTree(command: RunningCommand): void {
     this.#ending = this.#signalThenKill(command);
     command.steering.close();
-    // `#followCommand` awaits this only after the command's exit. An earlier failure must not count as unhandled.
+    // `#followCommand` awaits this only after the command's exit. An earlier failure must not count
+    // as unhandled.
     this.#ending.catch((error: unknown) =>
       this.#host.log.error('cannot end a tree', { error: messageOf(error) }),
     );
@@ -254,7 +279,9 @@ export class Attempt {
     await processTree.end(await processTree.scan(), graceMs);
   }
 
-  /** After an internal error, ends all processes of the command, although it may never have started. */
+  /**
+   * After an internal error, ends all processes of the command, although it may never have started.
+   */
   async #endAfterError(): Promise<void> {
     const { job, attempt } = this.#order;
     const { log, stopGraceMs } = this.#host;
@@ -276,7 +303,10 @@ export class Attempt {
       : setTimeout(() => this.end('timeout'), Math.min(ms, DURATION_MS_MAX));
   }
 
-  /** Writes a line to the command's stderr. This bypasses the pseudo-terminal, so the CR is added here. */
+  /**
+   * Writes a line to the command's stderr. This bypasses the pseudo-terminal, so the CR is added
+   * here.
+   */
   #writeNotice(text: string): void {
     const lineEnd = this.#order.terminal === null ? '\n' : '\r\n';
     // An unfinished line of stdout counts, too, since a reader may join both streams.
@@ -284,7 +314,10 @@ export class Attempt {
     this.#pumps.at(-1)?.write(TEXT.encode(`${start}meshwork: ${text}${lineEnd}`));
   }
 
-  /** Finds the command's program, and says on its stderr if a folder hangs. Null if the attempt is ended first. */
+  /**
+   * Finds the command's program, and says on its stderr if a folder hangs. Null if the attempt is
+   * ended first.
+   */
   async #findProgram(): Promise<Program | NotStarted | null> {
     const { cwd, terminal } = this.#order;
     let hasWaited = false as boolean;
@@ -299,13 +332,16 @@ export class Attempt {
       timer = this.#startTimeLimit();
     }).finally(() => clearTimeout(timer));
     if (hasWaited) this.#items?.close();
-    // A folder that hung once may hang again, so a shell enters it instead of `spawn`, which would block this thread.
-    // Starting a command on a terminal does not block anyway.
+    // A folder that hung once may hang again, so a shell enters it instead of `spawn`, which would
+    // block this thread. Starting a command on a terminal does not block anyway.
     if (!hasWaited || terminal !== null || found === null || 'kind' in found) return found;
     return { ...throughShell(cwd, found.file, found.args), argv0: '/bin/sh' };
   }
 
-  /** Starts the command's process, with `contain` in a control group. @returns null if the attempt was ended before */
+  /**
+   * Starts the command's process, with `contain` in a control group.
+   * @returns null if the attempt was ended before
+   */
   async #spawn(): Promise<Spawned | null> {
     const wasKnown = this.#programs.size > 0;
     const program = await this.#findProgram();
@@ -339,12 +375,15 @@ export class Attempt {
     }
     const spawned = await spawnCommand(start, pipes, log);
     if (spawned.kind === 'spawned' || !wasKnown) return spawned;
-    // The cached lookup may be stale: an earlier item may have removed the program or the directory. Search again.
+    // The cached lookup may be stale: an earlier item may have removed the program or the
+    // directory. Search again.
     this.#programs.clear();
     return this.#spawn();
   }
 
-  /** Connects the command's pipes, keeps its time limit, and waits until its process tree has ended. */
+  /**
+   * Connects the command's pipes, keeps its time limit, and waits until its process tree has ended.
+   */
   async #followCommand(spawned: Extract<Spawned, { kind: 'spawned' }>): Promise<RunResult> {
     const { job, attempt, timeout_ms: timeoutMs } = this.#order;
     const { pid, exited } = spawned;
@@ -379,7 +418,8 @@ export class Attempt {
     this.#stdin?.close();
     const mayWait = (): boolean =>
       this.#cause === null && performance.now() - startMs < (timeoutMs ?? Number.POSITIVE_INFINITY);
-    // An empty control group spares the scan for leftover processes, which is slow compared with a short item.
+    // An empty control group spares the scan for leftover processes, which is slow compared with a
+    // short item.
     const isGone = this.#items !== null && this.#cgroup?.isEmpty() === true;
     const leftRunning =
       this.#cause === null && !isGone
@@ -398,8 +438,9 @@ export class Attempt {
   }
 
   /**
-   * Ends the processes that the command left behind, once they are silent and none is still working on piped input, as
-   * in `> >(sort)`. With `keeps_leftovers` they go on. @returns how many it ended
+   * Ends the processes that the command left behind, once they are silent and none is still working
+   * on piped input, as in `> >(sort)`. With `keeps_leftovers` they go on.
+   * @returns how many it ended
    */
   async #endLeftovers(
     processTree: ProcessTree,

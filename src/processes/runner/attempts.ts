@@ -36,7 +36,9 @@ export interface AttemptsOptions extends Omit<
   readonly onIdle: () => void;
 }
 
-/** All attempts of this runner, whichever daemon ordered them, and those that earlier runners left. */
+/**
+ * All attempts of this runner, whichever daemon ordered them, and those that earlier runners left.
+ */
 export class Attempts {
   readonly #options: AttemptsOptions;
   readonly #running = new Map<string, { readonly key: AttemptKey; readonly attempt: Attempt }>();
@@ -47,7 +49,10 @@ export class Attempts {
   /** Attempts of an earlier runner that was killed. Their process trees are being ended. */
   readonly #lost = new Map<string, AttemptKey>();
 
-  /** Folder with an empty file for each unacknowledged attempt: after a crash, the next runner ends and reports it. */
+  /**
+   * Folder with an empty file for each unacknowledged attempt: after a crash, the next runner ends
+   * and reports it.
+   */
   readonly #journal: string;
 
   constructor(options: AttemptsOptions) {
@@ -60,7 +65,10 @@ export class Attempts {
     return this.#running.size === 0 && this.#lost.size === 0;
   }
 
-  /** Messages that tell a new daemon about all attempts here. `durable` says that one runs in the background. */
+  /**
+   * Messages that tell a new daemon about all attempts here. `durable` says that one runs in the
+   * background.
+   */
   kept(): FromRunner[] {
     const kept: FromRunner[] = [];
     for (const { key, attempt } of this.#running.values())
@@ -81,7 +89,10 @@ export class Attempts {
     return this.#running.get(attemptName(key))?.attempt;
   }
 
-  /** Loads earlier runners' unacknowledged results. Ends their processes, and those in their `leftovers` (cgroups). */
+  /**
+   * Loads earlier runners' unacknowledged results. Ends their processes, and those in their
+   * `leftovers` (cgroups).
+   */
   restore(leftovers: ReadonlyMap<string, ControlGroup>): void {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);
@@ -98,7 +109,10 @@ export class Attempts {
     if (this.#lost.size > 0) void this.#endLost([...this.#lost.values()], leftovers);
   }
 
-  /** Starts an attempt. @returns null, or what is wrong with the request; "it" in that text is the daemon */
+  /**
+   * Starts an attempt.
+   * @returns null, or what is wrong with the request; "it" in that text is the daemon
+   */
   run(order: RunnerRun, mux: StreamMux): string | null {
     const key = attemptKey(order);
     const name = attemptName(key);
@@ -120,7 +134,8 @@ export class Attempts {
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });
-    // The command runs even without this file. Its processes are then orphaned only if runner and daemon are killed.
+    // The command runs even without this file. Its processes are then orphaned only if runner and
+    // daemon are killed.
     tryOrWarn(this.#options.log, 'cannot note an attempt', { job: key.job }, () =>
       writeFileSync(marked.mark, '', { mode: 0o600 }),
     );
@@ -128,14 +143,20 @@ export class Attempts {
     return null;
   }
 
-  /** Ends the attempts that this runner started. @param only `foreground` spares those in the background */
+  /**
+   * Ends the attempts that this runner started.
+   * @param only `foreground` spares those in the background
+   */
   cancelAll(only: 'foreground' | 'all'): void {
     for (const { attempt } of this.#running.values()) {
       if (only === 'all' || !attempt.output.isDurable) attempt.end('cancelled');
     }
   }
 
-  /** Streams an attempt's logged output to the daemon, and then sends `runner.read_end`, also after a failure. */
+  /**
+   * Streams an attempt's logged output to the daemon, and then sends `runner.read_end`, also after
+   * a failure.
+   */
   read(order: RunnerRead, mux: StreamMux): void {
     const { stream_id } = order;
     const onEnd = (end: ReadEnd): void =>
@@ -155,7 +176,10 @@ export class Attempts {
     }
   }
 
-  /** Called when the daemon has the result. Forgets the attempt, but keeps its output log, cut to its size limit. */
+  /**
+   * Called when the daemon has the result. Forgets the attempt, but keeps its output log, cut to
+   * its size limit.
+   */
   acknowledge(key: AttemptKey): void {
     const name = attemptName(key);
     const ended = this.#ended.get(name);
@@ -180,7 +204,10 @@ export class Attempts {
     return path.join(this.#options.home, 'jobs', name);
   }
 
-  /** Keeps the result until it is acknowledged, or pushed out by ENDED_MAX others, and tells the daemon. */
+  /**
+   * Keeps the result until it is acknowledged, or pushed out by ENDED_MAX others, and tells the
+   * daemon.
+   */
   #onEnded(key: AttemptKey, result: RunResult, log: OutputLog): void {
     const name = attemptName(key);
     this.#running.delete(name);
@@ -216,7 +243,10 @@ export class Attempts {
     }
   }
 
-  /** Loads a log to write the result to, or makes an empty one if it does not exist or cannot be read. */
+  /**
+   * Loads a log to write the result to, or makes an empty one if it does not exist or cannot be
+   * read.
+   */
   #loadOrCreate(name: string): { readonly output: OutputLog; readonly result: string | null } {
     const { log } = this.#options;
     try {
@@ -231,7 +261,10 @@ export class Attempts {
     };
   }
 
-  /** Loads the log of an acknowledged attempt; null if there is none. A missing result becomes `unknown` for good. */
+  /**
+   * Loads the log of an acknowledged attempt; null if there is none. A missing result becomes
+   * `unknown` for good.
+   */
   #loadEnded(name: string): OutputLog | null {
     const output =
       OutputLog.load(this.#folderOf(name), LOADED_BYTES_MAX, this.#options.log)?.output ?? null;

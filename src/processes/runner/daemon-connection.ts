@@ -24,15 +24,19 @@ export interface ServiceOptions extends Omit<AttemptsOptions, 'tell' | 'onIdle'>
 }
 
 /**
- * The runner's side of the connection to a daemon; it also decides how long the runner lives. It does not listen while
- * a daemon is connected, so no command finds the socket then. Losing the connection ends no attempt by itself.
+ * The runner's side of the connection to a daemon; it also decides how long the runner lives. It
+ * does not listen while a daemon is connected, so no command finds the socket then. Losing the
+ * connection ends no attempt by itself.
  */
 export class DaemonConnection {
   readonly #options: ServiceOptions;
   readonly #attempts: Attempts;
   #server: Server | null = null;
   #daemon: FrameSocket | null = null;
-  /** Connections that have not yet authenticated with the content of `runner.key`, each with its deadline. */
+  /**
+   * Connections that have not yet authenticated with the content of `runner.key`, each with its
+   * deadline.
+   */
   readonly #unverified = new Map<FrameSocket, NodeJS.Timeout>();
   #noDaemonTimer: NodeJS.Timeout | undefined;
   #isStopping = false;
@@ -48,7 +52,10 @@ export class DaemonConnection {
     });
   }
 
-  /** Resolves when the runner has stopped, see `stop`. @param left the control groups that earlier runners left */
+  /**
+   * Resolves when the runner has stopped, see `stop`.
+   * @param left the control groups that earlier runners left
+   */
   run(left: ReadonlyMap<string, ControlGroup>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#finish = resolve;
@@ -66,7 +73,10 @@ export class DaemonConnection {
     this.#endIfIdle();
   }
 
-  /** Does nothing while an attempt runs. Ends the runner if it is stopping, else limits its time without a daemon. */
+  /**
+   * Does nothing while an attempt runs. Ends the runner if it is stopping, else limits its time
+   * without a daemon.
+   */
   #endIfIdle(): void {
     if (!this.#attempts.isIdle) return;
     const daemon = this.#daemon;
@@ -113,7 +123,10 @@ export class DaemonConnection {
     this.#unverified.delete(connection);
   }
 
-  /** Handles a request. The first one must carry the key. @returns null, or why the connection must be closed */
+  /**
+   * Handles a request. The first one must carry the key.
+   * @returns null, or why the connection must be closed
+   */
   #onControl(from: FrameSocket, json: string): string | null {
     const order = parseOrder(json);
     if (typeof order === 'string') return order;
@@ -125,7 +138,8 @@ export class DaemonConnection {
     }
     if (order.t === 'runner.connect') return 'it showed the key twice';
     if (order.t === 'runner.run') return this.#attempts.run(order, from.mux);
-    // This is no request, but the answer that `parseOrder` has made for one that it does not understand.
+    // This is no request, but the answer that `parseOrder` has made for one that it does not
+    // understand.
     if (order.t === 'runner.refused') {
       this.#options.log.warn('an order of another version is not understood', {
         order: order.order,
@@ -212,7 +226,10 @@ export class DaemonConnection {
     this.#limitTimeWithoutDaemon(this.#options.daemonGraceMs);
   }
 
-  /** If no daemon connects within this time, ends foreground attempts, or the runner if no attempt runs. */
+  /**
+   * If no daemon connects within this time, ends foreground attempts, or the runner if no attempt
+   * runs.
+   */
   #limitTimeWithoutDaemon(forMs: number): void {
     clearTimeout(this.#noDaemonTimer);
     this.#noDaemonTimer = deadline(() => {

@@ -3,14 +3,21 @@ import { groupLimits, itemIdOf } from '../../protocol/groups.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 
-/** Beyond this much output no further item begins, since a client buffers output until it knows whose it is. */
+/**
+ * Beyond this much output no further item begins, since a client buffers output until it knows
+ * whose it is.
+ */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
-/** While the last item runs, the daemon is notified this often: a link or a daemon may have lost the message. */
+/**
+ * While the last item runs, the daemon is notified this often: a link or a daemon may have lost the
+ * message.
+ */
 const REPORT_AGAIN_MS = 1000;
 
 /**
- * Decides which items of a group begin, and adds up their results. An item is the last one if it is slow, writes much,
- * leaves processes behind, or fails in a batch that may halt. The attempt runs each item as it would run it alone.
+ * Decides which items of a group begin, and adds up their results. An item is the last one if it is
+ * slow, writes much, leaves processes behind, or fails in a batch that may halt. The attempt runs
+ * each item as it would run it alone.
  */
 export class GroupRun {
   readonly #job: JobId;
@@ -24,7 +31,10 @@ export class GroupRun {
   #hasReported = false;
   #last: RunResult | null = null;
 
-  /** @param onLastItemRuns is called with the ended items, once the running item is known to be the group's last */
+  /**
+   * @param onLastItemRuns is called with the ended items, once the running item is known to be the
+   *   group's last
+   */
   constructor(job: JobId, group: Group, onLastItemRuns: (ended: readonly ItemEnd[]) => void) {
     this.#job = job;
     this.#group = group;

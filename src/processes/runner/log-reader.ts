@@ -21,25 +21,34 @@ import type { OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
 
 const QUEUED_BYTES_MAX = 2 * 1024 * 1024;
 /**
- * After this many bytes, output is sent in batches every BULK_PAUSE_MS, instead of one frame for each write of the
- * command: each frame wakes three more processes, however small it is. A write after a longer pause, such as the echo
- * of a key, is still sent at once.
+ * After this many bytes, output is sent in batches every BULK_PAUSE_MS, instead of one frame for
+ * each write of the command: each frame wakes three more processes, however small it is. A write
+ * after a longer pause, such as the echo of a key, is still sent at once.
  */
 const BULK_AFTER_BYTES = 4 * 1024 * 1024;
 const BULK_PAUSE_MS = 2;
 
 export type ReadOrder = Omit<RunnerRead, 't' | 'job' | 'attempt'>;
 
-/** Why a read ended early: the reader closed the stream, or its link is lost. Null if neither happened. */
+/**
+ * Why a read ended early: the reader closed the stream, or its link is lost. Null if neither
+ * happened.
+ */
 export type CutBy = 'reader' | 'link' | null;
 
 export interface ReaderHandlers {
   readonly onProgress?: () => void;
-  /** Called exactly once, and never from within `start`. The stream has ended or was aborted by then. */
+  /**
+   * Called exactly once, and never from within `start`. The stream has ended or was aborted by
+   * then.
+   */
   readonly onEnd: (end: ReadEnd, cutBy: CutBy) => void;
 }
 
-/** Copies one stream of a log to a reader: from memory if it keeps up with the command, else from the disk. */
+/**
+ * Copies one stream of a log to a reader: from memory if it keeps up with the command, else from
+ * the disk.
+ */
 export class LogReader implements LogFollower {
   readonly stream: LogStream;
   readonly #log: OutputLog;
@@ -61,7 +70,8 @@ export class LogReader implements LogFollower {
     this.stream = stream;
     this.#log = log;
     this.#handlers = handlers;
-    // A read ends at the offset `until`, or else at the log's present end, unless it is to `follow` new output.
+    // A read ends at the offset `until`, or else at the log's present end, unless it is to `follow`
+    // new output.
     this.#limit = order.until ?? (follow ? Number.POSITIVE_INFINITY : offsetIn(log.ends, stream));
     this.#firstOffset = offset;
     this.#cursor = new LogCursor(log, stream, offset);
@@ -82,7 +92,10 @@ export class LogReader implements LogFollower {
     return this.#firstOffset + this.#sentBytes;
   }
 
-  /** Sends new output at once if the reader has caught up. If too much is queued, it is read from the disk later. */
+  /**
+   * Sends new output at once if the reader has caught up. If too much is queued, it is read from
+   * the disk later.
+   */
   appended(stream: OutputStream, chunk: Uint8Array, place: Place): void {
     if (!this.#atTail || this.#isDone) return;
     if (this.stream !== 'merged' && this.stream !== stream) return;
@@ -158,7 +171,8 @@ export class LogReader implements LogFollower {
     const read = this.#cursor.read(bytesLeft);
     if (read.kind === 'bytes') return void this.#outgoing.write(read.bytes);
     if (read.kind === 'gap') {
-      // If nothing was sent yet, the answer begins after the gap, so that the reader learns of it first.
+      // If nothing was sent yet, the answer begins after the gap, so that the reader learns of it
+      // first.
       if (this.#sentBytes === 0) this.#firstOffset = read.to;
       return this.#endStream(read.to);
     }
@@ -167,7 +181,10 @@ export class LogReader implements LogFollower {
     else this.#atTail = true;
   }
 
-  /** Ends the stream after what was written to it. @param next the offset to read on from */
+  /**
+   * Ends the stream after what was written to it.
+   * @param next the offset to read on from
+   */
   #endStream(next: number): void {
     if (this.#isDone || this.#nextOffset !== null) return;
     this.#nextOffset = next;
@@ -198,7 +215,10 @@ export type CursorRead =
   /** Bytes up to `to` were dropped; the cursor now stands after them. */
   | { readonly kind: 'gap'; readonly to: number };
 
-/** A read position in one stream of a log. Methods throw if the file system fails or a segment is damaged. */
+/**
+ * A read position in one stream of a log. Methods throw if the file system fails or a segment is
+ * damaged.
+ */
 export class LogCursor {
   readonly #log: OutputLog;
   readonly #stream: LogStream;
@@ -206,7 +226,10 @@ export class LogCursor {
   /** Bytes before this offset are skipped. */
   #target: number;
   #segment: Segment | null = null;
-  /** Position in the segment's file: at a record's header, or in a payload that has `#left` more bytes. */
+  /**
+   * Position in the segment's file: at a record's header, or in a payload that has `#left` more
+   * bytes.
+   */
   #at = 0;
   #left = 0;
   #isWanted = false;
@@ -237,12 +260,17 @@ export class LogCursor {
     this.#offset = offset;
   }
 
-  /** Notes that the reader got everything up to `offset` from memory. The cursor must be at the end of the log. */
+  /**
+   * Notes that the reader got everything up to `offset` from memory. The cursor must be at the end
+   * of the log.
+   */
   advanceTo(offset: number): void {
     this.#offset = offset;
   }
 
-  /** The next bytes, or a gap if the log has dropped them; `tail` if there are no more at present. */
+  /**
+   * The next bytes, or a gap if the log has dropped them; `tail` if there are no more at present.
+   */
   read(bytesMax: number): CursorRead {
     for (;;) {
       const segment = (this.#segment ??= this.#log.segments[0] ?? null);
@@ -284,7 +312,10 @@ export class LogCursor {
     return end !== null && offsetIn(end, this.#stream) === offsetIn(segment.base, this.#stream);
   }
 
-  /** Whether the segment was dropped before it was opened. Segments in memory stay as long as somebody reads them. */
+  /**
+   * Whether the segment was dropped before it was opened. Segments in memory stay as long as
+   * somebody reads them.
+   */
   #isGone(segment: Segment): boolean {
     return (
       segment.memory === null &&
@@ -293,7 +324,10 @@ export class LogCursor {
     );
   }
 
-  /** @returns the stream's bytes from the next block; empty if the block holds only bytes of the other stream */
+  /**
+   * @returns the stream's bytes from the next block; empty if the block holds only bytes of the
+   *   other stream
+   */
   #readBlock(segment: Segment, bytesMax: number): Uint8Array {
     const block = Buffer.allocUnsafe(Math.min(BLOCK_BYTES, segment.bytes - this.#at));
     const got =

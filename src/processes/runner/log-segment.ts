@@ -1,5 +1,6 @@
-// A segment is one file of an output log: a header with the offsets at which it begins, then records of the form `u8
-// kind | u32 length (big endian) | payload`. Each record is one write, so a crash can tear only the last one.
+// A segment is one file of an output log: a header with the offsets at which it begins, then
+// records of the form `u8 kind | u32 length (big endian) | payload`. Each record is one write, so a
+// crash can tear only the last one.
 import { fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 
@@ -54,7 +55,10 @@ export function encodeRecordHeader(kind: number, bytes: number): Buffer {
   return header;
 }
 
-/** Reads a segment's base offsets and its size. Null if the header is not valid. Throws errors of the file system. */
+/**
+ * Reads a segment's base offsets and its size. Null if the header is not valid. Throws errors of
+ * the file system.
+ */
 export function readSegmentHeader(
   path: string,
 ): { readonly base: Offsets; readonly bytes: number } | null {
@@ -67,7 +71,10 @@ export function readSegmentHeader(
   return { base: { stdout, stderr }, bytes: statSync(path).size };
 }
 
-/** Scans a segment's records. If the last one is incomplete, keeps its partial output and truncates the file. */
+/**
+ * Scans a segment's records. If the last one is incomplete, keeps its partial output and truncates
+ * the file.
+ */
 export function repairSegment(
   fd: number,
   base: Offsets,
@@ -76,7 +83,8 @@ export function repairSegment(
   const end = { ...base };
   let at = SEGMENT_HEADER_BYTES;
   let result: string | null = null;
-  // The bytes of the file from `at` on, as far as they were read. One read covers many short records.
+  // The bytes of the file from `at` on, as far as they were read. One read covers many short
+  // records.
   let ahead: Buffer = Buffer.alloc(0);
   while (result === null) {
     if (ahead.length < RECORD_HEADER_BYTES) ahead = readAt(fd, at, Math.min(SCAN_BYTES, size - at));

@@ -1,4 +1,7 @@
-/** Entry point of the runner, which owns the processes and pipes of commands and can outlive its daemon. */
+/**
+ * Entry point of the runner, which owns the processes and pipes of commands and can outlive its
+ * daemon.
+ */
 import { randomBytes } from 'node:crypto';
 import { closeSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
@@ -18,11 +21,16 @@ const LOCK_DEADLINE_MS = 8000;
 const LOCK_RETRY_MS = 20;
 const O_CLOEXEC = 0o2000000;
 
-/** How many lines one runner logs. Further ones are dropped, so that the log stays small whatever happens. */
+/**
+ * How many lines one runner logs. Further ones are dropped, so that the log stays small whatever
+ * happens.
+ */
 const LINES_MAX = 5000;
 const STDERR_FD = 2;
 
-/** Logs JSON lines to stderr, which is runner.log. No library is used, to keep this process small. */
+/**
+ * Logs JSON lines to stderr, which is runner.log. No library is used, to keep this process small.
+ */
 function stderrLogger(): Logger {
   let lines = 0;
   const writer = (level: string) => (message: string, fields?: LogFields) => {
@@ -31,7 +39,8 @@ function stderrLogger(): Logger {
     try {
       writeSync(STDERR_FD, `${line}\n`);
     } catch {
-      // Most likely the disk is full. There is nobody else to tell, and commands matter more than the log.
+      // Most likely the disk is full. There is nobody else to tell, and commands matter more than
+      // the log.
       lines = LINES_MAX;
     }
   };
@@ -43,7 +52,10 @@ function stderrLogger(): Logger {
   };
 }
 
-/** Closes descriptors that the parent leaked: every command would inherit them. Those of Node.js are close-on-exec. */
+/**
+ * Closes descriptors that the parent leaked: every command would inherit them. Those of Node.js are
+ * close-on-exec.
+ */
 function closeInherited(log: Logger): void {
   if (!system.hasProc) return;
   for (const fd of readdirSync('/proc/self/fd').map(Number)) {
@@ -69,7 +81,10 @@ async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true
   }
 }
 
-/** The key keeps commands from using the socket by mistake. They can read it, so it is no security boundary. */
+/**
+ * The key keeps commands from using the socket by mistake. They can read it, so it is no security
+ * boundary.
+ */
 function makeKey(file: string): string {
   const key = randomBytes(32).toString('hex');
   rmSync(file, { force: true });

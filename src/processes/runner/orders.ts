@@ -1,5 +1,5 @@
-// Validates "orders", the daemon's requests to the runner, without zod, which would take most of the runner's memory. A
-// test compares these checks with the schemas in protocol/runner.ts.
+// Validates "orders", the daemon's requests to the runner, without zod, which would take most of
+// the runner's memory. A test compares these checks with the schemas in protocol/runner.ts.
 import { isJobId, isTable, type JobId, parseJson } from '../../util/index.ts';
 import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
@@ -41,7 +41,10 @@ const listOf = <T>(each: Check<T>, least: number) =>
 const hasFields = (value: unknown, checks: Table): boolean =>
   isFields(value) && Object.entries(checks).every(([name, each]) => each(value[name]));
 const objectWith = <T>(checks: Checks<T> & Table) => check<T>((value) => hasFields(value, checks));
-/** Checks a value of one of several kinds. The field `tag` tells the kinds apart, and each has its own fields. */
+/**
+ * Checks a value of one of several kinds. The field `tag` tells the kinds apart, and each has its
+ * own fields.
+ */
 const tagged = <T, K extends keyof T & string>(tag: K, kinds: Kinds<T, K>) =>
   check<T>((value) =>
     Object.entries<Table>(kinds).some(([kind, checks]) =>
@@ -117,7 +120,10 @@ const isOrder = tagged<ToRunner, 't'>('t', {
   'runner.stop': {},
 });
 
-/** @returns the request; a refusal to send back if it may come from a later release; or why it is malformed */
+/**
+ * @returns the request; a refusal to send back if it may come from a later release; or why it is
+ *   malformed
+ */
 export function parseOrder(json: string): ToRunner | RunnerRefused | string {
   const value = parseJson(json);
   if (isOrder(value)) return value;
@@ -156,7 +162,10 @@ const isResult = objectWith<RunResult>({
   items: orAbsent(listOf(objectWith<ItemEnd>(itemFields), 0)),
 });
 
-/** Reads the result from the last record of an output log. @returns null if it is no result */
+/**
+ * Reads the result from the last record of an output log.
+ * @returns null if it is no result
+ */
 export function parseResult(json: string): RunResult | null {
   const value = parseJson(json);
   return isResult(value) ? value : null;

@@ -31,15 +31,23 @@ import {
 import { closing } from '../../platform/descriptors.ts';
 
 const SEGMENT_BYTES_MIN = 64 * 1024;
-/** Segment size for a log with the default size limit. To find an offset, one segment is searched. */
+/**
+ * Segment size for a log with the default size limit. To find an offset, one segment is searched.
+ */
 const SEGMENT_BYTES_USUAL = 4 * 1024 * 1024;
-/** A full log drops whole segments from its middle, so one drop loses at most 1/SEGMENTS_MIN of its size limit. */
+/**
+ * A full log drops whole segments from its middle, so one drop loses at most 1/SEGMENTS_MIN of its
+ * size limit.
+ */
 const SEGMENTS_MIN = 16;
 const SEGMENTS_MAX = 1024;
 
 /** The first bytes of each log may use the reserve that is otherwise left free on the disk. */
 const UNRESERVED_BYTES = 64 * 1024;
-/** How much is written between two checks of the disk's free space; half of the reserve if that is less. */
+/**
+ * How much is written between two checks of the disk's free space; half of the reserve if that is
+ * less.
+ */
 const CHECK_EVERY_BYTES_MAX = 256 * 1024;
 
 export type OutputStream = 'stdout' | 'stderr';
@@ -64,9 +72,10 @@ export const offsetIn = (offsets: Offsets, stream: LogStream): number =>
   stream === 'merged' ? offsets.stdout + offsets.stderr : offsets[stream];
 
 /**
- * The output of an attempt: an append-only log on the disk, in segments, with the result as its last record. If the log
- * is full, it drops segments from its middle, unless `mayDrop` forbids that. Offsets still count the dropped bytes. If
- * the disk refuses output, the log keeps it in memory for readers that must not miss it.
+ * The output of an attempt: an append-only log on the disk, in segments, with the result as its
+ * last record. If the log is full, it drops segments from its middle, unless `mayDrop` forbids
+ * that. Offsets still count the dropped bytes. If the disk refuses output, the log keeps it in
+ * memory for readers that must not miss it.
  */
 export class OutputLog {
   readonly folder: string;
@@ -82,10 +91,16 @@ export class OutputLog {
   #checkEveryBytes = CHECK_EVERY_BYTES_MAX;
   #fd: number | null = null;
   isEnded = false;
-  /** True after the disk refused output. Everything since then is in memory, for as long as a reader needs it. */
+  /**
+   * True after the disk refused output. Everything since then is in memory, for as long as a reader
+   * needs it.
+   */
   isInMemory: boolean;
 
-  /** @param bytesMax limit of the size on disk; what `mayDrop` wants kept may exceed it. 0: all stays in memory */
+  /**
+   * @param bytesMax limit of the size on disk; what `mayDrop` wants kept may exceed it. 0: all
+   *   stays in memory
+   */
   constructor(folder: string, bytesMax: number, mayDrop: MayDrop, log: Logger) {
     this.folder = folder;
     this.#bytesMax = bytesMax;
@@ -96,7 +111,10 @@ export class OutputLog {
     this.#log = log;
   }
 
-  /** Loads a log from the disk, and repairs a torn end. Null if there is none; `result` is null if it holds none. */
+  /**
+   * Loads a log from the disk, and repairs a torn end. Null if there is none; `result` is null if
+   * it holds none.
+   */
   static load(
     folder: string,
     bytesMax: number,
@@ -119,7 +137,10 @@ export class OutputLog {
     for (const follower of this.followers) follower.appended(stream, chunk, place);
   }
 
-  /** Writes the result as the last record, which often fits even on a full disk. Otherwise it stays in memory. */
+  /**
+   * Writes the result as the last record, which often fits even on a full disk. Otherwise it stays
+   * in memory.
+   */
   end(result: string): void {
     if (this.isEnded) return;
     const payload = Buffer.from(result, 'utf8');
@@ -130,7 +151,10 @@ export class OutputLog {
     for (const follower of this.followers) follower.ended();
   }
 
-  /** Drops middle segments while the log exceeds its size limit. @param mayDrop overrides the constructor's */
+  /**
+   * Drops middle segments while the log exceeds its size limit.
+   * @param mayDrop overrides the constructor's
+   */
   trim(mayDrop: MayDrop = this.#mayDrop): void {
     const head = this.#headCount();
     while (this.#bytes > this.#bytesMax) {
@@ -146,7 +170,10 @@ export class OutputLog {
     }
   }
 
-  /** How many segments form the head, which is never dropped: about half of the size limit, and at least one. */
+  /**
+   * How many segments form the head, which is never dropped: about half of the size limit, and at
+   * least one.
+   */
   #headCount(): number {
     let bytes = 0;
     let count = 0;
@@ -215,7 +242,10 @@ export class OutputLog {
     }
   }
 
-  /** Throws if only the disk's reserve is left. Checks only now and then, and not at all for a log's first bytes. */
+  /**
+   * Throws if only the disk's reserve is left. Checks only now and then, and not at all for a log's
+   * first bytes.
+   */
   #checkDiskSpace(bytes: number): void {
     if (this.#bytes + bytes <= UNRESERVED_BYTES) return;
     this.#uncheckedBytes += bytes;
@@ -278,7 +308,10 @@ export class OutputLog {
       tryOrWarn(this.#log, 'cannot close a log', { folder: this.folder }, () => closeSync(fd));
   }
 
-  /** Reads the headers of these segments, and mends the last one. @returns the result, null if there is none */
+  /**
+   * Reads the headers of these segments, and mends the last one.
+   * @returns the result, null if there is none
+   */
   #load(numbers: readonly number[]): string | null {
     for (const number of numbers) {
       const file = path.join(this.folder, segmentName(number));

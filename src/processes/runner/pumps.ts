@@ -4,11 +4,15 @@ import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
 import type { IncomingStream, StreamMux } from '../../protocol/stream-mux.ts';
 
-/** After the process tree has gone, a pipe that is silent this long is held open by some unrelated process. */
+/**
+ * After the process tree has gone, a pipe that is silent this long is held open by some unrelated
+ * process.
+ */
 const DRAIN_IDLE_MS = 250;
 /**
- * More than can be buffered when the process tree has ended: 1 MiB in the pipe (`/proc/sys/fs/pipe-max-size`), and what
- * Node.js has read ahead. Later bytes come from a process outside that process tree.
+ * More than can be buffered when the process tree has ended: 1 MiB in the pipe
+ * (`/proc/sys/fs/pipe-max-size`), and what Node.js has read ahead. Later bytes come from a process
+ * outside that process tree.
  */
 const DRAIN_BYTES_MAX = 2 * 1024 * 1024;
 
@@ -62,7 +66,10 @@ export class OutputPump {
     this.#append(bytes);
   }
 
-  /** Called when the process tree is gone. Reads what is left in the pipe, even if another process holds it open. */
+  /**
+   * Called when the process tree is gone. Reads what is left in the pipe, even if another process
+   * holds it open.
+   */
   drain(): void {
     if (this.#sourceEnded) return;
     this.#drainedBytes = 0;
@@ -70,7 +77,10 @@ export class OutputPump {
     this.#endOnceSilent();
   }
 
-  /** For leftover processes that keep running: once drained, the pipe stays open and drops output, without SIGPIPE. */
+  /**
+   * For leftover processes that keep running: once drained, the pipe stays open and drops output,
+   * without SIGPIPE.
+   */
   keepOpen(): void {
     this.#staysOpen = true;
   }
@@ -80,7 +90,10 @@ export class OutputPump {
       this.#source.resume();
   }
 
-  /** Called when the pipe has ended or nobody wants more. Closes it: a command that still writes gets SIGPIPE. */
+  /**
+   * Called when the pipe has ended or nobody wants more. Closes it: a command that still writes
+   * gets SIGPIPE.
+   */
   end(): void {
     if (this.#sourceEnded) return;
     this.#sourceEnded = true;
@@ -89,7 +102,10 @@ export class OutputPump {
     this.#resolveDone();
   }
 
-  /** Drops further output but keeps the pipe open. `onMore` is called once, when the first such output comes. */
+  /**
+   * Drops further output but keeps the pipe open. `onMore` is called once, when the first such
+   * output comes.
+   */
   dropRest(onMore: () => void): void {
     this.#onDropped = () => {
       this.#onDropped = () => undefined;
@@ -123,7 +139,8 @@ export class OutputPump {
     clearTimeout(this.#idle);
     this.#idle = setTimeout(() => {
       const bytesBefore = this.bytes;
-      // On a busy machine this timer may fire before the pipe was read. `setImmediate` lets it be read once more first.
+      // On a busy machine this timer may fire before the pipe was read. `setImmediate` lets it be
+      // read once more first.
       setImmediate(() => {
         if (this.#sourceEnded) return;
         if (this.bytes === bytesBefore || this.#staysOpen) this.end();
@@ -133,7 +150,10 @@ export class OutputPump {
   }
 }
 
-/** Copies a stream to a command's stdin, which stays open if the link is lost: the next stream goes on from there. */
+/**
+ * Copies a stream to a command's stdin, which stays open if the link is lost: the next stream goes
+ * on from there.
+ */
 export class StdinPump {
   readonly #windowBytes: number;
   readonly #log: Logger;
@@ -150,13 +170,17 @@ export class StdinPump {
     this.#log = log;
   }
 
-  /** Reads input from this stream. @returns false, and aborts it, if the command reads no more or all has arrived */
+  /**
+   * Reads input from this stream.
+   * @returns false, and aborts it, if the command reads no more or all has arrived
+   */
   open(mux: StreamMux, stream: number): boolean {
     this.park();
     const incoming = mux.openIncoming(stream, 0, {
       onData: (bytes) => this.#onData(incoming, bytes),
       onEnd: () => this.#onEnd(incoming),
-      // A pipe can't signal that input was cut off, so the command sees a normal end. The sender decides what follows.
+      // A pipe can't signal that input was cut off, so the command sees a normal end. The sender
+      // decides what follows.
       onAbort: () => void (mux.isDead || this.#onEnd(incoming)),
     });
     this.#incoming = incoming;
@@ -215,7 +239,10 @@ export class StdinPump {
     this.#endIfWritten();
   }
 
-  /** Closing the descriptor ends the pipe. `end()` would call shutdown(2), which works only for sockets. */
+  /**
+   * Closing the descriptor ends the pipe. `end()` would call shutdown(2), which works only for
+   * sockets.
+   */
   #endIfWritten(): void {
     if ((this.#ended || this.#closed) && this.#pendingCount === 0) this.#sink?.destroy();
   }

@@ -10,16 +10,25 @@ import type { Steered, Steering } from '../../protocol/steering.ts';
 
 const TYPISTS_MAX = 64;
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;
-/** To force a redraw, the terminal's width is changed by one column for this long, which its program notices. */
+/**
+ * To force a redraw, the terminal's width is changed by one column for this long, which its program
+ * notices.
+ */
 const REDRAW_MS = 150;
-/** The key Ctrl-Z and the request `suspend` arrive separately, so the program gets several short waits to react. */
+/**
+ * The key Ctrl-Z and the request `suspend` arrive separately, so the program gets several short
+ * waits to react.
+ */
 const REACTION_MS = 80;
 const REACTIONS_MAX = 6;
 const CTRL_Z = 0x1a;
 
 type Command = Extract<Spawned, { kind: 'spawned' }>;
 
-/** Carries out what `attach` and Ctrl-Z ask of a running command: types, resizes, stops and continues. */
+/**
+ * Carries out what `attach` and Ctrl-Z ask of a running command: types, resizes, stops and
+ * continues.
+ */
 export class CommandSteering {
   readonly #command: Command;
   readonly #processTree: ProcessTree;
@@ -55,7 +64,10 @@ export class CommandSteering {
     return { modes: this.#modes?.names ?? null, stopped: this.#isStopped };
   }
 
-  /** Called when the command has exited or is being ended. Resumes it if suspended, and ignores later suspends. */
+  /**
+   * Called when the command has exited or is being ended. Resumes it if suspended, and ignores
+   * later suspends.
+   */
   close(): void {
     if (this.#isStopped) this.#setStopped(false);
     this.#isOver = true;
@@ -66,7 +78,10 @@ export class CommandSteering {
     this.#command.resize?.(size);
   }
 
-  /** Never rejects. @param submitterSize the size of the submitter's terminal; null for a job in the background */
+  /**
+   * Never rejects.
+   * @param submitterSize the size of the submitter's terminal; null for a job in the background
+   */
   async steer(steering: Steering, submitterSize: TerminalSize | null): Promise<void> {
     switch (steering.act) {
       case 'look':
@@ -92,12 +107,14 @@ export class CommandSteering {
   /** Whether the command may want keys now. Never rejects. */
   async isReading(): Promise<boolean> {
     const { pid, device } = this.#command;
-    // Only /proc shows what a process waits for. Without it, a scan would start several programs in vain.
+    // Only /proc shows what a process waits for. Without it, a scan would start several programs in
+    // vain.
     if (device === undefined || !system.hasProc) return true;
     try {
       const pids = (await this.#processTree.scan()).map((row) => row.pid);
-      // A command that ignores SIGINT is ended only by three Ctrl-C, so it must get them as keys. If the client did not
-      // read keys, they would be signals, and signals in quick succession merge into one.
+      // A command that ignores SIGINT is ended only by three Ctrl-C, so it must get them as keys.
+      // If the client did not read keys, they would be signals, and signals in quick succession
+      // merge into one.
       return (await isTerminalRead(device, pids)) || (await ignoresInterrupt(pid));
     } catch (error) {
       this.#log.debug('cannot tell whether a command reads its terminal', {
@@ -113,10 +130,12 @@ export class CommandSteering {
   async #type({ typist, count, keys }: Extract<Steering, { act: 'type' }>): Promise<void> {
     const { stdin } = this.#command;
     if (this.#modes === null || stdin === null) return;
-    // Each client (`typist`) numbers its pieces of input (`count`), so that a resent piece is typed only once.
+    // Each client (`typist`) numbers its pieces of input (`count`), so that a resent piece is typed
+    // only once.
     const last = this.#typists.get(typist);
     if (last !== undefined && count <= last.count) return last.typed;
-    // A client sends its next keys only after the last ones were taken, so only a faulty client reaches this limit.
+    // A client sends its next keys only after the last ones were taken, so only a faulty client
+    // reaches this limit.
     if (stdin.writableLength > WAITING_BYTES_MAX)
       return this.#log.warn('keys are dropped: the terminal takes none');
     const typed = new Promise<void>((resolve) =>
@@ -154,7 +173,9 @@ export class CommandSteering {
     return false;
   }
 
-  /** Uses SIGSTOP, since the system drops SIGTSTP for a process group that has no shell above it. */
+  /**
+   * Uses SIGSTOP, since the system drops SIGTSTP for a process group that has no shell above it.
+   */
   #setStopped(isStopped: boolean): void {
     if (this.#isOver) return;
     this.#isStopped = isStopped;

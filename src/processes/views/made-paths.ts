@@ -20,14 +20,20 @@ function parseLine(line: string): MadePath {
   return { top, path, target };
 }
 
-/** Tracks and removes the folders and symlinks made outside MESHWORK_HOME to show trees at their projects' paths. */
+/**
+ * Tracks and removes the folders and symlinks made outside MESHWORK_HOME to show trees at their
+ * projects' paths.
+ */
 export class MadePaths {
   readonly #listFile: string;
   /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
   #isWanted = false;
 
-  /** @param list a file beside the folder of the trees, with a line for each `MadePath` and tabs between its fields */
+  /**
+   * @param list a file beside the folder of the trees, with a line for each `MadePath` and tabs
+   *   between its fields
+   */
   constructor(list: string) {
     this.#listFile = list;
   }
@@ -38,7 +44,10 @@ export class MadePaths {
     if (!this.#read().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
 
-  /** Makes a link from `path` to a tree if nothing is there. @returns true if the path leads to the tree now */
+  /**
+   * Makes a link from `path` to a tree if nothing is there.
+   * @returns true if the path leads to the tree now
+   */
   link(tree: string, path: string): Promise<boolean> {
     this.#isWanted = true;
     return this.#queue.run(path, () => this.#link(tree, path));
@@ -63,7 +72,10 @@ export class MadePaths {
     }
   }
 
-  /** Whether a link lies at the path and leads where a recorded one did. The user may have put their own in its place. */
+  /**
+   * Whether a link lies at the path and leads where a recorded one did. The user may have put their
+   * own in its place.
+   */
   async #isOwnLink(path: string): Promise<boolean> {
     const now = await whenThere(userFiles.readlink(path), UNREADABLE);
     if (now === null) return false;
@@ -85,13 +97,17 @@ export class MadePaths {
     return this.#read().length === 0;
   }
 
-  /** Removes the symlinks and empty folders. Call it only while no command runs. A new one of them stops it early. */
+  /**
+   * Removes the symlinks and empty folders. Call it only while no command runs. A new one of them
+   * stops it early.
+   */
   async tidy(): Promise<void> {
     this.#isWanted = false;
     const lines = this.#read();
     const all = lines.map(parseLine);
     const busy: string[] = [];
-    // Projects share folders such as ~/src, which only the first of them has made, so the deepest path goes first.
+    // Projects share folders such as ~/src, which only the first of them has made, so the deepest
+    // path goes first.
     for (const path of [...new Set(all.flatMap(pathsOf))].toSorted((a, b) => b.length - a.length)) {
       if (this.#isWanted) return;
       await this.#queue.run(path, async () => {
@@ -122,7 +138,10 @@ export async function topmostMissing(path: string): Promise<string | null> {
 const pathsOf = ({ top, path }: MadePath): string[] =>
   withParents(path).filter((one) => isAtOrBelow(top, one));
 
-/** Removes a link or an empty folder. @returns false if it is busy: it has to be tried again */
+/**
+ * Removes a link or an empty folder.
+ * @returns false if it is busy: it has to be tried again
+ */
 async function tryRemove(path: string, isOwnLink: boolean): Promise<boolean> {
   try {
     await (isOwnLink ? userFiles.unlink(path) : userFiles.rmdir(path));

@@ -35,26 +35,41 @@ import { deadline } from '../../platform/pause.ts';
 
 /** A view is ready after some 20 ms if the machine is not busy. */
 const READY_MS_MAX = 30_000;
-/** How many unused views are kept. Each costs a sleeping process, and maybe build servers such as Gradle's. */
+/**
+ * How many unused views are kept. Each costs a sleeping process, and maybe build servers such as
+ * Gradle's.
+ */
 const IDLE_MAX = 16;
 const IDLE_MS_MAX = 30 * 60_000;
 /** How often unused views are checked for their age, and for a tree that was removed. */
 const IDLE_CHECK_MS = 2000;
-/** How often a view in use is mended. Its commands could see another folder at the project's path for so long. */
+/**
+ * How often a view in use is mended. Its commands could see another folder at the project's path
+ * for so long.
+ */
 const MEND_MS = 200;
 const ERROR_CHARS_MAX = 300;
-/** The script that makes a view prints this before each topmost folder or link that it makes on the disk. */
+/**
+ * The script that makes a view prints this before each topmost folder or link that it makes on the
+ * disk.
+ */
 const MADE = 'made ';
 
 export interface PathView {
   readonly isAlive: boolean;
   /**
-   * Wraps a command so that it runs in this view. The resulting process becomes the command itself, with its pid.
-   * @param cwd as the user typed it, which becomes PWD. The process enters it by the project's own path
-   * @param named variables that the submitter has set for this command, which the view must not replace
+   * Wraps a command so that it runs in this view. The resulting process becomes the command itself,
+   * with its pid.
+   * @param cwd as the user typed it, which becomes PWD. The process enters it by the project's own
+   *   path
+   * @param named variables that the submitter has set for this command, which the view must not
+   *   replace
    */
   enter(command: Command, cwd: string, named?: readonly string[]): Command;
-  /** @param lingers keeps the view a little longer, since the runner may still begin items of a group in it */
+  /**
+   * @param lingers keeps the view a little longer, since the runner may still begin items of a
+   *   group in it
+   */
   close(lingers?: boolean): void;
 }
 
@@ -62,7 +77,10 @@ interface HeldView extends PathView {
   readonly keeper: ViewKeeper;
 }
 
-/** A view: a mount namespace that shows a tree at its project's paths. The sleeping process `holder` keeps it alive. */
+/**
+ * A view: a mount namespace that shows a tree at its project's paths. The sleeping process `holder`
+ * keeps it alive.
+ */
 function heldView(
   holder: ChildProcess,
   nsenter: string,
@@ -98,7 +116,10 @@ export interface PathViewsOptions {
   /** The account that commands run as, if that is not this process's own. */
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly madeList: string;
-  /** Set if a cluster runs the commands. They can't see views or symlinks made here, so each makes its own view. */
+  /**
+   * Set if a cluster runs the commands. They can't see views or symlinks made here, so each makes
+   * its own view.
+   */
   readonly elsewhere?: OtherMachines | null;
   readonly log: Logger;
 }
@@ -113,13 +134,18 @@ interface CachedView {
   usedAtMs: number;
 }
 
-/** Manages views: mount namespaces in which a synced tree appears at its origin's path. A tree's commands share one. */
+/**
+ * Manages views: mount namespaces in which a synced tree appears at its origin's path. A tree's
+ * commands share one.
+ */
 export class PathViews {
   readonly #options: PathViewsOptions;
   readonly #made: MadePaths;
   readonly #views = new Map<string, Promise<CachedView>>();
   #idleCheck: NodeJS.Timeout | undefined;
-  /** The views that commands use, also those that `#views` no longer has because they were replaced. */
+  /**
+   * The views that commands use, also those that `#views` no longer has because they were replaced.
+   */
   readonly #inUse = new Set<CachedView>();
   #mending: NodeJS.Timeout | undefined;
   #problem: string | null = 'nobody has looked yet';
@@ -139,7 +165,10 @@ export class PathViews {
     return this.#problem ?? this.#options.elsewhere?.whyNoViews() ?? null;
   }
 
-  /** Finds out whether this machine allows views, and sets `problem`. Until then `open` makes none. Never rejects. */
+  /**
+   * Finds out whether this machine allows views, and sets `problem`. Until then `open` makes none.
+   * Never rejects.
+   */
   async probe(): Promise<void> {
     if (!system.hasNamespaces) {
       this.#problem = 'only Linux has them';
@@ -157,7 +186,10 @@ export class PathViews {
     }
   }
 
-  /** Tests entering a view, which needs other programs than making one. Rejects with their error output. */
+  /**
+   * Tests entering a view, which needs other programs than making one. Rejects with their error
+   * output.
+   */
   async #tryCommand(view: PathView): Promise<void> {
     const entered = view.enter({ kind: 'argv', argv: ['true'] }, '/');
     const [file = '', ...args] = entered.kind === 'argv' ? entered.argv : [];
@@ -177,7 +209,10 @@ export class PathViews {
     throw new Error(`no command can enter one: ${stderrText}`);
   }
 
-  /** Gives the view of a tree, made if need be; null if none can be made. Call `release` for each view returned. */
+  /**
+   * Gives the view of a tree, made if need be; null if none can be made. Call `release` for each
+   * view returned.
+   */
   async open(tree: string, shown: readonly ShownFolder[]): Promise<PathView | null> {
     if (this.problem !== null) return null;
     if (this.#options.elsewhere) return this.#viewOfEachCommand(this.#planOf(tree, shown));
@@ -209,7 +244,10 @@ export class PathViews {
     this.#mending = undefined;
   }
 
-  /** Makes a view, unless the earlier one still shows this tree. @param inode of the tree now */
+  /**
+   * Makes a view, unless the earlier one still shows this tree.
+   * @param inode of the tree now
+   */
   async #viewOf(
     tree: string,
     shown: readonly ShownFolder[],
@@ -232,7 +270,8 @@ export class PathViews {
 
   #planOf(tree: string, shown: readonly ShownFolder[]): ViewPlan {
     const real = realpathSync(tree);
-    // `kept` is where the tree's build servers keep files. The tree's path may have a link that other machines lack.
+    // `kept` is where the tree's build servers keep files. The tree's path may have a link that
+    // other machines lack.
     const kept = serverFolderOf(this.#options.elsewhere ? real : tree);
     mkdirSync(join(kept, 'own'), { recursive: true });
     const { user } = this.#options;
@@ -248,7 +287,8 @@ export class PathViews {
     return {
       isAlive: true,
       enter: (command, cwd, named = []) => {
-        // Missing paths are noted now, since the command may outlive this daemon. Existing paths are never removed.
+        // Missing paths are noted now, since the command may outlive this daemon. Existing paths
+        // are never removed.
         for (const { path, top } of paths)
           if (top !== null) this.#made.record({ top, path, target: ownPathOf(path, plan.shown) });
         return { kind: 'argv', argv: wordsWithOwnView(plan, port, command, cwd, named) };
@@ -264,7 +304,10 @@ export class PathViews {
       if (isAtOrBelow(top, path)) this.#made.record({ top, path, target: ownPathOf(path, shown) });
   }
 
-  /** For systems without views: symlinks the project's paths to the tree. @returns true if all of them lead there */
+  /**
+   * For systems without views: symlinks the project's paths to the tree.
+   * @returns true if all of them lead there
+   */
   async link(tree: string, shown: readonly ShownFolder[]): Promise<boolean> {
     if (this.#options.user !== null || this.#options.elsewhere) return false;
     this.#usedAtMs = performance.now();
@@ -286,12 +329,18 @@ export class PathViews {
     else this.#idleCheck ??= setTimeout(() => void this.#closeIdle(), IDLE_CHECK_MS).unref();
   }
 
-  /** Whether views and symlinks have been unused for so long that `tidy` would end no build server too early. */
+  /**
+   * Whether views and symlinks have been unused for so long that `tidy` would end no build server
+   * too early.
+   */
   get isLongUnused(): boolean {
     return performance.now() - this.#usedAtMs >= IDLE_MS_MAX;
   }
 
-  /** Removes what was made outside of MESHWORK_HOME. No view may be in use, since it would lose its folders, too. */
+  /**
+   * Removes what was made outside of MESHWORK_HOME. No view may be in use, since it would lose its
+   * folders, too.
+   */
   async tidy(): Promise<void> {
     if (this.#made.isEmpty) return;
     await this.#each(({ view }) => view.close());
@@ -310,7 +359,8 @@ export class PathViews {
   async #each(
     act: (known: CachedView, name: string, pending: Promise<CachedView>) => void,
   ): Promise<void> {
-    // The entries are taken before anything is awaited, because callers clear the map without waiting.
+    // The entries are taken before anything is awaited, because callers clear the map without
+    // waiting.
     await Promise.all(
       Array.from(this.#views, async ([name, pending]) => {
         const known = await viewOrNull(pending);
@@ -319,7 +369,10 @@ export class PathViews {
     );
   }
 
-  /** Closes unused views, except for the IDLE_MAX last used ones that are recent and whose trees still exist. */
+  /**
+   * Closes unused views, except for the IDLE_MAX last used ones that are recent and whose trees
+   * still exist.
+   */
   async #closeIdle(): Promise<void> {
     const idle: [string, CachedView, Promise<CachedView>][] = [];
     await this.#each((known, name, pending) => idle.push([name, known, pending]));
@@ -351,7 +404,8 @@ export class PathViews {
     // The keeper would outlive a holder that fails, and keep its pipes from closing.
     holder.once('exit', () => holder.stdio[3]?.destroy());
     await whenReady(holder, (line) => this.#noteMade(line, plan.shown));
-    // The holder's working directory is the view's private folder. Its path via /proc is short enough for sockets.
+    // The holder's working directory is the view's private folder. Its path via /proc is short
+    // enough for sockets.
     return heldView(holder, nsenter.file, plan, {
       own: `/proc/${holder.pid}/cwd`,
       kept: plan.kept ?? '',
@@ -374,7 +428,10 @@ async function viewOrNull(pending: Promise<CachedView> | undefined): Promise<Cac
   return settled.status === 'fulfilled' ? (settled.value ?? null) : null;
 }
 
-/** Rejects with the script's error output. @param onLine gets each line that it prints before it is ready */
+/**
+ * Rejects with the script's error output.
+ * @param onLine gets each line that it prints before it is ready
+ */
 function whenReady(holder: ChildProcess, onLine: (line: string) => void): Promise<void> {
   const { stdin, stdout, stderr } = holder;
   return new Promise((resolve, reject) => {

@@ -1,4 +1,5 @@
-// The paths at which a command finds its tree, and the proof that links at those paths still lead there.
+// The paths at which a command finds its tree, and the proof that links at those paths still lead
+// there.
 import { isAtOrBelow } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
@@ -10,7 +11,10 @@ export interface ShownPlace {
   readonly real: string;
 }
 
-/** Leaves out each path that lies in another. That is a link of the project itself, which commands may change. */
+/**
+ * Leaves out each path that lies in another. That is a link of the project itself, which commands
+ * may change.
+ */
 export const outermost = <Place extends ShownPlace>(places: readonly Place[]): Place[] =>
   places.filter(
     ({ path }) => !places.some((other) => other.path !== path && isAtOrBelow(other.path, path)),
@@ -19,7 +23,10 @@ export const outermost = <Place extends ShownPlace>(places: readonly Place[]): P
 export const lostPlaceMessage = (path: string): string =>
   `${path} was just removed or replaced on this node, and no longer leads to its copy of the project. Nothing was run. Run the command again`;
 
-/** For a node without views. @returns why a command must not start, or null if each link leads to its folder */
+/**
+ * For a node without views.
+ * @returns why a command must not start, or null if each link leads to its folder
+ */
 export async function whyNotLinked(links: readonly ShownPlace[]): Promise<string | null> {
   for (const { path, real } of links) {
     const [reached, wanted] = await Promise.all([realPathOf(path), realPathOf(real)]);

@@ -1,4 +1,5 @@
-// Talks to keep.sh, the process in a view that proves that the view still shows its tree, and mends it if not.
+// Talks to keep.sh, the process in a view that proves that the view still shows its tree, and mends
+// it if not.
 import { createInterface } from 'node:readline';
 import type { Duplex } from 'node:stream';
 import { waitUpTo } from '../../platform/pause.ts';
@@ -23,7 +24,10 @@ export class ViewKeeper {
     });
   }
 
-  /** Mends the view if need be. @returns whether it shows the tree at all its paths; false if the keeper is silent */
+  /**
+   * Mends the view if need be.
+   * @returns whether it shows the tree at all its paths; false if the keeper is silent
+   */
   async confirm(): Promise<boolean> {
     let isShown = false;
     const answered = this.#ask().then((answer) => (isShown = answer));

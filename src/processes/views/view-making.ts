@@ -1,4 +1,7 @@
-/** The command lines that make a view: one that a sleeping process keeps, or one that a command makes for itself. */
+/**
+ * The command lines that make a view: one that a sleeping process keeps, or one that a command
+ * makes for itself.
+ */
 import { join, relative } from 'node:path';
 import { fillScript, isAtOrBelow, isShimFolder, quoted, wrapInShell } from '../../util/index.ts';
 import {
@@ -12,15 +15,21 @@ import { IGNORE_SIGNALS, privateFolderScript } from './view-scripts.ts';
 import MAKE_VIEW from './make.sh' with { type: 'text' };
 import OWN_VIEW from './own-view.sh' with { type: 'text' };
 
-/** The path of the test view. It is the hardest case, since an ordinary account can't make it (like /Users). */
+/**
+ * The path of the test view. It is the hardest case, since an ordinary account can't make it (like
+ * /Users).
+ */
 const TRIAL_PATH = '/meshwork-trial';
-/** Drops the capabilities that `--keep-caps` gave a non-root account. Root got none, and so needs only BusyBox. */
+/**
+ * Drops the capabilities that `--keep-caps` gave a non-root account. Root got none, and so needs
+ * only BusyBox.
+ */
 const dropRights = ({ isRoot }: ViewPlan): string =>
   isRoot ? '' : 'setpriv --inh-caps=-all --ambient-caps=-all';
 
 /**
- * Where the programs that make and enter a view are found, whatever the command's own PATH is. This process's own PATH
- * follows the usual folders, since NixOS has next to nothing in those.
+ * Where the programs that make and enter a view are found, whatever the command's own PATH is. This
+ * process's own PATH follows the usual folders, since NixOS has next to nothing in those.
  */
 export function systemPath(): string {
   const own =
@@ -33,7 +42,10 @@ export function systemPath(): string {
 export interface ViewPlan {
   readonly tree: string;
   readonly shown: readonly ShownFolder[];
-  /** The folder for the tree's build servers. Null in a trial, which mounts over /sys instead: no program is there. */
+  /**
+   * The folder for the tree's build servers. Null in a trial, which mounts over /sys instead: no
+   * program is there.
+   */
   readonly kept: string | null;
   /** Root needs no user namespace. */
   readonly isRoot: boolean;
@@ -48,7 +60,10 @@ export function trialPlan(isRoot: boolean): ViewPlan {
   };
 }
 
-/** If `path` leads into the project through a symbolic link, gives the same place by the project's real path. */
+/**
+ * If `path` leads into the project through a symbolic link, gives the same place by the project's
+ * real path.
+ */
 export function ownPathOf(path: string, shown: readonly ShownFolder[]): string {
   const typed = shown.findLast((one) => isAtOrBelow(one.path, path));
   if (typed === undefined) return path;
@@ -66,7 +81,8 @@ const privateFolderOf = ({ kept }: ViewPlan): string => (kept === null ? '/sys' 
 
 function argumentsOf(plan: ViewPlan): string[] {
   const { tree, shown, kept, isRoot } = plan;
-  // Each `folder` of the tree is shown at `path`. `isInHome` marks an optional extra path in this node's home.
+  // Each `folder` of the tree is shown at `path`. `isInHome` marks an optional extra path in this
+  // node's home.
   const paths = shown.flatMap(({ folder, path, isInHome }) => [
     folder,
     path,
@@ -87,19 +103,25 @@ function argumentsOf(plan: ViewPlan): string[] {
 }
 
 /**
- * The arguments of an `unshare` that makes a view, and sleeps until its stdin closes, as when the daemon ends. It starts
- * the view's keeper on descriptor 3, which alone keeps the right to mount.
+ * The arguments of an `unshare` that makes a view, and sleeps until its stdin closes, as when the
+ * daemon ends. It starts the view's keeper on descriptor 3, which alone keeps the right to mount.
  */
 export function holderArguments(plan: ViewPlan): string[] {
   const script = `${fillScript(MAKE_VIEW)}\nsh keep <&3 >&3 2>/dev/null &\nexec ${dropRights(plan)} sh end 3<&-`;
   return [...unshareOptions(plan), '/bin/sh', '-c', script, 'sh', ...argumentsOf(plan)];
 }
 
-/** The variables that give a view its own build servers. @param named those that the submitter set: left alone */
+/**
+ * The variables that give a view its own build servers.
+ * @param named those that the submitter set: left alone
+ */
 export const serverVariables = (named: readonly string[]): [string, string][] =>
   SERVER_VARIABLES.filter(([name]) => !named.includes(name));
 
-/** The command line that runs a command inside a view that it has already entered. @param variables as NAME=VALUE */
+/**
+ * The command line that runs a command inside a view that it has already entered.
+ * @param variables as NAME=VALUE
+ */
 export function wordsInView(
   command: Command,
   cwd: string,
@@ -112,9 +134,10 @@ export function wordsInView(
 }
 
 /**
- * The command line that first makes a private view and then runs the command. It may run on another machine, which
- * needs only the shared disk.
- * @param port for the command's servers. It was free on this machine, and may be taken where the command runs
+ * The command line that first makes a private view and then runs the command. It may run on another
+ * machine, which needs only the shared disk.
+ * @param port for the command's servers. It was free on this machine, and may be taken where the
+ *   command runs
  */
 export function wordsWithOwnView(
   plan: ViewPlan,
@@ -149,6 +172,9 @@ export function wordsWithOwnView(
   ];
 }
 
-/** A command that tests whether a machine allows views. If it does, the command prints nothing and exits with 0. */
+/**
+ * A command that tests whether a machine allows views. If it does, the command prints nothing and
+ * exits with 0.
+ */
 export const viewTrialWords = (isRoot: boolean): string[] =>
   wordsWithOwnView(trialPlan(isRoot), '0', { kind: 'argv', argv: ['true'] }, '/', []);

@@ -1,6 +1,7 @@
-// Builds the shell scripts in a view's private folder. They keep the view's commands from using build servers (such as
-// Gradle's) outside the view, which see other files at the same paths. The scripts' variables begin with `mw_`, since
-// an assignment would also change an exported variable of the same name.
+// Builds the shell scripts in a view's private folder. They keep the view's commands from using
+// build servers (such as Gradle's) outside the view, which see other files at the same paths. The
+// scripts' variables begin with `mw_`, since an assignment would also change an exported variable
+// of the same name.
 import { fillScript, quoted } from '../../util/index.ts';
 import {
   APPENDED_WORDS,
@@ -19,7 +20,10 @@ import PLACES_SCRIPT from './places.sh' with { type: 'text' };
 import { lostPlaceMessage, outermost, type ShownPlace } from './shown-places.ts';
 import WRAPPER from './wrapper.sh' with { type: 'text' };
 
-/** A background loop beside a command must survive signals sent to the command's process group, such as SIGUSR1. */
+/**
+ * A background loop beside a command must survive signals sent to the command's process group, such
+ * as SIGUSR1.
+ */
 export const IGNORE_SIGNALS = "trap '' HUP INT QUIT PIPE ALRM TERM TSTP USR1 USR2";
 const PLACES = { own: `"$${VIEW_VARIABLE}"`, kept: '"$mw_kept"', port: '' };
 
@@ -43,7 +47,10 @@ function placesScript(paths: readonly PlaceInView[]): string {
   return fillScript(PLACES_SCRIPT, { calls: calls.join(' && ') });
 }
 
-/** @returns shell lines that fill the current folder, the view's private one, with the scripts and wrappers */
+/**
+ * @returns shell lines that fill the current folder, the view's private one, with the scripts and
+ *   wrappers
+ */
 export function privateFolderScript({ kept, own, paths, hasOneAccount }: ViewLayout): string {
   const places = { kept: quoted(kept), own: quoted(own) };
   const needAccounts = hasOneAccount ? USER_SWITCHERS : [];

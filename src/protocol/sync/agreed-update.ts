@@ -1,4 +1,5 @@
-// What an origin tells a tree at the end of a round, so that the tree's node can prove alone which files are copies.
+// What an origin tells a tree at the end of a round, so that the tree's node can prove alone which
+// files are copies.
 import { z } from 'zod';
 import { type Entry, filePathSchema } from './file-entry.ts';
 import { MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
@@ -12,7 +13,10 @@ export const agreedVersionSchema = z.string().max(64);
 
 export const contentOfLink = (target: string): string => LINK + target;
 
-/** A file's hash, or a link's target. It is null for a folder, and for a file that no round has read. */
+/**
+ * A file's hash, or a link's target. It is null for a folder, and for a file that no round has
+ * read.
+ */
 export function contentOf(entry: Entry): string | null {
   if (entry.kind === 'folder') return null;
   return entry.kind === 'link' ? contentOfLink(entry.target) : entry.hash;
@@ -20,7 +24,9 @@ export function contentOf(entry: Entry): string | null {
 
 const agreedRepositorySchema = z.object({
   folder: path,
-  /** The fingerprint that the repository in the tree had when it was agreed; null if none is known. */
+  /**
+   * The fingerprint that the repository in the tree had when it was agreed; null if none is known.
+   */
   mark: z.string().max(256).nullable(),
   /** The objects that its refs, HEAD and stashes named. */
   tips: list(z.string().regex(/^[0-9a-f]{40,64}$/)),
@@ -28,10 +34,14 @@ const agreedRepositorySchema = z.object({
 export type AgreedRepository = z.infer<typeof agreedRepositorySchema>;
 
 export const agreedUpdateSchema = z.object({
-  /** The version of the tree's record that this update changes. With null, it replaces the record. */
+  /**
+   * The version of the tree's record that this update changes. With null, it replaces the record.
+   */
   from: agreedVersionSchema.nullable(),
   to: agreedVersionSchema,
-  /** The agreed files and links that have changed, with null for a path that is agreed no longer. */
+  /**
+   * The agreed files and links that have changed, with null for a path that is agreed no longer.
+   */
   files: list(z.tuple([filePathSchema, content.nullable()])),
   /** What the origin has at paths that `--out` named. These are in no agreed state. */
   fetched: list(z.tuple([filePathSchema, content])),

@@ -19,7 +19,10 @@ export const diskStateSchema = z.discriminatedUnion('kind', [
   }),
   z.object({ kind: z.literal('link'), target: z.string().max(2 * TREE_PATH_BYTES_MAX) }),
   z.object({ kind: z.literal('folder'), mode: permissions }),
-  /** A `.git`. What lies in it is not listed. That of a submodule or a linked work tree is no folder. */
+  /**
+   * A `.git`. What lies in it is not listed. That of a submodule or a linked work tree is no
+   * folder.
+   */
   z.object({ kind: z.literal('repository'), isFolder: z.boolean() }),
   z.object({ kind: z.literal('special') }),
   z.object({ kind: z.literal('unreadable') }),
@@ -47,7 +50,10 @@ export type LastingReason =
 
 export type DifferenceReason = PassingReason | LastingReason;
 
-/** A path in which a project and a tree differ. A folder stands for all below it that differs for the same reason. */
+/**
+ * A path in which a project and a tree differ. A folder stands for all below it that differs for
+ * the same reason.
+ */
 export interface ReportedDifference {
   readonly path: string;
   /** The side that alone has the path; `both` if each has something else. */
@@ -70,7 +76,9 @@ export interface TreeAudit {
 }
 
 export interface AuditReport {
-  /** False if a difference has no reason, or if there are trees and none of them could be checked. */
+  /**
+   * False if a difference has no reason, or if there are trees and none of them could be checked.
+   */
   readonly ok: boolean;
   readonly root: string;
   readonly trees: readonly (TreeAudit & { readonly node: string; readonly node_id: NodeId })[];

@@ -5,7 +5,10 @@ import { manifestHashSchema } from './manifest.ts';
 
 export const CHANGES_SHOWN_MAX = 200;
 export const LEFT_THERE_MAX = 50;
-/** Limit for the characters in each list of paths. One message must hold all lists, even if all of them are escaped. */
+/**
+ * Limit for the characters in each list of paths. One message must hold all lists, even if all of
+ * them are escaped.
+ */
 export const CHANGES_SHOWN_CHARS_MAX = 16 * 1024;
 export const CHANGE_PROBLEM_CHARS_MAX = 1000;
 export const CHANGES_NAMED_MAX = 50;
@@ -18,11 +21,17 @@ const TOO_LONG = `more than ${CHANGES_SHOWN_CHARS_MAX} characters`;
 const fitsIntoMessage = (list: readonly string[]): boolean =>
   list.join('').length <= CHANGES_SHOWN_CHARS_MAX;
 
-/** Ignored files that stayed on the executor: their topmost path, and the count and size of those that changed. */
+/**
+ * Ignored files that stayed on the executor: their topmost path, and the count and size of those
+ * that changed.
+ */
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
 export type LeftThere = z.infer<typeof leftThereSchema>;
 
-/** Part of `job.ended` in protocols 1 and 2: sums up the "change pack", the archive of a job's changed files. */
+/**
+ * Part of `job.ended` in protocols 1 and 2: sums up the "change pack", the archive of a job's
+ * changed files.
+ */
 export const changePackSchema = z.object({
   /** New and changed files, links and folders, without products of earlier jobs. */
   changed: count,
@@ -37,12 +46,21 @@ export const changePackSchema = z.object({
     .max(LEFT_THERE_MAX)
     .refine((left) => fitsIntoMessage(left.map(({ path }) => path)), TOO_LONG),
   left_more: count,
-  /** `unmatched`: the job's output globs that fit no file. `problem`: why some changes are not in the pack. */
+  /**
+   * `unmatched`: the job's output globs that fit no file. `problem`: why some changes are not in
+   * the pack.
+   */
   unmatched: z.array(z.string().max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX),
   problem: z.string().max(CHANGE_PROBLEM_CHARS_MAX).nullable(),
-  /** The manifest that the changes are relative to: the one that was placed last, maybe for a later job. */
+  /**
+   * The manifest that the changes are relative to: the one that was placed last, maybe for a later
+   * job.
+   */
   base: manifestHashSchema.optional(),
-  /** The job was interrupted while other jobs ran in its tree. Their packs carry its changes, except ignored files. */
+  /**
+   * The job was interrupted while other jobs ran in its tree. Their packs carry its changes, except
+   * ignored files.
+   */
   others_bring: z.literal(true).optional(),
 });
 export type ChangePack = z.infer<typeof changePackSchema>;
@@ -59,11 +77,17 @@ export const NO_CHANGE_PACK: ChangePack = {
   problem: null,
 };
 
-/** The `changes` of the run object. Paths are relative to the project's root, as text (U+FFFD where not UTF-8). */
+/**
+ * The `changes` of the run object. Paths are relative to the project's root, as text (U+FFFD where
+ * not UTF-8).
+ */
 export const changesSchema = z.object({
   returned: paths,
   deleted: paths,
-  /** Files changed at both ends and not merged. The losers are on the shelf and in MESHWORK_HOME/conflicts/JOB/. */
+  /**
+   * Files changed at both ends and not merged. The losers are on the shelf and in
+   * MESHWORK_HOME/conflicts/JOB/.
+   */
   conflicts: paths,
   /** Changes that only `meshwork apply JOB` applies. */
   held_back: paths,
@@ -122,7 +146,9 @@ export function cappedChanges(all: Changes): Changes {
   return Object.values(more).some((rest) => rest > 0) ? { ...lists, more } : lists;
 }
 
-/** Joins the changes of two rounds. If a path was both returned and deleted, the later round counts. */
+/**
+ * Joins the changes of two rounds. If a path was both returned and deleted, the later round counts.
+ */
 export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (isUnchanged(earlier)) return later;
   const moved = new Set([...later.returned, ...later.deleted]);

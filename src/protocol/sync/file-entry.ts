@@ -2,9 +2,15 @@ import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { filePathProblem } from './tree-path.ts';
 
-/** How a scan lists a file, symbolic link or folder. Paths and link targets have one character per byte (TreePath). */
+/**
+ * How a scan lists a file, symbolic link or folder. Paths and link targets have one character per
+ * byte (TreePath).
+ */
 
-/** The permission bits, the sticky bit and setgid. On a folder, the last two give no program any rights. */
+/**
+ * The permission bits, the sticky bit and setgid. On a folder, the last two give no program any
+ * rights.
+ */
 export const FOLDER_MODE_BITS = 0o3777;
 
 /** Why a scan leaves out a path that exists. A round never takes such a path for deleted. */
@@ -42,13 +48,25 @@ const fileEntrySchema = z.object({
   timeUs: z.int().nonnegative(),
   /** SHA-256 of the content in hexadecimal; null until a round has needed to read the file. */
   hash: contentHashSchema.nullable(),
-  /** For a hard link: the project's first path, in byte order, that names the same file. That first path has none. */
+  /**
+   * For a hard link: the project's first path, in byte order, that names the same file. That first
+   * path has none.
+   */
   twin: filePathSchema.optional(),
-  /** For an ignored path: the topmost ignored folder above it, or the path itself. Absent for sources. */
+  /**
+   * For an ignored path: the topmost ignored folder above it, or the path itself. Absent for
+   * sources.
+   */
   top,
-  /** The file is ignored, and is machine code or the state of a build tool. One such file of a `top` suffices. */
+  /**
+   * The file is ignored, and is machine code or the state of a build tool. One such file of a `top`
+   * suffices.
+   */
   isBuilt: z.literal(true).optional(),
-  /** The file was last changed in place, and is to be written in place at the other end. Protocol 3 ignores this. */
+  /**
+   * The file was last changed in place, and is to be written in place at the other end. Protocol 3
+   * ignores this.
+   */
   isRewritten: z.literal(true).optional(),
 });
 export type FileEntry = Readonly<z.infer<typeof fileEntrySchema>>;
@@ -60,9 +78,15 @@ export type LinkEntry = Readonly<z.infer<typeof linkEntrySchema>>;
 
 const folderEntrySchema = z.object({
   kind: z.literal('folder'),
-  /** The folder's FOLDER_MODE_BITS. They are absent in rounds with nodes of protocols 1 and 2, which know none. */
+  /**
+   * The folder's FOLDER_MODE_BITS. They are absent in rounds with nodes of protocols 1 and 2, which
+   * know none.
+   */
   mode: z.int().min(0).max(FOLDER_MODE_BITS).optional(),
-  /** The folder is not empty, but the scan lists nothing in it: it holds only a secret or dependencies, say. */
+  /**
+   * The folder is not empty, but the scan lists nothing in it: it holds only a secret or
+   * dependencies, say.
+   */
   isHollow: z.literal(true).optional(),
   top,
 });

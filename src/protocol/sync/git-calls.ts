@@ -1,5 +1,6 @@
-// The calls by which an origin reads and updates the git repositories of a tree on an executor, and their answers. A
-// repository's state is its refs, index and settings. A "mark" is a fingerprint of a state, a "delta" a change to it.
+// The calls by which an origin reads and updates the git repositories of a tree on an executor, and
+// their answers. A repository's state is its refs, index and settings. A "mark" is a fingerprint of
+// a state, a "delta" a change to it.
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { filePathProblem } from './tree-path.ts';
@@ -8,7 +9,10 @@ const REPOSITORIES_MAX = 4096;
 const ERROR_CHARS_MAX = 1000;
 /** A call's body (the bytes beside its JSON) is sent in pieces if it is larger than this. */
 export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
-/** In `MESHWORK_HOME/workspaces`, this folder notes the locks and temporary files that rounds have in repositories. */
+/**
+ * In `MESHWORK_HOME/workspaces`, this folder notes the locks and temporary files that rounds have
+ * in repositories.
+ */
 export const GIT_LEFTOVERS_FOLDER = 'git-locks';
 
 /** The folder of a repository below the project's root, in bytes; '' is the root. */
@@ -34,7 +38,9 @@ export const gitFingerprintsSchema = z
   );
 export type GitFingerprints = z.infer<typeof gitFingerprintsSchema>;
 
-/** Changes to a GitState (sync/rules/git-state.ts): keys with their new values. Null removes a key. */
+/**
+ * Changes to a GitState (sync/rules/git-state.ts): keys with their new values. Null removes a key.
+ */
 export const gitDeltaSchema = z
   .array(z.tuple([z.string(), z.string().nullable()]).readonly())
   .readonly();
@@ -47,7 +53,10 @@ const requestSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('put') }),
   /** Asks for a piece of the last answer's body. */
   z.object({ kind: z.literal('get'), from: count }),
-  /** `known` is the mark (a fingerprint) of a state that the origin has, so that a delta suffices as the answer. */
+  /**
+   * `known` is the mark (a fingerprint) of a state that the origin has, so that a delta suffices as
+   * the answer.
+   */
   z.object({ kind: z.literal('read'), repository, known: mark.nullable() }),
   /** The body is a delta with the settings. The answer says whether the folder exists. */
   z.object({ kind: z.literal('make'), repository, format }),
@@ -64,14 +73,18 @@ const requestSchema = z.discriminatedUnion('kind', [
     repository,
     name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/),
   }),
-  /** The body is a delta, applied if the mark is still `from`. `endsRebase` first drops an unfinished rebase. */
+  /**
+   * The body is a delta, applied if the mark is still `from`. `endsRebase` first drops an
+   * unfinished rebase.
+   */
   z.object({ kind: z.literal('move'), repository, from: mark, endsRebase: z.boolean() }),
 ]);
 export type GitRequest = z.infer<typeof requestSchema>;
 
 /**
- * `at` is the place of this call's body within the whole body of the request. Since version 4, a call that is sent
- * before the last one is answered names that one's `id` in `after`, and fails unless that one has succeeded.
+ * `at` is the place of this call's body within the whole body of the request. Since version 4, a
+ * call that is sent before the last one is answered names that one's `id` in `after`, and fails
+ * unless that one has succeeded.
  */
 export const gitCallSchema = z.object({
   request: requestSchema,
@@ -80,7 +93,10 @@ export const gitCallSchema = z.object({
   after: mark.optional(),
 });
 
-/** `bytes` is the size of the answer's whole body, which is a pack or JSON. Its first piece comes at once. */
+/**
+ * `bytes` is the size of the answer's whole body, which is a pack or JSON. Its first piece comes at
+ * once.
+ */
 export const gitAnswerSchema = z.union([
   z.object({ failed: z.string().max(ERROR_CHARS_MAX) }),
   z.object({ bytes: count }),
@@ -101,8 +117,8 @@ export const readAnswerSchema = z.object({
 export type ReadAnswer = z.infer<typeof readAnswerSchema>;
 
 /**
- * The answer to `move`; null if git was busy or had another state. `missed` has the values that ended up other than the
- * delta asked for. The mark is empty if something else changed meanwhile.
+ * The answer to `move`; null if git was busy or had another state. `missed` has the values that
+ * ended up other than the delta asked for. The mark is empty if something else changed meanwhile.
  */
 export const moveAnswerSchema = z.object({ mark, missed: gitDeltaSchema }).nullable();
 export type MoveAnswer = z.infer<typeof moveAnswerSchema>;

@@ -1,9 +1,13 @@
 /**
- * A setting of a repository. Executors get those that decide what git prints (git-config(1)). They never get one that
- * names a program (hooks, filters, helpers, aliases, pagers, ssh commands), another file (include) or a password.
+ * A setting of a repository. Executors get those that decide what git prints (git-config(1)). They
+ * never get one that names a program (hooks, filters, helpers, aliases, pagers, ssh commands),
+ * another file (include) or a password.
  */
 export interface GitSetting {
-  /** `section.name` or `section.subsection.name`, with section and name in lower case as in `git config --list`. */
+  /**
+   * `section.name` or `section.subsection.name`, with section and name in lower case as in
+   * `git config --list`.
+   */
   readonly key: string;
   readonly value: string;
 }
@@ -27,8 +31,9 @@ const LIST_KEY = /\.(?:fetch|suffix)$/;
 const FIRST_SECTIONS = ['core', 'extensions'];
 
 /**
- * Whether a setting describes the file system. `git init` detects these on each machine, so rounds do not send them.
- * `core.filemode` and `core.symlinks` are sent: files arrive as this disk shows them, and a commit would record that.
+ * Whether a setting describes the file system. `git init` detects these on each machine, so rounds
+ * do not send them. `core.filemode` and `core.symlinks` are sent: files arrive as this disk shows
+ * them, and a commit would record that.
  */
 export const isDiskSetting = (key: string): boolean =>
   /^core\.(?:ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);
@@ -50,10 +55,11 @@ export const refusedKeys = (settings: readonly GitSetting[]): string[] => [
 
 /** Returns null if the setting must not be sent. Passwords in addresses are removed. */
 function allowedValue({ key, value }: GitSetting): string | null {
-  // oxlint-disable-next-line no-control-regex -- that is what must not be there
   if (
     value.length > VALUE_CHARS_MAX ||
+    // oxlint-disable-next-line no-control-regex -- that is what must not be there
     /[\0-\x08\x0b-\x1f\x7f]/.test(value) ||
+    // oxlint-disable-next-line no-control-regex -- that is what must not be there
     /[\0-\x1f\x7f]/.test(key)
   )
     return null;
@@ -61,7 +67,10 @@ function allowedValue({ key, value }: GitSetting): string | null {
   return /\.(?:url|remote)$/.test(key) ? withoutPassword(value) : value;
 }
 
-/** Returns null if git would start a program for the address (`ext::sh -c …`) or take it as an option. */
+/**
+ * Returns null if git would start a program for the address (`ext::sh -c …`) or take it as an
+ * option.
+ */
 function withoutPassword(url: string): string | null {
   if (url.startsWith('-')) return null;
   const scheme = /^([A-Za-z][A-Za-z0-9+.-]*):\/\//.exec(url)?.[1]?.toLowerCase();
@@ -73,7 +82,10 @@ function withoutPassword(url: string): string | null {
   return scheme === 'file' ? url : null;
 }
 
-/** Writes a `.git/config` with the allowed settings. Nodes of earlier releases take it only in exactly this form. */
+/**
+ * Writes a `.git/config` with the allowed settings. Nodes of earlier releases take it only in
+ * exactly this form.
+ */
 export function writeGitConfig(settings: readonly GitSetting[]): string {
   const kept = allowedValues(settings).set('core.bare', ['false']);
   if (kept.get('core.repositoryformatversion')?.[0] !== '1')
@@ -98,7 +110,10 @@ export function writeGitConfig(settings: readonly GitSetting[]): string {
 const quoted = (text: string): string =>
   `"${text.replaceAll(/[\\"]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\t', '\\t')}"`;
 
-/** Keeps only allowed settings. `sanitiseGitConfig(text) === text` shows that a file may be written as it is. */
+/**
+ * Keeps only allowed settings. `sanitiseGitConfig(text) === text` shows that a file may be written
+ * as it is.
+ */
 export const sanitiseGitConfig = (text: string): string => writeGitConfig(parseGitConfig(text));
 
 /** Parses `git config --list -z`: `key\nvalue\0`, or just `key\0`, which means true. */
@@ -119,12 +134,17 @@ const HEADER = /\[\s*([A-Za-z0-9.-]+)(?:\s+"((?:[^"\\\n]|\\.)*)")?\s*\]/.source;
 const ESCAPE = /\\[ntb\\"\n]/.source;
 const VALUE = String.raw`(?:[^"\\\n#;]|${ESCAPE}|"(?:[^"\\\n]|${ESCAPE})*")*`;
 const SETTING = String.raw`([A-Za-z][A-Za-z0-9-]*)[ \t]*(?:=(${VALUE}))?(?=[\n#;]|$)`;
-/** Each match begins where the last one ended, so the matches end where git would refuse the file. */
+/**
+ * Each match begins where the last one ended, so the matches end where git would refuse the file.
+ */
 const PART = new RegExp(`${BLANK_OR_COMMENT}|${HEADER}|${SETTING}`, 'gy');
 const BLANKS_AROUND = /^(?:[ \t]|""|\\\n)+|(?<![ \t])[ \t]+$/g;
 const ESCAPED: Readonly<Record<string, string>> = { n: '\n', t: '\t', b: '\b', '\n': '' };
 
-/** Parses the bytes of a file as in git-config(1) "Syntax", without includes. It stops where git would refuse them. */
+/**
+ * Parses the bytes of a file as in git-config(1) "Syntax", without includes. It stops where git
+ * would refuse them.
+ */
 export function parseGitConfig(bytes: string): GitSetting[] {
   const text = bytes.slice(0, GIT_CONFIG_BYTES_MAX).replace(/^\xef\xbb\xbf/, '');
   const settings: GitSetting[] = [];

@@ -1,10 +1,14 @@
-// How a node reports the files that exist only in a tree there, and that keep it from removing that tree.
+// How a node reports the files that exist only in a tree there, and that keep it from removing that
+// tree.
 import { z } from 'zod';
 import { cliCommand, escapeControls, namesOf, quoteWord } from '../../util/index.ts';
 import { leftThereSchema } from './changes.ts';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 
-/** Since this version of the protocol, nodes prove that a tree holds no only copy before they remove it. */
+/**
+ * Since this version of the protocol, nodes prove that a tree holds no only copy before they remove
+ * it.
+ */
 export const ONLY_COPIES_PROTOCOL = 5;
 export const ONLY_COPY_PATHS_MAX = 20;
 export const TREES_REPORTED_MAX = 16;
@@ -23,7 +27,10 @@ export const onlyCopiesSchema = z.object({
 });
 export type OnlyCopies = z.infer<typeof onlyCopiesSchema>;
 
-/** Names the files and the ways to save them. @param node the name of the node that has the tree */
+/**
+ * Names the files and the ways to save them.
+ * @param node the name of the node that has the tree
+ */
 export function onlyCopiesText(
   { name, root, tree, paths, more }: OnlyCopies,
   node: string,
@@ -37,7 +44,10 @@ export function onlyCopiesText(
   );
 }
 
-/** Names the changes that wait on a project's shelf, which has their only copy, and the way to save them. */
+/**
+ * Names the changes that wait on a project's shelf, which has their only copy, and the way to save
+ * them.
+ */
 export function heldChangesTexts({
   root,
   waiting,

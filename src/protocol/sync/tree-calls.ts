@@ -1,5 +1,6 @@
-// The calls by which an origin works on its tree at an executor during a round. Calls and answers are JSON plus a body
-// of bytes (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
+// The calls by which an origin works on its tree at an executor during a round. Calls and answers
+// are JSON plus a body of bytes (`sync/endpoint/call-frame.ts`). The executor decides nothing, and
+// the origin trusts no answer.
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
 import { agreedUpdateSchema, agreedVersionSchema } from './agreed-update.ts';
@@ -16,14 +17,20 @@ import {
   wantedFilesSchema,
 } from './tree-session.ts';
 
-/** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
+/**
+ * Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for
+ * each file.
+ */
 export const CALL_BYTES_MAX = 128 * MIB;
 /** Limit for the contents that one call or answer carries. */
 export const BODY_BYTES_MAX = 8 * MIB;
 /** A large file is carried in pieces of up to this size. */
 export const PIECE_BYTES = 4 * MIB;
 export const PATHS_PER_CALL_MAX = 4096;
-/** Limits for files sent along with a scan, to save a round trip. Of a larger file, only changed chunks are sent. */
+/**
+ * Limits for files sent along with a scan, to save a round trip. Of a larger file, only changed
+ * chunks are sent.
+ */
 export const AHEAD_BYTES_MAX = 4 * MIB;
 export const AHEAD_FILE_BYTES_MAX = MIB;
 const REPOSITORIES_MAX = 4096;
@@ -39,7 +46,10 @@ const longList = <T extends z.ZodType>(item: T) =>
 const folderPath = z.union([z.literal(''), filePathSchema]);
 const repositories = z.array(folderPath).max(REPOSITORIES_MAX).readonly();
 const chunkSchema = z.object({ hash: contentHashSchema, size: count });
-/** Names a staged file: a temporary file in the endpoint's private folder, in which content is assembled. */
+/**
+ * Names a staged file: a temporary file in the endpoint's private folder, in which content is
+ * assembled.
+ */
 const stagedName = z.string().regex(/^[0-9a-z-]{1,64}$/);
 
 const pieceSchema = z.object({ path: filePathSchema, offset: count, size: count });
@@ -52,7 +62,10 @@ const placingSchema = z.object({
   seen: entrySchema.optional(),
   /** Absent: the path is deleted. */
   entry: entrySchema.optional(),
-  /** How many bytes of the body hold the content, or a staged file's name. Absent if the file or a hard link has it. */
+  /**
+   * How many bytes of the body hold the content, or a staged file's name. Absent if the file or a
+   * hard link has it.
+   */
   content: z.union([count, stagedName]).optional(),
   /** The staged file has parts that the sender has not seen, so its hash has to be checked. */
   isUnchecked: z.literal(true).optional(),
@@ -60,16 +73,28 @@ const placingSchema = z.object({
   appends: z.literal(true).optional(),
 });
 export type Placing = z.infer<typeof placingSchema>;
-/** How a placing ended: true if done, false if the path had changed since the scan, else the system's error code. */
+/**
+ * How a placing ended: true if done, false if the path had changed since the scan, else the
+ * system's error code.
+ */
 export type Placed = boolean | string;
 
-/** A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones mean `doubt`. */
+/**
+ * A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones
+ * mean `doubt`.
+ */
 export const RECEIPT = { placed: 'y', unplaced: 'n', doubt: '?' } as const;
 
-/** A round's "count" is its number plus random digits, which differ if a restore from a backup repeats the number. */
+/**
+ * A round's "count" is its number plus random digits, which differ if a restore from a backup
+ * repeats the number.
+ */
 export const roundCountSchema = z.string().regex(/^\d{12}-[0-9a-f]{8}$/);
 const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCountSchema });
-/** The last round count that the tree confirmed to the origin, and the count that the tree shall store now. */
+/**
+ * The last round count that the tree confirmed to the origin, and the count that the tree shall
+ * store now.
+ */
 export type RoundCounts = z.infer<typeof countsSchema>;
 
 const toHashSchema = z.object({
@@ -78,12 +103,18 @@ const toHashSchema = z.object({
   timeUs: count,
   prefixBytes: count,
 });
-/** A file to hash, as scanned. Its first `prefixBytes` get a hash of their own, which shows whether it only grew. */
+/**
+ * A file to hash, as scanned. Its first `prefixBytes` get a hash of their own, which shows whether
+ * it only grew.
+ */
 export type FileToHash = z.infer<typeof toHashSchema>;
 const hashedSchema = z.object({
   hash: contentHashSchema,
   prefixHash: contentHashSchema,
-  /** False if the file has changed since the scan. The hash then covers only the size that was scanned. */
+  /**
+   * False if the file has changed since the scan. The hash then covers only the size that was
+   * scanned.
+   */
   isSteady: z.boolean(),
 });
 export type Hashed = z.infer<typeof hashedSchema>;
@@ -91,13 +122,22 @@ export type Hashed = z.infer<typeof hashedSchema>;
 const uvRecordSchema = z.object({
   path: filePathSchema,
   text: z.string(),
-  /** The folder or archive from which the package was built, and its times at the origin, as uv writes them. */
+  /**
+   * The folder or archive from which the package was built, and its times at the origin, as uv
+   * writes them.
+   */
   source: folderPath,
   times: shortList(z.string()),
-  /** Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm wrote the file. */
+  /**
+   * Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm
+   * wrote the file.
+   */
   ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
 });
-/** A file in which uv or pnpm notes an install, to be fitted to the tree (`sync/endpoint/install-records.ts`). */
+/**
+ * A file in which uv or pnpm notes an install, to be fitted to the tree
+ * (`sync/endpoint/install-records.ts`).
+ */
 export type UvRecord = z.infer<typeof uvRecordSchema>;
 
 /** The part of a `look` that decides which paths a scan lists. */
@@ -105,24 +145,41 @@ export const scanRequestSchema = z.object({
   rules: treeRulesSchema,
   outputs: outputGlobsSchema,
   prepared: shortList(anyPath),
-  /** Folders of dependencies with these names travel, except the `prepared` paths, which the executor installs. */
+  /**
+   * Folders of dependencies with these names travel, except the `prepared` paths, which the
+   * executor installs.
+   */
   installed: shortList(anyPath).optional(),
 });
 
-/** The calls by their names on the wire: `look` scans the tree, and `writing` asks which files are open for writing. */
+/**
+ * The calls by their names on the wire: `look` scans the tree, and `writing` asks which files are
+ * open for writing.
+ */
 export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('look'),
     ...scanRequestSchema.shape,
-    /** Folders for which the origin wants fingerprints of git's state, besides those that the scan finds. */
+    /**
+     * Folders for which the origin wants fingerprints of git's state, besides those that the scan
+     * finds.
+     */
     repositories,
-    /** Trust in the file watcher: none (`thorough`), if it reports at once (`watched`), even if late (`hinted`). */
+    /**
+     * Trust in the file watcher: none (`thorough`), if it reports at once (`watched`), even if late
+     * (`hinted`).
+     */
     depth: z.enum(['thorough', 'watched', 'hinted']),
-    /** The version of the tree's list that the origin has, so that a difference suffices as the answer. */
+    /**
+     * The version of the tree's list that the origin has, so that a difference suffices as the
+     * answer.
+     */
     version: z.string().max(64).nullable(),
     /** The `Scan.identity` of the tree with which the origin has an agreed state. */
     identity: z.string().max(256).nullable(),
-    /** Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks. */
+    /**
+     * Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks.
+     */
     counts: countsSchema.optional(),
     open: shortList(stagedName).optional(),
     /** Since version 4: the answer may bring these files. */
@@ -134,7 +191,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({ op: z.literal('writing'), paths: longList(filePathSchema) }),
   z.object({ op: z.literal('read'), pieces: shortList(pieceSchema) }),
   z.object({ op: z.literal('chunks'), path: filePathSchema }),
-  /** Appends to a staged file. Each part is a number of bytes of the body, or a piece of a file in the tree. */
+  /**
+   * Appends to a staged file. Each part is a number of bytes of the body, or a piece of a file in
+   * the tree.
+   */
   z.object({
     op: z.literal('stage'),
     name: stagedName,
@@ -143,7 +203,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   }),
   /** Asks for the size of a staged file, so that a transfer that was cut off can resume. */
   z.object({ op: z.literal('staged'), name: stagedName }),
-  /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
+  /**
+   * Counts the files written since `sinceMs` at and below each of these paths, which scans leave
+   * out.
+   */
   z.object({ op: z.literal('written'), paths: shortList(filePathSchema), sinceMs: count }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: longList(filePathSchema) }),
@@ -160,12 +223,18 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })),
   }),
   z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
-  /** Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the tree. */
+  /**
+   * Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the
+   * tree.
+   */
   z.object({
     op: z.literal('finish'),
     isSettled: z.boolean(),
     repositories,
-    /** Before version 5, with `isSettled`: the tree may have the only copy of some products, so it must stay. */
+    /**
+     * Before version 5, with `isSettled`: the tree may have the only copy of some products, so it
+     * must stay.
+     */
     holdsOnlyCopies: z.boolean().optional(),
     /** Since version 5: what has changed in the agreed state, for the tree's own record of it. */
     agreed: agreedUpdateSchema.optional(),
@@ -173,9 +242,14 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   /** Since version 5. Walks the tree afresh, for `workspaces check`. */
   z.object({
     op: z.literal('audit'),
-    /** Only these paths are wanted, and the files among them are hashed. Null: all paths, without hashes. */
+    /**
+     * Only these paths are wanted, and the files among them are hashed. Null: all paths, without
+     * hashes.
+     */
     paths: longList(anyPath).nullable(),
-    /** Later scans shall believe these hashes, and the next one shall not trust the file watcher. */
+    /**
+     * Later scans shall believe these hashes, and the next one shall not trust the file watcher.
+     */
     corrects: z.boolean(),
   }),
   z.object({ op: z.literal('git'), args: z.unknown() }),
@@ -189,7 +263,10 @@ export const addressedCallSchema = z.object({
   call: treeCallSchema,
 });
 
-/** The files sent along with a scan, with their sizes, and (`closed`) files that nobody has open for writing. */
+/**
+ * The files sent along with a scan, with their sizes, and (`closed`) files that nobody has open for
+ * writing.
+ */
 const filesAheadSchema = z.object({
   files: shortList(z.tuple([filePathSchema, count])),
   closed: shortList(filePathSchema),
@@ -200,13 +277,19 @@ export const TREE_ANSWERS = {
   look: z.object({
     identity: z.string().max(256),
     version: z.string().max(64),
-    /** False: `entries` is the difference from the list that the origin has, with null for what is gone. */
+    /**
+     * False: `entries` is the difference from the list that the origin has, with null for what is
+     * gone.
+     */
     isWhole: z.boolean(),
     entries: longList(z.tuple([filePathSchema, entrySchema.nullable()])),
     /** The paths that the scan left out, and why. Null: as in the list that the origin has. */
     out: longList(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),
     repositories,
-    /** `foldsNames`: the disk ignores the case of names. `marks`: a fingerprint of each git repository's state. */
+    /**
+     * `foldsNames`: the disk ignores the case of names. `marks`: a fingerprint of each git
+     * repository's state.
+     */
     foldsNames: z.boolean(),
     marks: gitFingerprintsSchema,
     /** False if git's state changed during the scan. */
@@ -216,15 +299,23 @@ export const TREE_ANSWERS = {
     running: shortList(jobIdSchema),
     /** A job has run in the tree, and no round has brought all of its changes home since. */
     isUnsettled: z.boolean(),
-    /** The paths changed since the tree was last settled. Empty if the origin has an agreed state with the tree. */
+    /**
+     * The paths changed since the tree was last settled. Empty if the origin has an agreed state
+     * with the tree.
+     */
     newer: longList(filePathSchema),
     /** Since version 4: the tree's count of rounds, and a receipt for each call that is `open`. */
     count: roundCountSchema.nullable().optional(),
     receipts: shortList(z.string().max(PATHS_PER_CALL_MAX)).optional(),
     ahead: filesAheadSchema.optional(),
-    /** Since version 5: the version of the tree's record of what was agreed; null if it has none. */
+    /**
+     * Since version 5: the version of the tree's record of what was agreed; null if it has none.
+     */
     agreedVersion: agreedVersionSchema.nullable().optional(),
-    /** Only in a scan sent at a job's end: a hash of the request that it answers, see `TreeList.requestHashOf`. */
+    /**
+     * Only in a scan sent at a job's end: a hash of the request that it answers, see
+     * `TreeList.requestHashOf`.
+     */
     question: contentHashSchema.optional(),
   }),
   count: roundCountSchema.nullable(),
@@ -235,7 +326,9 @@ export const TREE_ANSWERS = {
   chunks: z.array(chunkSchema).max(CHUNKS_PER_FILE_MAX).readonly(),
   stage: z.boolean(),
   staged: count,
-  /** `isPartial`, since version 5: the path has too many files below it, and not all were looked at. */
+  /**
+   * `isPartial`, since version 5: the path has too many files below it, and not all were looked at.
+   */
   written: shortList(
     z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() }),
   ),

@@ -1,4 +1,5 @@
-// Validates the paths that other nodes send, and has the helpers for such paths. Only this file makes a TreePath.
+// Validates the paths that other nodes send, and has the helpers for such paths. Only this file
+// makes a TreePath.
 import { err, escapeControls, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
 
@@ -6,21 +7,35 @@ const SHOWN_BYTES_MAX = 200;
 const NUL_OR_NO_BYTE = /[\0\u0100-\uffff]/;
 /** Code points that HFS+ ignores when it compares names (CVE-2014-9390). */
 const INVISIBLE = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/g;
-/** Names that NTFS takes for `.git`: its short name, names with dots or spaces at the end, streams. */
+/**
+ * Names that NTFS takes for `.git`: its short name, names with dots or spaces at the end, streams.
+ */
 const GIT_ALIAS = /^(?:\.git|git~1)[. ]*(?::.*)?$/;
-/** Only such names can be taken for `.git`: they begin with g or .g, or have the first byte of an INVISIBLE. */
+/**
+ * Only such names can be taken for `.git`: they begin with g or .g, or have the first byte of an
+ * INVISIBLE.
+ */
 const MAY_BE_GIT = /^\.?[gG]|[\xe2\xef]/;
-/** Only a path that matches this can have a faulty part: one that is empty, `.`, `..`, MAY_BE_GIT or NUL_OR_NO_BYTE. */
+/**
+ * Only a path that matches this can have a faulty part: one that is empty, `.`, `..`, MAY_BE_GIT or
+ * NUL_OR_NO_BYTE.
+ */
 const MAY_HAVE_FAULTY_PART = /(?:^|\/)(?:\.{0,2}(?:\/|$)|\.?[gG])|[\0\xe2\xef\u0100-\uffff]/;
 
-/** Files directly in `.git` that are sent: HEAD, MERGE_HEAD, ORIG_HEAD, FETCH_HEAD, AUTO_MERGE, MERGE_MSG … */
+/**
+ * Files directly in `.git` that are sent: HEAD, MERGE_HEAD, ORIG_HEAD, FETCH_HEAD, AUTO_MERGE,
+ * MERGE_MSG …
+ */
 const GIT_FILE = /^(?:[A-Z]+(?:_[A-Z]+)*|packed-refs|shallow|index|config)$/;
 const GIT_INFO = /^info\/(?:exclude|attributes|sparse-checkout|grafts)$/;
 const GIT_OBJECT =
   /^objects\/(?:[0-9a-f]{2}\/(?:[0-9a-f]{38}|[0-9a-f]{62})|pack\/(?:pack-[0-9a-f]+\.[a-z]+|multi-pack-index(?:-[0-9a-f]+\.[a-z]+)?)|info\/(?:packs|commit-graph|commit-graphs\/[a-z0-9.-]+))$/;
 /** No part begins with a dot (git-check-ref-format), and none is a lock. */
 const GIT_REF = /^(?:refs|reftable)(?:\/(?!\.)(?![^/]*\.lock(?:\/|$))[^/]+)+$/;
-/** Git lists all stashes but the newest only in this reflog. Nodes of the first release refuse this path. */
+/**
+ * Git lists all stashes but the newest only in this reflog. Nodes of the first release refuse this
+ * path.
+ */
 export const STASH_LOG = 'logs/refs/stash';
 /** Folders that `git init` makes. They are sent even if they are empty, because git needs them. */
 const GIT_FOLDER =
@@ -32,10 +47,16 @@ const PROTECTED = new Set(
     ' ',
   ),
 );
-/** Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their folder. */
+/**
+ * Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their
+ * folder.
+ */
 const PROTECTED_PATH =
   /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\.[^/]+)?|\/conf\.d\/[^/]+)?\.toml$/;
-/** Also protected, but formatters and the like edit these: a command that names such a file may change it. */
+/**
+ * Also protected, but formatters and the like edit these: a command that names such a file may
+ * change it.
+ */
 const PROTECTED_UNLESS_NAMED =
   /^(?:\.(?:cursor|cursorrules|devcontainer|zed|gemini|codex|opencode|lefthook|pre-commit-config\.yaml)|(?:claude|agents|gemini)(?:\.local|\.override)?\.md|\.?lefthook(?:-local)?\.(?:ya?ml|toml|jsonc?))$/;
 
@@ -45,16 +66,24 @@ const parsed = (bytes: string, problem: string | null): Result<TreePath, string>
 export const parseTreePath = (bytes: string): Result<TreePath, string> =>
   parsed(bytes, treePathProblem(bytes));
 
-/** Parses a path that a job changed. Below `.git` all names are allowed, because `isProtected` holds them back. */
+/**
+ * Parses a path that a job changed. Below `.git` all names are allowed, because `isProtected` holds
+ * them back.
+ */
 export const parseChangedPath = (bytes: string): Result<TreePath, string> =>
   parsed(bytes, partsProblem(bytes));
 
-/** What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file. */
+/**
+ * What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file.
+ */
 export function filePathProblem(bytes: string): string | null {
   return partsProblem(bytes) ?? (insideGit(bytes) === null ? null : 'lies in .git');
 }
 
-/** Like `filePathProblem`, but allows those files of `.git` that nodes of protocols 1 and 2 send as files. */
+/**
+ * Like `filePathProblem`, but allows those files of `.git` that nodes of protocols 1 and 2 send as
+ * files.
+ */
 export function treePathProblem(bytes: string): string | null {
   const plain = partsProblem(bytes);
   if (plain !== null) return plain;
@@ -73,7 +102,10 @@ export function kindProblem(path: string, kind: 'file' | 'link' | 'folder'): str
 
 const NONE_NAMED: ReadonlySet<string> = new Set();
 
-/** Whether a change to a path is held for `meshwork apply`. Files like AGENTS.md pass if the command names them. */
+/**
+ * Whether a change to a path is held for `meshwork apply`. Files like AGENTS.md pass if the command
+ * names them.
+ */
 export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean {
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;
@@ -83,7 +115,10 @@ export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean 
   return parts.some((part) => PROTECTED_UNLESS_NAMED.test(part)) && !isWithin(path, namedByCommand);
 }
 
-/** Paths with the same result are one file if case is ignored or names are normalised (APFS, HFS+, ext4 casefold). */
+/**
+ * Paths with the same result are one file if case is ignored or names are normalised (APFS, HFS+,
+ * ext4 casefold).
+ */
 export function foldedPath(path: string): string {
   if (/^[\0-\x7f]*$/.test(path)) return path.toLowerCase();
   if (!isUtf8(path)) return `\0${path}`;
@@ -98,7 +133,10 @@ const isValidTarget = (target: string): boolean =>
 export const isAbsoluteLink = (target: string): boolean =>
   target.startsWith('/') && isValidTarget(target);
 
-/** Whether a link's text is relative and stays below the root. That suffices, as nothing is written through links. */
+/**
+ * Whether a link's text is relative and stays below the root. That suffices, as nothing is written
+ * through links.
+ */
 export function isPortableLink(path: TreePath, target: string): boolean {
   if (target === '' || target.startsWith('/') || !isValidTarget(target)) return false;
   let depth = path.split('/').length - 1;
@@ -152,7 +190,10 @@ const isSentInGit = (inside: string): boolean =>
 
 export const isStashLog = (path: string): boolean => insideGit(path) === STASH_LOG;
 
-/** A path, which has one character per byte, as text for messages: escaped, and cut after SHOWN_BYTES_MAX bytes. */
+/**
+ * A path, which has one character per byte, as text for messages: escaped, and cut after
+ * SHOWN_BYTES_MAX bytes.
+ */
 export function shownPath(bytes: string): string {
   const text = escapeControls(textOfBytes(bytes.slice(0, SHOWN_BYTES_MAX)));
   return bytes.length > SHOWN_BYTES_MAX ? `${text}…` : text;

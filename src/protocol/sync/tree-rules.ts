@@ -19,23 +19,35 @@ const patterns = z
   .refine((all) => charsOf(all) <= RULES_CHARS_MAX, { message: 'is too long' });
 
 /**
- * What an executor needs, besides the ignore files in its tree, to scan that tree by the same rules as the origin scans
- * the project. Paths and patterns are bytes.
+ * What an executor needs, besides the ignore files in its tree, to scan that tree by the same rules
+ * as the origin scans the project. Paths and patterns are bytes.
  */
 export const treeRulesSchema = z.object({
   /** The folders that belong to the project. Mostly that is '', the root. */
   parts: z.array(z.object({ folder: path, kind: z.enum(['git', 'plain']) })).max(PARTS_MAX),
   /** `[ship] git` of the project's settings: whether its git repositories travel, too. */
   git: z.boolean(),
-  /** What is sent despite other rules: `--include` and `[ship] include`, and in `asIs` those of `[ship] ignored`. */
+  /**
+   * What is sent despite other rules: `--include` and `[ship] include`, and in `asIs` those of
+   * `[ship] ignored`.
+   */
   include: patterns,
   asIs: patterns,
-  /** Replaces `asIs` if the executor has another platform. Ignored files that it matches are then not sent. */
+  /**
+   * Replaces `asIs` if the executor has another platform. Ignored files that it matches are then
+   * not sent.
+   */
   ofThisPlatform: patterns.optional(),
-  /** What is left out. `typedExclude` repeats the patterns of `--exclude`, so that a scan can name that reason. */
+  /**
+   * What is left out. `typedExclude` repeats the patterns of `--exclude`, so that a scan can name
+   * that reason.
+   */
   exclude: patterns,
   typedExclude: patterns,
-  /** Each repository has its own rules. `excludes` adds to its .gitignore files; `foldsCase` is core.ignoreCase. */
+  /**
+   * Each repository has its own rules. `excludes` adds to its .gitignore files; `foldsCase` is
+   * core.ignoreCase.
+   */
   repositories: z
     .array(z.object({ folder: path, excludes: z.string(), foldsCase: z.boolean() }))
     .max(RULE_REPOSITORIES_MAX)
@@ -46,7 +58,10 @@ export const treeRulesSchema = z.object({
   tracked: paths,
   /** The secrets that the user decided to send. A folder ends with a slash. */
   sent: paths,
-  /** Only caches that validate their entries, like `__pycache__`, are left out. Before protocol 4, all caches were. */
+  /**
+   * Only caches that validate their entries, like `__pycache__`, are left out. Before protocol 4,
+   * all caches were.
+   */
   sendsCaches: z.literal(true).optional(),
 });
 export type TreeRules = z.infer<typeof treeRulesSchema>;

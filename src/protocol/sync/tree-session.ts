@@ -11,8 +11,8 @@ import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
 
 /**
- * Messages by which a job gets a tree (`ws`: workspace) at its executor. Files travel by calls of `tree-calls.ts`.
- * ```
+ * Messages by which a job gets a tree (`ws`: workspace) at its executor. Files travel by calls of
+ * `tree-calls.ts`. ```
  * origin                                executor
  *   ws.tree (lease, project)           →   a tree is taken
  *   ← ws.taken
@@ -20,8 +20,8 @@ import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
  *   ← ws.ready (or ws.failed)              dependencies are prepared
  *   job.start …
  * ```
- * Nodes that speak version 1 or 2 of the protocol carry files for each job, as frames of `workspace-frame.ts`:
- * ```
+ * Nodes that speak version 1 or 2 of the protocol carry files for each job, as frames of
+ * `workspace-frame.ts`: ```
  * origin                                executor
  *   ws.open (lease, project, manifest) →   a slot's folder is taken
  *   ← ws.base (what it has)
@@ -41,11 +41,17 @@ export const PREPARE_INPUTS_MAX = 256;
 export const RULE_FILES_MAX = 256;
 /** Limit for all ignore rules of a project together, because one control message holds them. */
 export const RULES_CHARS_MAX = 256 * 1024;
-/** Size of a pack of `object-pack.ts`, also decompressed: about 1 MiB, or one object of up to 2 MiB with its head. */
+/**
+ * Size of a pack of `object-pack.ts`, also decompressed: about 1 MiB, or one object of up to 2 MiB
+ * with its head.
+ */
 export const PACK_BYTES_MAX = 2 * 1024 * 1024 + 64 * 1024;
 /** Size of a manifest, compressed, as one frame. Other limits keep manifests far below this. */
 export const MANIFEST_BYTES_MAX = 128 * 1024 * 1024;
-/** Limit for the list of ignored folders that are too large to be sent. Beyond it, the smallest are not listed. */
+/**
+ * Limit for the list of ignored folders that are too large to be sent. Beyond it, the smallest are
+ * not listed.
+ */
 export const IGNORED_APART_MAX = 256;
 const PARTS_MAX = 16;
 const WANT_CHARS_MAX = 512 * 1024;
@@ -55,13 +61,19 @@ const count = z.int().nonnegative();
 /** One character per byte, see TreePath; '' is the root. */
 const treePath = z.string().max(TREE_PATH_BYTES_MAX);
 
-/** Patterns as in .gitignore(5), one character per byte, which apply besides the .gitignore files in the tree. */
+/**
+ * Patterns as in .gitignore(5), one character per byte, which apply besides the .gitignore files in
+ * the tree.
+ */
 export const ignoreRulesSchema = z
   .array(
     z.object({
       folder: treePath,
       text: z.string().max(RULES_CHARS_MAX),
-      /** `exclude`: git's other settings for `folder`, weaker than its .gitignore. `project`: meshwork's, which win. */
+      /**
+       * `exclude`: git's other settings for `folder`, weaker than its .gitignore. `project`:
+       * meshwork's, which win.
+       */
       source: z.enum(['exclude', 'project']),
     }),
   )
@@ -71,12 +83,20 @@ export const ignoreRulesSchema = z
   });
 export type IgnoreRules = z.infer<typeof ignoreRulesSchema>;
 
-/** A package or other entry in a folder of dependencies such as `node_modules`. Texts have one character per byte. */
+/**
+ * A package or other entry in a folder of dependencies such as `node_modules`. Texts have one
+ * character per byte.
+ */
 const installedPackageSchema = z.object({
   name: treePath,
-  /** `generated`: a folder or file that is no package. `link`: it stands for a folder, as after `npm link`. */
+  /**
+   * `generated`: a folder or file that is no package. `link`: it stands for a folder, as after
+   * `npm link`.
+   */
   kind: z.enum(['generated', 'link']).optional(),
-  /** For a link: where it leads from the lockfile's folder, or '' if that is outside of the project. */
+  /**
+   * For a link: where it leads from the lockfile's folder, or '' if that is outside of the project.
+   */
   version: z.string(),
   /** The hash of the package's files, except machine code; '' if they are not compared. */
   hash: z.string(),
@@ -84,14 +104,20 @@ const installedPackageSchema = z.object({
   is_native: z.boolean().optional(),
   /** The package is installed only on some platforms. */
   is_optional: z.boolean().optional(),
-  /** What the package manager's settings on that machine do with the package's install script, if it has one. */
+  /**
+   * What the package manager's settings on that machine do with the package's install script, if it
+   * has one.
+   */
   script: z.enum(['runs', 'is skipped', 'unknown']).optional(),
   /** How many files it has, if it is generated or has an install script. */
   files: count.optional(),
 });
 export type InstalledPackage = z.infer<typeof installedPackageSchema>;
 
-/** A command that makes what is ignored and not sent, such as `npm ci`. It runs in `folder` when its inputs changed. */
+/**
+ * A command that makes what is ignored and not sent, such as `npm ci`. It runs in `folder` when its
+ * inputs changed.
+ */
 export const prepareStepSchema = z.object({
   folder: treePath,
   run: z.string().min(1).max(8192),
@@ -99,7 +125,10 @@ export const prepareStepSchema = z.object({
   tool: z.string().max(255),
   /** Files whose content matters, relative to the root. */
   inputs: z.array(treePath).max(PREPARE_INPUTS_MAX),
-  /** What the command makes (`node_modules`), relative to the root. If it is missing, the command must run. */
+  /**
+   * What the command makes (`node_modules`), relative to the root. If it is missing, the command
+   * must run.
+   */
   makes: z.array(treePath).max(PREPARE_INPUTS_MAX),
 });
 const comparedStepSchema = prepareStepSchema.extend({
@@ -133,7 +162,10 @@ const WS_FAILURES = [
 ] as const;
 export type WsFailure = (typeof WS_FAILURES)[number];
 
-/** The tree that all commands of a project share at an executor. Private trees are numbered from 2 on. */
+/**
+ * The tree that all commands of a project share at an executor. Private trees are numbered from 2
+ * on.
+ */
 export const SHARED_TREE = '1';
 export const treeNameSchema = z.string().regex(/^[1-9]\d{0,3}$/);
 
@@ -142,21 +174,34 @@ const treeRequestSchema = z.object({
   ...attemptShape,
   lease: leaseIdSchema,
   project: projectKeySchema,
-  /** The same for all work trees of one repository, so that a new one gets dependencies from another one's tree. */
+  /**
+   * The same for all work trees of one repository, so that a new one gets dependencies from another
+   * one's tree.
+   */
   repository: projectKeySchema.optional(),
   /** The name of the project's folder, for people and for the tree there. */
   label: z.string().min(1).max(255),
-  /** The project's path at its origin. Commands see the tree at this path, if the executor's system allows that. */
+  /**
+   * The project's path at its origin. Commands see the tree at this path, if the executor's system
+   * allows that.
+   */
   root: z.string().max(PATH_CHARS_MAX),
   folder: treePath,
-  /** The job's directory as the submitter's shell names it: absolute, maybe through symbolic links. */
+  /**
+   * The job's directory as the submitter's shell names it: absolute, maybe through symbolic links.
+   */
   typed: z.string().max(PATH_CHARS_MAX).optional(),
-  /** Folders that are shown at their own paths, the job's one first. If absent, the root is shown. */
+  /**
+   * Folders that are shown at their own paths, the job's one first. If absent, the root is shown.
+   */
   parts: z.array(treePath).min(1).max(PARTS_MAX).optional(),
   /** For people: a file which shows that a build tree works only if the project lies at `root`. */
   build_tree: z.string().max(PATH_CHARS_MAX).optional(),
   prepare: z.array(prepareStepSchema).max(PREPARE_STEPS_MAX),
-  /** Build folders that are missing here, too, and that may be copied from another work tree of the repository. */
+  /**
+   * Build folders that are missing here, too, and that may be copied from another work tree of the
+   * repository.
+   */
   builds: z.array(treePath).max(PREPARE_STEPS_MAX).optional(),
   /** The job's variables, for preparation, which runs before `job.start`. */
   env: envSchema,
@@ -169,14 +214,19 @@ export type TreeRequest = z.infer<typeof treeRequestSchema>;
 const viewNeedsSchema = z.object({
   /** The command runs a container tool. */
   containers: z.boolean().optional(),
-  /** The command runs a program that fails in a view. `is_certain` is false if only a makefile or script says so. */
+  /**
+   * The command runs a program that fails in a view. `is_certain` is false if only a makefile or
+   * script says so.
+   */
   without_view: z
     .object({ program: z.string().regex(/^[\w-]{1,64}$/), is_certain: z.boolean() })
     .optional(),
 });
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
 
-/** Which changed files the executor may send along with a scan. `portable` is all but build folders. */
+/**
+ * Which changed files the executor may send along with a scan. `portable` is all but build folders.
+ */
 export const wantedFilesSchema = z.enum(['sources', 'portable', 'all']);
 export type WantedFiles = z.infer<typeof wantedFilesSchema>;
 export const outputGlobsSchema = z
@@ -184,7 +234,10 @@ export const outputGlobsSchema = z
   .max(OUTPUT_GLOBS_MAX)
   .readonly();
 const callNumber = z.int().min(1).max(0xffff_ffff);
-/** When the command has ended, the executor repeats its last scan (`look`) with these values, as answer to `call`. */
+/**
+ * When the command has ended, the executor repeats its last scan (`look`) with these values, as
+ * answer to `call`.
+ */
 const finalScanSchema = z.object({
   call: callNumber,
   outputs: outputGlobsSchema,
@@ -198,33 +251,58 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     t: z.literal('ws.tree'),
     ...treeRequestSchema.shape,
     is_private: z.boolean(),
-    /** The submitter's home. A project below it is also shown at the matching path below the executor's home. */
+    /**
+     * The submitter's home. A project below it is also shown at the matching path below the
+     * executor's home.
+     */
     home: z.string().max(PATH_CHARS_MAX).optional(),
-    /** The project is compiled to machine code, so a tree at another place keeps a build of its own. */
+    /**
+     * The project is compiled to machine code, so a tree at another place keeps a build of its own.
+     */
     compiles: z.boolean().optional(),
     ...viewNeedsSchema.shape,
     /** The interpreters that the project's virtual environments run on. */
     programs: z.array(z.string().max(PATH_CHARS_MAX)).max(PREPARE_STEPS_MAX).optional(),
   }),
-  /** Executor → origin: the tree in which the job will run, and whether commands see it at the project's real path. */
+  /**
+   * Executor → origin: the tree in which the job will run, and whether commands see it at the
+   * project's real path.
+   */
   attemptMessage('ws.taken', {
     tree: treeNameSchema,
     is_own_path: z.boolean(),
-    /** For each of the requested `programs` that the executor has: its file name after resolving symlinks. */
+    /**
+     * For each of the requested `programs` that the executor has: its file name after resolving
+     * symlinks.
+     */
     programs: z.record(z.string(), z.string()).optional(),
-    /** Since version 4: the `cwd` that `ws.ready` is going to have, without notices, if nothing has to be prepared. */
+    /**
+     * Since version 4: the `cwd` that `ws.ready` is going to have, without notices, if nothing has
+     * to be prepared.
+     */
     cwd: z.string().max(PATH_CHARS_MAX).optional(),
   }),
-  /** Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, given what was sent. */
+  /**
+   * Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, given
+   * what was sent.
+   */
   attemptMessage('ws.filled', {
     prepare: z.array(comparedStepSchema).max(PREPARE_STEPS_MAX).optional(),
-    /** Since version 4. The tree is filled only after this call, which travels on the other socket. */
+    /**
+     * Since version 4. The tree is filled only after this call, which travels on the other socket.
+     */
     after_call: callNumber.optional(),
-    /** Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits for the tree. */
+    /**
+     * Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits for the
+     * tree.
+     */
     starts_in: z.string().max(PATH_CHARS_MAX).optional(),
     last_look: finalScanSchema.optional(),
   }),
-  /** Origin → executor: opens the two streams that carry the calls of all rounds on this link, and their answers. */
+  /**
+   * Origin → executor: opens the two streams that carry the calls of all rounds on this link, and
+   * their answers.
+   */
   z.object({ t: z.literal('ws.channel'), up: streamIdSchema, down: streamIdSchema }),
   /** Origin → executor: opens a session for a project, with a lease. */
   z.object({
@@ -239,7 +317,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** Patterns, relative to the root, for ignored products that come back. */
     outputs: outputGlobsSchema.unwrap(),
     clean: z.boolean(),
-    /** Ignored files are sent, too, and come back within these limits, except for `apart`. Absent: they stay. */
+    /**
+     * Ignored files are sent, too, and come back within these limits, except for `apart`. Absent:
+     * they stay.
+     */
     ignored: z
       .object({
         bytes_max: count,
@@ -249,9 +330,15 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
       .optional(),
     up: streamIdSchema,
   }),
-  /** Executor → origin: a known manifest of the project, so that a difference suffices. This release sends null. */
+  /**
+   * Executor → origin: a known manifest of the project, so that a difference suffices. This release
+   * sends null.
+   */
   attemptMessage('ws.base', { base: manifestHashSchema.nullable() }),
-  /** Executor → origin: the objects that it lacks, one bit for each (see `encodeWant`). Empty if it lacks none. */
+  /**
+   * Executor → origin: the objects that it lacks, one bit for each (see `encodeWant`). Empty if it
+   * lacks none.
+   */
   attemptMessage('ws.want', {
     want: z.base64().max(WANT_CHARS_MAX),
     objects: count,
@@ -264,7 +351,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     bytes: count,
     line: z.string().max(200),
   }),
-  /** Executor → origin: all files are in place, and `job.start` may follow. `cwd` is the job's directory there. */
+  /**
+   * Executor → origin: all files are in place, and `job.start` may follow. `cwd` is the job's
+   * directory there.
+   */
   attemptMessage('ws.ready', {
     cwd: z.string().max(PATH_CHARS_MAX),
     notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16),
@@ -272,7 +362,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** A step of the preparation has run, and may have changed sources. */
     has_run: z.boolean().optional(),
   }),
-  /** Executor → origin: the session or a fetch failed. The session is over, and its lease is no longer needed. */
+  /**
+   * Executor → origin: the session or a fetch failed. The session is over, and its lease is no
+   * longer needed.
+   */
   attemptMessage('ws.failed', {
     code: z.enum(WS_FAILURES),
     message: z.string().max(REASON_CHARS_MAX * 8),
@@ -287,16 +380,25 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     stream: streamIdSchema,
     window_bytes: z.int().positive(),
   }),
-  /** Origin → executor: the change pack is on the origin's disk, or not wanted, so it can be deleted. */
+  /**
+   * Origin → executor: the change pack is on the origin's disk, or not wanted, so it can be
+   * deleted.
+   */
   attemptMessage('ws.drop', {}),
-  /** Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes of version 1. */
+  /**
+   * Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes
+   * of version 1.
+   */
   z.object({
     t: z.literal('ws.gone'),
     projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
     /** Also deletes changes of jobs that the origin has not fetched yet. */
     for_good: z.boolean().optional(),
   }),
-  /** Origin → executor, since version 5: a command in this project may follow, so its tree is worth scanning now. */
+  /**
+   * Origin → executor, since version 5: a command in this project may follow, so its tree is worth
+   * scanning now.
+   */
   z.object({ t: z.literal('ws.expect'), project: projectKeySchema }),
 ]);
 export type TreeMessage = z.infer<typeof treeMessageSchema>;

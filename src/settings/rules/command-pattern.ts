@@ -1,23 +1,34 @@
-// Patterns such as `git push`, by which settings name commands, and how a command's words are matched against them.
+// Patterns such as `git push`, by which settings name commands, and how a command's words are
+// matched against them.
 import { err, ok, type Result } from '../../util/index.ts';
 
-/** `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is unknown. */
+/**
+ * `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is
+ * unknown.
+ */
 export type CommandClass = 'bound' | 'heavy' | 'other' | 'light';
 
-/** One word of a command. It is `dynamic` if a shell would still change it, as it does with `$X` and `*.c`. */
+/**
+ * One word of a command. It is `dynamic` if a shell would still change it, as it does with `$X` and
+ * `*.c`.
+ */
 export interface CommandArg {
   readonly text: string;
   readonly dynamic: boolean;
   /** The word as it was typed, if it names a program by a variable: `$CC`. */
   readonly written?: string;
-  /** The word's possible expansions, if a shell reads it. NUL and a sign stand for a part that the shell fills in. */
+  /**
+   * The word's possible expansions, if a shell reads it. NUL and a sign stand for a part that the
+   * shell fills in.
+   */
   readonly paths?: readonly string[];
 }
 
 /**
- * A word-prefix pattern such as `git push`, `npm i -g`, `vite`, `git branch $`: the executable's name without a folder,
- * then the command's first operands in order. `publish*` matches by prefix, and `*-flash` by suffix. Words that begin
- * with `-` are options that the command must have among others. A last word `$` means that no operand follows.
+ * A word-prefix pattern such as `git push`, `npm i -g`, `vite`, `git branch $`: the executable's
+ * name without a folder, then the command's first operands in order. `publish*` matches by prefix,
+ * and `*-flash` by suffix. Words that begin with `-` are options that the command must have among
+ * others. A last word `$` means that no operand follows.
  */
 export interface CommandPattern {
   readonly source: string;
@@ -25,7 +36,9 @@ export interface CommandPattern {
   readonly operands: readonly string[];
   readonly options: readonly string[];
   readonly ends: boolean;
-  /** The number of words, one with a `*` counting half. The pattern with the highest weight wins. */
+  /**
+   * The number of words, one with a `*` counting half. The pattern with the highest weight wins.
+   */
   readonly weight: number;
 }
 
@@ -61,12 +74,18 @@ export interface Operands {
   readonly options: ReadonlySet<string>;
 }
 
-/** Makes a table that is safe to index with any word. A plain object would have a value for `constructor`. */
+/**
+ * Makes a table that is safe to index with any word. A plain object would have a value for
+ * `constructor`.
+ */
 export function lookupTable<T>(entries: Readonly<Record<string, T>>): ReadonlyMap<string, T> {
   return new Map(Object.entries(entries));
 }
 
-/** Options before a subcommand that take the next word, by tool, so that `git -C dir push` is seen as `git push`. */
+/**
+ * Options before a subcommand that take the next word, by tool, so that `git -C dir push` is seen
+ * as `git push`.
+ */
 const VALUED_OPTIONS: ReadonlyMap<string, string> = lookupTable({
   git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
   make: '-C --directory -f --file --makefile -I -o -W',
@@ -115,7 +134,10 @@ const RUSTUP_PROXIES = new Set(['cargo', 'rustc', 'rustdoc', 'rustfmt']);
 const valuedOptionsOf = (name: string): ReadonlySet<string> =>
   new Set((VALUED_OPTIONS.get(name) ?? '').split(/\s+/));
 
-/** Index of the next argument from `at` on that is no option and no value of VALUED_OPTIONS. May lie beyond the end. */
+/**
+ * Index of the next argument from `at` on that is no option and no value of VALUED_OPTIONS. May lie
+ * beyond the end.
+ */
 export function nextOperand(name: string, args: readonly CommandArg[], at: number): number {
   const valued = valuedOptionsOf(name);
   let i = at;
@@ -198,7 +220,10 @@ export function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
-/** A program's name in tables: `python3.12` becomes `python`, `aarch64-linux-gnu-gcc` `gcc`, `git.exe` `git`. */
+/**
+ * A program's name in tables: `python3.12` becomes `python`, `aarch64-linux-gnu-gcc` `gcc`,
+ * `git.exe` `git`.
+ */
 export function canonicalName(name: string): string {
   if (!/[\d.-]/.test(name)) return ALIASES.get(name) ?? name;
   const bare = name.replace(/\.(?:exe|cmd|bat)$/i, '');

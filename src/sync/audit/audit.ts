@@ -1,5 +1,6 @@
-// Audits one tree of a project, for `meshwork workspaces check`. What differs is found by fresh walks alone. The engine
-// of rounds is asked only for its reasons, and a difference for which it has none is a fault.
+// Audits one tree of a project, for `meshwork workspaces check`. What differs is found by fresh
+// walks alone. The engine of rounds is asked only for its reasons, and a difference for which it
+// has none is a fault.
 import { err, MeshError, ok, type Result } from '../../util/index.ts';
 import type { DiskState, TreeAudit } from '../../protocol/sync/audit.ts';
 import {
@@ -27,8 +28,8 @@ interface BothDisks {
 }
 
 /**
- * Compares a project with its shared tree on one node. It changes no file. Where a difference has no reason, it corrects
- * what both scanners believe, so that the next round sees the difference.
+ * Compares a project with its shared tree on one node. It changes no file. Where a difference has
+ * no reason, it corrects what both scanners believe, so that the next round sees the difference.
  * @returns null if that node has no such tree; or, as a message, why the tree can't be checked now
  */
 export async function auditTree(
@@ -75,7 +76,8 @@ const NO_JOB_STARTS = {
 
 async function audit(parts: RoundParts): Promise<TreeAudit> {
   const disks = await readBothDisks(parts);
-  // The engine scans after the walks, so it has had the chance to see every change that they have seen.
+  // The engine scans after the walks, so it has had the chance to see every change that they have
+  // seen.
   const { account, privateFiles } = await accountOfRounds(parts);
   const explain = explainerOf(account);
   const differences = differencesOf(disks.here, disks.there, privateFiles);
@@ -117,8 +119,8 @@ function withUpdates(states: DiskStates, asked: readonly string[], found: DiskSt
 }
 
 /**
- * Reads the differences without a reason once more, and lets both scanners learn the truth about them. One that has
- * changed since the walk is no fault: a program is at work on it.
+ * Reads the differences without a reason once more, and lets both scanners learn the truth about
+ * them. One that has changed since the walk is no fault: a program is at work on it.
  */
 async function confirmFaults(
   parts: RoundParts,

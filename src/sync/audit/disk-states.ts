@@ -1,4 +1,5 @@
-// Reads what lies in a project or a tree for an audit, by fresh walks. Both nodes use this for their own side.
+// Reads what lies in a project or a tree for an audit, by fresh walks. Both nodes use this for
+// their own side.
 import { MeshError } from '../../util/index.ts';
 import type { DiskState } from '../../protocol/sync/audit.ts';
 import { FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';

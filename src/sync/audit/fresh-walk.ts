@@ -1,5 +1,5 @@
-// Walks all of a project or a tree as it lies on the disk now. Unlike a scan it knows no ignore rule, cache or file
-// watcher, so what it finds can be held against what rounds believe.
+// Walks all of a project or a tree as it lies on the disk now. Unlike a scan it knows no ignore
+// rule, cache or file watcher, so what it finds can be held against what rounds believe.
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { closingAsync } from '../../platform/descriptors.ts';
@@ -11,19 +11,28 @@ import { freshStat } from '../files/fresh-stat.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { pathIn, TreeFolders } from '../files/tree-folders.ts';
 
-/** What lies at one path. Paths are relative to the root; they and link targets have one character per byte. */
+/**
+ * What lies at one path. Paths are relative to the root; they and link targets have one character
+ * per byte.
+ */
 export type Found = { readonly path: string } & (
   | {
       readonly kind: 'file';
       readonly stat: Stats;
-      /** Reads the file now. @returns the SHA-256 of its content, or null if it is gone or can't be read */
+      /**
+       * Reads the file now.
+       * @returns the SHA-256 of its content, or null if it is gone or can't be read
+       */
       readonly hash: () => Promise<string | null>;
     }
   | { readonly kind: 'link'; readonly stat: Stats; readonly target: string }
   | { readonly kind: 'folder'; readonly stat: Stats }
   /** A FIFO, a socket or a device. */
   | { readonly kind: 'special'; readonly stat: Stats }
-  /** Something lies at or below this path, but the system does not say what. A folder may be found as both. */
+  /**
+   * Something lies at or below this path, but the system does not say what. A folder may be found
+   * as both.
+   */
   | { readonly kind: 'unreadable'; readonly code: string }
 );
 
@@ -33,8 +42,9 @@ export type NextStep = 'go on' | 'skip' | 'stop';
 export type Visit = (found: Found) => NextStep | Promise<NextStep>;
 
 /**
- * Visits every path below `root`, `.git` included, each folder before its contents. It follows no link, and pauses now
- * and then for other work of the thread. What vanishes during the walk is passed over, and so is a missing root.
+ * Visits every path below `root`, `.git` included, each folder before its contents. It follows no
+ * link, and pauses now and then for other work of the thread. What vanishes during the walk is
+ * passed over, and so is a missing root.
  * @throws the system's error if the root can't be opened
  */
 export async function walkAfresh(

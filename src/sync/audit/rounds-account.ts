@@ -1,5 +1,5 @@
-// Asks the engine of rounds what it believes of a project and a tree, and what its next round would carry. This is the
-// only part of an audit that uses the engine's scans and stored state.
+// Asks the engine of rounds what it believes of a project and a tree, and what its next round would
+// carry. This is the only part of an audit that uses the engine's scans and stored state.
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/audit/reasons.ts';
 import { CLONES_MAX, repositoriesOfRound } from '../round/clones.ts';
@@ -11,14 +11,18 @@ interface Account {
   readonly privateFiles: ReadonlySet<string>;
 }
 
-/** Takes the first step of a round and no further one, which is as safe as any interrupted round. @throws RoundError */
+/**
+ * Takes the first step of a round and no further one, which is as safe as any interrupted round.
+ * @throws RoundError
+ */
 export async function accountOfRounds(parts: RoundParts): Promise<Account> {
   const { request, store, pair } = parts;
   const scans = await scanBoth(parts);
   const { here, there } = scans;
   const { identities, isRestored, mayHoldMore } = pair.facts;
   const postponedPaths = new Set(pair.pending.all.keys());
-  // A tree also stays unsettled while a change is postponed, and that must not excuse every other path.
+  // A tree also stays unsettled while a change is postponed, and that must not excuse every other
+  // path.
   const hasUnknownJobs =
     there.running.length > 0 || (there.isUnsettled && postponedPaths.size === 0);
   const scope = scopeOfScans(parts, scans);

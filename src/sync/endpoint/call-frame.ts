@@ -3,7 +3,10 @@ import { KIB, MeshError, messageOf } from '../../util/index.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { zeroBytesIn } from '../files/sparse-files.ts';
 
-/** Encodes a sync call or its answer: `u8 flags | u32 length of the JSON (big endian) | JSON | body`. */
+/**
+ * Encodes a sync call or its answer: `u8 flags | u32 length of the JSON (big endian) | JSON |
+ * body`.
+ */
 
 const HEAD_BYTES = 5;
 /** What follows the head is compressed (RFC 1951). */
@@ -11,7 +14,10 @@ const IS_COMPRESSED = 1;
 /** The link is slow, so the answer is worth compressing. */
 const IS_FAR = 2;
 const COMPRESSED_BYTES_MIN = 4 * KIB;
-/** A frame is compressed only if a fifth of it is zeros, or a sample of this size from its middle shrinks by a fifth. */
+/**
+ * A frame is compressed only if a fifth of it is zeros, or a sample of this size from its middle
+ * shrinks by a fifth.
+ */
 const SAMPLE_BYTES = 16 * KIB;
 const SHRUNK_SHARE_MAX = 0.8;
 export const NO_BYTES = new Uint8Array(0);

@@ -1,6 +1,7 @@
-// All that a round does to the files of one endpoint: hash, read, stage, place and clear. To "stage" is to collect new
-// content in a private folder. A "placing" then writes or deletes one path, if that is still as the scan saw it, and a
-// "receipt" records which placings were done, in case of a crash. "Link" means a symbolic link in this file.
+// All that a round does to the files of one endpoint: hash, read, stage, place and clear. To
+// "stage" is to collect new content in a private folder. A "placing" then writes or deletes one
+// path, if that is still as the scan saw it, and a "receipt" records which placings were done, in
+// case of a crash. "Link" means a symbolic link in this file.
 import { createHash, type Hash } from 'node:crypto';
 import {
   constants,
@@ -45,15 +46,25 @@ import { InPlaceWriter } from './in-place-writer.ts';
 import { countWritten } from './written-files.ts';
 
 const READ_BYTES = MIB;
-/** Checking the time slice costs as much as a system call, so it is done once for this many files. */
+/**
+ * Checking the time slice costs as much as a system call, so it is done once for this many files.
+ */
 const FILES_PER_SLICE_CHECK = 32;
-/** The prefix of staged files that are named after their content. The next round resumes them after an interruption. */
+/**
+ * The prefix of staged files that are named after their content. The next round resumes them after
+ * an interruption.
+ */
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = HOUR_MS;
-/** A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all. */
+/**
+ * A shared read buffer. Every user consumes its bytes before yielding, so one buffer serves all.
+ */
 const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
 
-/** The file operations of a round on one copy of a project. `FolderEndpoint` is local, and `TreeClient` remote. */
+/**
+ * The file operations of a round on one copy of a project. `FolderEndpoint` is local, and
+ * `TreeClient` remote.
+ */
 export interface Endpoint {
   /** Gives null for a file that is gone, shorter than it was, or unreadable. */
   hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]>;
@@ -63,7 +74,10 @@ export interface Endpoint {
   read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
   /** The content-defined chunks of a large file; none if it can't be read. */
   chunks(path: string): Promise<readonly Chunk[]>;
-  /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of local files. False if one is gone. */
+  /**
+   * Writes into a staged file from `offset` on: bytes of `body`, or pieces of local files. False if
+   * one is gone.
+   */
   stage(
     name: string,
     offset: number,
@@ -72,7 +86,10 @@ export interface Endpoint {
   ): Promise<boolean>;
   stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
-  /** Writes or deletes paths. `body` has their contents in order. @param id names the call's receipt */
+  /**
+   * Writes or deletes paths. `body` has their contents in order.
+   * @param id names the call's receipt
+   */
   place(
     placings: readonly Placing[],
     body: Uint8Array,
@@ -99,14 +116,20 @@ export interface OpenFile {
 }
 export type FileOpener = (path: string) => OpenFile | null;
 
-/** The files of a project's folder or of a tree on this machine. Nothing is read or written through a link. */
+/**
+ * The files of a project's folder or of a tree on this machine. Nothing is read or written through
+ * a link.
+ */
 export class FolderEndpoint implements Endpoint {
   readonly receipts: Receipts;
   readonly #options: FolderEndpointOptions;
   readonly #replacedFiles: ReplacedFiles;
   readonly #inPlaceWriter: InPlaceWriter;
   readonly #staging: string;
-  /** Running hashes of staged files that reuse local pieces, so that those can be verified without a second read. */
+  /**
+   * Running hashes of staged files that reuse local pieces, so that those can be verified without a
+   * second read.
+   */
   readonly #sums = new Map<string, { readonly sum: Hash; readonly size: number }>();
   #hasStaging = false;
   #stagedCount = 0;
@@ -126,7 +149,10 @@ export class FolderEndpoint implements Endpoint {
     else this.#hasStaging = true;
   }
 
-  /** The path of the staged file of that name, or of a new one. Staged files are removed by `finish`. */
+  /**
+   * The path of the staged file of that name, or of a new one. Staged files are removed by
+   * `finish`.
+   */
   stagedPath = (name = this.newStagedName()): string => {
     if (!this.#hasStaging) mkdirSync(this.#staging, { recursive: true, mode: 0o700 });
     this.#hasStaging = true;
@@ -375,7 +401,8 @@ export class FolderEndpoint implements Endpoint {
           const { content } = placing;
           const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
           this.receipts.index = placed.length;
-          // The placer itself marks the receipt of a placing with content, just before it changes the project.
+          // The placer itself marks the receipt of a placing with content, just before it changes
+          // the project.
           if (content === undefined) this.receipts.mark('doubt');
           const isDamaged = placing.isUnchecked === true && !(await this.#verifyStaged(placing));
           placed.push(isDamaged ? false : placer.place(placing, bytes));
@@ -392,8 +419,9 @@ export class FolderEndpoint implements Endpoint {
   }
 
   /**
-   * Tidies up after a round, and before the next one in case of an interruption. It waits until the disk's clock has
-   * passed the times of the placed files. @param isWhole the round was completed, so partial transfers can be deleted
+   * Tidies up after a round, and before the next one in case of an interruption. It waits until the
+   * disk's clock has passed the times of the placed files.
+   * @param isWhole the round was completed, so partial transfers can be deleted
    */
   async finish(isWhole = false): Promise<void> {
     this.receipts.complete();
@@ -407,7 +435,10 @@ export class FolderEndpoint implements Endpoint {
       await this.#withFolders((folders) => this.#replacedFiles.cleanUp(folders));
   }
 
-  /** Checks the hash of a staged file with parts that its sender never saw (`isUnchecked`), and removes a wrong one. */
+  /**
+   * Checks the hash of a staged file with parts that its sender never saw (`isUnchecked`), and
+   * removes a wrong one.
+   */
   async #verifyStaged({ content, entry }: Placing): Promise<boolean> {
     const name = String(content);
     const isSound =
@@ -444,7 +475,10 @@ export class FolderEndpoint implements Endpoint {
   }
 }
 
-/** The name under which a large file is staged. @param facts values that identify this content at this path */
+/**
+ * The name under which a large file is staged.
+ * @param facts values that identify this content at this path
+ */
 export const resumableName = (...facts: readonly (string | number | null)[]): string =>
   RESUMABLE + createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 40);
 

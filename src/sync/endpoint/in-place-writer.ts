@@ -19,20 +19,27 @@ import { timeUsOf } from '../scan/disk-facts.ts';
 const BLOCK_BYTES = 256 * KIB;
 const WRITE = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
-/** The journal entry of a write that has begun. `ino`, `size` and `timeUs` are the file's before the write. */
+/**
+ * The journal entry of a write that has begun. `ino`, `size` and `timeUs` are the file's before the
+ * write.
+ */
 interface JournalEntry extends Pick<Stats, 'ino' | 'size'> {
   readonly timeUs: number;
   /** The staged file with the new content from `offset` on. */
   readonly fresh: string;
   readonly offset: number;
-  /** The offsets of the blocks that are overwritten or truncated. The staged file `kept` has them at these offsets. */
+  /**
+   * The offsets of the blocks that are overwritten or truncated. The staged file `kept` has them at
+   * these offsets.
+   */
   readonly blocks: readonly number[];
   readonly kept: string;
 }
 
 /**
- * Writes texts in place, so that watchers and `tail -f` keep working. As in a database's rollback journal, the blocks
- * that change are saved first. A write that a full disk or a crash interrupts is rolled back before the next scan.
+ * Writes texts in place, so that watchers and `tail -f` keep working. As in a database's rollback
+ * journal, the blocks that change are saved first. A write that a full disk or a crash interrupts
+ * is rolled back before the next scan.
  */
 export class InPlaceWriter {
   readonly #journal: StoredMap<JournalEntry>;
@@ -47,7 +54,8 @@ export class InPlaceWriter {
   }
 
   /**
-   * @param isAsSeen says, just before the first byte is written, whether the file is still as the scan saw it
+   * @param isAsSeen says, just before the first byte is written, whether the file is still as the
+   *   scan saw it
    * @param begin is called when the file is about to change
    * @param finish gets the written file
    * @returns false if the file was not as seen
@@ -115,7 +123,10 @@ export class InPlaceWriter {
   }
 }
 
-/** Writes the new content. `end` is opened for appending, so a line that another process appends now is not lost. */
+/**
+ * Writes the new content. `end` is opened for appending, so a line that another process appends now
+ * is not lost.
+ */
 function overwrite(
   { fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>,
   note: JournalEntry,
@@ -131,13 +142,17 @@ function overwrite(
   for (const at of note.blocks)
     writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
   if (note.blocks.length === 0 || fstatSync(fd).size === size) return;
-  // Another process has appended a line, maybe in the middle of the new content. Move it to the end.
+  // Another process has appended a line, maybe in the middle of the new content. Move it to the
+  // end.
   const own = newAt(note.size);
   const tail = readAt(fd, note.size, 2 * BLOCK_BYTES);
   writeWhole(fd, Buffer.concat([own, tail.subarray(0, Math.max(0, tail.indexOf(own)))]), note.size);
 }
 
-/** Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has edited it since. */
+/**
+ * Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has
+ * edited it since.
+ */
 function rollBack(where: Buffer, note: JournalEntry): void {
   withOpen((open) => {
     const fd = open(where, WRITE);

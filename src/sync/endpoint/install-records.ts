@@ -1,7 +1,7 @@
-// Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were sent as up to date. uv
-// records times that no copy can have: the ctime of `pyproject.toml`, and when `src` was made. If they differ, `uv run`
-// builds the package again, which needs a registry. pnpm records the project's real path. If that differs, pnpm
-// installs anew before each script.
+// Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were
+// sent as up to date. uv records times that no copy can have: the ctime of `pyproject.toml`, and
+// when `src` was made. If they differ, `uv run` builds the package again, which needs a registry.
+// pnpm records the project's real path. If that differs, pnpm installs anew before each script.
 import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../util/index.ts';
 import { type FileAt, timeOf } from '../rules/round/path-states.ts';
@@ -41,7 +41,10 @@ function timesOf(root: string, source: string): string[] {
   );
 }
 
-/** Reads uv's records, each with its package's `source` folder and `times`. One outdated here stays so there. */
+/**
+ * Reads uv's records, each with its package's `source` folder and `times`. One outdated here stays
+ * so there.
+ */
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
     const text = readByteText(`${root}/${path}`);
@@ -74,7 +77,8 @@ function textForTree(root: string, { text, source, times, ofPnpm }: UvRecord): s
       .join(real);
   }
   const [changed = '', made = ''] = timesOf(root, source);
-  // The two times may be equal at the origin but differ in the tree, so each is replaced under its own key.
+  // The two times may be equal at the origin but differ in the tree, so each is replaced under its
+  // own key.
   return text
     .replace(`"timestamp":${times[0]}`, `"timestamp":${changed}`)
     .replace(`"src":${times[1]}`, `"src":${made}`);

@@ -1,6 +1,7 @@
-// Guards against destroying the only copy of a file: whatever removes or overwrites a project's files passes `mayGo`. A
-// "placing" changes one path from the entry `seen` to `entry`; without `entry` it deletes the path.
-// `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
+// Guards against destroying the only copy of a file: whatever removes or overwrites a project's
+// files passes `mayGo`. A "placing" changes one path from the entry `seen` to `entry`; without
+// `entry` it deletes the path. `test/architecture/only-copy.test.ts` keeps other code from calling
+// `Endpoint.place` and `Endpoint.clear`.
 import { FOLDER, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
@@ -19,16 +20,23 @@ export type Expendable =
   /** The user has asked for it to be deleted, as by `--clean`. */
   | 'unwanted';
 
-/** Why a path may be destroyed; null if it may be the only copy. `seen` is absent for a recursive, unread removal. */
+/**
+ * Why a path may be destroyed; null if it may be the only copy. `seen` is absent for a recursive,
+ * unread removal.
+ */
 export type WhyExpendable = (path: string, seen?: Entry) => Expendable | null;
 
 /** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
-/** Whether a placing loses nothing. It removes only empty folders. Without `seen`, the path is deleted recursively. */
+/**
+ * Whether a placing loses nothing. It removes only empty folders. Without `seen`, the path is
+ * deleted recursively.
+ */
 function mayGo({ path, seen, entry, content }: Placing, whyExpendable: WhyExpendable): boolean {
   if (seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry))) return true;
-  // A file that gets neither content nor a hard link keeps its bytes, even if no scan has hashed them.
+  // A file that gets neither content nor a hard link keeps its bytes, even if no scan has hashed
+  // them.
   if (
     seen?.kind === 'file' &&
     entry?.kind === 'file' &&
@@ -43,7 +51,9 @@ interface PlaceCall {
   readonly placings: readonly Placing[];
   readonly body: Uint8Array;
   readonly areClocksApart: boolean;
-  /** Names the call's receipt. `intend` gets the placings that will be in it, before any is made. */
+  /**
+   * Names the call's receipt. `intend` gets the placings that will be in it, before any is made.
+   */
   readonly id?: string;
   readonly intend?: (placings: readonly Placing[]) => void;
 }

@@ -1,7 +1,8 @@
-// Carries out "placings": each changes one path from what the scan saw (`seen`) to `entry`, or deletes it. People and
-// jobs may write at the same time, so new content is first "staged" in a private folder and then swapped in, and the
-// old file is kept until nobody has it open. A placing gives true, false if the path had changed, or an error code. An
-// entry's `twin` is another path of the same hard-linked file, and its `top` the ignored folder that it lies in.
+// Carries out "placings": each changes one path from what the scan saw (`seen`) to `entry`, or
+// deletes it. People and jobs may write at the same time, so new content is first "staged" in a
+// private folder and then swapped in, and the old file is kept until nobody has it open. A placing
+// gives true, false if the path had changed, or an error code. An entry's `twin` is another path of
+// the same hard-linked file, and its `top` the ignored folder that it lies in.
 import {
   constants,
   fchmodSync,
@@ -53,9 +54,15 @@ const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | const
 const SET_GROUP_ID = 0o2000;
 /** Error codes that mean that somebody changed the path after the scan. */
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
-/** After these errors a file is replaced instead of rewritten: it is running, read-only, or too large to back up. */
+/**
+ * After these errors a file is replaced instead of rewritten: it is running, read-only, or too
+ * large to back up.
+ */
 const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
-/** A file is taken for a text if it has no NUL in this many first bytes. The headers of databases have many. */
+/**
+ * A file is taken for a text if it has no NUL in this many first bytes. The headers of databases
+ * have many.
+ */
 const TEXT_PROBE_BYTES = 8 * KIB;
 const OWN_CONTENT = { isOwnContent: true };
 
@@ -76,11 +83,17 @@ export interface PlacerOptions {
   readonly staged: (name?: string) => string;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
-  /** The latest allowed modification time. A later one comes from a clock that is far ahead, and is clamped. */
+  /**
+   * The latest allowed modification time. A later one comes from a clock that is far ahead, and is
+   * clamped.
+   */
   readonly latestUs: number;
 }
 
-/** A path that is about to change. `where` reaches it through its open folder, and so follows no symbolic link. */
+/**
+ * A path that is about to change. `where` reaches it through its open folder, and so follows no
+ * symbolic link.
+ */
 interface TargetPath {
   readonly path: string;
   readonly where: Buffer;
@@ -88,7 +101,10 @@ interface TargetPath {
   readonly seen: Entry | undefined;
 }
 
-/** Writes or deletes single paths of an endpoint, atomically, and only if the path is still as the scan saw it. */
+/**
+ * Writes or deletes single paths of an endpoint, atomically, and only if the path is still as the
+ * scan saw it.
+ */
 export class Placer {
   /** The latest time that a placed file has on the disk, in ms. */
   newestMs = 0;
@@ -98,7 +114,10 @@ export class Placer {
     this.#options = options;
   }
 
-  /** @param bytes the content, if it is not staged @throws the system's error if the disk is full */
+  /**
+   * @param bytes the content, if it is not staged
+   * @throws the system's error if the disk is full
+   */
   place(placing: Placing, bytes: Uint8Array | null): Placed {
     for (let unlocks = false; ; unlocks = true) {
       try {
@@ -133,7 +152,8 @@ export class Placer {
     if (!this.#isAsSeen(dest, entry)) return false;
     if (entry?.kind === 'file') return this.#placeFile(dest, entry, placing, bytes, twin);
     if (seen?.kind === 'folder' && entry === undefined) {
-      // What is left in the folder is new or left out of scans. Either way the folder is no longer agreed.
+      // What is left in the folder is new or left out of scans. Either way the folder is no longer
+      // agreed.
       ifThere(() => rmdirSync(where), ['ENOTEMPTY', 'EEXIST']);
       return true;
     }
@@ -173,7 +193,10 @@ export class Placer {
     );
   }
 
-  /** Removes what lies at the path. @returns a function to call once its replacement is in place */
+  /**
+   * Removes what lies at the path.
+   * @returns a function to call once its replacement is in place
+   */
   #removeOld({ path, where, stat, seen }: TargetPath, isReplaced: boolean): () => void {
     const { replacedFiles, isQuiet } = this.#options;
     if (stat?.isDirectory() === true) rmdirSync(where);
@@ -229,7 +252,8 @@ export class Placer {
       const isParted = isShared
         ? ((dest.stat?.mode ?? 0) & 0o777) !== entry.mode
         : entry.twin === undefined && this.#isLinkedTo(dest, dest.seen.twin);
-      // A package's file is hard-linked into the store of pnpm or uv and other projects, which must not change.
+      // A package's file is hard-linked into the store of pnpm or uv and other projects, which must
+      // not change.
       const isStored = (dest.stat?.nlink ?? 1) > 1 && hasDependencyName(dest.seen.top ?? '');
       if (!isParted && !isStored) return this.#setAttributes(dest, entry);
       ready = staged();
@@ -249,9 +273,10 @@ export class Placer {
   }
 
   /**
-   * A text that was changed in place at the other endpoint (`isRewritten`) is written in place. Any other content may
-   * be a database, whose readers rely on locks that a round does not take, so it is replaced whole. So is a file with
-   * another name: that may lie outside of the project, or be one that must not change.
+   * A text that was changed in place at the other endpoint (`isRewritten`) is written in place. Any
+   * other content may be a database, whose readers rely on locks that a round does not take, so it
+   * is replaced whole. So is a file with another name: that may lie outside of the project, or be
+   * one that must not change.
    */
   #mayRewrite(
     dest: TargetPath,
@@ -270,10 +295,14 @@ export class Placer {
     return isNewText && beginsAsText(where);
   }
 
-  /** Moves a finished file into place. @returns its `stat` from before anybody could write to it; null after a race */
+  /**
+   * Moves a finished file into place.
+   * @returns its `stat` from before anybody could write to it; null after a race
+   */
   #moveIn(ready: string, dest: TargetPath, entry: FileEntry, made: Stats): Stats | null {
     const swapIn = (): void => this.#swapInWitnessed(ready, dest, entry);
-    // Check for another disk first, so that the path is not left empty while the new file is copied.
+    // Check for another disk first, so that the path is not left empty while the new file is
+    // copied.
     const isSameDisk = dest.stat === undefined || dest.stat.dev === made.dev;
     if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
     const near = this.#options.replacedFiles.temporaryBeside(dest.path, dest.where);
@@ -293,8 +322,8 @@ export class Placer {
   }
 
   /**
-   * Swaps the file in so that, after a crash, the staged file shows whether that happened (`receipts.ts`). A temporary
-   * file in the project can't show that, since people may move it.
+   * Swaps the file in so that, after a crash, the staged file shows whether that happened
+   * (`receipts.ts`). A temporary file in the project can't show that, since people may move it.
    */
   #swapInWitnessed(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { receipts } = this.#options;
@@ -305,10 +334,10 @@ export class Placer {
   }
 
   /**
-   * Replaces the file. Where people edit, the old file is moved away and the new one linked in: a reader may briefly
-   * find no file, but an editor's save by rename is never lost. Elsewhere the new file is renamed over the old one, so
-   * that a running build always finds a file. So it is with what may be a database (`#mayRewrite`): a reader that
-   * found none would make an empty one.
+   * Replaces the file. Where people edit, the old file is moved away and the new one linked in: a
+   * reader may briefly find no file, but an editor's save by rename is never lost. Elsewhere the
+   * new file is renamed over the old one, so that a running build always finds a file. So it is
+   * with what may be a database (`#mayRewrite`): a reader that found none would make an empty one.
    */
   #swapIn(ready: string | Buffer, dest: TargetPath, entry: FileEntry): void {
     const { side, replacedFiles, isQuiet } = this.#options;
@@ -342,7 +371,8 @@ export class Placer {
     const finish = (fd: number): void => {
       receipts.mark('placed');
       const stat = this.#setTimeAndMode(fd, entry);
-      // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are not verified.
+      // Only a verified hash is cached, so that a concurrent write shows as an edit. Appends are
+      // not verified.
       if (appends !== true && runAtOnce(hashSteps(fd)).hash === entry.hash)
         this.#cacheHash(dest.path, entry, stat, OWN_CONTENT);
     };
@@ -361,7 +391,10 @@ export class Placer {
     return closing(open, () => this.#isExpected(open.stat, dest) && stamp());
   }
 
-  /** Whether the open file is the expected one. Another account's job could hard-link a file it may not change. */
+  /**
+   * Whether the open file is the expected one. Another account's job could hard-link a file it may
+   * not change.
+   */
   #isExpected(now: Stats, { stat }: TargetPath): boolean {
     const { owner } = this.#options;
     const isUnchanged =
@@ -383,7 +416,10 @@ export class Placer {
     return ifThere(() => this.#options.folders.lstat(path), NO_ACCESS)?.ino;
   }
 
-  /** Makes a staged hard link to the entry's twin. Null if there is no twin, or the path is linked to it already. */
+  /**
+   * Makes a staged hard link to the entry's twin. Null if there is no twin, or the path is linked
+   * to it already.
+   */
   #stageHardLink(path: string, entry: FileEntry): string | null {
     const { folders, memory, staged, owner, replacedFiles } = this.#options;
     const where = entry.twin === undefined ? null : folders.find(entry.twin);
@@ -428,7 +464,10 @@ export class Placer {
     });
   }
 
-  /** The owner that a new file would get if a command made it in that folder; null if that is this process. */
+  /**
+   * The owner that a new file would get if a command made it in that folder; null if that is this
+   * process.
+   */
   #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
     if (this.#options.side === 'there') return this.#options.owner;
     const folder = statSync(bufferOf(prefix));
@@ -449,7 +488,8 @@ export class Placer {
       ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
       stat = fstatSync(fd);
     }
-    // On a disk that stores whole seconds, round up: a source must not get the same time as an older product.
+    // On a disk that stores whole seconds, round up: a source must not get the same time as an
+    // older product.
     if (top === undefined && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
       futimesSync(fd, Math.ceil(seconds), Math.ceil(seconds));
       stat = fstatSync(fd);
@@ -475,7 +515,10 @@ function beginsAsText(where: Buffer): boolean {
   return file !== null && closing(file, () => isText(readAt(file.fd, 0, TEXT_PROBE_BYTES)));
 }
 
-/** Folder times are not synced, but `make` may have an ignored folder as a target, so a write updates its time. */
+/**
+ * Folder times are not synced, but `make` may have an ignored folder as a target, so a write
+ * updates its time.
+ */
 function touchFolderOf(where: Buffer): void {
   const now = new Date();
   ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), NO_ACCESS);

@@ -1,8 +1,10 @@
-// Lets the next round learn which files an interrupted call had written. A "placing" changes one path. A call's receipt
-// is a file with one character for each placing, at first `unplaced`; overwriting these works even on a full disk. A
-// process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
-// unless it links or renames a staged (prepared) file into the project. Then the receipt's second line names that file
-// as a "witness": if it is unchanged, the placing did not happen, whatever people did to the project since.
+// Lets the next round learn which files an interrupted call had written. A "placing" changes one
+// path. A call's receipt is a file with one character for each placing, at first `unplaced`;
+// overwriting these works even on a full disk. A process can die between a placing and its
+// character. So a placing is marked `doubt` before it changes anything, unless it links or renames
+// a staged (prepared) file into the project. Then the receipt's second line names that file as a
+// "witness": if it is unchanged, the placing did not happen, whatever people did to the project
+// since.
 import {
   closeSync,
   ftruncateSync,
@@ -24,7 +26,10 @@ import { identityOf } from '../scan/disk-facts.ts';
 
 const WITNESS = /^(\d+) (\S+) (".*")$/;
 
-/** A fingerprint that a link or a rename changes. For a copy from a backup, the part before the first slash differs. */
+/**
+ * A fingerprint that a link or a rename changes. For a copy from a backup, the part before the
+ * first slash differs.
+ */
 function stateOf(path: string): string {
   const stat = lstatOrNull(bytesOfText(path));
   return stat === null ? 'gone' : `${identityOf(stat)}/${stat.nlink}/${stat.ctimeMs}`;
@@ -49,7 +54,8 @@ export class Receipts {
     const fd = openSync(join(this.#folder, id), 'w', 0o600);
     try {
       const begin = (): void => writeFileSync(fd, `${RECEIPT.unplaced.repeat(count)}\n`);
-      // Deletions must go on when the disk is full. A file of zeros takes no room, and says that all is in doubt.
+      // Deletions must go on when the disk is full. A file of zeros takes no room, and says that
+      // all is in doubt.
       if (ifThere(begin, ['ENOSPC', 'EDQUOT']) === null)
         for (const size of [0, count]) ftruncateSync(fd, size);
       else this.#open = { fd, count };
@@ -82,7 +88,10 @@ export class Receipts {
     }
   }
 
-  /** Completes the receipts of interrupted calls from their witnesses. Call it before staged files are removed. */
+  /**
+   * Completes the receipts of interrupted calls from their witnesses. Call it before staged files
+   * are removed.
+   */
   complete(): void {
     for (const id of this.#mayBeIncomplete ? this.#ids() : []) {
       const [marks = '', witness = ''] = this.#lines(id);
@@ -100,7 +109,10 @@ export class Receipts {
     this.#mayBeIncomplete = false;
   }
 
-  /** Gives the receipts of these calls, and deletes all others. A call that never began has an empty one. */
+  /**
+   * Gives the receipts of these calls, and deletes all others. A call that never began has an empty
+   * one.
+   */
   readAndPrune(ids: readonly string[]): string[] {
     this.complete();
     for (const id of this.#ids()) if (!ids.includes(id)) rmSync(join(this.#folder, id));

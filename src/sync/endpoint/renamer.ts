@@ -6,7 +6,10 @@ import { listNames } from '../files/byte-files.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 
-/** Renames files and folders of a project or a tree, following no symlink. @returns for each whether it was done */
+/**
+ * Renames files and folders of a project or a tree, following no symlink.
+ * @returns for each whether it was done
+ */
 export function renameAll(
   root: string,
   owner: TreeOwner,
@@ -14,7 +17,8 @@ export function renameAll(
   scanner: { stopWatching(): void },
   renames: readonly Rename[],
 ): boolean[] {
-  // The file watcher may report late, and a scan that still showed the old names would make the round undo the renames.
+  // The file watcher may report late, and a scan that still showed the old names would make the
+  // round undo the renames.
   scanner.stopWatching();
   return renames.map((rename) => {
     const source = new TreeFolders(root, owner, whose);
@@ -28,9 +32,12 @@ export function renameAll(
 }
 
 /**
- * Renames a file or folder to an unused path, and makes that path's parent folders. Nothing is replaced.
- * @param source and @param target open the same root. They are two, since both folders must be open at once
- * @returns false if it can't be done, such as across disks. The round then deletes and copies, and reports errors
+ * Renames a file or folder to an unused path, and makes that path's parent folders. Nothing is
+ * replaced.
+ * @param source and
+ * @param target open the same root. They are two, since both folders must be open at once
+ * @returns false if it can't be done, such as across disks. The round then deletes and copies, and
+ *   reports errors
  * @throws the system's error if the disk is full
  */
 function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Rename): boolean {
@@ -41,7 +48,8 @@ function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Renam
     const prefix = target.make(folderOf(to), () => undefined);
     const where = pathIn(prefix, nameOf(to));
     if (lstatSync(where, { throwIfNoEntry: false }) !== undefined) {
-      // A disk that ignores case finds the very same file by its new spelling, but lists it by the old one.
+      // A disk that ignores case finds the very same file by its new spelling, but lists it by the
+      // old one.
       const isRespelled = foldedPath(from) === foldedPath(to) && folderOf(from) === folderOf(to);
       if (!isRespelled || listNames(prefix).includes(nameOf(to))) return false;
     }

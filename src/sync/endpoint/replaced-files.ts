@@ -18,7 +18,10 @@ import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
 
-/** If a kept file has grown beyond this size, it is put back beside the new file, and nothing is appended to that. */
+/**
+ * If a kept file has grown beyond this size, it is put back beside the new file, and nothing is
+ * appended to that.
+ */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
 /** What link(2) and rename(2) answer if the two paths are on different file systems. */
 export const OTHER_DISK = 'EXDEV';
@@ -36,9 +39,9 @@ interface KeptFile {
 }
 
 /**
- * Keeps the files that a round replaces or deletes until no process has them open for writing. A process may have
- * opened one just before, and what it still writes must not be lost. The files lie in the endpoint's private folder, or
- * in the project if that is on another disk.
+ * Keeps the files that a round replaces or deletes until no process has them open for writing. A
+ * process may have opened one just before, and what it still writes must not be lost. The files lie
+ * in the endpoint's private folder, or in the project if that is on another disk.
  */
 export class ReplacedFiles {
   readonly #root: string;
@@ -47,7 +50,10 @@ export class ReplacedFiles {
   readonly #notes: StoredMap<KeptFile>;
   #count = 0;
 
-  /** @param root the endpoint's root, one character per byte @param folder where the files are kept, as plain text */
+  /**
+   * @param root the endpoint's root, one character per byte
+   * @param folder where the files are kept, as plain text
+   */
   constructor(root: string, folder: string) {
     this.#root = root;
     this.#folder = folder;
@@ -58,7 +64,10 @@ export class ReplacedFiles {
     return this.#notes.all.size === 0;
   }
 
-  /** Moves a file aside, noting that first so that a crash can't lose it. @returns what to call once it is replaced */
+  /**
+   * Moves a file aside, noting that first so that a crash can't lose it.
+   * @returns what to call once it is replaced
+   */
   move(
     path: string,
     where: Buffer,
@@ -73,7 +82,8 @@ export class ReplacedFiles {
     });
     return () => {
       this.#notes.set(aside, { ...note, isUnreplaced: false });
-      // Without this flush, a crash and a later deletion of the new file would bring the old file back.
+      // Without this flush, a crash and a later deletion of the new file would bring the old file
+      // back.
       this.#notes.flush();
     };
   }
@@ -93,7 +103,10 @@ export class ReplacedFiles {
     return beside(where, name);
   }
 
-  /** Deletes the kept files that nobody has open. What was written to one meanwhile is put back into the project. */
+  /**
+   * Deletes the kept files that nobody has open. What was written to one meanwhile is put back into
+   * the project.
+   */
   cleanUp(folders: TreeFolders): void {
     // A file beside its old place may lie in a read-only folder.
     const unlockAbove = (aside: string): string => {

@@ -7,8 +7,9 @@ import { isShallowEqual } from '../scan/snapshot-map.ts';
 export type Difference = readonly [path: string, entry: Entry | null][];
 
 /**
- * What an origin knows of a tree: its last scan, and what was placed since. Both nodes keep the same list, so that a
- * scan sends only the difference, and does not echo what the origin has just placed.
+ * What an origin knows of a tree: its last scan, and what was placed since. Both nodes keep the
+ * same list, so that a scan sends only the difference, and does not echo what the origin has just
+ * placed.
  */
 export class TreeList {
   readonly version: string;
@@ -25,8 +26,9 @@ export class TreeList {
   }
 
   /**
-   * A hash that identifies a scan request: it is equal at both nodes only if they mean the same scan, after the same
-   * calls. The rules are parsed first, since that puts their keys in a fixed order.
+   * A hash that identifies a scan request: it is equal at both nodes only if they mean the same
+   * scan, after the same calls. The rules are parsed first, since that puts their keys in a fixed
+   * order.
    */
   requestHashOf(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): string {
     const { rules, outputs, prepared, installed, repositories } = call;
@@ -55,7 +57,10 @@ export class TreeList {
     return difference;
   }
 
-  /** Applies a difference. Without any change it returns the last scan's own map, which callers compare by identity. */
+  /**
+   * Applies a difference. Without any change it returns the last scan's own map, which callers
+   * compare by identity.
+   */
   withDifference(difference: Difference): Entries {
     if (this.#placed.size + difference.length === 0) return this.#seen;
     const entries = new Map(this.#seen);

@@ -1,5 +1,6 @@
-// Counts what was written at and below paths that no scan lists. It goes by the time of a file's last change of status,
-// which no program can set, so that files count which `tar` or `cp -p` gave an old time.
+// Counts what was written at and below paths that no scan lists. It goes by the time of a file's
+// last change of status, which no program can set, so that files count which `tar` or `cp -p` gave
+// an old time.
 import { TICK_MS } from '../../platform/disk-clock.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
@@ -9,14 +10,18 @@ import type { TreeFolders } from '../files/tree-folders.ts';
 
 /** Once a call has visited this many paths, it enters no further folder. */
 const VISITED_PATHS_MAX = 20_000;
-/** However many others took before it, this many paths are visited in each folder that is asked for. */
+/**
+ * However many others took before it, this many paths are visited in each folder that is asked for.
+ */
 const VISITED_PATHS_MIN = 64;
 
 type Count = TreeAnswer<'written'>[number];
 
 interface Visit {
   readonly path: string;
-  /** A folder above the path was moved to its place since. That changes no time of the files in it. */
+  /**
+   * A folder above the path was moved to its place since. That changes no time of the files in it.
+   */
   readonly isMoved: boolean;
 }
 
@@ -31,7 +36,8 @@ export async function countWritten(
   let visitsLeft = VISITED_PATHS_MAX;
 
   const countBelow = async (top: string): Promise<Count> => {
-    // New files lie in folders that have changed, so those are searched first, in case that the visits run out.
+    // New files lie in folders that have changed, so those are searched first, in case that the
+    // visits run out.
     const changedFolders: Visit[] = [];
     const otherFolders: Visit[] = [];
     const sum = { files: 0, bytes: 0 };

@@ -1,4 +1,5 @@
-// Shell lines that copy dependencies or build folders from the tree of another git work tree, to save making them.
+// Shell lines that copy dependencies or build folders from the tree of another git work tree, to
+// save making them.
 import { join } from 'node:path';
 import { fillScript, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
@@ -7,21 +8,28 @@ import FUNCTIONS from './copy.sh' with { type: 'text' };
 const wordOf = (tree: string, path: string): string => quoteWord(join(tree, textOfBytes(path)));
 
 /**
- * The shell line that replaces a build folder by the first one in `trees` that is not too large, or else removes it and
- * fails. Copied files are dated before all sources, so that the build tool rebuilds what depends on those.
+ * The shell line that replaces a build folder by the first one in `trees` that is not too large, or
+ * else removes it and fails. Copied files are dated before all sources, so that the build tool
+ * rebuilds what depends on those.
  */
 export function copyBuildLine(trees: readonly string[], to: string, path: string): string {
   return `${fillScript(FUNCTIONS)}\ncopy_build ${[to, ...trees].map((tree) => wordOf(tree, path)).join(' ')}`;
 }
 
-/** Prefixes a shell line with the removal of these paths, so that it happens with the rights of commands. */
+/**
+ * Prefixes a shell line with the removal of these paths, so that it happens with the rights of
+ * commands.
+ */
 export function afterRemoving(tree: string, paths: readonly string[], line: string): string {
   return paths.length === 0
     ? line
     : `rm -rf -- ${paths.map((path) => wordOf(tree, path)).join(' ')} && {\n${line}\n}`;
 }
 
-/** The shell line that copies what a step has made to another tree, and fails if the step's inputs differ there. */
+/**
+ * The shell line that copies what a step has made to another tree, and fails if the step's inputs
+ * differ there.
+ */
 export function copyLine(
   from: string,
   to: string,

@@ -100,12 +100,18 @@ interface Ready {
   readonly changesSince?: () => Promise<string | null>;
 }
 
-/** Installs dependencies in a tree. Each step runs like a job, with this node's policy, account and environment. */
+/**
+ * Installs dependencies in a tree. Each step runs like a job, with this node's policy, account and
+ * environment.
+ */
 export class DependencyInstaller {
   /** The job ids of the running steps. Nobody has submitted these jobs. */
   readonly running = new Set<string>();
   readonly #options: DependencyInstallerOptions;
-  /** A tree has one install at a time, since the commands that share it wait for the same dependencies. */
+  /**
+   * A tree has one install at a time, since the commands that share it wait for the same
+   * dependencies.
+   */
   readonly #queue = new KeyedQueue();
   readonly #reader: InstallReader;
 
@@ -114,7 +120,10 @@ export class DependencyInstaller {
     this.#reader = new InstallReader(options.files);
   }
 
-  /** Runs the steps, such as `npm ci`, that make the dependencies that are not sent. Skips up-to-date steps. */
+  /**
+   * Runs the steps, such as `npm ci`, that make the dependencies that are not sent. Skips
+   * up-to-date steps.
+   */
   async prepare(request: PrepareRequest): Prepared<Ready> {
     const { prepare, builds = [] } = request.wish;
     if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0 });
@@ -164,9 +173,10 @@ interface Context extends Omit<DependencyInstallerOptions, 'runner'>, PrepareReq
 }
 
 /**
- * One pass over a job's install steps. The tree's PrepareNote keeps three hashes for each: of its inputs (`stamp`), of
- * the origin's install then (`print`), and of the packages that it `left`. `step.here` is the origin's install now;
- * with `must_match`, a difference refuses the job. A recipe's `copy` says what becomes of its folder at another path.
+ * One pass over a job's install steps. The tree's PrepareNote keeps three hashes for each: of its
+ * inputs (`stamp`), of the origin's install then (`print`), and of the packages that it `left`.
+ * `step.here` is the origin's install now; with `must_match`, a difference refuses the job. A
+ * recipe's `copy` says what becomes of its folder at another path.
  */
 class Preparation {
   hasRun = false;
@@ -174,7 +184,10 @@ class Preparation {
   readonly #tree: string;
   readonly #env: Readonly<Record<string, string>>;
   #note = NO_NOTE;
-  /** The packages last seen in the tree, for each step whose result is compared with the origin's (`step.here`). */
+  /**
+   * The packages last seen in the tree, for each step whose result is compared with the origin's
+   * (`step.here`).
+   */
   readonly #seen = new Map<PrepareStep, readonly InstalledPackage[]>();
 
   constructor(context: Context) {
@@ -200,9 +213,11 @@ class Preparation {
         tree: this.#tree,
       });
     this.#note = note ?? NO_NOTE;
-    // Find a step that was cancelled, or ended with its daemon. A note copied from another tree names that tree.
+    // Find a step that was cancelled, or ended with its daemon. A note copied from another tree
+    // names that tree.
     const cutOff = note?.begun?.tree === this.#tree ? note.begun : null;
-    // The earlier daemon's runner may still be ending that step. Two installs at once would corrupt their output.
+    // The earlier daemon's runner may still be ending that step. Two installs at once would corrupt
+    // their output.
     if (
       cutOff !== null &&
       (await killTrees([{ job: cutOff.job, attempt: 1 }], new Map(), log)) > 0
@@ -243,7 +258,10 @@ class Preparation {
     return names.length === 0 ? null : shortList(names);
   }
 
-  /** Lists the packages installed in a step's folders. The list is empty if the origin sent none to compare with. */
+  /**
+   * Lists the packages installed in a step's folders. The list is empty if the origin sent none to
+   * compare with.
+   */
   async #readInstalled(step: PrepareStep): Promise<readonly InstalledPackage[]> {
     const { here, ...plain } = step;
     if (here === undefined) return [];
@@ -261,8 +279,8 @@ class Preparation {
   }
 
   /**
-   * Whether to run a step again although its inputs are the same. That helps if the origin has installed since, as with
-   * another patch, or if a command has changed packages that must match.
+   * Whether to run a step again although its inputs are the same. That helps if the origin has
+   * installed since, as with another patch, or if a command has changed packages that must match.
    */
   async #isOutdated(step: PrepareStep, known: PrepareNote['entries'][number]): Promise<boolean> {
     const { here } = step;
@@ -283,7 +301,10 @@ class Preparation {
     return false;
   }
 
-  /** Runs a command that completes a fresh install. If it fails, the comparison says what differs. @returns notices */
+  /**
+   * Runs a command that completes a fresh install. If it fails, the comparison says what differs.
+   * @returns notices
+   */
   async #amend(step: PrepareStep): Promise<readonly string[]> {
     const line = fixUpCommand(step, step.here?.packages ?? [], await this.#readInstalled(step));
     if (line === null || !checkExecPolicy({ kind: 'line', line }, this.#context.exec).ok) return [];
@@ -292,12 +313,16 @@ class Preparation {
     return ran.ok ? [] : [`${labelOf({ ...step, run: line })} ${ran.error}`];
   }
 
-  /** Runs a step or copies what it would make, unless nothing has changed since the last time. @returns notices */
+  /**
+   * Runs a step or copies what it would make, unless nothing has changed since the last time.
+   * @returns notices
+   */
   async #installStep(step: PrepareStep, wasCutOff: boolean): Prepared<readonly string[]> {
     const { files, openedTree, place, probe, exec, signal } = this.#context;
     if (signal.aborted)
       return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
-    // The stamp is taken before the step runs, so that inputs that change meanwhile make it run again.
+    // The stamp is taken before the step runs, so that inputs that change meanwhile make it run
+    // again.
     const digests = await files.digest(openedTree.id, step.inputs);
     const installed = probe.managers?.chosenFor(this.#context.wish.job) ?? [];
     const stamp = await stampOf(step, {
@@ -321,7 +346,8 @@ class Preparation {
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
 
     let stale: readonly string[] = [];
-    // Remove the folders first: package managers skip a package of the right version, even if its files differ.
+    // Remove the folders first: package managers skip a package of the right version, even if its
+    // files differ.
     if (isMade) stale = known.made.filter((path) => recipesFor(path).length > 0);
     else if (recipeOf(step)?.copy === 'works') {
       const source = await this.#findCopySource(step, stamp);
@@ -352,7 +378,10 @@ class Preparation {
     ]);
   }
 
-  /** Finds the tree of another git work tree in which this step has run with the same stamp, to copy its result. */
+  /**
+   * Finds the tree of another git work tree in which this step has run with the same stamp, to copy
+   * its result.
+   */
   async #findCopySource(step: PrepareStep, stamp: string): Promise<CopySource | null> {
     for (const { tree, note } of await this.#idleSiblings()) {
       const entry = entryOf(parseNote(note), step);
@@ -385,7 +414,10 @@ class Preparation {
     return null;
   }
 
-  /** Copies a build folder, which its tool then brings up to date. @returns a notice if there was one to copy */
+  /**
+   * Copies a build folder, which its tool then brings up to date.
+   * @returns a notice if there was one to copy
+   */
   async #copyBuild(path: string, cutOffKey: string | undefined): Promise<readonly string[]> {
     const step = {
       folder: '',
@@ -403,13 +435,19 @@ class Preparation {
     return ran.ok ? [copiedText([path], ran.value)] : [];
   }
 
-  /** A command that installs or builds leaves files half-written until it ends, so only idle trees are copied from. */
+  /**
+   * A command that installs or builds leaves files half-written until it ends, so only idle trees
+   * are copied from.
+   */
   async #idleSiblings(): Promise<readonly SiblingTree[]> {
     const siblings = await this.#context.files.siblings(this.#context.openedTree.id, NOTE);
     return siblings.filter(({ isInUse }) => !isInUse);
   }
 
-  /** Runs a shell line for a step. @returns how long it took in ms, or how it failed */
+  /**
+   * Runs a shell line for a step.
+   * @returns how long it took in ms, or how it failed
+   */
   async #run(step: PrepareStep, line: string): Promise<Result<number, string>> {
     const { audit, login, runner, running, log, wish, user, signal, onProgress, by, place } =
       this.#context;
@@ -417,8 +455,8 @@ class Preparation {
     const job = makeJobId(Date.now(), randomBytes(16));
     const folder = textOfBytes(step.folder);
     const cwd = join(place.root, folder);
-    // The step's output may be incomplete from now on, so its entry is removed until the step has succeeded. Entries of
-    // earlier commands that made the same folders are removed, too.
+    // The step's output may be incomplete from now on, so its entry is removed until the step has
+    // succeeded. Entries of earlier commands that made the same folders are removed, too.
     const entries = this.#note.entries.filter(
       (entry) => entry.key !== key && !entry.made.some((path) => step.makes.includes(path)),
     );
@@ -447,7 +485,8 @@ class Preparation {
     step: PrepareStep,
     success: { stamp: string; made: string[] } | null,
   ): Promise<void> {
-    // A cancelled step stays noted as begun: it may have been killed before it had removed half a copy.
+    // A cancelled step stays noted as begun: it may have been killed before it had removed half a
+    // copy.
     if (success === null && this.#context.signal.aborted) return;
     const compared = step.here && {
       print: step.here.print,

@@ -4,7 +4,10 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 
 const REMEMBERED_MAX = 32;
 
-/** Asks the sync thread for the installed packages. That thread ends when idle, so its hashes are cached here. */
+/**
+ * Asks the sync thread for the installed packages. That thread ends when idle, so its hashes are
+ * cached here.
+ */
 export class InstallReader {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #caches = new RecentMap<string, PackageCache>(REMEMBERED_MAX);

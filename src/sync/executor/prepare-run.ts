@@ -11,7 +11,10 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 
 /** The time limit of one step allows for downloads and native builds of large projects. */
 const STEP_MS_MAX = 30 * 60_000;
-/** Both ends of the output are kept to show why a step failed: npm tells the cause first, then pages of options. */
+/**
+ * Both ends of the output are kept to show why a step failed: npm tells the cause first, then pages
+ * of options.
+ */
 const HEAD_BYTES_MAX = 4 * KIB;
 const TAIL_BYTES_MAX = 16 * KIB;
 const FIRST_LINES_MAX = 8;
@@ -36,10 +39,12 @@ type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user
 };
 
 /**
- * Runs an install step such as `npm ci` as a job, so that the next daemon can end its processes if this one is killed.
+ * Runs an install step such as `npm ci` as a job, so that the next daemon can end its processes if
+ * this one is killed.
  * @param run the step; its `timeoutMaxS` is the node's `exec.timeout_max_s`
  * @param onProgress gets the last line of the output, made printable, a few times a second
- * @returns the result, and in `failure` how the step failed and what it printed; that is null after a success
+ * @returns the result, and in `failure` how the step failed and what it printed; that is null after
+ *   a success
  */
 export async function runPreparation(
   runner: Runner,
@@ -127,7 +132,10 @@ function plainLinesOf(output: HeadAndTail): string[] {
     .filter((line) => line !== '');
 }
 
-/** Warnings are left out unless there is no other output, since they are seldom the cause of a failure. */
+/**
+ * Warnings are left out unless there is no other output, since they are seldom the cause of a
+ * failure.
+ */
 const WARNING = /^(?:npm |\[?)warn(?:ing)?\b/i;
 
 function shownLines(output: HeadAndTail): string[] {

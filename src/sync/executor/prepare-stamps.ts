@@ -12,7 +12,10 @@ import {
   type PrepareStep,
 } from '../../protocol/sync/tree-session.ts';
 
-/** A note of this name beside each tree records which install steps ran in the tree, and on which inputs. */
+/**
+ * A note of this name beside each tree records which install steps ran in the tree, and on which
+ * inputs.
+ */
 export const NOTE = 'prepare';
 export const ENTRIES_MAX = 64;
 
@@ -20,17 +23,28 @@ export const ENTRIES_MAX = 64;
 const entrySchema = z.strictObject({
   key: z.string().max(64),
   stamp: z.string().max(64),
-  /** The absolute path that commands saw the root at. A Python environment, for example, works at no other path. */
+  /**
+   * The absolute path that commands saw the root at. A Python environment, for example, works at no
+   * other path.
+   */
   tree: z.string(),
-  /** The paths of `makes` that existed after the step. If one is missing later, the step runs again. */
+  /**
+   * The paths of `makes` that existed after the step. If one is missing later, the step runs again.
+   */
   made: z.array(z.string()).max(PREPARE_INPUTS_MAX),
-  /** The fingerprint of the origin's install at that time, and a hash of the packages that the step left. */
+  /**
+   * The fingerprint of the origin's install at that time, and a hash of the packages that the step
+   * left.
+   */
   print: z.string().max(64).optional(),
   left: z.string().max(64).optional(),
 });
 const noteSchema = z.strictObject({
   v: z.literal(1),
-  /** A step that has begun in the folder `tree`, and the job that runs it. Nodes of the first release note no `key`. */
+  /**
+   * A step that has begun in the folder `tree`, and the job that runs it. Nodes of the first
+   * release note no `key`.
+   */
   begun: z
     .strictObject({
       job: z.string().refine(isJobId),
@@ -54,7 +68,10 @@ export const entryOf = (
   step: PrepareStep,
 ): z.infer<typeof entrySchema> | undefined => note?.entries.find(({ key }) => key === keyOf(step));
 
-/** A hash of the installed packages. Generated files don't count, since some commands write them at every run. */
+/**
+ * A hash of the installed packages. Generated files don't count, since some commands write them at
+ * every run.
+ */
 export const packagesHash = (packages: readonly InstalledPackage[]): string =>
   hash(
     packages.filter(({ kind }) => kind !== 'generated').map(({ name, version }) => [name, version]),
@@ -70,10 +87,14 @@ interface StampContext {
   readonly installed: readonly string[];
 }
 
-/** A step's "stamp": a hash of all that decides what the step makes. If it has changed, the step must run again. */
+/**
+ * A step's "stamp": a hash of all that decides what the step makes. If it has changed, the step
+ * must run again.
+ */
 export async function stampOf(step: PrepareStep, context: StampContext): Promise<string> {
   const { root, path, digests, probe, installed } = context;
-  // Wait for the tool versions, which are read after the node starts. Without them the stamp would differ.
+  // Wait for the tool versions, which are read after the node starts. Without them the stamp would
+  // differ.
   await probe.whenProbed();
   const { os, arch, tools } = probe.facts();
   const recipe = recipeOf(step);
@@ -89,7 +110,10 @@ export async function stampOf(step: PrepareStep, context: StampContext): Promise
   ]);
 }
 
-/** Describes the file of a tool whose version is not known. The result is empty if the tool is missing. */
+/**
+ * Describes the file of a tool whose version is not known. The result is empty if the tool is
+ * missing.
+ */
 async function toolFileOf(tool: string, path: string): Promise<string> {
   const file = await findExecutable(tool, path);
   const stats = file === null ? null : await whenThere(stat(file));

@@ -21,13 +21,20 @@ import type { TreeRequest, ViewNeeds } from '../../protocol/sync/tree-session.ts
 export interface ProjectPlace {
   readonly root: string;
   readonly cwd: string;
-  /** True if the project's real path, which compilers write into their products, is the same as at its origin. */
+  /**
+   * True if the project's real path, which compilers write into their products, is the same as at
+   * its origin.
+   */
   readonly isOwnPath: boolean;
-  /** The links by which a node without views shows the tree. The runner checks them at each start, which may be late. */
+  /**
+   * The links by which a node without views shows the tree. The runner checks them at each start,
+   * which may be late.
+   */
   readonly links?: ShownPlace[];
   /**
    * Changes a command so that it finds its project at `root`.
-   * @param cwd its directory, as the command sees it @param named the variables that its submitter has set
+   * @param cwd its directory, as the command sees it
+   * @param named the variables that its submitter has set
    */
   enter(command: Command, cwd: string, named?: readonly string[]): Command;
   /** Turns an absolute path that the command uses into the path on this machine. */
@@ -42,15 +49,18 @@ export interface ProjectPlace {
 export interface PlaceRequest extends Pick<TreeRequest, 'root' | 'folder' | 'typed' | 'parts'> {
   readonly home?: string | undefined;
   /**
-   * Builds stay in the tree, and record the path at which they were made. That must not be a symlink: later it may be
-   * gone, or lead to somebody's clone, in which the build would then run.
+   * Builds stay in the tree, and record the path at which they were made. That must not be a
+   * symlink: later it may be gone, or lead to somebody's clone, in which the build would then run.
    */
   readonly keepsBuilds?: boolean;
   /** The command runs a program that does not work in a view. So it gets the tree's real paths. */
   readonly shunsView?: boolean;
 }
 
-/** Without a view, the command sees the same files as every process of this machine, and paths stay as they are. */
+/**
+ * Without a view, the command sees the same files as every process of this machine, and paths stay
+ * as they are.
+ */
 const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd' | 'enter'> = {
   isOwnPath: false,
   toTree: (path) => path,
@@ -66,7 +76,10 @@ interface Machine {
   readonly accountHome: string;
 }
 
-/** Maps the project's paths in the submitter's home (`from`) to this node's home, unless that hides needed files. */
+/**
+ * Maps the project's paths in the submitter's home (`from`) to this node's home, unless that hides
+ * needed files.
+ */
 async function shownInHome(
   shown: readonly ShownFolder[],
   from: string,
@@ -89,8 +102,8 @@ async function shownInHome(
 }
 
 /**
- * Shows a project at the path that it has at its origin: by a view for the command alone, else by a symlink there,
- * else by replacing that path in the command line with the tree's real path.
+ * Shows a project at the path that it has at its origin: by a view for the command alone, else by a
+ * symlink there, else by replacing that path in the command line with the tree's real path.
  */
 export async function placeOf(
   { root, folder, typed, parts, home, keepsBuilds = false, shunsView = false }: PlaceRequest,
@@ -141,7 +154,8 @@ export async function placeOf(
     if (command.kind === 'line') return { ...command, line: here(command.line) };
     return { ...command, argv: command.argv.map(here) };
   };
-  // If only this command avoids the view, `isOwnPath` stays true: other commands see the tree through the view.
+  // If only this command avoids the view, `isOwnPath` stays true: other commands see the tree
+  // through the view.
   return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
 }
 
@@ -159,12 +173,16 @@ export function cwdExpected(asked: PlaceRequest, tree: string, ofRoot: ProjectPl
 const SYSTEM_DOCKER = '/usr/bin/docker';
 const SCRIPT_BYTES_MAX = 1024;
 
-/** The program, such as sudo, because of which a command must run without a view; null if there is none. */
+/**
+ * The program, such as sudo, because of which a command must run without a view; null if there is
+ * none.
+ */
 export async function viewBlockerOf(
   wish: ViewNeeds & Pick<TreeRequest, 'build_tree'>,
 ): Promise<string | null> {
   const { without_view: asked, containers, build_tree: buildTree } = wish;
-  // A configured build folder surely needs its original path. That outweighs a script that may never reach its sudo.
+  // A configured build folder surely needs its original path. That outweighs a script that may
+  // never reach its sudo.
   if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
   if (containers !== true) return null;
   const docker = await whenThere(userFiles.readStart(SYSTEM_DOCKER, SCRIPT_BYTES_MAX), UNREADABLE);
@@ -172,8 +190,10 @@ export async function viewBlockerOf(
 }
 
 /**
- * Finds a folder within a tree, never through a link. Most empty folders are not sent, so a missing one is made.
- * @param folder has one character per byte, and '' is the tree itself @returns its path, or what is wrong with it
+ * Finds a folder within a tree, never through a link. Most empty folders are not sent, so a missing
+ * one is made.
+ * @param folder has one character per byte, and '' is the tree itself
+ * @returns its path, or what is wrong with it
  */
 export function ensureFolder(
   tree: string,

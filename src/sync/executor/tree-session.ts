@@ -44,7 +44,10 @@ const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
 
-/** Fills a tree for an origin of protocol 1 or 2, which sends `ws.open` in place of `ws.tree`, and runs no round. */
+/**
+ * Fills a tree for an origin of protocol 1 or 2, which sends `ws.open` in place of `ws.tree`, and
+ * runs no round.
+ */
 export interface Filler {
   fill(id: string, onProgress: (progress: Progress) => void): Promise<Result<null, TreeRefusal>>;
   close(why: string): void;
@@ -63,7 +66,10 @@ export interface SessionOptions extends ThisNode {
   readonly filler: (from: NodeId, open: WsOpen, link: TreeLink) => Filler;
 }
 
-/** What the next daemon needs to adopt a running job's tree. `asked` is null if the first release started the job. */
+/**
+ * What the next daemon needs to adopt a running job's tree. `asked` is null if the first release
+ * started the job.
+ */
 export interface SessionNote {
   readonly asked: PlaceRequest | null;
   readonly old?: OldJob | undefined;
@@ -80,7 +86,10 @@ export interface LeasedTree {
   sendLastLook?: (() => void) | undefined;
 }
 
-/** Frees a tree, whose files stay. Never throws. @param isUnused the attempt's command has never started */
+/**
+ * Frees a tree, whose files stay. Never throws.
+ * @param isUnused the attempt's command has never started
+ */
 export async function releaseTree(
   leased: LeasedTree,
   isUnused: boolean,
@@ -95,11 +104,17 @@ export async function releaseTree(
   );
 }
 
-/** Gets a tree ready for one attempt, from `ws.tree` to `ws.ready`. The origin fills it meanwhile, by a round. */
+/**
+ * Gets a tree ready for one attempt, from `ws.tree` to `ws.ready`. The origin fills it meanwhile,
+ * by a round.
+ */
 export class TreeSession {
   readonly from: NodeId;
   readonly key: LeaseKey;
-  /** Handlers, by type, of messages that the origin sent ahead of `ws.ready`. Null if no message is being deferred. */
+  /**
+   * Handlers, by type, of messages that the origin sent ahead of `ws.ready`. Null if no message is
+   * being deferred.
+   */
   deferred: Map<string, () => void> | null = null;
   #onFilled: () => void = () => undefined;
   #filled: TreeMessageOf<'ws.filled'> | null = null;
@@ -152,7 +167,10 @@ export class TreeSession {
     this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), ...refusal, message });
   }
 
-  /** Call this after the origin's round. `starts_in`: `job.start` comes early. `last_look`: scan when the job ends. */
+  /**
+   * Call this after the origin's round. `starts_in`: `job.start` comes early. `last_look`: scan
+   * when the job ends.
+   */
   async filled(
     filled: TreeMessageOf<'ws.filled'>,
     channel: ServedChannel | undefined,
@@ -173,7 +191,10 @@ export class TreeSession {
     this.#onFilled();
   }
 
-  /** Delivers the deferred messages. Unless the tree is ready by now, the lease has ended, and a start is refused. */
+  /**
+   * Delivers the deferred messages. Unless the tree is ready by now, the lease has ended, and a
+   * start is refused.
+   */
   deliverDeferred(): void {
     const { deferred } = this;
     this.deferred = null;
@@ -211,14 +232,16 @@ export class TreeSession {
     if (!opened.ok) return opened.error;
     const openedTree = opened.value;
     const leased: LeasedTree = (this.#leased = { openedTree, place: null, old });
-    // Which files the origin sends depends on whether the project appears at its own path. Until the round has ended,
-    // the view shows only the project's top folders, since a round never replaces those.
+    // Which files the origin sends depends on whether the project appears at its own path. Until
+    // the round has ended, the view shows only the project's top folders, since a round never
+    // replaces those.
     for (const part of parts ?? []) ensureFolder(openedTree.tree, part, user);
     const early = (leased.place = await this.#placeOf(
       { root, folder: '', parts, home },
       openedTree.tree,
     ));
-    // `build_tree` names a file of a configured build, or a link, that works only at the project's own path.
+    // `build_tree` names a file of a configured build, or a link, that works only at the project's
+    // own path.
     if (wish.build_tree !== undefined && early.root !== root) {
       const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
       return { code: 'refused', message };
@@ -247,7 +270,8 @@ export class TreeSession {
       cwd: expected,
     });
     if (!filled.ok) return filled.error;
-    // A scan that came before the lease may have seen an earlier tree, which was removed in between.
+    // A scan that came before the lease may have seen an earlier tree, which was removed in
+    // between.
     if (this.#filler === null && (await files.isUnscanned(openedTree.id)))
       return {
         code: 'busy',
@@ -257,7 +281,8 @@ export class TreeSession {
 
     const cwd = ensureFolder(openedTree.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
-    // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree need not be kept.
+    // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree
+    // need not be kept.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(
       openedTree.id,
@@ -358,7 +383,10 @@ export class TreeSession {
   }
 }
 
-/** Builds `programs` of `ws.taken`. An origin without shell access to this account must not learn which paths exist. */
+/**
+ * Builds `programs` of `ws.taken`. An origin without shell access to this account must not learn
+ * which paths exist.
+ */
 export async function programsOf(
   asked: readonly string[],
   { exec, user }: Pick<SessionOptions, 'exec'> & { readonly user: object | null },

@@ -27,11 +27,17 @@ import {
 } from './tree-session.ts';
 import { serveChannel, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 
-/** Slots already limit the running sessions. This limit also counts those that are still releasing their trees. */
+/**
+ * Slots already limit the running sessions. This limit also counts those that are still releasing
+ * their trees.
+ */
 const SESSIONS_MAX = 1024;
 
 interface TreeSessionsOptions extends SessionOptions {
-  /** Whether the origin holds this lease for a job whose files are sent. The origin's rights were checked before. */
+  /**
+   * Whether the origin holds this lease for a job whose files are sent. The origin's rights were
+   * checked before.
+   */
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
 }
 
@@ -50,11 +56,17 @@ export type AttemptTrees = Pick<
   | 'restore'
 >;
 
-/** Manages the trees of other nodes' projects: gets them ready, keeps them for attempts, and serves their origins. */
+/**
+ * Manages the trees of other nodes' projects: gets them ready, keeps them for attempts, and serves
+ * their origins.
+ */
 export class TreeSessions {
   readonly #options: TreeSessionsOptions;
   readonly #sessions = new Map<string, TreeSession>();
-  /** The trees of attempts that have begun. An attempt of an earlier daemon has null if its tree is gone. */
+  /**
+   * The trees of attempts that have begun. An attempt of an earlier daemon has null if its tree is
+   * gone.
+   */
   readonly #inUse = new Map<string, LeasedTree | null>();
   /** For each origin, the streams that carry its calls. */
   readonly #channels = new Map<NodeId, ServedChannel>();
@@ -93,7 +105,10 @@ export class TreeSessions {
     }
   }
 
-  /** Scans a tree that a command may soon need. An origin gets one such scan at a time, so it can't pile them up. */
+  /**
+   * Scans a tree that a command may soon need. An origin gets one such scan at a time, so it can't
+   * pile them up.
+   */
   async scanEarly(from: NodeId, project: string): Promise<void> {
     if (this.#scanningEarly.has(from)) return;
     this.#scanningEarly.add(from);
@@ -114,7 +129,10 @@ export class TreeSessions {
       if (session.from === peer) this.#end(session, 'the link is down');
   }
 
-  /** Call this when a lease has ended without a start. It ends the session that has this lease, if there is one. */
+  /**
+   * Call this when a lease has ended without a start. It ends the session that has this lease, if
+   * there is one.
+   */
   leaseEnded(key: LeaseKey): void {
     const session = this.#sessions.get(attemptName(key));
     if (session?.key.lease !== key.lease) return;
@@ -122,7 +140,10 @@ export class TreeSessions {
     session.deliverDeferred();
   }
 
-  /** Defers a message sent ahead of `ws.ready` until the tree is ready or has failed. @returns true if it did so */
+  /**
+   * Defers a message sent ahead of `ws.ready` until the tree is ready or has failed.
+   * @returns true if it did so
+   */
   tryDefer(
     from: NodeId,
     message: AttemptKey & { readonly t: string },
@@ -132,7 +153,10 @@ export class TreeSessions {
     return session?.from === from && session.deferred?.set(message.t, deliver) !== undefined;
   }
 
-  /** Gives the attempt the tree that its session has made ready. @returns false if there is none */
+  /**
+   * Gives the attempt the tree that its session has made ready.
+   * @returns false if there is none
+   */
   begin(from: NodeId, key: AttemptKey): boolean {
     const session = this.#sessions.get(attemptName(key));
     if (session?.from !== from || session.ready === null) return false;
@@ -154,7 +178,10 @@ export class TreeSessions {
     return this.#inUse.has(attemptName(key));
   }
 
-  /** Call this once the journal has the attempt's end, or with `isUnused` if its command could not be started. */
+  /**
+   * Call this once the journal has the attempt's end, or with `isUnused` if its command could not
+   * be started.
+   */
   release(key: AttemptKey, isUnused = false): void {
     const leased = this.#inUse.get(attemptName(key));
     this.#inUse.delete(attemptName(key));
@@ -170,7 +197,9 @@ export class TreeSessions {
     return cwd.startsWith(`${this.#options.home.trees}/`);
   }
 
-  /** Takes over the trees of these attempts, which an earlier daemon started, and frees all others. */
+  /**
+   * Takes over the trees of these attempts, which an earlier daemon started, and frees all others.
+   */
   async restore(attempts: readonly AttemptKey[]): Promise<void> {
     const { files, log, home } = this.#options;
     const folder = home.trees;
@@ -201,7 +230,10 @@ export class TreeSessions {
       leased.place = await placeOf(note.asked, leased.openedTree.tree, this.#options);
   }
 
-  /** Packs a job's changes for an origin of protocol 1 or 2. Returns null for newer ones (rounds). Never throws. */
+  /**
+   * Packs a job's changes for an origin of protocol 1 or 2. Returns null for newer ones (rounds).
+   * Never throws.
+   */
   async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
     const leased = this.#inUse.get(attemptName(key));
     if (leased === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
@@ -222,7 +254,10 @@ export class TreeSessions {
     }
   }
 
-  /** Names, for an attempt's result, the packages that have changed since they were installed for it. Never throws. */
+  /**
+   * Names, for an attempt's result, the packages that have changed since they were installed for
+   * it. Never throws.
+   */
   async changedDependencies(key: AttemptKey): Promise<{ readonly changed_dependencies?: string }> {
     try {
       const names = await this.#inUse.get(attemptName(key))?.changesSince?.();
@@ -236,7 +271,10 @@ export class TreeSessions {
     }
   }
 
-  /** Serves a new session until its tree is ready, or refuses it. A `wasted` lease counts against the origin. */
+  /**
+   * Serves a new session until its tree is ready, or refuses it. A `wasted` lease counts against
+   * the origin.
+   */
   async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
     const { job, attempt, lease } = wish;
     const key = { job, attempt, lease };
@@ -250,11 +288,13 @@ export class TreeSessions {
       if (endsLease) post({ kind: 'unlease', ...key, wasted: code === 'refused' });
       link.send({ t: 'ws.failed', job, attempt, code, message });
     };
-    // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for another slot.
+    // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for
+    // another slot.
     if (!holdsLease(from, key))
       return refuse('expired', 'the slot was not used in time and went back', false);
     const earlier = this.#sessions.get(name)?.key.lease;
-    // The same lease means that the request came twice: the earlier session goes on, and keeps its lease.
+    // The same lease means that the request came twice: the earlier session goes on, and keeps its
+    // lease.
     if (earlier)
       return refuse(
         'busy',
@@ -275,7 +315,10 @@ export class TreeSessions {
     session.deliverDeferred();
   }
 
-  /** Closes a session. One that is not ready yet is removed from the map by `#open`, once its tree is free. */
+  /**
+   * Closes a session. One that is not ready yet is removed from the map by `#open`, once its tree
+   * is free.
+   */
   #end(session: TreeSession, why: string): void {
     if (session.ready !== null) this.#sessions.delete(attemptName(session.key));
     session.close(why);

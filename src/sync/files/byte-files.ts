@@ -15,7 +15,8 @@ import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
 import { closing } from '../../platform/descriptors.ts';
 
-// File helpers that take paths as strings with one character per byte, since file names need not be UTF-8.
+// File helpers that take paths as strings with one character per byte, since file names need not be
+// UTF-8.
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -26,7 +27,10 @@ export interface FolderEntry {
   readonly kind: 'folder' | 'file' | 'link' | 'other';
 }
 
-/** Null if the folder is missing or unreadable. Each entry gets an `lstat`, since some file systems list no types. */
+/**
+ * Null if the folder is missing or unreadable. Each entry gets an `lstat`, since some file systems
+ * list no types.
+ */
 export function listFolder(folder: string): FolderEntry[] | null {
   const names = orNull(() => readdirSync(bufferOf(folder), 'latin1'));
   const entryOf = (name: string): FolderEntry[] => {
@@ -63,7 +67,10 @@ export function readByteText(file: string): string | null {
   return readBytes(file, TEXT_BYTES_MAX)?.toString('latin1') ?? null;
 }
 
-/** Reads an ignore file, like git not through a link. Empty if it is missing, unreadable or too large to travel. */
+/**
+ * Reads an ignore file, like git not through a link. Empty if it is missing, unreadable or too
+ * large to travel.
+ */
 export function readIgnoreFile(file: string): string {
   const stats = lstatOrNull(file);
   return stats?.isFile() === true && stats.size <= RULES_CHARS_MAX
@@ -90,7 +97,10 @@ const orNull = <T>(read: () => T): T | null => ifThere(read, NO_ACCESS);
 
 const NOT_ASCII = /[^\0-\x7f]/;
 
-/** Node.js encodes string paths as UTF-8, so a path with non-ASCII bytes becomes a Buffer. Strings are faster. */
+/**
+ * Node.js encodes string paths as UTF-8, so a path with non-ASCII bytes becomes a Buffer. Strings
+ * are faster.
+ */
 export function nativePath(bytes: string): string | Buffer {
   return NOT_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1') : bytes;
 }
@@ -99,8 +109,9 @@ const PREFIX = '.meshwork-tmp-';
 const HASH_CHARS = 12;
 
 /**
- * Names the file that is written before it takes the place of `path`. After a crash, applying the same changes again
- * finds that file and replaces it. @param operationId identifies the changes
+ * Names the file that is written before it takes the place of `path`. After a crash, applying the
+ * same changes again finds that file and replaces it.
+ * @param operationId identifies the changes
  */
 export function temporaryName(operationId: string, path: string): string {
   return PREFIX + hash('sha256', `${operationId}\0${path}`, 'hex').slice(0, HASH_CHARS);

@@ -9,8 +9,9 @@ import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
 const LISTS_MAX = 64;
 
 /**
- * Caches the chunk lists of the large files that were sent last, by file hash, so that no node has to split the old
- * version into chunks again. A list is only a hint: a node checks the hash of each file that it assembles from one.
+ * Caches the chunk lists of the large files that were sent last, by file hash, so that no node has
+ * to split the old version into chunks again. A list is only a hint: a node checks the hash of each
+ * file that it assembles from one.
  */
 export class ChunkLists {
   readonly #folder: string;

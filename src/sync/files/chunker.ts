@@ -5,7 +5,10 @@ import { hashOf } from './file-content.ts';
 export const CHUNK_BYTES_MIN = 64 * 1024;
 export const CHUNK_BYTES_AVERAGE = 256 * 1024;
 
-/** A stricter mask before the average size keeps chunks near that size. Top bits depend on the most bytes (32). */
+/**
+ * A stricter mask before the average size keeps chunks near that size. Top bits depend on the most
+ * bytes (32).
+ */
 const AVERAGE_BITS = Math.log2(CHUNK_BYTES_AVERAGE);
 const MASK_BEFORE = highBits(AVERAGE_BITS + 2);
 const MASK_AFTER = highBits(AVERAGE_BITS - 2);
@@ -16,8 +19,8 @@ const rolled = (gear: number, byte: number): number => ((gear << 1) + (GEAR[byte
 const mayEnd = (gear: number): boolean => (gear & MASK_AFTER) === 0;
 
 /**
- * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks around it. The
- * method is FastCDC (Xia et al., USENIX ATC 2016).
+ * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks
+ * around it. The method is FastCDC (Xia et al., USENIX ATC 2016).
  * @param to where `bytes` end: at least CHUNK_BYTES_MAX behind `from`, or at the file's end
  */
 export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
@@ -27,7 +30,8 @@ export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
   const words = new DataView(bytes.buffer, bytes.byteOffset);
   let gear = 0;
   for (let at = from + CHUNK_BYTES_MIN; at < end; at++) {
-    // Four bytes at a time take less than half as long. They are passed over while none of them can end the chunk.
+    // Four bytes at a time take less than half as long. They are passed over while none of them can
+    // end the chunk.
     for (; at + 4 < end; at += 4) {
       const word = words.getInt32(at, true);
       const first = rolled(gear, word & 0xff);
@@ -50,7 +54,10 @@ type OnChunk = (chunk: Chunk, bytes: Uint8Array) => void;
 export class Chunker {
   readonly #chunks: Chunk[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
-  /** The chunk after each hash in the earlier version. Testing this guess takes a third of the time of `chunkEnd`. */
+  /**
+   * The chunk after each hash in the earlier version. Testing this guess takes a third of the time
+   * of `chunkEnd`.
+   */
   readonly #following = new Map<string, Chunk>();
   readonly #onChunk: OnChunk | undefined;
   #size = 0;
@@ -78,7 +85,10 @@ export class Chunker {
     return this.#chunks;
   }
 
-  /** Cuts while at least `needed` bytes are buffered. With fewer, the next piece might make the chunk longer. */
+  /**
+   * Cuts while at least `needed` bytes are buffered. With fewer, the next piece might make the
+   * chunk longer.
+   */
   #cut(needed: number): void {
     let from = 0;
     while (this.#size - from >= needed) {
@@ -91,7 +101,8 @@ export class Chunker {
         likely.size <= rest.length &&
         chunkOf(likely.size).hash === likely.hash;
       const chunk = isLikely ? likely : chunkOf(chunkEnd(rest, 0, rest.length));
-      // A long run of zeros yields the same chunk again and again, so guess that this chunk repeats.
+      // A long run of zeros yields the same chunk again and again, so guess that this chunk
+      // repeats.
       if (chunk.hash === last) this.#following.set(last, chunk);
       this.#chunks.push(chunk);
       this.#onChunk?.(chunk, rest.subarray(0, chunk.size));

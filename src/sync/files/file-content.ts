@@ -14,7 +14,10 @@ import { closing, closingAsync, readAt } from '../../platform/descriptors.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-/** Helpers that read and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
+/**
+ * Helpers that read and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking
+ * the open.
+ */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);
@@ -25,7 +28,10 @@ export const isDiskFull = (error: unknown): boolean =>
 export const hashOf = (bytes: Uint8Array): ObjectHash =>
   digest('sha256', bytes, 'hex') as ObjectHash;
 
-/** Opens a regular file without following a link. @returns null if there is no regular file */
+/**
+ * Opens a regular file without following a link.
+ * @returns null if there is no regular file
+ */
 export function openRegular(where: Buffer): { readonly fd: number; readonly stat: Stats } | null {
   const fd = ifThere(
     () => openSync(where, READ_FLAGS),
@@ -38,7 +44,10 @@ export function openRegular(where: Buffer): { readonly fd: number; readonly stat
   return null;
 }
 
-/** Hashes an open file in steps, up to its size at the beginning: a process may append to it without end. */
+/**
+ * Hashes an open file in steps, up to its size at the beginning: a process may append to it without
+ * end.
+ */
 export function* hashSteps(
   fd: number,
   onBytes?: (bytes: Buffer) => void,
@@ -59,7 +68,10 @@ export function* hashSteps(
   return { hash: hash.digest('hex') as ObjectHash, size };
 }
 
-/** Hashes a file in time slices, even if a job has made it unreadable. Null if there is no regular file. */
+/**
+ * Hashes a file in time slices, even if a job has made it unreadable. Null if there is no regular
+ * file.
+ */
 export async function hashFileInSlices(
   where: Buffer,
   mode: number,
@@ -70,7 +82,10 @@ export async function hashFileInSlices(
   return closingAsync(open, async () => (await slice.runInSlices(hashSteps(open.fd))).hash);
 }
 
-/** Calls `use` on a file. If access is denied, makes the file readable, calls `use` again and restores `mode`. */
+/**
+ * Calls `use` on a file. If access is denied, makes the file readable, calls `use` again and
+ * restores `mode`.
+ */
 export function withReadable<T>(where: Buffer, mode: number, use: () => T): T {
   try {
     return use();
@@ -85,7 +100,10 @@ export function withReadable<T>(where: Buffer, mode: number, use: () => T): T {
   }
 }
 
-/** Converts ms to seconds, plus 0.5 µs: `node:fs` truncates times, so a rounding error could change the millisecond. */
+/**
+ * Converts ms to seconds, plus 0.5 µs: `node:fs` truncates times, so a rounding error could change
+ * the millisecond.
+ */
 export const secondsOf = (ms: number): number => (ms + 0.0005) / 1000;
 
 /** Follows no link. Null if there is no regular file, or a larger one than `bytesMax`. */

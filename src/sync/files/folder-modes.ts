@@ -3,21 +3,33 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { listNames, lstatOrNull, bufferOf } from './byte-files.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-/** A folder is "locked" if its mode denies its owner access. A round adds the missing bits while it works in it. */
+/**
+ * A folder is "locked" if its mode denies its owner access. A round adds the missing bits while it
+ * works in it.
+ */
 
 export const OWNER_READS = 0o500;
 export const OWNER_ALL = 0o700;
 const OWNER_EDITS_FILE = 0o600;
 const MODE_BITS = 0o7777;
 
-/** The folders that are unlocked right now. A scan for one job may run while the round of another places files. */
+/**
+ * The folders that are unlocked right now. A scan for one job may run while the round of another
+ * places files.
+ */
 const unlocked = new Set<Stats>();
 
-/** Whether this process owns the folder but lacks some of the `needed` permissions. Root is never locked out. */
+/**
+ * Whether this process owns the folder but lacks some of the `needed` permissions. Root is never
+ * locked out.
+ */
 export const isLocked = ({ mode, uid }: Stats, needed: number): boolean =>
   (mode & needed) !== needed && uid !== 0 && uid === process.geteuid?.();
 
-/** Whether this process has unlocked the folder for a moment, so that its present mode is not the user's. */
+/**
+ * Whether this process has unlocked the folder for a moment, so that its present mode is not the
+ * user's.
+ */
 export const isUnlockedForNow = ({ dev, ino }: Stats): boolean =>
   [...unlocked].some((one) => one.ino === ino && one.dev === dev);
 
@@ -26,7 +38,8 @@ const changeMode = (path: string | Buffer, mode: number): boolean =>
 
 /**
  * Gives the owner the `needed` permissions on a locked folder.
- * @returns a function that restores the mode unless somebody has changed it meanwhile; null if nothing was unlocked
+ * @returns a function that restores the mode unless somebody has changed it meanwhile; null if
+ *   nothing was unlocked
  */
 export function unlock(folder: string | Buffer, stat: Stats, needed: number): (() => void) | null {
   if (!stat.isDirectory() || !isLocked(stat, needed) || !changeMode(folder, stat.mode | needed))
@@ -41,8 +54,9 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
 }
 
 /**
- * If a folder is locked, permanently restores its owner's access to it and to everything in it. This is for those
- * folders of a tree whose modes are not synced, since no later round would unlock them.
+ * If a folder is locked, permanently restores its owner's access to it and to everything in it.
+ * This is for those folders of a tree whose modes are not synced, since no later round would unlock
+ * them.
  * @param top the folder's path, one character per byte
  */
 export async function unlockPermanently(top: string, slice: TimeSlice): Promise<void> {

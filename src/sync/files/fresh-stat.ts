@@ -15,7 +15,10 @@ import { openRegular } from './file-content.ts';
 import { closing, readAt } from '../../platform/descriptors.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
-/** A new mount may get the device number of an old one, so the cache of devices is cleared after this time. */
+/**
+ * A new mount may get the device number of an old one, so the cache of devices is cleared after
+ * this time.
+ */
 const DEVICE_CACHE_MS = 2000;
 const isLocalByDevice = new Map<number, boolean>();
 let knownUntilMs = 0;
@@ -35,8 +38,10 @@ export function isOnLocalDisk(where: string | Buffer, { dev }: Stats): boolean {
 }
 
 /**
- * Like `lstat`, but never from a cache. NFS and FUSE answer `lstat` from memory for up to a minute, although another
- * machine has changed the file. @returns undefined if nothing is there @throws the system's error
+ * Like `lstat`, but never from a cache. NFS and FUSE answer `lstat` from memory for up to a minute,
+ * although another machine has changed the file.
+ * @returns undefined if nothing is there
+ * @throws the system's error
  */
 export function freshStat(where: string | Buffer): Stats | undefined {
   const stat = lstatSync(where, IF_THERE);
@@ -49,7 +54,10 @@ export function freshStat(where: string | Buffer): Stats | undefined {
   return read === null && isGone(where) ? undefined : lstatSync(where, IF_THERE);
 }
 
-/** Where a disk ignores case, `lstat` still finds a file for a while that was deleted by another spelling. */
+/**
+ * Where a disk ignores case, `lstat` still finds a file for a while that was deleted by another
+ * spelling.
+ */
 function isGone(where: string | Buffer): boolean {
   try {
     closeSync(openSync(where, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK));
@@ -61,7 +69,8 @@ function isGone(where: string | Buffer): boolean {
 }
 
 /**
- * Refreshes a file's cached stats. NFS does so on `open`; FUSE after a read, or before it denies a permission.
+ * Refreshes a file's cached stats. NFS does so on `open`; FUSE after a read, or before it denies a
+ * permission.
  * @returns null if no regular file could be opened
  */
 function refreshStat(where: Buffer, { size }: Stats): true | null {

@@ -2,7 +2,10 @@ import { constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync }
 import { KIB, MIB } from '../../util/index.ts';
 import { closing, readAt, writeWhole } from '../../platform/descriptors.ts';
 
-/** Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros becomes one. */
+/**
+ * Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros
+ * becomes one.
+ */
 
 /** Most file systems store files in blocks of this size. */
 const BLOCK_BYTES = 4 * KIB;
@@ -25,7 +28,10 @@ export function zeroBytesIn(bytes: Uint8Array): number {
   return zeros;
 }
 
-/** Writes bytes, with holes for blocks of zeros. The range must be new in the file, or old bytes would stay. */
+/**
+ * Writes bytes, with holes for blocks of zeros. The range must be new in the file, or old bytes
+ * would stay.
+ */
 export function writeWithHoles(fd: number, bytes: Uint8Array, position = 0): void {
   let done = 0;
   for (let start = 0, end = 0; start < bytes.length; start = end) {

@@ -11,8 +11,9 @@ const PAIRS_PER_LINE_MAX = 4096;
 type Pair<V> = readonly [key: string, value: V | null];
 
 /**
- * A map in memory with a file behind it. Each `flush` appends the changes as lines of JSON, so it costs little however
- * large the map is. A line that a crash has cut off is dropped, with all that follows it.
+ * A map in memory with a file behind it. Each `flush` appends the changes as lines of JSON, so it
+ * costs little however large the map is. A line that a crash has cut off is dropped, with all that
+ * follows it.
  */
 export class StoredMap<V> {
   /** Grows with every change, so that callers can tell cheaply whether the map has changed. */
@@ -54,7 +55,10 @@ export class StoredMap<V> {
     this.#unwritten.push([key, value]);
   }
 
-  /** @throws the system's error, such as for a full disk. The changes are then written by the next call */
+  /**
+   * @throws the system's error, such as for a full disk. The changes are then written by the next
+   *   call
+   */
   flush(): void {
     if (this.#unwritten.length === 0) return;
     if (this.#pairsInFile === 0) mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });

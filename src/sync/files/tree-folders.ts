@@ -30,16 +30,23 @@ export type TreeOwner = { readonly uid: number; readonly gid: number } | null;
 
 const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FOLDER_MODE = 0o755;
-/** System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked folder by folder. */
+/**
+ * System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked
+ * folder by folder.
+ */
 const STAT_PATH_BYTES_MAX = 2048;
 
 /**
- * Node.js lacks openat(2), which opens a name relative to an open folder. On Linux, `/proc/self/fd/N/name` does the
- * same, so nobody can swap the folder for a link in between. Elsewhere every part of the path was checked just before.
+ * Node.js lacks openat(2), which opens a name relative to an open folder. On Linux,
+ * `/proc/self/fd/N/name` does the same, so nobody can swap the folder for a link in between.
+ * Elsewhere every part of the path was checked just before.
  */
 const HAS_PROC = existsSync('/proc/self/fd');
 
-/** The path of an entry, for `node:fs`. @param prefix of its folder, see `TreeFolders.enter` */
+/**
+ * The path of an entry, for `node:fs`.
+ * @param prefix of its folder, see `TreeFolders.enter`
+ */
 export function pathIn(prefix: string, name: string): Buffer {
   return Buffer.from(prefix + name, 'latin1');
 }
@@ -52,14 +59,17 @@ interface OpenFolder {
   readonly fd: number;
   readonly prefix: string;
   readonly where: Buffer;
-  /** Functions that restore the folder's mode after it was unlocked for its owner, the latest first. */
+  /**
+   * Functions that restore the folder's mode after it was unlocked for its owner, the latest first.
+   */
   readonly relocks: (() => void)[];
 }
 
 /**
- * Opens folders below a root without following links, since a job may have replaced any folder by a link. The folders
- * on the way to the one entered last stay open, so visiting paths in sorted order opens each folder once. A folder
- * whose mode denies its owner access gets the missing permissions until it is left.
+ * Opens folders below a root without following links, since a job may have replaced any folder by a
+ * link. The folders on the way to the one entered last stay open, so visiting paths in sorted order
+ * opens each folder once. A folder whose mode denies its owner access gets the missing permissions
+ * until it is left.
  */
 export class TreeFolders {
   readonly #stack: OpenFolder[] = [];
@@ -70,7 +80,8 @@ export class TreeFolders {
 
   /**
    * @param whose `ours`: a tree, whose new folders get `owner`. `theirs`: the user's project
-   * @param isAlone no other process can swap a folder for a link, so plain paths (a third faster) are safe
+   * @param isAlone no other process can swap a folder for a link, so plain paths (a third faster)
+   *   are safe
    * @throws the system's error
    */
   constructor(root: string, owner: TreeOwner, whose: 'ours' | 'theirs' = 'ours', isAlone = false) {
@@ -87,12 +98,18 @@ export class TreeFolders {
     }
   }
 
-  /** Opens a folder. @returns its entries' path prefix, valid until another is entered; null if it is no real folder */
+  /**
+   * Opens a folder.
+   * @returns its entries' path prefix, valid until another is entered; null if it is no real folder
+   */
   enter(folder: string): string | null {
     return this.#enterEach(folder, null);
   }
 
-  /** The path of an entry for `node:fs`, valid until another folder is entered. Null if the folder above is missing. */
+  /**
+   * The path of an entry for `node:fs`, valid until another folder is entered. Null if the folder
+   * above is missing.
+   */
   find(path: string): Buffer | null {
     const prefix = this.enter(folderOf(path));
     return prefix === null ? null : pathIn(prefix, nameOf(path));
@@ -106,8 +123,9 @@ export class TreeFolders {
   }
 
   /**
-   * Takes a third of the time of `find`, but follows links in the folders above. Call it only if these are known to be
-   * real: a job may have moved one and left a link to it. Undefined if nothing is there, or the path is too long.
+   * Takes a third of the time of `find`, but follows links in the folders above. Call it only if
+   * these are known to be real: a job may have moved one and left a link to it. Undefined if
+   * nothing is there, or the path is too long.
    */
   lstat(path: string): Stats | undefined {
     if (path.length > STAT_PATH_BYTES_MAX) return undefined;
@@ -115,7 +133,10 @@ export class TreeFolders {
     return ifThere(() => lstatSync(where, { throwIfNoEntry: false }), ['ENOTDIR']) ?? undefined;
   }
 
-  /** Lets the owner write to the folder entered last, until it is left. @returns false if that changes nothing */
+  /**
+   * Lets the owner write to the folder entered last, until it is left.
+   * @returns false if that changes nothing
+   */
   unlock(): boolean {
     const { fd, where, relocks } = this.#lastEntered();
     const relock = unlock(where, fstatSync(fd), OWNER_ALL);
@@ -219,7 +240,10 @@ export class TreeFolders {
   }
 }
 
-/** The owner for a new file or folder beside `neighbour`. Only root has to set one, since it works on others' files. */
+/**
+ * The owner for a new file or folder beside `neighbour`. Only root has to set one, since it works
+ * on others' files.
+ */
 export function ownerFor(neighbour: { readonly uid: number; readonly gid: number }): TreeOwner {
   return process.geteuid?.() === 0 ? { uid: neighbour.uid, gid: neighbour.gid } : null;
 }
@@ -234,12 +258,18 @@ export function entriesIn(prefix: string): Dirent<Buffer>[] {
   return entries as unknown as Dirent<Buffer>[];
 }
 
-/** Removes anything, without following links. Folders move to a trash first, so no tree shows a half-deleted one. */
+/**
+ * Removes anything, without following links. Folders move to a trash first, so no tree shows a
+ * half-deleted one.
+ */
 export class Remover {
   readonly #trash: string;
   #next = 0;
 
-  /** @param trash private to this process, on the same file system @param leftovers what to do with old trash */
+  /**
+   * @param trash private to this process, on the same file system
+   * @param leftovers what to do with old trash
+   */
   constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
     mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
     this.#trash = bytesOfText(`${trash}/`);
@@ -259,7 +289,10 @@ export class Remover {
     return slice.runInSlices(this.#removalSteps(this.moveAway(prefix, names)));
   }
 
-  /** Moves the entries to the trash, without deleting them. @returns their names there */
+  /**
+   * Moves the entries to the trash, without deleting them.
+   * @returns their names there
+   */
   moveAway(prefix: string, names: readonly string[]): readonly string[] {
     return names.flatMap((name) =>
       lstatSync(pathIn(prefix, name), { throwIfNoEntry: false }) === undefined
@@ -313,8 +346,9 @@ export class Remover {
 }
 
 /**
- * Gives a file, or a folder with all in it, to an account, without following links. A file that also has a name
- * elsewhere keeps its owner: package managers link files from their caches, and that account must not change those.
+ * Gives a file, or a folder with all in it, to an account, without following links. A file that
+ * also has a name elsewhere keeps its owner: package managers link files from their caches, and
+ * that account must not change those.
  * @param namesSeen counts the names of each file that were found so far, by inode
  */
 export function chownAll(

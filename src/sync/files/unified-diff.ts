@@ -2,14 +2,23 @@ import { isUtf8 } from 'node:buffer';
 import { structuredPatch } from 'diff';
 import { KIB } from '../../util/index.ts';
 
-/** One side of a change. `content` is null if the file is binary or too large; `target` is a byte string. */
+/**
+ * One side of a change. `content` is null if the file is binary or too large; `target` is a byte
+ * string.
+ */
 export type Version =
   | { readonly kind: 'file'; readonly mode: number; readonly content: Uint8Array | null }
   | { readonly kind: 'link'; readonly target: string };
 
-/** The limit for one file's hunks as JSON. A file that becomes a link has two patches, and both fit a 1 MiB frame. */
+/**
+ * The limit for one file's hunks as JSON. A file that becomes a link has two patches, and both fit
+ * a 1 MiB frame.
+ */
 const HUNKS_BYTES_MAX = 448 * KIB;
-/** Finding the shortest patch takes quadratic time in the changed lines. Beyond this many, `oneHunk` is used. */
+/**
+ * Finding the shortest patch takes quadratic time in the changed lines. Beyond this many, `oneHunk`
+ * is used.
+ */
 const EDIT_LINES_MAX = 2000;
 const SEARCH_MS_MAX = 500;
 const CONTEXT_LINES = 3;
@@ -22,8 +31,9 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * The change of one path in git's format, for `git apply` and `patch -p1`; '' if the versions are known to be equal.
- * Where the hunks would be too large, a line says that the files differ, as for binary ones.
+ * The change of one path in git's format, for `git apply` and `patch -p1`; '' if the versions are
+ * known to be equal. Where the hunks would be too large, a line says that the files differ, as for
+ * binary ones.
  * @param path a byte string
  */
 export function unifiedDiff(path: string, before: Version | null, after: Version | null): string {
@@ -43,7 +53,10 @@ export function unifiedDiff(path: string, before: Version | null, after: Version
   return `diff --git ${from} ${to}\n${modes}${indexLine(before, after, body)}${body}`;
 }
 
-/** Only patch(1) needs this line: it tells links by the mode, and deletes an empty file only given git's empty hash. */
+/**
+ * Only patch(1) needs this line: it tells links by the mode, and deletes an empty file only given
+ * git's empty hash.
+ */
 function indexLine(before: Version | null, after: Version | null, body: string): string {
   if (before?.kind === 'link' && after?.kind === 'link')
     return `index 1111111..2222222 ${modeOf(after)}\n`;
@@ -124,7 +137,10 @@ function hunkHead(oldStart: number, oldLines: number, newStart: number, newLines
   return `@@ -${range(oldStart, oldLines)} +${range(newStart, newLines)} @@\n`;
 }
 
-/** Quotes a name with more than printable ASCII as git does, and also one with spaces, which patch(1) would split. */
+/**
+ * Quotes a name with more than printable ASCII as git does, and also one with spaces, which
+ * patch(1) would split.
+ */
 function quoted(name: string): string {
   const escaped = name.replaceAll(
     /[^ -~]|["\\]/g,

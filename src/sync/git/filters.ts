@@ -9,7 +9,10 @@ const ATTRIBUTES_FILE = '.gitattributes';
 const FILES_READ_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
 
-/** Names the git filters (gitattributes(5)) that tracked files use here, such as git-lfs. Their programs stay here. */
+/**
+ * Names the git filters (gitattributes(5)) that tracked files use here, such as git-lfs. Their
+ * programs stay here.
+ */
 export function filtersInUse(
   settings: readonly GitSetting[],
   top: string,
@@ -39,7 +42,10 @@ export function filterNotice(filters: readonly string[]): string {
 
 const LFS_PATTERN = /^[^#\s]\S*(?=\s)(?=.*\sfilter=lfs\b)/gm;
 
-/** Returns a function that tells whether the `.gitattributes` files above a path assign it to git-lfs. */
+/**
+ * Returns a function that tells whether the `.gitattributes` files above a path assign it to
+ * git-lfs.
+ */
 export function lfsMatcher(root: string): (path: string) => boolean {
   const patterns = new Patterns();
   const read = new Set<string>();
@@ -55,7 +61,9 @@ export function lfsMatcher(root: string): (path: string) => boolean {
   };
 }
 
-/** A git-lfs pointer file has three lines. Only the line with the content's size varies in length. */
+/**
+ * A git-lfs pointer file has three lines. Only the line with the content's size varies in length.
+ */
 const POINTER_BYTES = { min: 126, max: 144 };
 const POINTER_START = 'version https://git-lfs.github.com/spec/';
 

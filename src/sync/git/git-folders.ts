@@ -2,17 +2,25 @@ import { isAbsolute } from 'node:path';
 import { childPath } from '../../protocol/sync/tree-path.ts';
 import { statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 
-/** Where a work tree's repository lies (gitrepository-layout(5)): absolute, no links, one character per byte. */
+/**
+ * Where a work tree's repository lies (gitrepository-layout(5)): absolute, no links, one character
+ * per byte.
+ */
 export interface GitDirs {
   readonly own: string;
-  /** The git folder with the objects and refs. `own`, with HEAD and the index, differs only in a linked work tree. */
+  /**
+   * The git folder with the objects and refs. `own`, with HEAD and the index, differs only in a
+   * linked work tree.
+   */
   readonly shared: string;
 }
 
 /** In a git folder with reftables, this file changes whenever a ref does. */
 export const TABLES_LIST = 'reftable/tables.list';
 
-/** Returns null if `top` is not the top of a work tree, or its `.git` file names a missing folder. */
+/**
+ * Returns null if `top` is not the top of a work tree, or its `.git` file names a missing folder.
+ */
 export function gitDirsOf(top: string): GitDirs | null {
   const dotGit = childPath(top, '.git');
   const stats = statOrNull(dotGit);

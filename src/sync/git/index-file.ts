@@ -35,13 +35,19 @@ interface Entry {
   readonly pathEnd: number;
 }
 
-/** A git index without stat data and extensions, so that two indexes with the same staged content have equal bytes. */
+/**
+ * A git index without stat data and extensions, so that two indexes with the same staged content
+ * have equal bytes.
+ */
 export interface GitIndex {
   readonly bytes: Buffer;
   readonly entries: readonly Entry[];
 }
 
-/** Fails with `form` if git has to rewrite the index first, because it is of version 4, split or sparse. */
+/**
+ * Fails with `form` if git has to rewrite the index first, because it is of version 4, split or
+ * sparse.
+ */
 export function parseGitIndex(
   source: Buffer,
   format: ObjectFormat,
@@ -101,7 +107,10 @@ export function addIndex(state: Map<string, string>, { bytes, entries }: GitInde
   }
 }
 
-/** Reads the index in the git folder `own`. Git converts a copy of one that `parseGitIndex` does not understand. */
+/**
+ * Reads the index in the git folder `own`. Git converts a copy of one that `parseGitIndex` does not
+ * understand.
+ */
 export async function readGitIndex(
   own: string,
   git: Pick<Git, 'run'>,
@@ -137,10 +146,14 @@ export async function readGitIndex(
   }
 }
 
-/** Takes the stat data out of an index whose hash function is not known. Returns null if it is not understood. */
+/**
+ * Takes the stat data out of an index whose hash function is not known. Returns null if it is not
+ * understood.
+ */
 export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   const source = Buffer.from(content.buffer, content.byteOffset, content.length);
-  // An index ends with the hash of everything before it, or with zeros (index.skipHash), which count as SHA-1.
+  // An index ends with the hash of everything before it, or with zeros (index.skipHash), which
+  // count as SHA-1.
   const endsWithHash = (format: ObjectFormat): boolean =>
     hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(
       source.subarray(-OBJECT_BYTES[format]),
@@ -152,10 +165,13 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   return read?.ok === true ? read.value.bytes : null;
 }
 
-// Tracked files are sent without asking the user, so a node could obtain a secret by adding it to the index. Such paths
-// are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
+// Tracked files are sent without asking the user, so a node could obtain a secret by adding it to
+// the index. Such paths are noted in the git folder, so that the note lasts as long as the index
+// does, wherever the project is moved.
 
-/** If more paths than this are noted, their files are not read, and all of them count as untracked. */
+/**
+ * If more paths than this are noted, their files are not read, and all of them count as untracked.
+ */
 const COMPARED_MAX = 256;
 const SHA1_DIGITS = 40;
 
@@ -175,8 +191,8 @@ export function noteNodeEntries(places: GitDirs, paths: readonly string[]): void
 type OnRead = (file: string) => string;
 
 /**
- * Lists the paths that count as tracked. A path that a node added (`noteNodeEntries`) counts only while its file equals
- * the index entry, since that content is sent with the repository anyway.
+ * Lists the paths that count as tracked. A path that a node added (`noteNodeEntries`) counts only
+ * while its file equals the index entry, since that content is sent with the repository anyway.
  */
 export function trustedTrackedPaths(
   index: GitIndex,

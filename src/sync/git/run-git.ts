@@ -25,7 +25,10 @@ const ENVIRONMENT = {
   GIT_NO_LAZY_FETCH: '1',
   LC_ALL: 'C',
 };
-/** Turns off fsmonitor and hooks. Add no setting that is synced: `git config --list` would report this override. */
+/**
+ * Turns off fsmonitor and hooks. Add no setting that is synced: `git config --list` would report
+ * this override.
+ */
 const NO_HOOKS = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 /** The git commands in use that write refs or an index, and therefore run hooks. */
 const HOOKED_COMMAND =
@@ -34,7 +37,10 @@ const HOOKED_COMMAND =
 export type GitResult = Result<{ readonly stdout: Buffer }, string>;
 
 export interface GitStreams {
-  /** The input is bytes or an open file. Git may run as another account, which could not open that file by its name. */
+  /**
+   * The input is bytes or an open file. Git may run as another account, which could not open that
+   * file by its name.
+   */
   readonly input?: Uint8Array | number | undefined;
   /** A file descriptor that receives git's output, which is then not returned as `stdout`. */
   readonly output?: number;
@@ -50,8 +56,9 @@ export interface Git {
 }
 
 /**
- * Git runs as the owner of the work tree if possible: it executes what the repository's settings say, and refuses those
- * of other owners. All `GIT_*` variables are dropped, since they can point git to another repository.
+ * Git runs as the owner of the work tree if possible: it executes what the repository's settings
+ * say, and refuses those of other owners. All `GIT_*` variables are dropped, since they can point
+ * git to another repository.
  */
 export function createGit(top: string, env: Variables): Git {
   const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('GIT_')));
@@ -75,7 +82,10 @@ export function createGit(top: string, env: Variables): Git {
   };
 }
 
-/** Since 2.54, git also runs hooks that its settings define. That version can only switch them off name by name. */
+/**
+ * Since 2.54, git also runs hooks that its settings define. That version can only switch them off
+ * name by name.
+ */
 function hooksOff(keys: readonly string[]): Result<string[], string> {
   const hooks = new Set(keys.flatMap((key) => /^(hook\..*)\.event$/s.exec(key)?.[1] ?? []));
   const odd = [...hooks].find((hook) => /[=\uFFFD]/.test(hook));
@@ -83,7 +93,10 @@ function hooksOff(keys: readonly string[]): Result<string[], string> {
   return ok([...hooks].flatMap((hook) => ['-c', `${hook}.enabled=false`]));
 }
 
-/** The work tree's owner, as whom root runs git. Null if this process is not root, or if root owns the work tree. */
+/**
+ * The work tree's owner, as whom root runs git. Null if this process is not root, or if root owns
+ * the work tree.
+ */
 export function foreignOwner(top: string): { uid: number; gid: number; home: string } | null {
   const stats = statSync(top);
   if (process.getuid?.() !== 0 || stats.uid === 0) return null;
@@ -94,7 +107,10 @@ export function foreignOwner(top: string): { uid: number; gid: number; home: str
   return { uid: stats.uid, gid: stats.gid, home: line?.[5] ?? NO_HOME };
 }
 
-/** Avoids execa, which takes 2 ms more for each git process of a sync, and 60 ms to load in each new thread. */
+/**
+ * Avoids execa, which takes 2 ms more for each git process of a sync, and 60 ms to load in each new
+ * thread.
+ */
 function runGit(
   args: readonly string[],
   options: SpawnOptions,

@@ -1,5 +1,6 @@
-// Lets the nodes that are likely to get a command scan their trees while the project is scanned here. After a pause or
-// a restart, both scans check every file, and the command would otherwise wait for one after the other.
+// Lets the nodes that are likely to get a command scan their trees while the project is scanned
+// here. After a pause or a restart, both scans check every file, and the command would otherwise
+// wait for one after the other.
 import { isAtOrBelow, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
@@ -13,7 +14,10 @@ export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
   readonly registry: Pick<ProjectRegistry, 'all'>;
 }
 
-/** The project is looked up in the registry, since the sync thread that finds projects may have to start first. */
+/**
+ * The project is looked up in the registry, since the sync thread that finds projects may have to
+ * start first.
+ */
 export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOptions): void {
   const around = options.registry.all.filter(({ root }) => isAtOrBelow(root, cwd));
   const [project] = around.toSorted((one, other) => other.root.length - one.root.length);

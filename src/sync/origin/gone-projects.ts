@@ -1,5 +1,6 @@
-// Tells other nodes that a project no longer exists here (`ws.gone`), so that they can delete their trees of it. `warm`
-// lists the nodes that have one. With `for_good` they delete it even if it has changes that never came home.
+// Tells other nodes that a project no longer exists here (`ws.gone`), so that they can delete their
+// trees of it. `warm` lists the nodes that have one. With `for_good` they delete it even if it has
+// changes that never came home.
 import { dirname, join, resolve } from 'node:path';
 import { isAtOrBelow, MeshError, messageOf, type NodeId } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
@@ -20,7 +21,10 @@ const OPEN_MAX = 256;
 /** How long to wait for a project's jobs to end. A cancelled job has 5 s before it is killed. */
 const JOBS_END_MS_MAX = 10_000;
 const POLL_MS = 100;
-/** `ws.gone` has no answer, and a node ignores it for a tree still in use. So it is sent after each of these delays. */
+/**
+ * `ws.gone` has no answer, and a node ignores it for a tree still in use. So it is sent after each
+ * of these delays.
+ */
 const NOTIFY_AFTER_MS = [0, 100, 1000, 5000, 20_000];
 const ANSWER_AFTER_MS = 250;
 
@@ -31,7 +35,10 @@ interface TemporaryProjectsOptions extends ThisNode {
   readonly jobs: TreeJobs;
 }
 
-/** Projects that last only as long as the client that made them, as with `doctor --try`. No node keeps them. */
+/**
+ * Projects that last only as long as the client that made them, as with `doctor --try`. No node
+ * keeps them.
+ */
 export class TemporaryProjects {
   readonly #options: TemporaryProjectsOptions;
   /** The temporary projects that still exist, by the root that their client has named. */
@@ -43,7 +50,10 @@ export class TemporaryProjects {
     this.#options = options;
   }
 
-  /** Registers a project. It is forgotten on `is_over` or `clientGone`. @throws MeshError `no_project`, `limit` */
+  /**
+   * Registers a project. It is forgotten on `is_over` or `clientGone`.
+   * @throws MeshError `no_project`, `limit`
+   */
   async register(
     params: ApiParams<'passing_project'>,
     clientGone: AbortSignal,
@@ -99,7 +109,10 @@ export class TemporaryProjects {
   }
 }
 
-/** Tells connected nodes which git work trees were removed here. They delete their copies that hold nothing unique. */
+/**
+ * Tells connected nodes which git work trees were removed here. They delete their copies that hold
+ * nothing unique.
+ */
 export async function reportRemoved(
   registry: ProjectRegistry,
   node: Pick<ThisNode, 'link' | 'log'>,
@@ -124,9 +137,11 @@ export async function reportRemoved(
 }
 
 /**
- * Whether a git work tree was really deleted. It is also missing while its disk is unmounted, and git may even prune it
- * then. So its disk must be mounted, and either its parent folder is still the same one, or git no longer lists it.
- * @param note is called with the work tree's device and its parent's inode, if the work tree still exists
+ * Whether a git work tree was really deleted. It is also missing while its disk is unmounted, and
+ * git may even prune it then. So its disk must be mounted, and either its parent folder is still
+ * the same one, or git no longer lists it.
+ * @param note is called with the work tree's device and its parent's inode, if the work tree still
+ *   exists
  */
 export async function wasRemoved(
   { root, repository, place }: Pick<WorkTree, 'root' | 'repository' | 'place'>,

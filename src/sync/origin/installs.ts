@@ -1,7 +1,8 @@
-// If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get other packages than
-// those here. So the origin adds its own list of packages to each install step, for the node to compare. A node whose
-// install differed or failed is avoided for a while, unless the job has to leave this machine (`mustGo`). With
-// `must_match`, a difference makes the node refuse the job. `print` is a hash of the packages and patches here.
+// If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get
+// other packages than those here. So the origin adds its own list of packages to each install step,
+// for the node to compare. A node whose install differed or failed is avoided for a while, unless
+// the job has to leave this machine (`mustGo`). With `must_match`, a difference makes the node
+// refuse the job. `print` is a hash of the packages and patches here.
 import {
   type NodeId,
   type Result,
@@ -36,14 +37,19 @@ import { type PrepareRefusal, prepareSteps, withoutTypedInstall } from '../rules
 import type { Command } from '../../protocol/job-spec.ts';
 import { labelOf } from '../executor/dependency-installer.ts';
 
-/** A node whose install differed is asked again after this time, since somebody may have mended it there. */
+/**
+ * A node whose install differed is asked again after this time, since somebody may have mended it
+ * there.
+ */
 const RECHECK_MS = 10 * 60_000;
 /** The package lists of all install steps of a project must fit into one message. */
 const LISTS_BYTES_MAX = 0.8 * MIB;
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;
 
-/** What `Installs` needs to know of a job. `JobProject` in project-service.ts explains the fields. */
+/**
+ * What `Installs` needs to know of a job. `JobProject` in project-service.ts explains the fields.
+ */
 interface InstallJob {
   readonly project: Project;
   readonly settings: ProjectSettings;
@@ -54,11 +60,16 @@ interface InstallJob {
 export interface Comparison {
   readonly steps: readonly PrepareStep[];
   readonly notices: readonly string[];
-  /** Records the node's answer: how its install differs or has failed, or null if it runs the job. */
+  /**
+   * Records the node's answer: how its install differs or has failed, or null if it runs the job.
+   */
   readonly note: (difference: string | null) => void;
 }
 
-/** The last comparison with a node's install. `changed` hashes the install here then, and the times of its inputs. */
+/**
+ * The last comparison with a node's install. `changed` hashes the install here then, and the times
+ * of its inputs.
+ */
 interface Outcome {
   readonly planned: readonly PrepareStep[];
   readonly steps: readonly PrepareStep[];
@@ -76,7 +87,10 @@ export class Installs {
     this.#reader = new InstallReader(files);
   }
 
-  /** Adds to each install step the packages that are installed here for it. @param env the submitter's environment */
+  /**
+   * Adds to each install step the packages that are installed here for it.
+   * @param env the submitter's environment
+   */
   async compare(
     job: InstallJob,
     planned: readonly PrepareStep[],
@@ -119,7 +133,10 @@ export class Installs {
     };
   }
 
-  /** How each node's install differs from the one here, if the node has reported that and nothing has changed since. */
+  /**
+   * How each node's install differs from the one here, if the node has reported that and nothing
+   * has changed since.
+   */
   async differences({
     project,
     settings,
@@ -146,7 +163,10 @@ export class Installs {
 const changeStampOf = (read: readonly ScannedInstall[]): string =>
   read.map(({ changed }) => changed).join();
 
-/** Variables from which package managers take passwords and private registries, although no file names them. */
+/**
+ * Variables from which package managers take passwords and private registries, although no file
+ * names them.
+ */
 const MANAGER_VARIABLE =
   /^(?:npm|pnpm|yarn|bun|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
@@ -155,8 +175,10 @@ const AUTH_FILES = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.jso
 const AUTH_ERROR = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
 
 /**
- * Appends to the first line of an install's error message which secret variables and password files the node lacked.
- * @param own the submitter's whole environment @param sent the part of it that the install got
+ * Appends to the first line of an install's error message which secret variables and password files
+ * the node lacked.
+ * @param own the submitter's whole environment
+ * @param sent the part of it that the install got
  */
 export async function withSecretsHint(
   failure: string,
@@ -203,8 +225,9 @@ export async function withSecretsHint(
   return failure.replace(/$/m, () => (names.length === 0 ? '' : lacked) + ofHome);
 }
 
-// The "preparation" of a tree is the commands, such as `npm ci`, by which a node installs the dependencies that are
-// not sent. A "recipe" describes one package manager; its `mark` is a file that shows that this manager was used.
+// The "preparation" of a tree is the commands, such as `npm ci`, by which a node installs the
+// dependencies that are not sent. A "recipe" describes one package manager; its `mark` is a file
+// that shows that this manager was used.
 
 const HEADER_BYTES_MAX = 512;
 const LIST_BYTES_MAX = 4 * MIB;
@@ -214,7 +237,10 @@ const MARKED_FOLDERS_MAX = 256;
 const STEPS_NAMED_MAX = 3;
 const STEP_CHARS_MAX = 200;
 const PYTHON_PROGRAM = /^(?:python|pip)[\d.]*$/;
-/** For each kind of dependency folder, its programs that have commands of class `light`, such as `pip list`. */
+/**
+ * For each kind of dependency folder, its programs that have commands of class `light`, such as
+ * `pip list`.
+ */
 const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
   ['.venv', PYTHON_PROGRAM],
   ['venv', PYTHON_PROGRAM],
@@ -224,7 +250,10 @@ const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
 /** Package managers that may be mistaken for each other, because they use the same files. */
 const RIVALS = RECIPES.filter(({ isForAllBelow }) => isForAllBelow);
 
-/** Plans what an executor must run first to have the same dependencies, except what the command itself installs. */
+/**
+ * Plans what an executor must run first to have the same dependencies, except what the command
+ * itself installs.
+ */
 export async function planDependencyInstall(
   root: string,
   scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
@@ -247,8 +276,9 @@ export async function planDependencyInstall(
 }
 
 /**
- * Whether a command must wait for these install steps. One of class `light` need not, unless it runs a script or
- * program of the project, or names what the steps install: without them it would behave differently than here.
+ * Whether a command must wait for these install steps. One of class `light` need not, unless it
+ * runs a script or program of the project, or names what the steps install: without them it would
+ * behave differently than here.
  */
 export function needsDependencyInstall(
   command: Command,
@@ -272,7 +302,10 @@ export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]):
     LIST_HASH_CHARS,
   );
 
-/** Announces the install commands that a node will run, since they may come from a project that others wrote. */
+/**
+ * Announces the install commands that a node will run, since they may come from a project that
+ * others wrote.
+ */
 export function installNotice(
   nodeName: string,
   steps: readonly PrepareStep[],
@@ -285,13 +318,19 @@ export function installNotice(
   return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;
 }
 
-/** Tells the user of an interactive shell, which does not wait for an install, which commands its node has not run. */
+/**
+ * Tells the user of an interactive shell, which does not wait for an install, which commands its
+ * node has not run.
+ */
 export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   return `${nodeName} has not installed the project's dependencies yet, and a shell does not wait for that: if you need them, run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}`;
 }
 
-/** By dependency folder, a hash of the file in it that lists what is installed, if its recipe names such a `list`. */
+/**
+ * By dependency folder, a hash of the file in it that lists what is installed, if its recipe names
+ * such a `list`.
+ */
 async function installedLists(
   root: string,
   folders: readonly string[],
@@ -307,7 +346,10 @@ async function installedLists(
   return lists;
 }
 
-/** By folder, which of the RIVALS is in use, if a file that it left there or its lockfile's header shows that. */
+/**
+ * By folder, which of the RIVALS is in use, if a file that it left there or its lockfile's header
+ * shows that.
+ */
 async function packageManagersOf(
   root: string,
   files: readonly string[],
@@ -324,7 +366,8 @@ async function packageManagersOf(
           mark !== undefined && userFiles.exists(pathIn(root, childPath(folder, mark))),
       ),
     );
-    // A header tells recipes with one lockfile name apart. It can't tell which of several lockfiles is in use.
+    // A header tells recipes with one lockfile name apart. It can't tell which of several lockfiles
+    // is in use.
     const headed = RIVALS.filter(
       ({ header, locks: own }) => header !== undefined && own.includes(lock),
     );
@@ -340,7 +383,10 @@ async function packageManagersOf(
   return used;
 }
 
-/** Returns null if the file can't be read. If the scan listed the file, sending it will fail and report why. */
+/**
+ * Returns null if the file can't be read. If the scan listed the file, sending it will fail and
+ * report why.
+ */
 const readHead = (root: string, path: string, bytesMax: number) =>
   whenThere(userFiles.readStart(pathIn(root, path), bytesMax), UNREADABLE);
 
@@ -348,10 +394,16 @@ const readHead = (root: string, path: string, bytesMax: number) =>
 const pathIn = (root: string, path: string): Buffer =>
   Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1');
 
-/** Only cargo's build folder may be copied from another work tree, since cargo checks itself what is up to date. */
+/**
+ * Only cargo's build folder may be copied from another work tree, since cargo checks itself what is
+ * up to date.
+ */
 const CARGO = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
 
-/** A cargo command's build folder, if this work tree has none. The executor may copy that of another work tree. */
+/**
+ * A cargo command's build folder, if this work tree has none. The executor may copy that of another
+ * work tree.
+ */
 export function missingBuilds(
   { invocations }: TypedParts,
   folder: string,

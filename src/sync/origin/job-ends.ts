@@ -1,7 +1,8 @@
-// Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is `running`, then
-// `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed` while changes are still
-// there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job. A round fails
-// with `away` (node unreachable), `gone` (tree removed), `locked` (git is busy) or `rests` (rounds are paused).
+// Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is
+// `running`, then `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is
+// `home`, or `owed` while changes are still there. Its `terms` name the tree and its node. A
+// "second copy" is a batch's duplicate of a slow job. A round fails with `away` (node unreachable),
+// `gone` (tree removed), `locked` (git is busy) or `rests` (rounds are paused).
 import {
   type AttemptKey,
   type JobId,
@@ -24,15 +25,26 @@ import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_TIMEOUT_MS = 5000;
 export const RETRY_MS = 200;
-/** A round that lasted this long must have had answers from its node, so the timeout for that node starts again. */
+/**
+ * A round that lasted this long must have had answers from its node, so the timeout for that node
+ * starts again.
+ */
 const ACTIVE_ROUND_MS_MIN = 5000;
-/** An item of a batch that succeeds sooner than this after its start waits, so that several items share one round. */
+/**
+ * An item of a batch that succeeds sooner than this after its start waits, so that several items
+ * share one round.
+ */
 const LINGERS_MS = 1000;
 const WITHHELD_NAMES_MAX = 4;
-/** Replaces the fault of a cancelled round. Such a round reports `away`, although its node may be reachable. */
+/**
+ * Replaces the fault of a cancelled round. Such a round reports `away`, although its node may be
+ * reachable.
+ */
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
 
-/** `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest. */
+/**
+ * `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest.
+ */
 export interface JobEnd
   extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'>, Partial<Pick<JobEnded, 'changes'>> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */
@@ -42,7 +54,10 @@ export interface JobEnd
 export interface ReturnResult {
   readonly changes: Changes;
   readonly notices: readonly string[];
-  /** Why changes are missing although the command ended by itself. Null if all arrived, or if a rule held them back. */
+  /**
+   * Why changes are missing although the command ended by itself. Null if all arrived, or if a rule
+   * held them back.
+   */
   readonly missing: string | null;
   readonly advice?: RoundOutcome['advice'];
 }
@@ -65,12 +80,18 @@ export class JobEnds {
     this.#jobs.forget(key);
   }
 
-  /** Stops waiting for a job's changes; they stay on its node until `meshwork apply` or the next command there. */
+  /**
+   * Stops waiting for a job's changes; they stay on its node until `meshwork apply` or the next
+   * command there.
+   */
   giveUp(job: JobId): void {
     this.#waiting.get(job)?.abort();
   }
 
-  /** Brings home the changes of a job that has ended. Waits CHANGES_WAIT_MS for a lost node. Never throws. */
+  /**
+   * Brings home the changes of a job that has ended. Waits CHANGES_WAIT_MS for a lost node. Never
+   * throws.
+   */
   async bringBack({ outcome, isNodeDown, ...key }: JobEnd): Promise<ReturnResult> {
     const begun = this.#jobs.get(key);
     if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
@@ -122,7 +143,10 @@ export class JobEnds {
     };
   }
 
-  /** Brings home the changes that a running job has made so far, and files them under the id `part`. Never throws. */
+  /**
+   * Brings home the changes that a running job has made so far, and files them under the id `part`.
+   * Never throws.
+   */
   async bringBackPart(key: AttemptKey, part: JobId, outcome: Outcome): Promise<ReturnResult> {
     const whole = this.#jobs.get(key);
     if (whole !== null) this.#jobs.addInMemory({ ...whole, job: part });
@@ -139,7 +163,10 @@ export class JobEnds {
     }
   }
 
-  /** Called when a job's outcome is unknown. @returns a notice for the user, if the job ran in a tree of that node */
+  /**
+   * Called when a job's outcome is unknown.
+   * @returns a notice for the user, if the job ran in a tree of that node
+   */
   lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const known = this.#jobs
       .attemptsOf(job)
@@ -147,7 +174,10 @@ export class JobEnds {
     return known === undefined ? [] : [lostNotice(job, known.terms.nodeName, mayGoOn)];
   }
 
-  /** Shelves the changes of an attempt that ended after it was given up. @returns a notice; null if it had no tree */
+  /**
+   * Shelves the changes of an attempt that ended after it was given up.
+   * @returns a notice; null if it had no tree
+   */
   hold(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
     if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
@@ -160,11 +190,15 @@ export class JobEnds {
     );
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);
-    // A live job, such as a dev server, has all changes brought home, but its result does not wait for that round.
+    // A live job, such as a dev server, has all changes brought home, but its result does not wait
+    // for that round.
     return `what it changed last on ${name} may not be here yet, since its end came late: \`${cliCommand(`apply ${job.job}`)}\` brings the rest`;
   }
 
-  /** Runs any round that a finished job needs before `apply` or `diff`. @throws MeshError `job_unreachable`, `io` */
+  /**
+   * Runs any round that a finished job needs before `apply` or `diff`.
+   * @throws MeshError `job_unreachable`, `io`
+   */
   async catchUp(job: JobId): Promise<ReturnResult | null> {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
     if (due === undefined) return null;
@@ -192,11 +226,15 @@ export class JobEnds {
     return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${cliCommand(`apply ${job}`)}\` brings it`;
   }
 
-  /** Forgets jobs whose trees have expired by now, and frees the trees of second copies that were stopped. */
+  /**
+   * Forgets jobs whose trees have expired by now, and frees the trees of second copies that were
+   * stopped.
+   */
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all)
       if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
-    // If the round after a stopped copy failed, no other code asks for one, and its node would keep the tree for ever.
+    // If the round after a stopped copy failed, no other code asks for one, and its node would keep
+    // the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
       if (stage === 'cut' && terms.isSecondCopy && !this.#waiting.has(job))
         void this.#rounds.run({ terms, why: 'discard' });
@@ -213,7 +251,10 @@ export class JobEnds {
     }
   }
 
-  /** Repeats a round while its node is unreachable or git holds a lock. Stops after `timeoutMs` without progress. */
+  /**
+   * Repeats a round while its node is unreachable or git holds a lock. Stops after `timeoutMs`
+   * without progress.
+   */
   async #retryRound(demand: Demand, timeoutMs: number, signal: AbortSignal): Promise<RoundOutcome> {
     for (let awaySinceMs: number | null = null; ; await pause(RETRY_MS, signal)) {
       const beganMs = nowMs();
@@ -226,7 +267,10 @@ export class JobEnds {
   }
 }
 
-/** Why the changes of a command that did not end by itself are held. The text completes "… is held, since". */
+/**
+ * Why the changes of a command that did not end by itself are held. The text completes "… is held,
+ * since".
+ */
 export function whyCut({ kind }: Outcome, isNodeDown = false): string {
   if (isNodeDown) return 'a node went down before it was done';
   return kind === 'timeout'
@@ -250,7 +294,10 @@ export function heldNotice(job: JobId, name: string, why: string): string {
   return `what it changed on ${name} is held, since ${why}: \`${cliCommand(`apply ${job}`)}\` applies it here`;
 }
 
-/** Notices that name the secrets which the command did not get, with the remedy, and the builds it may have missed. */
+/**
+ * Notices that name the secrets which the command did not get, with the remedy, and the builds it
+ * may have missed.
+ */
 export function notSentNotices(
   job: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
   outcome: Outcome,

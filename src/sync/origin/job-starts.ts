@@ -1,7 +1,8 @@
-// Takes a job from its lease to its start: scans the project, asks the executor for a tree (`ws.tree`, answered by
-// `ws.taken`), fills the tree by a round (`ws.filled`), and waits while the executor "prepares" it, that is, installs
-// the dependencies that were not sent (`ws.ready`). A job's `terms` say which tree its rounds sync, and by which rules.
-// A "private" tree serves one job alone, as with `--clean`; all other jobs of a project share one tree on each node.
+// Takes a job from its lease to its start: scans the project, asks the executor for a tree
+// (`ws.tree`, answered by `ws.taken`), fills the tree by a round (`ws.filled`), and waits while the
+// executor "prepares" it, that is, installs the dependencies that were not sent (`ws.ready`). A
+// job's `terms` say which tree its rounds sync, and by which rules. A "private" tree serves one job
+// alone, as with `--clean`; all other jobs of a project share one tree on each node.
 import { basename } from 'node:path';
 import { hashOf } from '../files/file-content.ts';
 import {
@@ -69,16 +70,28 @@ const LABEL_CHARS_MAX = 255;
 const REPOSITORY_KEY_CHARS = 32;
 /** How long a preparation may go on without a new line: as long as executors let a step run. */
 const PREPARE_STALL_MS_MAX = 35 * 60_000;
-/** An install that takes this long to fail, as without a network, is remembered, so that not every job retries it. */
+/**
+ * An install that takes this long to fail, as without a network, is remembered, so that not every
+ * job retries it.
+ */
 const COSTLY_FAILURE_MS = 20_000;
 const PROGRESS_MS_MIN = 200;
-/** A round begun on a guess (`#guessOf`) blocks the project's other rounds, so it waits only so long for `ws.taken`. */
+/**
+ * A round begun on a guess (`#guessOf`) blocks the project's other rounds, so it waits only so long
+ * for `ws.taken`.
+ */
 const GUESS_MS_MAX = 2000;
-/** With more sent files the job awaits `ws.ready`, since git's index refresh there may outlast a start's timeout. */
+/**
+ * With more sent files the job awaits `ws.ready`, since git's index refresh there may outlast a
+ * start's timeout.
+ */
 const EARLY_START_FILES_MAX = 4096;
 const REMEMBERED_MAX = 1024;
 
-/** The executor's answer to `ws.tree`: which tree the job gets, and whether it appears at the project's own path. */
+/**
+ * The executor's answer to `ws.tree`: which tree the job gets, and whether it appears at the
+ * project's own path.
+ */
 type TreeGrant = Omit<TreeMessageOf<'ws.taken'>, 't' | 'job' | 'attempt'>;
 export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
@@ -94,7 +107,10 @@ export interface OldStart {
   readonly link: TreeLink;
   readonly signal: AbortSignal;
   readonly onProgress: (progress: RoundProgress | null) => void;
-  /** Called before the executor learns of the job. Unless the round has failed, `ws.ready` or `ws.failed` follows. */
+  /**
+   * Called before the executor learns of the job. Unless the round has failed, `ws.ready` or
+   * `ws.failed` follows.
+   */
   readonly onFilled: (outcome: RoundOutcome) => void;
   readonly onWanted: (sent: SentFiles) => void;
 }
@@ -120,7 +136,10 @@ export interface JobStartsOptions extends ThisNode {
   readonly onStarted: () => void;
 }
 
-/** A starting job. Stages: `looking` (scan), `taken` (awaits tree), `filling` (round), `ready` (awaits `ws.ready`). */
+/**
+ * A starting job. Stages: `looking` (scan), `taken` (awaits tree), `filling` (round), `ready`
+ * (awaits `ws.ready`).
+ */
 interface Start {
   readonly key: LeaseKey;
   readonly spec: JobSpec;
@@ -146,15 +165,24 @@ interface Start {
   reported: { readonly detail: string; readonly atMs: number; readonly sinceMs: number };
 }
 
-/** Gets a tree ready for each job that has been granted a slot. This carries out the scheduler's `sync` effects. */
+/**
+ * Gets a tree ready for each job that has been granted a slot. This carries out the scheduler's
+ * `sync` effects.
+ */
 export class JobStarts {
   readonly #options: JobStartsOptions;
   readonly #starts = new Map<JobId, Start>();
-  /** By tree, the round in progress that restores the sources which a dependency install has changed. */
+  /**
+   * By tree, the round in progress that restores the sources which a dependency install has
+   * changed.
+   */
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
   /** What each node last answered for a project's shared tree. */
   readonly #lastGrants = new RecentMap<string, TreeGrant>(REMEMBERED_MAX);
-  /** Jobs started without waiting for `ws.ready`. One that is placed again does wait, and so gets the error. */
+  /**
+   * Jobs started without waiting for `ws.ready`. One that is placed again does wait, and so gets
+   * the error.
+   */
   readonly #startedEarly = new RecentMap<JobId, true>(REMEMBERED_MAX);
   readonly #recurring = new RepeatedNotices();
 
@@ -162,13 +190,19 @@ export class JobStarts {
     this.#options = options;
   }
 
-  /** Opens the channel for a node's rounds. Call it when asking that node for a slot: both take a round trip. */
+  /**
+   * Opens the channel for a node's rounds. Call it when asking that node for a slot: both take a
+   * round trip.
+   */
   openChannelTo(node: NodeId): void {
     const link = this.#options.link(node);
     if (link !== null && !isBeforeProtocol4(link)) this.#options.rounds.channelOf(link);
   }
 
-  /** Begins to get a job's tree ready. Does nothing if the link is down: the scheduler learns of that by itself. */
+  /**
+   * Begins to get a job's tree ready. Does nothing if the link is down: the scheduler learns of
+   * that by itself.
+   */
   begin(
     job: JobId,
     attempt: number,
@@ -285,8 +319,9 @@ export class JobStarts {
   }
 
   /**
-   * Guesses the answer `ws.taken`, so that the round's first call can be sent together with `ws.tree`. Null if a wrong
-   * guess would have visible effects: if an install would be announced, or if the items of a batch share the round.
+   * Guesses the answer `ws.taken`, so that the round's first call can be sent together with
+   * `ws.tree`. Null if a wrong guess would have visible effects: if an install would be announced,
+   * or if the items of a batch share the round.
    */
   #guessOf(start: Start, project: JobProject): TreeGrant | null {
     const { spec, link, node } = start;
@@ -331,7 +366,8 @@ export class JobStarts {
     start.stage = 'filling';
     const all = this.#termsOf(start, scanned, SHARED_TREE, link.ownPaths, null);
     if (all === null) return;
-    // A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a tree of its own.
+    // A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a
+    // tree of its own.
     const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
     start.notices = [...start.notices, ...(await this.#syncOtherNodes(terms, scanned.item))];
     if (over.signal.aborted) return;
@@ -353,7 +389,10 @@ export class JobStarts {
     });
   }
 
-  /** Builds the terms, and sets and announces the install steps. If none will do, fails the start and gives null. */
+  /**
+   * Builds the terms, and sets and announces the install steps. If none will do, fails the start
+   * and gives null.
+   */
   #termsOf(
     start: Start,
     project: JobProject,
@@ -424,7 +463,8 @@ export class JobStarts {
       ...(project.parts === undefined
         ? {}
         : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
-      // A file that works only at the project's own path. One in a build folder does not count: it can stay here.
+      // A file that works only at the project's own path. One in a build folder does not count: it
+      // can stay here.
       ...(survey.buildTree === null || survey.isBuildTreeBound
         ? {}
         : { build_tree: survey.buildTree }),
@@ -438,7 +478,8 @@ export class JobStarts {
 
   /**
    * Runs a round with every other node that works on the project, and then the job's own.
-   * @param isGuessRight is given if `taken` is a guess. Unless it is confirmed, the start stays in the stage `taken`.
+   * @param isGuessRight is given if `taken` is a guess. Unless it is confirmed, the start stays in
+   *   the stage `taken`.
    */
   async #fill(
     start: Start,
@@ -478,12 +519,16 @@ export class JobStarts {
       project.project.root,
       (text) => this.#progress(start, 'syncing', text),
     );
-    // The round's first call arrived before `ws.tree`, which uses another socket. `#askForTree` repeats the round.
+    // The round's first call arrived before `ws.tree`, which uses another socket. `#askForTree`
+    // repeats the round.
     if (fault?.code === 'gone' && isGuessRight !== undefined) start.stage = 'taken';
     if (fault !== null && start.stage === 'filling') this.#fail(start, fault);
   }
 
-  /** Runs a round with each other node that works on the project. @returns notices about those that failed */
+  /**
+   * Runs a round with each other node that works on the project.
+   * @returns notices about those that failed
+   */
   async #syncOtherNodes(own: TreeTerms, item: Demand['item']): Promise<string[]> {
     const { rounds, jobs } = this.#options;
     const isBeside = ({ scan, node, tree }: TreeTerms): boolean =>
@@ -567,8 +612,9 @@ export class JobStarts {
   }
 
   /**
-   * The fields of `ws.filled` that save waits. The tree counts as filled after the call `after_call`. With `starts_in`,
-   * `job.start` follows without waiting for `ws.ready`. With `last_look`, the node scans unasked when the job ends.
+   * The fields of `ws.filled` that save waits. The tree counts as filled after the call
+   * `after_call`. With `starts_in`, `job.start` follows without waiting for `ws.ready`. With
+   * `last_look`, the node scans unasked when the job ends.
    */
   #aheadFields(
     start: Start,
@@ -591,7 +637,10 @@ export class JobStarts {
     };
   }
 
-  /** Reports progress, at a limited rate. @param news is null for a mere sign of life from the executor */
+  /**
+   * Reports progress, at a limited rate.
+   * @param news is null for a mere sign of life from the executor
+   */
   #progress(
     start: Start,
     phase: 'syncing' | 'preparing',
@@ -623,7 +672,10 @@ export class JobStarts {
     });
   }
 
-  /** Runs a round that restores the sources a preparation changed. All jobs that shared the preparation wait for it. */
+  /**
+   * Runs a round that restores the sources a preparation changed. All jobs that shared the
+   * preparation wait for it.
+   */
   async #onPrepared(start: Start, ready: TreeMessageOf<'ws.ready'>): Promise<void> {
     const { jobs, rounds } = this.#options;
     const job = jobs.get(start.key);
@@ -666,7 +718,8 @@ export class JobStarts {
     );
     start.comparison?.note(null);
     post({ kind: 'synced', ...key, cwd });
-    // The registry is written last: it only speeds up the next job, and this command should not wait for the disk.
+    // The registry is written last: it only speeds up the next job, and this command should not
+    // wait for the disk.
     const git = survey.sharedGit ?? null;
     registry.noteSent(project, node, git?.isLinked === true ? git.folder : undefined);
     if (start.prepare.length > 0)
@@ -696,7 +749,10 @@ export class JobStarts {
     start.link.send({ t: 'ws.close', job, attempt });
   }
 
-  /** Ends the start and tells the scheduler, which may try this node again if the code is in `TRANSIENT_CODES`. */
+  /**
+   * Ends the start and tells the scheduler, which may try this node again if the code is in
+   * `TRANSIENT_CODES`.
+   */
   #fail(start: Start, { code, message }: RoundFault): void {
     if (this.#starts.get(start.key.job) !== start) return;
     this.#giveUp(start);
@@ -706,7 +762,8 @@ export class JobStarts {
       code,
       why: message,
     });
-    // A package manager's output is shown in full. The schema of `ws.failed` already limits its size.
+    // A package manager's output is shown in full. The schema of `ws.failed` already limits its
+    // size.
     const short = reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
     const reason = code === 'prepare_failed' ? ({ code: 'sync', text: message } as const) : short;
     this.#options.post({
@@ -728,7 +785,10 @@ export class JobStarts {
   }
 }
 
-/** Only two faults allow the start: if rounds pause or git is busy, the job runs on older files, with a notice. */
+/**
+ * Only two faults allow the start: if rounds pause or git is busy, the job runs on older files,
+ * with a notice.
+ */
 const preventsStart = (fault: RoundFault | null): boolean =>
   fault !== null && !['rests', 'locked'].includes(fault.code);
 
@@ -738,7 +798,9 @@ const grantKeyOf = ({ tree, is_own_path: isOwnPath, programs = {} }: TreeGrant):
 const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
   withheldFrom(survey, typed, project.root, folder).slice(0, WITHHELD_MAX);
 
-/** A batch gives a slow job that may be repeated a second copy, which avoids the node of the first. */
+/**
+ * A batch gives a slow job that may be repeated a second copy, which avoids the node of the first.
+ */
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
 const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean =>
   sync.clean || !sync.returns || isSecondCopy(spec);

@@ -1,5 +1,6 @@
-// Nothing that a node sends is written through a link. So a command whose `--out` names a path below a link that leads
-// out of the project is refused before it runs. What only a wildcard leads to is named after the command instead.
+// Nothing that a node sends is written through a link. So a command whose `--out` names a path
+// below a link that leads out of the project is refused before it runs. What only a wildcard leads
+// to is named after the command instead.
 import { join } from 'node:path';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';

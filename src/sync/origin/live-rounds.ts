@@ -1,7 +1,8 @@
-// Keeps a tree in sync while jobs run in it, so that a dev server there sees edits here. A periodic round is a "tick".
-// The rounds of a batch trust the file watcher, so a thorough `closing` round follows them. `terms` identify the tree.
-// A job's `stage` is `done` once it has ended, `lost` if its fate is unknown, and `home` once its changes are here. A
-// job gets no ticks if it `returns` no changes, or is a batch's second copy of a slow job.
+// Keeps a tree in sync while jobs run in it, so that a dev server there sees edits here. A periodic
+// round is a "tick". The rounds of a batch trust the file watcher, so a thorough `closing` round
+// follows them. `terms` identify the tree. A job's `stage` is `done` once it has ended, `lost` if
+// its fate is unknown, and `home` once its changes are here. A job gets no ticks if it `returns` no
+// changes, or is a batch's second copy of a slow job.
 import type { JobId } from '../../util/index.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
@@ -11,12 +12,21 @@ import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 
 const TICK_MS = 1000;
 const POLL_MS = 200;
-/** If scans are slow, the pause between two rounds is this many times what a round without changes takes. */
+/**
+ * If scans are slow, the pause between two rounds is this many times what a round without changes
+ * takes.
+ */
 const PAUSE_PER_DURATION = 30;
 const PAUSE_MS_MAX = 30_000;
-/** The fastest of this many recent rounds sets the pause, since load or a thorough scan makes single rounds slow. */
+/**
+ * The fastest of this many recent rounds sets the pause, since load or a thorough scan makes single
+ * rounds slow.
+ */
 const DURATIONS_KEPT = 3;
-/** On a slow link the first tick is delayed by this many round trips, or a short job would have to wait for its end. */
+/**
+ * On a slow link the first tick is delayed by this many round trips, or a short job would have to
+ * wait for its end.
+ */
 const FIRST_PAUSE_TRIPS = 6;
 
 export interface LiveRoundsOptions {
@@ -41,7 +51,10 @@ export class LiveRounds {
     this.#options = options;
   }
 
-  /** Starts the timer; call it when a job may have begun to run. The timer stops itself, so an idle daemon has none. */
+  /**
+   * Starts the timer; call it when a job may have begun to run. The timer stops itself, so an idle
+   * daemon has none.
+   */
   wake(): void {
     if (!this.#isStopped) this.#timer ??= setInterval(() => this.#poll(), POLL_MS).unref();
   }
@@ -72,7 +85,8 @@ export class LiveRounds {
       const firstPauseMs = Math.max(TICK_MS - POLL_MS, FIRST_PAUSE_TRIPS * (terms.tripMs ?? 0));
       const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + firstPauseMs, durationsMs: [] };
       this.#trees.set(name, ticked);
-      // A batch's own rounds make a tick needless, and its closing round waits until all ended items have had theirs.
+      // A batch's own rounds make a tick needless, and its closing round waits until all ended
+      // items have had theirs.
       const isNeedless = busy.has(name)
         ? nowMs() - rounds.lastSyncMs(terms) < TICK_MS - POLL_MS
         : rounds.jobsIn(terms).some(({ job, stage }) => stage === 'done' && isOpen(job));

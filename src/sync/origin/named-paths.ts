@@ -1,5 +1,6 @@
-// A round holds back a job's changes to "protected" files (which tools here obey), and deletions of most sources,
-// unless the user's command names them, as `rm -r src` does. This file finds them in a parsed command (`TypedParts`).
+// A round holds back a job's changes to "protected" files (which tools here obey), and deletions of
+// most sources, unless the user's command names them, as `rm -r src` does. This file finds them in
+// a parsed command (`TypedParts`).
 import { join, relative, resolve, sep } from 'node:path';
 import {
   bytesOfText,
@@ -20,10 +21,15 @@ import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { Survey } from '../thread/origin-interface.ts';
 import { fromOwnFolder, rootsOf } from './project-parts.ts';
 
-/** At most this many named paths count as the user's consent. Changes to further ones wait for `meshwork apply`. */
+/**
+ * At most this many named paths count as the user's consent. Changes to further ones wait for
+ * `meshwork apply`.
+ */
 const CONSENTED_MAX = 64;
 
-/** Of further paths to which a command redirects output, merges do not know how they were written. */
+/**
+ * Of further paths to which a command redirects output, merges do not know how they were written.
+ */
 const REDIRECTED_MAX = 256;
 
 const APPENDING: ReadonlySet<string> = new Set(['>>', '&>>']);
@@ -32,7 +38,10 @@ const REMOVERS: ReadonlySet<string> = new Set(['rm', 'rmdir', 'unlink']);
 const RECURSIVE = /^(?:-[a-z]*r[a-z]*|--recursive)$/i;
 
 interface ConsentedPaths {
-  /** The paths that the command names, if they are protected or have a hidden name that is not known as harmless. */
+  /**
+   * The paths that the command names, if they are protected or have a hidden name that is not known
+   * as harmless.
+   */
   readonly named: string[];
   /** The paths that an `rm` in the command names. */
   readonly removed: string[];
@@ -41,7 +50,8 @@ interface ConsentedPaths {
 }
 
 /**
- * Finds the paths that a command names. Naming one consents to its change, except for paths such as `.vscode`.
+ * Finds the paths that a command names. Naming one consents to its change, except for paths such as
+ * `.vscode`.
  * @param commands the number of commands whose words are in `typed`: more than one for a group
  */
 export function consentedPaths(
@@ -60,7 +70,10 @@ export function consentedPaths(
   };
 }
 
-/** Finds the paths to which a command redirects output. Merges take from it whether equal lines count once or twice. */
+/**
+ * Finds the paths to which a command redirects output. Merges take from it whether equal lines
+ * count once or twice.
+ */
 export function redirectedPaths(typed: TypedParts, root: string, folderBytes: string): Redirected {
   const pathsIn = (
     invocations: TypedParts['invocations'],
@@ -80,8 +93,9 @@ export function redirectedPaths(typed: TypedParts, root: string, folderBytes: st
 }
 
 /**
- * Lists, for a notice, the secrets that are not sent because the user has not decided. One in an ignored folder, such
- * as `build/.env`, is listed only if the command names it, since most commands do without.
+ * Lists, for a notice, the secrets that are not sent because the user has not decided. One in an
+ * ignored folder, such as `build/.env`, is listed only if the command names it, since most commands
+ * do without.
  */
 export function withheldFrom(
   { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,
@@ -95,10 +109,16 @@ export function withheldFrom(
   return [...missed.map((path) => escapeControls(textOfBytes(path))), ...undecided];
 }
 
-/** The command line that allows sending these secrets, for the user to copy. @param names relative to the root */
+/**
+ * The command line that allows sending these secrets, for the user to copy.
+ * @param names relative to the root
+ */
 export const sendCommand = (names: readonly string[]): string => secretsCommand('send', names);
 
-/** The command line that leaves these secrets out for good. @param names relative to the root */
+/**
+ * The command line that leaves these secrets out for good.
+ * @param names relative to the root
+ */
 export const skipCommand = (names: readonly string[]): string => secretsCommand('skip', names);
 
 function secretsCommand(decision: 'send' | 'skip', names: readonly string[]): string {
@@ -107,7 +127,10 @@ function secretsCommand(decision: 'send' | 'skip', names: readonly string[]): st
   return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }
 
-/** The paths below `root` that a command's words may name, and those that it deletes, each marked if by `rm -r`. */
+/**
+ * The paths below `root` that a command's words may name, and those that it deletes, each marked if
+ * by `rm -r`.
+ */
 function pathsInWords({ invocations, otherWords }: TypedParts, root: string, folder: string) {
   const cwd = resolve(root, textOfBytes(folder));
   const pathOf = (directory: string | null, name: string): TreePath[] => {
@@ -171,13 +194,18 @@ export function unsyncedNotices(asked: UnsyncedQuery): string[] {
   return why === null ? [] : [why.text];
 }
 
-/** Whether a path, in which `*` stands for what a shell fills in, may be this folder or lie in it. */
+/**
+ * Whether a path, in which `*` stands for what a shell fills in, may be this folder or lie in it.
+ */
 function mayLeadInto(folder: string, path: string): boolean {
   const patterns = path.split(sep);
   return folder.split(sep).every((name, at) => mayBeNamed(name, patterns[at] ?? ''));
 }
 
-/** Only the two ends of a pattern are compared. As in a shell, a `*` at the start finds no hidden name. */
+/**
+ * Only the two ends of a pattern are compared. As in a shell, a `*` at the start finds no hidden
+ * name.
+ */
 function mayBeNamed(name: string, pattern: string): boolean {
   const [start = '', ...rest] = pattern.split('*');
   const end = rest.at(-1);

@@ -5,9 +5,15 @@ import type { Project } from '../thread/executor-interface.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { readProjectSettings, type ProjectSettings } from './project-settings.ts';
 
-/** `--sync` may join several folders into a project. These functions adapt a folder's settings to the common root. */
+/**
+ * `--sync` may join several folders into a project. These functions adapt a folder's settings to
+ * the common root.
+ */
 
-/** The project's folders as absolute paths, the command's own first. Without `--sync` that is just the root. */
+/**
+ * The project's folders as absolute paths, the command's own first. Without `--sync` that is just
+ * the root.
+ */
 export const rootsOf = ({ root, parts }: Project): readonly string[] =>
   parts === undefined ? [root] : parts.map(({ folder }) => join(root, folder));
 
@@ -16,7 +22,10 @@ const ownFolder = ({ parts }: Project): string => parts?.[0]?.folder ?? '';
 export const fromOwnFolder = (project: Project, path: string): string =>
   relative(ownFolder(project), path);
 
-/** The settings of the command's own folder, made relative to the root. @throws MeshError `bad_config` */
+/**
+ * The settings of the command's own folder, made relative to the root.
+ * @throws MeshError `bad_config`
+ */
 export async function settingsOf(project: Project): Promise<ProjectSettings> {
   const [own = project.root] = rootsOf(project);
   const settings = await readProjectSettings(own);
@@ -56,7 +65,10 @@ export function patternOf(project: Project, pattern: string): string {
   return `${isNot ? '!' : ''}/${literalGlob(folder)}/${isAnchored ? given.replace(/^\//, '') : `**/${given}`}`;
 }
 
-/** The decisions about secrets of all the project's folders. @throws MeshError `bad_config` */
+/**
+ * The decisions about secrets of all the project's folders.
+ * @throws MeshError `bad_config`
+ */
 export function decisionsOf(
   project: Project,
   secrets: SecretDecisions,
@@ -76,6 +88,9 @@ const FIRST_PROTOCOL_WITH_ROUNDS = 3;
 export const isOldExecutor = ({ protocol }: { readonly protocol: number }): boolean =>
   protocol < FIRST_PROTOCOL_WITH_ROUNDS;
 
-/** The message for a job whose changes can't come home, since its node was downgraded to a release without rounds. */
+/**
+ * The message for a job whose changes can't come home, since its node was downgraded to a release
+ * without rounds.
+ */
 export const downgradedText = (node: string): string =>
   `${node} has gone back to an earlier release, which keeps these files but can't send them; install the newest meshwork there first`;

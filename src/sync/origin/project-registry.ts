@@ -1,5 +1,6 @@
-// What the scheduler remembers about each project: which nodes have a tree of it (are "warm"), which node has its
-// newest products or container images, and which nodes have installed its dependencies (`prepared`).
+// What the scheduler remembers about each project: which nodes have a tree of it (are "warm"),
+// which node has its newest products or container images, and which nodes have installed its
+// dependencies (`prepared`).
 import { z } from 'zod';
 import {
   isAtOrBelow,
@@ -29,22 +30,33 @@ const factsSchema = z.strictObject({
   repository: z.string().max(PATH_CHARS_MAX).optional(),
   /** Where a linked work tree was last seen: its device, and the inode of the folder above it. */
   place: z.strictObject({ device: z.number(), parent: z.number() }).optional(),
-  /** The nodes that have a tree of the project, the latest last. Only earlier releases wrote `manifest`. */
+  /**
+   * The nodes that have a tree of the project, the latest last. Only earlier releases wrote
+   * `manifest`.
+   */
   warm: z
     .array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() }))
     .max(NODES_MAX),
-  /** The node with the newest ignored products of the project; null if they are here, or if there are none. */
+  /**
+   * The node with the newest ignored products of the project; null if they are here, or if there
+   * are none.
+   */
   products_at: z
     .strictObject({
       node: nodeIdSchema,
       what: z.string().max(WHAT_CHARS_MAX),
-      /** The topmost ignored folders and files that jobs left on that node, relative to the root. */
+      /**
+       * The topmost ignored folders and files that jobs left on that node, relative to the root.
+       */
       paths: z.array(z.string().max(PATH_CHARS_MAX)).max(PRODUCTS_MAX),
     })
     .nullable(),
   /** The node on which container commands of the project have left their images. */
   images_at: nodeIdSchema.optional(),
-  /** One `installFingerprint` for each node and set of commands that has prepared the project, the latest last. */
+  /**
+   * One `installFingerprint` for each node and set of commands that has prepared the project, the
+   * latest last.
+   */
   prepared: z.array(z.string().max(64)).max(NODES_MAX).optional(),
 });
 type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
@@ -110,7 +122,10 @@ export class ProjectRegistry {
     return this.#projects.get(key)?.images_at ?? null;
   }
 
-  /** Notes that a container command runs on that node. Only one that builds images replaces a node noted earlier. */
+  /**
+   * Notes that a container command runs on that node. Only one that builds images replaces a node
+   * noted earlier.
+   */
   noteContainers(
     project: ProjectRef,
     node: NodeId,
@@ -154,12 +169,18 @@ export class ProjectRegistry {
     this.setProductsAt(project, paths.length === 0 ? null : { node, what, paths: [...paths] });
   }
 
-  /** Finds the project around a directory here, if jobs left its newest products, such as builds, on another node. */
+  /**
+   * Finds the project around a directory here, if jobs left its newest products, such as builds, on
+   * another node.
+   */
   withProductsElsewhere(cwd: string): ProjectFacts | undefined {
     return this.all.find(({ root, products_at: at }) => at !== null && isAtOrBelow(root, cwd));
   }
 
-  /** Notes that the node has a tree of the project. @param repository see `factsSchema` */
+  /**
+   * Notes that the node has a tree of the project.
+   * @param repository see `factsSchema`
+   */
   noteSent(project: ProjectRef, node: NodeId, repository?: string): void {
     const facts = { ...this.#factsOf(project), repository };
     // Most jobs change nothing here. Writing the file would hold up the daemon for milliseconds.
@@ -170,7 +191,8 @@ export class ProjectRegistry {
 
   setProductsAt(project: ProjectRef, at: ProductsAt | null): void {
     if (at === null) return this.#save({ ...this.#factsOf(project), products_at: null });
-    // The values come from another node. If they broke the schema, the whole file could not be read again.
+    // The values come from another node. If they broke the schema, the whole file could not be read
+    // again.
     const paths = at.paths.filter((path) => path.length <= PATH_CHARS_MAX).slice(0, PRODUCTS_MAX);
     const what = at.what.slice(0, WHAT_CHARS_MAX);
     this.#save({ ...this.#factsOf(project), products_at: { node: at.node, what, paths } });

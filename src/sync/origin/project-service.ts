@@ -1,8 +1,9 @@
-// Tells the scheduler what each job's files mean for placement (its `terms`): how many bytes each node needs, and what
-// keeps the job here, such as undecided secrets. The answers come from a "survey", a summary of one scan. "Preparation"
-// is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files that are sent. A
-// survey has the costs of sending to a node without a tree (`cold`) and to each with one (`warm`), and in them the
-// ignored files beyond the budget (`missed`). `mustLeave` is set if this machine can't run the job.
+// Tells the scheduler what each job's files mean for placement (its `terms`): how many bytes each
+// node needs, and what keeps the job here, such as undecided secrets. The answers come from a
+// "survey", a summary of one scan. "Preparation" is a node's own install of the dependencies that
+// are not sent. The `budget` limits the ignored files that are sent. A survey has the costs of
+// sending to a node without a tree (`cold`) and to each with one (`warm`), and in them the ignored
+// files beyond the budget (`missed`). `mustLeave` is set if this machine can't run the job.
 import { join, posix, relative, resolve } from 'node:path';
 import {
   bytesOfText,
@@ -70,9 +71,14 @@ import { hasDotDot, type ProjectSettings } from './project-settings.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** A scan older than this is repeated before the project's files are sent, unless scanning is slow. */
+/**
+ * A scan older than this is repeated before the project's files are sent, unless scanning is slow.
+ */
 const SCAN_AGE_MS_MAX = 1000;
-/** A scan stays valid for this multiple of its duration: on a slow disk, rescanning could outlast the slot's lease. */
+/**
+ * A scan stays valid for this multiple of its duration: on a slow disk, rescanning could outlast
+ * the slot's lease.
+ */
 const SCAN_AGE_PER_DURATION = 2;
 const NAMES_SHOWN_MAX = 5;
 
@@ -108,18 +114,27 @@ export interface JobProject extends Scanned {
   readonly isLive: boolean;
   /** Whether the command waits for these steps of a preparation, or runs without them. */
   readonly awaits: (steps: readonly PrepareStep[]) => boolean;
-  /** The job is sent even if dependencies differ: the user named a node or gave `--clean`, or it can't run here. */
+  /**
+   * The job is sent even if dependencies differ: the user named a node or gave `--clean`, or it
+   * can't run here.
+   */
   readonly mustGo: boolean;
   readonly containers: Classification['containers'];
   readonly view?: ViewNeeds | undefined;
-  /** The versions of the tools in the submitter's PATH, once known. The project's dependencies were built for them. */
+  /**
+   * The versions of the tools in the submitter's PATH, once known. The project's dependencies were
+   * built for them.
+   */
   readonly versions: Record<string, string>;
   /** This is set if the job is an item of a batch. */
   readonly item: Demand['item'];
   readonly scan: ScanRequest;
   /** The nodes that `survey.warm` is about. */
   readonly warm: readonly NodeId[];
-  /** The steps that would install all dependencies. `dependenciesTo` tells which of them a given node runs. */
+  /**
+   * The steps that would install all dependencies. `dependenciesTo` tells which of them a given
+   * node runs.
+   */
   readonly plan: Result<readonly PrepareStep[], PrepareRefusal>;
   /** Globs of outputs relative to the root; those of the settings come first. */
   readonly outputs: readonly string[];
@@ -132,7 +147,9 @@ export class ProjectService {
   readonly #jobs = new Map<JobId, JobProject>();
   /** When changes of jobs were last applied, in monotonic ms, by the project's key. */
   readonly #appliedAtMs = new RecentMap<string, number>(PROJECTS_MAX);
-  /** Jobs that may make new products, if the newest products of their project are on another node. */
+  /**
+   * Jobs that may make new products, if the newest products of their project are on another node.
+   */
   readonly #producingJobs = new Map<JobId, Pick<Project, 'key' | 'root'>>();
 
   constructor(options: ProjectServiceOptions) {
@@ -142,8 +159,10 @@ export class ProjectService {
   }
 
   /**
-   * Scans a job's project, and returns what the scheduler needs to place the job; null if no files would be sent.
-   * @param outside finds what the job needs outside the project's folders; then automatic routing keeps it here
+   * Scans a job's project, and returns what the scheduler needs to place the job; null if no files
+   * would be sent.
+   * @param outside finds what the job needs outside the project's folders; then automatic routing
+   *   keeps it here
    */
   async terms(
     job: JobId,
@@ -198,7 +217,8 @@ export class ProjectService {
     };
     const scanned = await this.#scanProject(asked, spec, submittedMs);
     if (!scanned.ok) return cannotBeSent(scanned.error);
-    // A job that must leave also gets the large ignored folders it would miss. Otherwise the budget applies both ways.
+    // A job that must leave also gets the large ignored folders it would miss. Otherwise the budget
+    // applies both ways.
     const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
     this.#jobs.set(
       job,
@@ -213,12 +233,16 @@ export class ProjectService {
     return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
   }
 
-  /** The job's project, scanned again if the last scan is too old. Null if `terms` found none to send. */
+  /**
+   * The job's project, scanned again if the last scan is too old. Null if `terms` found none to
+   * send.
+   */
   async fresh(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
     const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
-    // Another job may have changed a lockfile since the scan, and lockfiles decide what a node installs.
+    // Another job may have changed a lockfile since the scan, and lockfiles decide what a node
+    // installs.
     const appliedMs =
       known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
     const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
@@ -236,7 +260,10 @@ export class ProjectService {
     return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
   }
 
-  /** The notice that a node will run these steps; none if it has prepared the project by the same commands before. */
+  /**
+   * The notice that a node will run these steps; none if it has prepared the project by the same
+   * commands before.
+   */
   installNotes(
     { project, settings }: JobProject,
     node: NodeId,
@@ -251,7 +278,10 @@ export class ProjectService {
     return [installNotice(name, steps, settings.prepare.run !== null)];
   }
 
-  /** Adds to a report of `explain` what the node that it has chosen would run first, and what would not travel. */
+  /**
+   * Adds to a report of `explain` what the node that it has chosen would run first, and what would
+   * not travel.
+   */
   withPreparation(job: JobId, explained: ExplainReport): ExplainReport {
     const scanned = this.#jobs.get(job);
     if (scanned === undefined) return explained;
@@ -276,12 +306,18 @@ export class ProjectService {
     return { ...report, candidates };
   }
 
-  /** Whether the node has this platform and shows projects at their own paths, so that build folders work there. */
+  /**
+   * Whether the node has this platform and shows projects at their own paths, so that build folders
+   * work there.
+   */
   #isAlike(node: NodeId): boolean {
     return this.#options.hasThisPlatform(node) && this.#options.link(node)?.ownPaths !== false;
   }
 
-  /** A hash that changes whenever a source of the command's project does; null if no project can be scanned. */
+  /**
+   * A hash that changes whenever a source of the command's project does; null if no project can be
+   * scanned.
+   */
   async stampOf({ cwd, sync }: JobSpec): Promise<string | null> {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
@@ -306,7 +342,10 @@ export class ProjectService {
     Object.assign(this.#jobs.get(job)?.versions ?? {}, versions);
   }
 
-  /** Notes that a job's changes were applied to the project. If scans are fast, the next `fresh` scans it again. */
+  /**
+   * Notes that a job's changes were applied to the project. If scans are fast, the next `fresh`
+   * scans it again.
+   */
   noteApplied({ key }: Project): void {
     this.#appliedAtMs.set(key, nowMs());
   }
@@ -316,7 +355,9 @@ export class ProjectService {
     return [...this.#jobs.values()].filter(({ project }) => project.key === key).length;
   }
 
-  /** The project's root, and the job's directory relative to it. Returns null if no files are sent. */
+  /**
+   * The project's root, and the job's directory relative to it. Returns null if no files are sent.
+   */
   placeOf(job: JobId): {
     readonly root: string;
     readonly folder: string;
@@ -329,7 +370,10 @@ export class ProjectService {
     return { root, folder, settings: known.survey.settings };
   }
 
-  /** Drops what is known of a job. @param ranHere the job ran on this machine, so it may have made newer products */
+  /**
+   * Drops what is known of a job.
+   * @param ranHere the job ran on this machine, so it may have made newer products
+   */
   async forget(job: JobId, ranHere = false): Promise<void> {
     this.#jobs.delete(job);
     const project = this.#producingJobs.get(job);
@@ -337,12 +381,18 @@ export class ProjectService {
     if (project !== undefined && ranHere) await this.#noteIfHere(project);
   }
 
-  /** Whether jobs have left the newest products of the project around this directory on another node. */
+  /**
+   * Whether jobs have left the newest products of the project around this directory on another
+   * node.
+   */
   hasProductsElsewhere(cwd: string): boolean {
     return this.#options.registry.withProductsElsewhere(cwd) !== undefined;
   }
 
-  /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
+  /**
+   * Warns if a command stays here but seems to use products whose newest version is elsewhere; else
+   * null.
+   */
   staleNotice(
     spec: JobSpec,
     classified: ClassifiedCommand & Pick<Classification, 'tools'>,
@@ -358,7 +408,10 @@ export class ProjectService {
     return `stays here, where the project's newest products (${products.what}) are not: what is here is older, or missing`;
   }
 
-  /** Notes that the newest products are here, if they exist now. A command that failed may have made none. */
+  /**
+   * Notes that the newest products are here, if they exist now. A command that failed may have made
+   * none.
+   */
   async #noteIfHere(project: Pick<Project, 'key' | 'root'>): Promise<void> {
     const { registry } = this.#options;
     const products = registry.productsAt(project);
@@ -367,7 +420,10 @@ export class ProjectService {
     if (areHere && registry.productsAt(project) === products) registry.setProductsAt(project, null);
   }
 
-  /** Builds a scan request from the settings and the globs that the user typed. @throws MeshError `bad_config` */
+  /**
+   * Builds a scan request from the settings and the globs that the user typed.
+   * @throws MeshError `bad_config`
+   */
   scanRequest(project: Project, { ship }: ProjectSettings, typed?: SyncSpec): ScanRequest {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
@@ -391,7 +447,10 @@ export class ProjectService {
     };
   }
 
-  /** The limit for ignored files: unlimited if the user named a node, and null (none are synced) with `--clean`. */
+  /**
+   * The limit for ignored files: unlimited if the user named a node, and null (none are synced)
+   * with `--clean`.
+   */
   #budgetOf({ clean }: SyncSpec, isNamed: boolean): Budget | null {
     if (clean) return null;
     if (isNamed) return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
@@ -399,7 +458,10 @@ export class ProjectService {
     return { bytesMax, filesMax };
   }
 
-  /** Plans installs from a scan begun after `afterMs`. @throws MeshError `bad_argument`, `limit` for bad globs */
+  /**
+   * Plans installs from a scan begun after `afterMs`.
+   * @throws MeshError `bad_argument`, `limit` for bad globs
+   */
   async #scanProject(
     of: Omit<JobProject, keyof Scanned | 'scan' | 'warm' | 'plan' | 'outputs'>,
     spec: JobSpec,
@@ -436,7 +498,9 @@ export class ProjectService {
     return ok({ ...of, ...scanned.value, scan, warm, plan, outputs });
   }
 
-  /** What placement must know of a project's files: what keeps them here, and what each node lacks. */
+  /**
+   * What placement must know of a project's files: what keeps them here, and what each node lacks.
+   */
   #termsOf(
     scanned: JobProject,
     { requires }: JobSpec,
@@ -447,7 +511,10 @@ export class ProjectService {
     const { registry, receiverOf } = this.#options;
     const productsAt = registry.productsAt(project);
     const costsOf = (node: NodeId): SendCosts => survey.warm[warm.indexOf(node)] ?? survey.cold;
-    /** Names ignored files too large for automatic routing to send, unless a node has newer ones; else null. */
+    /**
+     * Names ignored files too large for automatic routing to send, unless a node has newer ones;
+     * else null.
+     */
     const oversizeOf = ({ missed }: SendCosts['alike']): string | null => {
       const all = missed.map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }));
       const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
@@ -502,7 +569,10 @@ export class ProjectService {
     };
   }
 
-  /** Whether the job could run on another node. The target `bash` is automatic routing, as by `--auto`. */
+  /**
+   * Whether the job could run on another node. The target `bash` is automatic routing, as by
+   * `--auto`.
+   */
   mayLeave(
     { target, requires }: JobSpec,
     { class: jobClass, mustLeave }: ClassifiedCommand,
@@ -525,7 +595,10 @@ export class ProjectService {
   }
 }
 
-/** Which of a job's dependencies go to a node as they are installed, and the steps that make the others there. */
+/**
+ * Which of a job's dependencies go to a node as they are installed, and the steps that make the
+ * others there.
+ */
 export function dependenciesTo(
   receiver: Receiver | null,
   {
@@ -536,7 +609,8 @@ export function dependenciesTo(
     versions,
   }: Pick<JobProject, 'survey' | 'settings' | 'sync' | 'plan' | 'versions'>,
 ): SendingPlan & { readonly prepare: JobProject['plan'] } {
-  // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it must install all.
+  // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
+  // must install all.
   const getsNone = receiver === null || sync.clean || Array.isArray(settings.prepare.run);
   const to = getsNone ? null : { ...receiver, toolsHere: { ...receiver.toolsHere, ...versions } };
   const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
@@ -555,14 +629,20 @@ export function dependenciesTo(
 
 type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };
 
-/** The project cannot be sent: automatic routing keeps the job here, and a node that the user named refuses it. */
+/**
+ * The project cannot be sent: automatic routing keeps the job here, and a node that the user named
+ * refuses it.
+ */
 function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
   const known = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
   const reason = { code: known, text: message } as const;
   return { ...SENT_ANYWHERE, staysHere: reason, refused: reason };
 }
 
-/** The job's directory below the project's root, as bytes. @throws MeshError `no_project`, `cwd_missing` */
+/**
+ * The job's directory below the project's root, as bytes.
+ * @throws MeshError `no_project`, `cwd_missing`
+ */
 async function folderBelow(project: Project, cwd: string): Promise<string> {
   const real = await userFiles.realpath(cwd).catch((error: unknown) => {
     // U+FFFD stands for bytes that a decoder could not read.
@@ -581,7 +661,10 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
   return bytesOfText(below);
 }
 
-/** The paths, relative to the root, that a command may mean: its directory, each word, and what follows a `=`. */
+/**
+ * The paths, relative to the root, that a command may mean: its directory, each word, and what
+ * follows a `=`.
+ */
 export const namedPaths = ({ invocations }: TypedParts, root: string, cwd: string): string[] =>
   ['', ...invocations.flatMap(wordsWithoutTask)]
     .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
@@ -594,7 +677,10 @@ export function buildsNamedBy({ project: { root }, typed, folder, survey }: JobP
   return survey.builds.filter((build) => named.some((path) => isInProduct(path, [build])));
 }
 
-/** Makes a glob of `--out` relative to the project's root. @throws MeshError `bad_argument` if it leads out of that */
+/**
+ * Makes a glob of `--out` relative to the project's root.
+ * @throws MeshError `bad_argument` if it leads out of that
+ */
 function globBelow(
   at: { readonly root: string; readonly cwd: string; readonly folder: string },
   glob: string,
@@ -603,7 +689,8 @@ function globBelow(
   const given = isNot ? glob.slice(1) : glob;
   const below = (top: string): string | null =>
     given === top || given.startsWith(`${top}/`) ? `.${given.slice(top.length)}` : null;
-  // The prefix (cwd or root) is stripped before the glob is parsed, since it may contain special glob characters.
+  // The prefix (cwd or root) is stripped before the glob is parsed, since it may contain special
+  // glob characters.
   const ofCwd = below(at.cwd);
   const ofRoot = ofCwd === null ? below(at.root) : null;
   const joined =
@@ -624,7 +711,10 @@ function globBelow(
   return whole;
 }
 
-/** Reports undecided secrets, or links out of the project. Either keeps the job here unless the user named a node. */
+/**
+ * Reports undecided secrets, or links out of the project. Either keeps the job here unless the user
+ * named a node.
+ */
 function whyStaysHere(
   { undecided: secrets, outward, dependencies }: Survey,
   project: Project,
@@ -650,7 +740,8 @@ function whyNeedsOwnPath(
   ]);
   const named = roots.find((root) => texts.some((text) => mentionsPath(text, root)));
   if (named !== undefined) return `the command names ${named}`;
-  // A build folder is not sent to a node that has the project at another path. That node makes its own build.
+  // A build folder is not sent to a node that has the project at another path. That node makes its
+  // own build.
   return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
 }
 
@@ -689,7 +780,9 @@ function undecidedText(files: readonly string[]): string {
 
 type ScanResult = Result<Scanned, ScanRefusal>;
 
-/** Runs one scan at a time for each request. Callers share a scan if it began late enough for them. */
+/**
+ * Runs one scan at a time for each request. Callers share a scan if it began late enough for them.
+ */
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
   readonly #queue = new KeyedQueue();
@@ -701,7 +794,9 @@ export class ScanQueue {
     this.#files = files;
   }
 
-  /** @param afterMs the scan must include all that was written until this moment, in monotonic ms */
+  /**
+   * @param afterMs the scan must include all that was written until this moment, in monotonic ms
+   */
   scan(request: SurveyRequest, afterMs: number): Promise<ScanResult> {
     const key = JSON.stringify(request);
     const last = this.#last.get(key);

@@ -21,7 +21,10 @@ import {
   shownValue,
 } from '../../settings/toml-file.ts';
 
-/** The settings file in a project's root. It is sent to nodes, but their changes to it wait for `meshwork apply`. */
+/**
+ * The settings file in a project's root. It is sent to nodes, but their changes to it wait for
+ * `meshwork apply`.
+ */
 export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
 /** The limit for all lines of `prepare.run` together, because they run as one step. */
 const RUN_CHARS_MAX = 8000;
@@ -126,7 +129,10 @@ const projectSettingsSchema = z.strictObject({
   ship: z.strictObject(sections.ship).prefault({}),
 });
 
-/** The settings in `.meshwork.toml` of a project's root, with all defaults filled in. Texts are Unicode, not bytes. */
+/**
+ * The settings in `.meshwork.toml` of a project's root, with all defaults filled in. Texts are
+ * Unicode, not bytes.
+ */
 export type ProjectSettings = z.infer<typeof projectSettingsSchema>;
 
 const schemas = [
@@ -142,7 +148,10 @@ const KNOWN: KnownSettings = {
 };
 export const PROJECT_SETTING_NAMES: readonly string[] = [...KNOWN.accepts.keys()];
 
-/** Reads `.meshwork.toml` in a project's root, if there is one. @throws MeshError `bad_config` with what is wrong */
+/**
+ * Reads `.meshwork.toml` in a project's root, if there is one.
+ * @throws MeshError `bad_config` with what is wrong
+ */
 export async function readProjectSettings(root: string): Promise<ProjectSettings> {
   const settings = await checkProjectSettings(root);
   if (settings.ok) return settings.value;
@@ -156,8 +165,10 @@ const refusalFor = (what: string): MeshError =>
   );
 
 /**
- * Reads the locks, which every job of a project needs, also one that sends no files and so needs no other setting.
- * @returns the fault instead, if the settings have one and no locks: such a job can run, and is told
+ * Reads the locks, which every job of a project needs, also one that sends no files and so needs no
+ * other setting.
+ * @returns the fault instead, if the settings have one and no locks: such a job can run, and is
+ *   told
  * @throws MeshError `bad_config` if settings with a fault may have locks
  */
 export async function readProjectLocks(
@@ -169,7 +180,10 @@ export async function readProjectLocks(
   return settings;
 }
 
-/** Like `readProjectSettings`, but gives a fault as a sentence that does not say what became of a command. */
+/**
+ * Like `readProjectSettings`, but gives a fault as a sentence that does not say what became of a
+ * command.
+ */
 export async function checkProjectSettings(root: string): Promise<Result<ProjectSettings, string>> {
   const file = join(root, PROJECT_SETTINGS_NAME);
   const read = await readUserSettingsFile(file);

@@ -5,13 +5,19 @@ import type { Command } from '../../protocol/job-spec.ts';
 const REPEAT_MS = 30 * 60_000;
 const KEPT_MAX = 256;
 
-/** Limits how often a project's recurring notices are shown, or a batch would repeat each for every job. */
+/**
+ * Limits how often a project's recurring notices are shown, or a batch would repeat each for every
+ * job.
+ */
 export class RepeatedNotices {
   readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(
     KEPT_MAX,
   );
 
-  /** Returns the notices that are due, and marks them as shown. A git command gets all: they may explain its output. */
+  /**
+   * Returns the notices that are due, and marks them as shown. A git command gets all: they may
+   * explain its output.
+   */
   dueFor(
     job: JobId,
     command: Command,
@@ -23,7 +29,8 @@ export class RepeatedNotices {
     return notices.filter((text) => {
       const name = `${project}\0${text}`;
       const reported = this.#reported.get(name);
-      // This job's files are being sent a second time, so the job keeps the notice that it got the first time.
+      // This job's files are being sent a second time, so the job keeps the notice that it got the
+      // first time.
       if (reported?.job === job) return true;
       const isDue = reported === undefined || atMs - reported.atMs >= REPEAT_MS;
       if (isDue) this.#reported.set(name, { job, atMs });

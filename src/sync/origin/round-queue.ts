@@ -1,9 +1,11 @@
-// A project has one round at a time. Callers queue a `Demand`, whose `terms` identify a tree, and all requests for one
-// tree share the next round. In a batch, further items may reuse a recent round, and ended items "linger" (wait
-// briefly) to share one. A job's `stage` is `running`, then `done`, `cut` (cancelled or timed out) or `lost`; after a
-// full round it is `home`, or `owed` while changes are still there. The fault `rests` means that rounds are paused, as
-// during a rebase. A job that `isLive`, such as a dev server, needs full rounds while it runs. The `budget` limits the
-// ignored files that travel. The `installed` dependencies are sent, and the node makes the `prepared` ones itself.
+// A project has one round at a time. Callers queue a `Demand`, whose `terms` identify a tree, and
+// all requests for one tree share the next round. In a batch, further items may reuse a recent
+// round, and ended items "linger" (wait briefly) to share one. A job's `stage` is `running`, then
+// `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed`
+// while changes are still there. The fault `rests` means that rounds are paused, as during a
+// rebase. A job that `isLive`, such as a dev server, needs full rounds while it runs. The `budget`
+// limits the ignored files that travel. The `installed` dependencies are sent, and the node makes
+// the `prepared` ones itself.
 import {
   attemptName,
   bytesOfText,
@@ -36,12 +38,20 @@ import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs, type TreeName } from './tree-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
-/** How long a node may be silent in a round before a job's start, and (the short limit) in rounds that are retried. */
+/**
+ * How long a node may be silent in a round before a job's start, and (the short limit) in rounds
+ * that are retried.
+ */
 const TIMEOUT_MS = 30_000;
 const SHORT_TIMEOUT_MS = 2000;
-/** The last round of a job shorter than this trusts the file watcher, if other jobs are under way. */
+/**
+ * The last round of a job shorter than this trusts the file watcher, if other jobs are under way.
+ */
 const SHORT_JOB_MS = 2000;
-/** For this long, the round before one item of a batch also counts for the items submitted before that round began. */
+/**
+ * For this long, the round before one item of a batch also counts for the items submitted before
+ * that round began.
+ */
 const REUSE_MS = 1000;
 const TREES_MAX = 256;
 const NOTICES_MAX = 16;
@@ -60,9 +70,10 @@ export interface RoundQueueOptions extends ThisNode {
 export interface Demand {
   readonly terms: TreeTerms;
   /**
-   * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about to start elsewhere.
-   * `tick`: jobs run. `closing`: the last round of a batch trusted the file watcher. `discard`: the second copy of a
-   * job was stopped. `prepared`: the node has installed dependencies, and a job is about to start.
+   * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about
+   * to start elsewhere. `tick`: jobs run. `closing`: the last round of a batch trusted the file
+   * watcher. `discard`: the second copy of a job was stopped. `prepared`: the node has installed
+   * dependencies, and a job is about to start.
    */
   readonly why: 'start' | 'end' | 'beside' | 'tick' | 'closing' | 'discard' | 'prepared';
   readonly starting?: {
@@ -70,12 +81,21 @@ export interface Demand {
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onFilled: (outcome: RoundOutcome) => void;
-    /** Set if the terms are a guess. The round gets the node's answers only once this returns true; false aborts it. */
+    /**
+     * Set if the terms are a guess. The round gets the node's answers only once this returns true;
+     * false aborts it.
+     */
     readonly isGuessRight?: (() => Promise<boolean>) | undefined;
   };
-  /** For `start` and `beside`: the job that is about to start is an item of a batch. The time is monotonic. */
+  /**
+   * For `start` and `beside`: the job that is about to start is an item of a batch. The time is
+   * monotonic.
+   */
   readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
-  /** For `end`: how long the request may wait to share another's round, as long as enough jobs wait for a slot. */
+  /**
+   * For `end`: how long the request may wait to share another's round, as long as enough jobs wait
+   * for a slot.
+   */
   readonly lingersMs?: number;
   /** Aborts the round, unless another request shares it. */
   readonly signal?: AbortSignal;
@@ -86,22 +106,33 @@ interface QueuedDemand extends Demand {
   isLingering: boolean;
 }
 
-/** A tree's last round before a job's start. Further items of the same batch may start on it without a new round. */
+/**
+ * A tree's last round before a job's start. Further items of the same batch may start on it without
+ * a new round.
+ */
 interface ReusableRound extends Pick<Demand, 'why' | 'item'> {
   readonly beganMs: number;
   readonly outcome: RoundOutcome;
 }
 
-/** The queues of rounds, one for each project. No other code moves a project's files between nodes. */
+/**
+ * The queues of rounds, one for each project. No other code moves a project's files between nodes.
+ */
 export class RoundQueue {
-  /** Trees that still need a `closing` round, since their last one may have missed changes of a batch. */
+  /**
+   * Trees that still need a `closing` round, since their last one may have missed changes of a
+   * batch.
+   */
   readonly needingClosingRound = new Map<string, TreeTerms>();
   readonly #options: RoundQueueOptions;
   readonly #waiting = new Set<QueuedDemand>();
   /** The keys of the projects that have a round now. */
   readonly #busyProjects = new Set<string>();
   readonly #reusable = new RecentMap<string, ReusableRound>(TREES_MAX);
-  /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
+  /**
+   * For each tree, the notices of rounds that had no job to report to. The next job that starts
+   * there gets them.
+   */
   readonly #unreported = new RecentMap<string, readonly string[]>(TREES_MAX);
   /** For each tree whose rounds are paused, the notice about the pause that its jobs have got. */
   readonly #paused = new RecentMap<string, string>(TREES_MAX);
@@ -111,7 +142,10 @@ export class RoundQueue {
     this.#options = options;
   }
 
-  /** Resolves after a round that began after this call (for a batch's item: after its submission). Never rejects. */
+  /**
+   * Resolves after a round that began after this call (for a batch's item: after its submission).
+   * Never rejects.
+   */
   run(demand: Demand): Promise<RoundOutcome> {
     const { terms, lingersMs = 0 } = demand;
     return new Promise((resolve) => {
@@ -176,12 +210,15 @@ export class RoundQueue {
     this.#busyProjects.delete(project.key);
   }
 
-  /** Dequeues the requests for the project's next round, after resolving those that need no round. */
+  /**
+   * Dequeues the requests for the project's next round, after resolving those that need no round.
+   */
   #takeDue(project: Project): QueuedDemand[] {
     const all = [...this.#waiting].filter(
       (demand) => demand.terms.scan.project.key === project.key && !this.#tryReuseRound(demand),
     );
-    // A batch submits a new item only when one returns, so ended items must not linger if its queue would run dry.
+    // A batch submits a new item only when one returns, so ended items must not linger if its queue
+    // would run dry.
     const mayLinger = this.#jobCounts(project).waiting > all.length;
     const first = all.find(({ isLingering }) => !isLingering || !mayLinger);
     const due =
@@ -202,7 +239,10 @@ export class RoundQueue {
     return { waiting: Math.max(0, projects.jobsOf(project) - started.length), running };
   }
 
-  /** Lets an item of a batch start without a round of its own, if a recent round for another item covers it. */
+  /**
+   * Lets an item of a batch start without a round of its own, if a recent round for another item
+   * covers it.
+   */
   #tryReuseRound(demand: QueuedDemand): boolean {
     const { terms, why, item, starting, signal } = demand;
     const last = item === undefined ? undefined : this.#reusable.get(treeIdOf(terms));
@@ -294,7 +334,9 @@ export class RoundQueue {
     return outcome;
   }
 
-  /** Remembers the last round before a start. A later round that sent nothing extends its validity. */
+  /**
+   * Remembers the last round before a start. A later round that sent nothing extends its validity.
+   */
   #noteReusable(
     request: RoundRequest,
     demands: readonly Demand[],
@@ -369,7 +411,10 @@ export class RoundQueue {
     };
   }
 
-  /** Tells running jobs the round's notices, and when rounds pause or resume. A server has no result to carry them. */
+  /**
+   * Tells running jobs the round's notices, and when rounds pause or resume. A server has no result
+   * to carry them.
+   */
   #notifyRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const tree = treeIdOf(request);
     const why = whyPaused(request, outcome);
@@ -379,7 +424,8 @@ export class RoundQueue {
     if (paused !== null) this.#paused.set(tree, paused);
     else if (outcome.fault === null && this.#paused.delete(tree))
       lines.push(`files go to and from ${request.nodeName} again`);
-    // Most notices stay true from round to round, but a second conflict in one file is a second event.
+    // Most notices stay true from round to round, but a second conflict in one file is a second
+    // event.
     const isEvent = outcome.changes.conflicts.length > 0;
     for (const { job, stage, notices } of jobs) {
       if (stage !== 'running' && !outcome.running.includes(job)) continue;
@@ -388,7 +434,10 @@ export class RoundQueue {
     }
   }
 
-  /** Adds the round's changes and notices to each job of the tree, and advances the stage of those that have ended. */
+  /**
+   * Adds the round's changes and notices to each job of the tree, and advances the stage of those
+   * that have ended.
+   */
   #recordOutcome(
     terms: TreeTerms,
     request: RoundRequest,
@@ -428,7 +477,8 @@ export class RoundQueue {
       : store.inTree(terms).filter(({ stage }) => stage === 'owed');
     for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
-    // Automatic routing sends later jobs to the node that has products which were too large to come home.
+    // Automatic routing sends later jobs to the node that has products which were too large to come
+    // home.
     const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
     registry.noteProducts(terms, products);
   }
@@ -468,7 +518,10 @@ function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
   };
 }
 
-/** Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all exclude. */
+/**
+ * Merges the scan requests of jobs that share a tree: it gets what any includes, and omits what all
+ * exclude.
+ */
 function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   const scans = all.map((terms) => terms.scan);
   const typedInclude = [...new Set(scans.flatMap((one) => one.typedInclude ?? []))];
@@ -485,7 +538,10 @@ function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
   return { ...scan, ship, typedInclude, typedExclude: kept(scan.typedExclude) };
 }
 
-/** Names outputs that matched no file. Only this job's own globs count: not every job makes what the settings name. */
+/**
+ * Names outputs that matched no file. Only this job's own globs count: not every job makes what the
+ * settings name.
+ */
 export function unmatchedNotices(
   { asked, terms }: Pick<TreeJob, 'asked' | 'terms'>,
   { unmatched }: Pick<RoundOutcome, 'unmatched'>,

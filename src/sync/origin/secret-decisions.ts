@@ -14,13 +14,16 @@ const fileSchema = z.record(
   z.record(z.string().max(TREE_PATH_BYTES_MAX), decisionSchema),
 );
 
-/** The key under which a decision about an environment variable is stored, beside those about paths. */
+/**
+ * The key under which a decision about an environment variable is stored, beside those about paths.
+ */
 export const variableKey = (name: string): string => `$${name}`;
 const VARIABLE_KEY = /^\$[A-Za-z_]\w*$/;
 
 /**
- * The user's decisions about untracked secrets in `MESHWORK_HOME/secrets.json`: by root, then by path below it (as
- * bytes; folders end in a slash) or by variable (`$NAME`). People may edit the file, so it is read each time.
+ * The user's decisions about untracked secrets in `MESHWORK_HOME/secrets.json`: by root, then by
+ * path below it (as bytes; folders end in a slash) or by variable (`$NAME`). People may edit the
+ * file, so it is read each time.
  */
 export class SecretDecisions {
   readonly #path: string;
@@ -29,13 +32,19 @@ export class SecretDecisions {
     this.#path = path;
   }
 
-  /** The decisions about files. @throws MeshError `bad_config`: guessing could send a secret */
+  /**
+   * The decisions about files.
+   * @throws MeshError `bad_config`: guessing could send a secret
+   */
   of(root: string): Readonly<Record<string, SecretDecision>> {
     const decided = Object.entries(this.#read()[root] ?? {});
     return Object.fromEntries(decided.filter(([key]) => !VARIABLE_KEY.test(key)));
   }
 
-  /** Decisions about variables, from the innermost listed project around `folder`. @throws MeshError `bad_config` */
+  /**
+   * Decisions about variables, from the innermost listed project around `folder`.
+   * @throws MeshError `bad_config`
+   */
   variablesOf(folder: string): Readonly<Record<string, SecretDecision>> {
     const all = this.#read();
     const around = Object.keys(all).filter((root) => isAtOrBelow(root, folder));
@@ -44,7 +53,10 @@ export class SecretDecisions {
     return Object.fromEntries(decided.map(([key, decision]) => [key.slice(1), decision]));
   }
 
-  /** @param files paths, or a `variableKey` for each variable @param decision null makes meshwork ask the user again */
+  /**
+   * @param files paths, or a `variableKey` for each variable
+   * @param decision null makes meshwork ask the user again
+   */
   decide(root: string, files: readonly string[], decision: SecretDecision | null): void {
     const all = this.#read();
     const decided = { ...all[root] };

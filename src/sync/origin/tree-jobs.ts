@@ -12,17 +12,28 @@ import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import { writeJsonFile } from '../../platform/json-file.ts';
 
-/** How many job files are read when the daemon starts: as many as the history keeps jobs (jobs.keep_max). */
+/**
+ * How many job files are read when the daemon starts: as many as the history keeps jobs
+ * (jobs.keep_max).
+ */
 const JOBS_MAX = 10_000;
 
-/** An attempt that was started in a tree, with all that rounds need of it and have brought for it. */
+/**
+ * An attempt that was started in a tree, with all that rounds need of it and have brought for it.
+ */
 export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly terms: TreeTerms;
-  /** `home`: a full round has followed the job's end. `owed`: some changes are still there. These names are on disk. */
+  /**
+   * `home`: a full round has followed the job's end. `owed`: some changes are still there. These
+   * names are on disk.
+   */
   readonly stage: RoundJob['stage'] | 'home' | 'owed';
   /** This is false with `--no-return`. Then no round follows the job's start. */
   readonly returns: boolean;
-  /** The `outputs` that the job itself named. The others come from the settings, and not every job makes those. */
+  /**
+   * The `outputs` that the job itself named. The others come from the settings, and not every job
+   * makes those.
+   */
   readonly asked: readonly string[];
   /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];
@@ -40,7 +51,10 @@ export type TreeName = Pick<TreeTerms, 'scan' | 'node' | 'tree'>;
 export const treeIdOf = ({ scan, node, tree }: TreeName): string =>
   `${scan.project.key} ${node} ${tree}`;
 
-/** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, until all its changes are home. */
+/**
+ * Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, until all its changes
+ * are home.
+ */
 export class TreeJobs {
   readonly #folder: string;
   readonly #log: Logger;
@@ -72,7 +86,10 @@ export class TreeJobs {
     return this.all.filter((one) => treeIdOf(one.terms) === id);
   }
 
-  /** @throws MeshError that names the file and the remedy, or else the system's error. The job is then not kept. */
+  /**
+   * @throws MeshError that names the file and the remedy, or else the system's error. The job is
+   *   then not kept.
+   */
   add(job: TreeJob, durably: boolean): void {
     try {
       writeJsonFile(this.#pathOf(job), job, { flush: durably });
@@ -87,7 +104,10 @@ export class TreeJobs {
     this.#jobs.set(attemptName(job), job);
   }
 
-  /** Ignores a forgotten job. @param isWritten false for a change that a restarted daemon would make again by itself */
+  /**
+   * Ignores a forgotten job.
+   * @param isWritten false for a change that a restarted daemon would make again by itself
+   */
   update(key: AttemptKey, change: Partial<TreeJob>, isWritten = true): void {
     const known = this.get(key);
     if (known === null) return;

@@ -1,4 +1,5 @@
-// Lists the packages in `node_modules` with versions and hashes, so that installs on two nodes can be compared.
+// Lists the packages in `node_modules` with versions and hashes, so that installs on two nodes can
+// be compared.
 import { createHash } from 'node:crypto';
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -31,7 +32,10 @@ const CHECKED_FILES_MAX = 20_000;
 /** Of a larger file, only this many leading bytes and the size are hashed. */
 const HASHED_BYTES_MAX = 256 * KIB;
 const MANIFEST_BYTES_MAX = 32 * MIB;
-/** The package stores of pnpm and others. They have a `node_modules` for each package, which is reached by links. */
+/**
+ * The package stores of pnpm and others. They have a `node_modules` for each package, which is
+ * reached by links.
+ */
 const STORES = new Set(['.pnpm', '.store', '.bun']);
 /** What package managers, bundlers and editors keep in `node_modules` for themselves. */
 const SCRATCH =
@@ -47,13 +51,19 @@ const manifestSchema = z.looseObject({
   packages: namesSchema,
 });
 
-/** Reads a package.json, or npm's record of an install. @returns null if it is missing or broken */
+/**
+ * Reads a package.json, or npm's record of an install.
+ * @returns null if it is missing or broken
+ */
 export function readManifest(file: string): z.infer<typeof manifestSchema> | null {
   const text = readBytes(file, MANIFEST_BYTES_MAX)?.toString('utf8').trimStart();
   return manifestSchema.safeParse(parseJson(text ?? 'null')).data ?? null;
 }
 
-/** Finds the packages in `node_modules` folders, in the layout of any package manager. It follows no link in them. */
+/**
+ * Finds the packages in `node_modules` folders, in the layout of any package manager. It follows no
+ * link in them.
+ */
 export class NodeModules {
   /** The cache for the next scan, which then reads only the packages that have changed. */
   readonly memory = new Map<string, ScannedPackage>();
@@ -69,7 +79,11 @@ export class NodeModules {
     this.#slice = slice;
   }
 
-  /** Scans one `node_modules`. @param folder relative to the root @param scope `@scope/` inside a scope's folder */
+  /**
+   * Scans one `node_modules`.
+   * @param folder relative to the root
+   * @param scope `@scope/` inside a scope's folder
+   */
   async read(folder: string, scope = ''): Promise<void> {
     const { root } = this.#context;
     for (const entry of listFolder(`${root}/${folder}`) ?? []) {
@@ -95,7 +109,10 @@ export class NodeModules {
     }
   }
 
-  /** All packages that `read` has found, once per name and version. `is_optional`: only some platforms get it. */
+  /**
+   * All packages that `read` has found, once per name and version. `is_optional`: only some
+   * platforms get it.
+   */
   packages(folder: string): InstalledPackage[] {
     const read = [...this.memory.values()].filter(({ found }) => found.files !== 0);
     const optional = withAllNeeded(
@@ -122,7 +139,9 @@ export class NodeModules {
     return [...all.values()];
   }
 
-  /** Reads a package, or something generated, unless its files are as they were at the last scan. */
+  /**
+   * Reads a package, or something generated, unless its files are as they were at the last scan.
+   */
   async readPackage(
     path: string,
     name: string,
@@ -178,7 +197,10 @@ export class NodeModules {
       await this.read(inner);
   }
 
-  /** Records a linked package. A link into the project's own `node_modules` is only layout, and is skipped. */
+  /**
+   * Records a linked package. A link into the project's own `node_modules` is only layout, and is
+   * skipped.
+   */
   #readLink(path: string, name: string): void {
     const { root, shownRoot } = this.#context;
     const text =
@@ -192,7 +214,10 @@ export class NodeModules {
     if (!isLayout) this.#links.push(linkedPackage(name, target, this.#context));
   }
 
-  /** Finds dependencies of another platform's packages. Some versions of npm install them without those packages. */
+  /**
+   * Finds dependencies of another platform's packages. Some versions of npm install them without
+   * those packages.
+   */
   #strays(folder: string): string[] {
     const at = posix.join(this.#context.root, folder);
     const own = Object.keys(readManifest(`${at}/package.json`)?.optionalDependencies ?? {});
@@ -205,7 +230,9 @@ export class NodeModules {
   }
 }
 
-/** The files of a package, each with a slash in front, without caches and the packages within it. */
+/**
+ * The files of a package, each with a slash in front, without caches and the packages within it.
+ */
 function filesIn(place: string, folder: string): string[] {
   return (listFolder(place + folder) ?? []).flatMap(({ name, kind }) => {
     if (isCacheName(name) || name === 'node_modules' || name.startsWith('._')) return [];

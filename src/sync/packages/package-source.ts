@@ -8,7 +8,9 @@ const FINGERPRINT_CHARS = 10;
 /** Where an install lies, for the readers of installed packages. Paths are bytes. */
 export interface PackageContext {
   readonly root: string;
-  /** The root's path as commands see it, which is the path that links and install records contain. */
+  /**
+   * The root's path as commands see it, which is the path that links and install records contain.
+   */
   readonly shownRoot: string;
   /** The lockfile's folder, relative to the root. */
   readonly folder: string;
@@ -17,7 +19,10 @@ export interface PackageContext {
 export const fingerprintOf = (value: unknown): string =>
   hash('sha256', JSON.stringify(value), 'base64url').slice(0, FINGERPRINT_CHARS);
 
-/** Describes a package that links to a folder. A target outside of the project can't be compared, and is left empty. */
+/**
+ * Describes a package that links to a folder. A target outside of the project can't be compared,
+ * and is left empty.
+ */
 export function linkedPackage(
   name: string,
   target: string,

@@ -1,4 +1,5 @@
-// Lists the packages of a Python virtual environment, so that installs on two nodes can be compared.
+// Lists the packages of a Python virtual environment, so that installs on two nodes can be
+// compared.
 import { posix } from 'node:path';
 import { parse, TomlError } from 'smol-toml';
 import { z } from 'zod';
@@ -14,12 +15,18 @@ import {
 } from './package-source.ts';
 
 const TEXT_BYTES_MAX = 32 * MIB;
-/** Whether a new virtual environment has these packages depends on tool and Python version, so they are left out. */
+/**
+ * Whether a new virtual environment has these packages depends on tool and Python version, so they
+ * are left out.
+ */
 const SEEDS = new Set(['pip', 'setuptools', 'wheel']);
 /** The variables of environment markers (PEP 508) that differ between machines. */
 const MARKER =
   /\b(?:sys_platform|platform_\w+|os_name|python_(?:full_)?version|implementation_\w+)\b/;
-/** The name and pinned version in a line of requirements, of METADATA, of pyproject.toml or of a lockfile. */
+/**
+ * The name and pinned version in a line of requirements, of METADATA, of pyproject.toml or of a
+ * lockfile.
+ */
 const REQUIREMENT =
   /^\s*(?:Requires-Dist: |\{ name = "|")?(\w[\w.-]*)(?:(?:\s*==\s*|", version = ")([\w.]+))?/;
 
@@ -43,7 +50,10 @@ function idOf(info: string): { readonly name: string; readonly version: string }
   return { name: normalName(name), version };
 }
 
-/** The packages of a virtual environment, by their `.dist-info`. @param inputs the files that say what to install */
+/**
+ * The packages of a virtual environment, by their `.dist-info`.
+ * @param inputs the files that say what to install
+ */
 export function pythonPackages(
   venv: string,
   inputs: readonly string[],
@@ -55,7 +65,8 @@ export function pythonPackages(
   }));
   const listed = inputs.flatMap((input) => textOf(`${context.root}/${input}`).split('\n'));
   const marked = listed.filter((line) => MARKER.test(line));
-  // Requirements of a package's extras (optional features) are skipped: they don't tell why a package is installed.
+  // Requirements of a package's extras (optional features) are skipped: they don't tell why a
+  // package is installed.
   const needs = read.map(({ requires }) => requires.filter((line) => !/\bextra\s*==/.test(line)));
   const optional = withAllNeeded(
     [...marked, ...needs.flat().filter((line) => MARKER.test(line))].map(nameIn),
@@ -75,7 +86,8 @@ function packageOf(info: string, context: PackageContext): InstalledPackage {
   // What follows a `+` names the build, as in `2.1.0+cpu`.
   const { name, version: whole } = idOf(info);
   const version = whole.replace(/\+.*/, '');
-  // Only a package installed from a path or URL has this file (PEP 610). Its version says little about its content.
+  // Only a package installed from a path or URL has this file (PEP 610). Its version says little
+  // about its content.
   const source = textOf(`${info}/direct_url.json`);
   if (source === '') return { name, version, hash: '' };
   const path = editableFolderOf(source);
@@ -102,7 +114,10 @@ const lockSchema = z.object({
   ),
 });
 
-/** The options of `uv sync` for the extras, groups and members that are installed. uv keeps no record of them. */
+/**
+ * The options of `uv sync` for the extras, groups and members that are installed. uv keeps no
+ * record of them.
+ */
 export function uvOptions(environments: readonly string[], context: PackageContext): string[] {
   const lock = lockIn(posix.join(context.root, context.folder, 'uv.lock'));
   if (lock === null) return [];

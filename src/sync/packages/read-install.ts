@@ -12,7 +12,10 @@ import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 /** Folders beside a lockfile from which patch-package, pnpm, bun and yarn take patches. */
 const PATCHES = ['patches', '.yarn/patches'];
 
-/** Lists what is installed in the folders that a step makes. The same code reads a project and a tree. */
+/**
+ * Lists what is installed in the folders that a step makes. The same code reads a project and a
+ * tree.
+ */
 export async function readInstall(
   request: InstallRequest,
   before: PackageCache,
@@ -60,7 +63,10 @@ const APPROVING_NPM = 12;
 /** A package name that matches needs no quotes in a shell line. */
 const PACKAGE_NAME = /^[\w@][\w./-]*$/;
 
-/** Which install scripts npm runs in a folder, by its version and settings. @param folder is absolute, as bytes */
+/**
+ * Which install scripts npm runs in a folder, by its version and settings.
+ * @param folder is absolute, as bytes
+ */
 function npmScripts(folder: string, env: Readonly<Record<string, string>>) {
   const manifest = readManifest(`${folder}/package.json`);
   const programs = (env['PATH'] ?? '').split(':').map((entry) => bytesOfText(`${entry}/npm`));

@@ -14,9 +14,10 @@ interface FolderRules {
 }
 
 /**
- * Ignore files of one kind, which match paths as `git check-ignore --no-index` does: deeper rules win, but not within
- * an ignored folder. Paths are bytes, from the project's root. The package `ignore` would take five times as long, and
- * never end for hostile patterns: it uses regular expressions.
+ * Ignore files of one kind, which match paths as `git check-ignore --no-index` does: deeper rules
+ * win, but not within an ignored folder. Paths are bytes, from the project's root. The package
+ * `ignore` would take five times as long, and never end for hostile patterns: it uses regular
+ * expressions.
  */
 export class Patterns {
   #foldsCase = false;
@@ -25,9 +26,9 @@ export class Patterns {
   #madeOf: { readonly above: Patterns | null; readonly own: string } | null = null;
 
   /**
-   * Combines the rules of `above` with a folder's own ignore files (`texts`), which take precedence. So that callers
-   * can compare by identity, it returns `above` if the texts are empty, and the earlier result `before` if nothing
-   * changed.
+   * Combines the rules of `above` with a folder's own ignore files (`texts`), which take
+   * precedence. So that callers can compare by identity, it returns `above` if the texts are empty,
+   * and the earlier result `before` if nothing changed.
    * @param foldsCase git's core.ignoreCase
    */
   static below(
@@ -93,17 +94,26 @@ interface Rule {
 }
 interface WildRule extends Rule {
   readonly foldersOnly: boolean;
-  /** True if the pattern is compared with the whole path below the file's folder, false if only with the last name. */
+  /**
+   * True if the pattern is compared with the whole path below the file's folder, false if only with
+   * the last name.
+   */
   readonly isTied: boolean;
   readonly start: string;
   readonly end: string;
   readonly patterns: readonly PathPattern[];
 }
 
-/** The rules of one ignore file. It is asked about paths from the project's root, not from the file's folder. */
+/**
+ * The rules of one ignore file. It is asked about paths from the project's root, not from the
+ * file's folder.
+ */
 class RuleFile {
   readonly #prefix: string;
-  /** Rules without wildcards, which are most, by the name that they match, or by a slash and the path. */
+  /**
+   * Rules without wildcards, which are most, by the name that they match, or by a slash and the
+   * path.
+   */
   readonly #literal = new Map<string, Rule>();
   readonly #literalFolders = new Map<string, Rule>();
   /** The other rules, the last one first. */
@@ -121,7 +131,8 @@ class RuleFile {
     const isNegative = line.startsWith('!');
     const foldersOnly = line.endsWith('/');
     const written = line.slice(isNegative ? 1 : 0, foldersOnly ? -1 : undefined);
-    // gitignore(5): with a slash anywhere but at the end, a pattern is relative to the file's folder.
+    // gitignore(5): with a slash anywhere but at the end, a pattern is relative to the file's
+    // folder.
     const isTied = written.includes('/');
     const text = written.replace(/^\//, '');
     const start = LITERAL.exec(text)?.[0] ?? '';
@@ -165,8 +176,9 @@ class RuleFile {
 }
 
 /**
- * Compares two texts of a folder's ignore file at a path below it. The result is negative if the later text is looser
- * there, and positive if it is stricter. Re-including a path with `!` is looser than having no rule for it.
+ * Compares two texts of a folder's ignore file at a path below it. The result is negative if the
+ * later text is looser there, and positive if it is stricter. Re-including a path with `!` is
+ * looser than having no rule for it.
  */
 export function ignoreChange(
   folder: string,
@@ -184,7 +196,10 @@ export function ignoreChange(
   };
 }
 
-/** Whether an ignore file's new text keeps the old patterns in their order, and adds none that begins with `!`. */
+/**
+ * Whether an ignore file's new text keeps the old patterns in their order, and adds none that
+ * begins with `!`.
+ */
 export function onlyIgnoresMore(before: string, after: string): boolean {
   const old = patternLines(before);
   let found = 0;
@@ -198,7 +213,8 @@ export function onlyIgnoresMore(before: string, after: string): boolean {
 const lastOf = (one: Rule | undefined, other: Rule | undefined): Rule | undefined =>
   one === undefined || (other !== undefined && other.order > one.order) ? other : one;
 
-// In git, `a**/b` also matches `ab`, so this returns `ab` and `a*/**/b` for it, and other patterns as they are.
+// In git, `a**/b` also matches `ab`, so this returns `ab` and `a*/**/b` for it, and other patterns
+// as they are.
 function gitPatterns(text: string, textBeforeWildcard: string): readonly string[] {
   const rest = text.slice(textBeforeWildcard.length);
   const stars =
@@ -213,7 +229,10 @@ function gitPatterns(text: string, textBeforeWildcard: string): readonly string[
   ];
 }
 
-/** The patterns of an ignore file as git reads them: no comments, empty lines, CR or unescaped trailing spaces. */
+/**
+ * The patterns of an ignore file as git reads them: no comments, empty lines, CR or unescaped
+ * trailing spaces.
+ */
 export function patternLines(text: string): string[] {
   return text
     .replace(/^\xef\xbb\xbf/, '')
@@ -233,12 +252,16 @@ function withoutUnescapedTrailingSpaces(line: string): string {
   return line.slice(0, end);
 }
 
-/** Rewrites patterns to mean the same in an ignore file further down. @param names of the folders on the way */
+/**
+ * Rewrites patterns to mean the same in an ignore file further down.
+ * @param names of the folders on the way
+ */
 export function patternsBelow(text: string, names: readonly string[]): string[] {
   return patternLines(text).flatMap((line) => {
     const negation = line.startsWith('!') ? '!' : '';
     const pattern = line.slice(negation.length);
-    // gitignore(5): without a slash, or with one at the end only, a pattern matches names at any depth.
+    // gitignore(5): without a slash, or with one at the end only, a pattern matches names at any
+    // depth.
     if (!pattern.slice(0, -1).includes('/')) return [line];
     const parts = pattern.replace(/^\//, '').split('/');
     const rests = startsOfRest(parts, names).map((place) => parts.slice(place).join('/'));
@@ -247,7 +270,10 @@ export function patternsBelow(text: string, names: readonly string[]): string[] 
   });
 }
 
-/** Matches folders with the first parts of a pattern. @returns the places in `parts` at which its rest may begin */
+/**
+ * Matches folders with the first parts of a pattern.
+ * @returns the places in `parts` at which its rest may begin
+ */
 function startsOfRest(parts: readonly string[], names: readonly string[]): number[] {
   let places = new Set([0]);
   for (const name of names) {

@@ -9,8 +9,9 @@ interface Glob extends PathPattern {
 }
 
 /**
- * The globs of `--out`, as a shell with `globstar` reads them. But a glob that matches a folder matches everything in
- * it, a later `!glob` excludes again, and names with a leading dot match, too.
+ * The globs of `--out`, as a shell with `globstar` reads them. But a glob that matches a folder
+ * matches everything in it, a later `!glob` excludes again, and names with a leading dot match,
+ * too.
  */
 export class OutputGlobs {
   readonly #globs: readonly Glob[];
@@ -55,7 +56,10 @@ function parseGlob(source: string, expanded: string): Glob[] {
   return names.length === 0 ? [] : [{ source, ...pathPattern(names.join('/'), true), isNegative }];
 }
 
-/** Each `{a,b}` multiplies the number of globs. Braces that would make more than ALTERNATIVES_MAX stay literal. */
+/**
+ * Each `{a,b}` multiplies the number of globs. Braces that would make more than ALTERNATIVES_MAX
+ * stay literal.
+ */
 function expandBraces(glob: string): string[] {
   let globs = [glob];
   for (;;) {

@@ -1,11 +1,15 @@
 /**
- * Matches glob patterns in bounded time. They may come from another node, and a regular expression could backtrack for
- * years. Only the last `*` or `**` is ever tried again: everything before it was matched as early as possible.
+ * Matches glob patterns in bounded time. They may come from another node, and a regular expression
+ * could backtrack for years. Only the last `*` or `**` is ever tried again: everything before it
+ * was matched as early as possible.
  */
 const ANY_DEPTH = '**';
 const ANY_CHARACTERS = 1;
 const ANY_CHARACTER = 2;
-/** Stands for `[…]`. `ranges` has the first and the last character of each range, one after the other. */
+/**
+ * Stands for `[…]`. `ranges` has the first and the last character of each range, one after the
+ * other.
+ */
 interface CharacterClass {
   readonly isNegative: boolean;
   readonly ranges: string;
@@ -32,12 +36,15 @@ const NAMED_RANGE = /\[:([a-z]{0,9}):\]/y;
 
 export interface PathPattern {
   readonly parts: readonly PathPart[];
-  /** False if a `[` is never closed or the last character is a backslash. Git ignores such patterns. */
+  /**
+   * False if a `[` is never closed or the last character is a backslash. Git ignores such patterns.
+   */
   readonly isWhole: boolean;
 }
 
 /**
- * Compiles `*`, `?`, `[…]`, backslashes, and `**` for any number of folders. At the end, `**` needs at least one name.
+ * Compiles `*`, `?`, `[…]`, backslashes, and `**` for any number of folders. At the end, `**` needs
+ * at least one name.
  * @param withAllBelow what matches a folder also matches all that is in it
  */
 export function pathPattern(text: string, withAllBelow = false): PathPattern {
@@ -73,7 +80,10 @@ export function pathPattern(text: string, withAllBelow = false): PathPattern {
   return { parts, isWhole };
 }
 
-/** Parses the class whose `[` is at `start`. @returns `end`: where its `]` is; null if the class is malformed */
+/**
+ * Parses the class whose `[` is at `start`.
+ * @returns `end`: where its `]` is; null if the class is malformed
+ */
 function classAt(
   text: string,
   start: number,
@@ -106,7 +116,10 @@ function classAt(
 export const matchesPath = ({ parts }: PathPattern, names: readonly string[]): boolean =>
   matchesAll(parts, names, ANY_DEPTH, matchesName);
 
-/** Whether a pattern that was compiled `withAllBelow` may match something in the folder that has these names. */
+/**
+ * Whether a pattern that was compiled `withAllBelow` may match something in the folder that has
+ * these names.
+ */
 export function mayMatchBelow({ parts }: PathPattern, folder: readonly string[]): boolean {
   for (const [index, name] of folder.entries()) {
     const part = parts[index];
@@ -119,7 +132,10 @@ export function mayMatchBelow({ parts }: PathPattern, folder: readonly string[])
 const matchesName = (tokens: readonly Token[], name: string): boolean =>
   matchesAll(tokens, name, ANY_CHARACTERS, matchesCharacter);
 
-/** Matches a path's names, or a name's characters. The step `star` matches any number of them, any other step one. */
+/**
+ * Matches a path's names, or a name's characters. The step `star` matches any number of them, any
+ * other step one.
+ */
 function matchesAll<Step, Star>(
   steps: readonly (Step | Star)[],
   subject: ArrayLike<string>,

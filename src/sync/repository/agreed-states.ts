@@ -1,11 +1,15 @@
-// Stores, for each git repository of a project, the refs, index and settings that it had in common with a tree after
-// their last round. A state is a map of keys such as `HEAD` to values. All repositories share one stored map.
+// Stores, for each git repository of a project, the refs, index and settings that it had in common
+// with a tree after their last round. A state is a map of keys such as `HEAD` to values. All
+// repositories share one stored map.
 import { deltaOf, type GitState, NO_STATE } from '../rules/git-state.ts';
 import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 
 export interface Agreement {
-  /** The repository's fingerprint here when both endpoints were last alike; null while something is left to do. */
+  /**
+   * The repository's fingerprint here when both endpoints were last alike; null while something is
+   * left to do.
+   */
   readonly here: string | null;
   /** The fingerprint of the repository there in the agreed state; null if none is known. */
   readonly there: string | null;
@@ -14,7 +18,10 @@ export interface Agreement {
   readonly format: ObjectFormat;
 }
 
-/** A stored value; only this file knows the keys. Each key of a state is an entry, so `git add` appends little. */
+/**
+ * A stored value; only this file knows the keys. Each key of a state is an entry, so `git add`
+ * appends little.
+ */
 export type GitAgreed = string | readonly (readonly [repository: string, agreement: Agreement])[];
 
 const AGREEMENTS = '/';
@@ -51,7 +58,8 @@ export class AgreedStates {
   set(repository: string, agreement: Agreement | null, state: GitState = NO_STATE): void {
     const delta = deltaOf(this.stateOf(repository), state);
     const old = this.#agreements.get(repository);
-    // A crash may leave only some keys written. So clear the fingerprints first, or they would vouch for a mixed state.
+    // A crash may leave only some keys written. So clear the fingerprints first, or they would
+    // vouch for a mixed state.
     if (delta.length > 0 && old !== undefined)
       this.#note(repository, { ...old, here: null, there: null });
     for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);

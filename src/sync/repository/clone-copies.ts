@@ -1,5 +1,6 @@
-// Tells a clone that only mirrors one of a node from a clone of the user's. Build tools delete their clones and make
-// them anew, and a copy has to follow them, while a repository with anything of the user's own never goes.
+// Tells a clone that only mirrors one of a node from a clone of the user's. Build tools delete
+// their clones and make them anew, and a copy has to follow them, while a repository with anything
+// of the user's own never goes.
 import { listNames } from '../files/byte-files.ts';
 import { digestOf } from './git-files.ts';
 import type { Repository } from './repository.ts';
@@ -16,12 +17,18 @@ function digestOfClone({ places }: Repository, mark: string): string {
   return digestOf(JSON.stringify([mark, names]));
 }
 
-/** Notes that all of the clone came from a node. @param mark its fingerprint, as the round left it */
+/**
+ * Notes that all of the clone came from a node.
+ * @param mark its fingerprint, as the round left it
+ */
 export function noteCopy(repository: Repository, mark: string): void {
   repository.files.write(`${repository.places.own}/${COPY_FILE}`, digestOfClone(repository, mark));
 }
 
-/** Whether a round made this clone, and nothing but rounds has changed it since. It reads the repository afresh. */
+/**
+ * Whether a round made this clone, and nothing but rounds has changed it since. It reads the
+ * repository afresh.
+ */
 export function isUntouchedCopy(repository: Repository): boolean {
   const { files, places, top } = repository;
   const noted = places.shared === `${top}/.git` ? files.read(`${places.own}/${COPY_FILE}`) : null;

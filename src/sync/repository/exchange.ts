@@ -1,8 +1,9 @@
-// `.git` is never copied as files. Each repository is read as a state (a map of refs, index entries, stashes and
-// settings), and the states here and there are merged against the agreed one. The node's changes come home first, or go
-// on the shelf; then the result is sent there. A `mark` is a fingerprint of a state, '' if unknown. In mode `full`
-// changes go both ways, in `outward` only there, and `overwrite` discards those of the node. An `identity` changes when
-// a job replaces the repository. `HOOK` and `REFUSED` keys name hooks and settings there that never come home.
+// `.git` is never copied as files. Each repository is read as a state (a map of refs, index
+// entries, stashes and settings), and the states here and there are merged against the agreed one.
+// The node's changes come home first, or go on the shelf; then the result is sent there. A `mark`
+// is a fingerprint of a state, '' if unknown. In mode `full` changes go both ways, in `outward`
+// only there, and `overwrite` discards those of the node. An `identity` changes when a job replaces
+// the repository. `HOOK` and `REFUSED` keys name hooks and settings there that never come home.
 import { cliCommand } from '../../util/index.ts';
 import {
   areOnOtherBranches,
@@ -54,7 +55,10 @@ import { DAMAGED } from './state-reader.ts';
 import type { GitLink } from './git-link.ts';
 
 const REFUSED_SHOWN_MAX = 10;
-/** If another work tree moves a ref that the node has moved, too, the two are reconciled anew, up to this many times. */
+/**
+ * If another work tree moves a ref that the node has moved, too, the two are reconciled anew, up to
+ * this many times.
+ */
 const RECONCILINGS_MAX = 3;
 
 export interface ExchangeContext {
@@ -69,7 +73,10 @@ export interface ExchangeContext {
   /** For a notice that stays true from round to round, so that not every round repeats it. */
   readonly notifyOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
-  /** Lists the project's topmost paths whose contents were never sent to the tree, each with the reason. */
+  /**
+   * Lists the project's topmost paths whose contents were never sent to the tree, each with the
+   * reason.
+   */
   readonly withheld: () => ReadonlyMap<string, string>;
 }
 
@@ -82,7 +89,10 @@ export interface CommittedFile {
 /** An endpoint that lacks the repository has no fingerprint. */
 type Fingerprints = Readonly<Record<'here' | 'there', GitFingerprints[string] | undefined>>;
 
-/** Syncs one repository in a round. Call `open`, `beforePlacing` and `afterPlacing`, and stop at a failure. */
+/**
+ * Syncs one repository in a round. Call `open`, `beforePlacing` and `afterPlacing`, and stop at a
+ * failure.
+ */
 export class Exchange {
   readonly folder: string;
   hasMovedHere = false;
@@ -150,7 +160,10 @@ export class Exchange {
     );
   }
 
-  /** Returns the given paths that are or were in the index at either endpoint, or that lie in a submodule. */
+  /**
+   * Returns the given paths that are or were in the index at either endpoint, or that lie in a
+   * submodule.
+   */
   tracked(paths: readonly string[]): string[] {
     const states = Object.values<GitState>({ ...this.#states() });
     const isInIndex = (path: string): boolean => states.some((state) => state.has(INDEX + path));
@@ -168,7 +181,10 @@ export class Exchange {
     return branchOf(this.#here.state) === null && branchOf(this.#there.state) !== null;
   }
 
-  /** For each given path that the node's commits changed, returns its file in the node's HEAD, or null if deleted. */
+  /**
+   * For each given path that the node's commits changed, returns its file in the node's HEAD, or
+   * null if deleted.
+   */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     const states = this.#states();
     if (states === null) return new Map();
@@ -208,11 +224,15 @@ export class Exchange {
     return this.#there.state;
   }
 
-  /** Runs before files are placed: fetches the node's objects and new stashes, or shelves its changes if `isHeld`. */
+  /**
+   * Runs before files are placed: fetches the node's objects and new stashes, or shelves its
+   * changes if `isHeld`.
+   */
   async beforePlacing(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
-    // The root folder always exists in the tree, so its new repository can be made while the files are sent.
+    // The root folder always exists in the tree, so its new repository can be made while the files
+    // are sent.
     const isNew =
       this.folder === '' && this.#fingerprints.there === undefined && !this.#wasDeletedThere;
     if (isNew && this.#here !== null && this.#node.isPipelined)
@@ -223,14 +243,18 @@ export class Exchange {
     if (this.isSettled || this.#context.mode !== 'full') return;
     await this.#fetch();
     if (isHeld) await this.#hold(this.#here, this.#there);
-    // The files of these commits are about to leave the tree, so the commits must be in their branch first.
+    // The files of these commits are about to leave the tree, so the commits must be in their
+    // branch first.
     else if (this.#isOnOtherBranch && this.#canComeHome)
       await this.#bringHome(this.#here, this.#there);
     else if (this.#fingerprints.here?.busy === null)
       await this.#bringNewStashes(this.#here, this.#there);
   }
 
-  /** Runs after files are placed: makes a missing repository, applies the node's changes here, and sends the result. */
+  /**
+   * Runs after files are placed: makes a missing repository, applies the node's changes here, and
+   * sends the result.
+   */
   async afterPlacing(isFolderDeleted: boolean): Promise<void> {
     const { mode, repositories } = this.#context;
     if (isFolderDeleted && this.#fingerprints.there === undefined && this.#isCopy)
@@ -250,7 +274,10 @@ export class Exchange {
     if (this.isSettled) await this.#send(this.#here, this.#there);
   }
 
-  /** False if git is busy here, or if its state there changed after the scan and no longer fits the scanned files. */
+  /**
+   * False if git is busy here, or if its state there changed after the scan and no longer fits the
+   * scanned files.
+   */
   get #canComeHome(): boolean {
     return (
       (this.#fingerprints.here?.busy ?? null) === null &&
@@ -262,7 +289,10 @@ export class Exchange {
     return this.#context.repositories.get(this.folder);
   }
 
-  /** Whether the clone here has nothing but what came from nodes. Like any product of a node, it has no `undo`. */
+  /**
+   * Whether the clone here has nothing but what came from nodes. Like any product of a node, it has
+   * no `undo`.
+   */
   get #isCopy(): boolean {
     return this.isClone && this.#here !== null && isUntouchedCopy(this.#repository);
   }
@@ -272,7 +302,10 @@ export class Exchange {
     return { agreed: this.#agreed, here: this.#here.state, there: this.#there.state };
   }
 
-  /** Repairs the repository there by resending all objects. Nothing is removed: it may have commits not yet here. */
+  /**
+   * Repairs the repository there by resending all objects. Nothing is removed: it may have commits
+   * not yet here.
+   */
   async #repairThere(): Promise<void> {
     const { nodeName, notify } = this.#context;
     await this.#node.sendAllObjects(this.#repository);
@@ -285,7 +318,10 @@ export class Exchange {
     notify(`${this.#name} on ${nodeName} had lost objects, and got them again`);
   }
 
-  /** Reads the state of the repository there. @returns whether it is a linked work tree */
+  /**
+   * Reads the state of the repository there.
+   * @returns whether it is a linked work tree
+   */
   async #readThere(): Promise<boolean> {
     if (this.#isDamaged) await this.#repairThere();
     const { agreed, mode, nodeName, notifyOnce } = this.#context;
@@ -342,7 +378,10 @@ export class Exchange {
     notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
-  /** Stores a state as agreed. @param markHere the fingerprint here, if the repository here has that state, too */
+  /**
+   * Stores a state as agreed.
+   * @param markHere the fingerprint here, if the repository here has that state, too
+   */
   #agree({ mark, identity, format, state }: NodeSnapshot, markHere = ''): void {
     this.#agreed = state;
     this.#context.agreed.set(
@@ -352,7 +391,10 @@ export class Exchange {
     );
   }
 
-  /** A repository that was deleted here is deleted there, too, unless it has changed there: then it comes home anew. */
+  /**
+   * A repository that was deleted here is deleted there, too, unless it has changed there: then it
+   * comes home anew.
+   */
   async #removeThere(): Promise<void> {
     const { agreed, repositories } = this.#context;
     if (
@@ -373,8 +415,9 @@ export class Exchange {
   }
 
   /**
-   * Prepares for a clone that was made anew there, and whose files are about to come home. A copy of the old one goes.
-   * The user's own keeps all its commits, but takes the new HEAD and index, since they belong to those files.
+   * Prepares for a clone that was made anew there, and whose files are about to come home. A copy
+   * of the old one goes. The user's own keeps all its commits, but takes the new HEAD and index,
+   * since they belong to those files.
    */
   #followNewClone(): void {
     if (this.#here === null || this.#isHeld || this.isSettled) return;
@@ -387,7 +430,10 @@ export class Exchange {
     this.#there = null;
   }
 
-  /** A repository deleted there stays here. Only an emptied submodule loses its `.git` file; then this returns true. */
+  /**
+   * A repository deleted there stays here. Only an emptied submodule loses its `.git` file; then
+   * this returns true.
+   */
   #followDeletion(): boolean {
     const { nodeName, notify } = this.#context;
     const { top, places, files } = this.#repository;
@@ -413,9 +459,11 @@ export class Exchange {
   async #makeHere(): Promise<void> {
     const { repositories, mode, nodeName, notifyOnce, withheld } = this.#context;
     if (this.isSettled || mode !== 'full' || this.#fingerprints.there?.busy !== null) return;
-    // A new repository can't be held on the shelf, whose commits need a repository here. So it stays there for now.
+    // A new repository can't be held on the shelf, whose commits need a repository here. So it
+    // stays there for now.
     if (this.#isHeld) notifyOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
-    // A `.git` would make the folder a project of its own, which would send the files that are withheld now.
+    // A `.git` would make the folder a project of its own, which would send the files that are
+    // withheld now.
     const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
     if (exposes)
       notifyOnce(
@@ -437,7 +485,8 @@ export class Exchange {
     try {
       this.#here = await made.read();
       if (this.isClone) noteCopy(made, this.#here.mark);
-      // The node's values replace those that `git init` chose, and the user's own settings are sent there.
+      // The node's values replace those that `git init` chose, and the user's own settings are sent
+      // there.
       this.#agreed = new Map([...this.#here.state].filter(([key]) => there.state.has(key)));
       await this.#fetch();
     } catch (error) {
@@ -462,7 +511,10 @@ export class Exchange {
     this.#hasObjects = true;
   }
 
-  /** Notes the paths that the node added to the index, so that being tracked does not make a withheld file travel. */
+  /**
+   * Notes the paths that the node added to the index, so that being tracked does not make a
+   * withheld file travel.
+   */
   #noteNewEntries({ agreed, here, there }: GitStates): void {
     const added = deltaOf(agreed, there).filter(
       ([key, value]) => isIndex(key) && value !== null && !here.has(key),
@@ -491,7 +543,10 @@ export class Exchange {
       );
   }
 
-  /** The state there without the changes that only the user may make. The tree gets the values that are here again. */
+  /**
+   * The state there without the changes that only the user may make. The tree gets the values that
+   * are here again.
+   */
   #withoutRefused(here: GitState, there: GitState): GitState {
     const refused = deltaOf(this.#agreed, there).filter(([key, value]) => {
       if (key !== EXCLUDE) return changesRemote(here, key, value);
@@ -535,7 +590,8 @@ export class Exchange {
   /** Puts the node's changes in git on the shelf instead of applying them here. */
   async #hold(here: Snapshot, there: NodeSnapshot): Promise<void> {
     const old = this.#agreed.size > 0 ? this.#agreed : checkoutOf(here.state);
-    // Values that are already the same here need not be held. That happens after a round whose last answer was lost.
+    // Values that are already the same here need not be held. That happens after a round whose last
+    // answer was lost.
     const alike = deltaOf(old, there.state).filter(
       ([key, value]) => (here.state.get(key) ?? null) === value,
     );
@@ -548,7 +604,10 @@ export class Exchange {
     this.isSettled = true;
   }
 
-  /** A stash holds edits that are about to be taken out of the files here, so it must be here before that. */
+  /**
+   * A stash holds edits that are about to be taken out of the files here, so it must be here before
+   * that.
+   */
   async #bringNewStashes(here: Snapshot, there: NodeSnapshot): Promise<void> {
     const old = this.#agreed.get('stash') ?? null;
     const mine = here.state.get('stash') ?? null;
@@ -569,7 +628,8 @@ export class Exchange {
     const { nodeName, notify, shelve } = this.#context;
     const repository = this.#repository;
     const here = await repository.read();
-    // Stop if HEAD has changed here, since the files were placed for the branch that was checked out before.
+    // Stop if HEAD has changed here, since the files were placed for the branch that was checked
+    // out before.
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
     const states = {
       agreed: this.#agreed,

@@ -1,7 +1,8 @@
-// The repositories of one endpoint. On an executor it also reads, makes and changes them when the origin asks. A state
-// is a map of refs, index entries and settings, a `delta` lists changed keys, and a `mark` is a state's fingerprint.
-// `places` has a repository's `own` git folder, and the one `shared` by its work trees. The calls `put` and `get` carry
-// pieces of a large request or answer, `move` applies a delta, and `store` takes a pack file as it is.
+// The repositories of one endpoint. On an executor it also reads, makes and changes them when the
+// origin asks. A state is a map of refs, index entries and settings, a `delta` lists changed keys,
+// and a `mark` is a state's fingerprint. `places` has a repository's `own` git folder, and the one
+// `shared` by its work trees. The calls `put` and `get` carry pieces of a large request or answer,
+// `move` applies a delta, and `store` takes a pack file as it is.
 
 import { randomUUID } from 'node:crypto';
 import {
@@ -59,15 +60,23 @@ const ERROR_CHARS_MAX = 400;
 const NO_BODY = new Uint8Array(0);
 /** A new repository gets these folders, since scripts write into them without creating them. */
 const USUAL_FOLDERS = ['hooks', 'info', 'branches'];
-/** This file holds a random text, by which an origin notices that a job has replaced the repository. */
+/**
+ * This file holds a random text, by which an origin notices that a job has replaced the repository.
+ */
 const IDENTITY_FILE = 'meshwork-identity';
 
 type Served = { value: GitAnswer; body: Uint8Array };
 
-/** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
+/**
+ * The repositories of the user's folder, or of a tree on an executor. They are named by their
+ * folders, in bytes.
+ */
 export class GitEndpoint {
   readonly repositories: Repositories;
-  /** When each notice was last shown, or each failure last occurred, so that rounds don't repeat it every second. */
+  /**
+   * When each notice was last shown, or each failure last occurred, so that rounds don't repeat it
+   * every second.
+   */
   readonly lastEventMs = new RecentMap<string, number>(REMEMBERED_MAX);
   /** The repositories from which the shelf's ref of earlier releases has been removed. */
   readonly withoutOldShelfRef = new WeakSet<Repository>();
@@ -78,7 +87,10 @@ export class GitEndpoint {
     this.repositories = new Repositories(options);
   }
 
-  /** Fingerprints the state of each repository, without starting git. Folders without a repository are left out. */
+  /**
+   * Fingerprints the state of each repository, without starting git. Folders without a repository
+   * are left out.
+   */
   fingerprints(folders: readonly string[]): GitFingerprints {
     return Object.fromEntries(
       folders.flatMap((folder) => {
@@ -88,7 +100,9 @@ export class GitEndpoint {
     );
   }
 
-  /** Call this only for a tree in which no job runs: a lock there was left by a git that was killed. */
+  /**
+   * Call this only for a tree in which no job runs: a lock there was left by a git that was killed.
+   */
   removeDeadLocks(folders: readonly string[]): void {
     for (const repository of this.repositories.among(folders)) {
       for (const lock of repository.scan().locks())
@@ -96,7 +110,10 @@ export class GitEndpoint {
     }
   }
 
-  /** Lists the project's files and folders that git runs or takes settings from, even if they don't exist yet. */
+  /**
+   * Lists the project's files and folders that git runs or takes settings from, even if they don't
+   * exist yet.
+   */
   pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
     const root = `${this.repositories.root}/`;
     const inside = [...this.repositories.among(folders), ...this.repositories.enclosing()]
@@ -106,16 +123,21 @@ export class GitEndpoint {
     return Promise.resolve([...paths].filter((path) => filePathProblem(path) === null));
   }
 
-  /** Refreshes the index, so that commands like `git diff-index` don't report files that a round placed as modified. */
+  /**
+   * Refreshes the index, so that commands like `git diff-index` don't report files that a round
+   * placed as modified.
+   */
   async refresh(folders: readonly string[]): Promise<void> {
-    // A failure can be ignored: the next `git status` does the same, and the round reports why git fails.
+    // A failure can be ignored: the next `git status` does the same, and the round reports why git
+    // fails.
     for (const repository of this.repositories.among(folders))
       await refreshIndex(repository).catch(describeFailure);
   }
 
   /**
-   * Answers an origin's calls, one at a time. Request and answer bodies are buffered in two files, so their size does
-   * not matter. A failure of git is returned as an answer. @throws if the call does not match its schema
+   * Answers an origin's calls, one at a time. Request and answer bodies are buffered in two files,
+   * so their size does not matter. A failure of git is returned as an answer.
+   * @throws if the call does not match its schema
    */
   async serve(args: unknown, body: Uint8Array): Promise<Served> {
     const { request, at, id, after } = gitCallSchema.parse(args);
@@ -207,7 +229,8 @@ export class GitEndpoint {
     const asked = new Set(changes.map(([key]) => key));
     const wanted = withDelta(from.state, changes);
     const unlike = deltaOf(wanted, this.#remember(repository, moved).state);
-    // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has changed it since.
+    // Git either updates a ref or fails. So if a ref or the set of stashes differs now, a job has
+    // changed it since.
     const isOfJob = (key: string, value: string | null): boolean =>
       key === 'stash'
         ? stashIdsOf(value).join() !== stashIdsOf(wanted.get(key)).join()

@@ -47,7 +47,10 @@ export async function withFile<T>(
   return closingAsync(openSync(file, flags, 0o600), use);
 }
 
-/** Reads the piece at offset `at` of a file whose size is `bytes`. A piece is as much as one call can carry. */
+/**
+ * Reads the piece at offset `at` of a file whose size is `bytes`. A piece is as much as one call
+ * can carry.
+ */
 export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
   const piece = Buffer.alloc(Math.max(Math.min(GIT_PIECE_BYTES, bytes - at), 0));
   if (readSync(fd, piece, 0, piece.length, at) < piece.length)
@@ -55,11 +58,17 @@ export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
   return piece;
 }
 
-/** Caches values computed from files or folders, for as long as their stats show that they are unchanged. */
+/**
+ * Caches values computed from files or folders, for as long as their stats show that they are
+ * unchanged.
+ */
 export class StatCache<T> {
   readonly #known = new Map<string, { readonly stats: string; readonly made: T }>();
 
-  /** Returns the cached value or calls `make`; null if the path is missing. `question` is an extra cache key. */
+  /**
+   * Returns the cached value or calls `make`; null if the path is missing. `question` is an extra
+   * cache key.
+   */
   of(path: string, make: () => T, question = ''): T | null {
     const startedMs = Date.now();
     const found = statOrNull(path);
@@ -79,7 +88,10 @@ export class GitFiles {
   readonly #owner: TreeOwner;
   readonly #followsLinks: boolean;
 
-  /** Links are not followed in a job's tree, since this process may be able to read more than the job. */
+  /**
+   * Links are not followed in a job's tree, since this process may be able to read more than the
+   * job.
+   */
   constructor(owner: TreeOwner, followsLinks: boolean) {
     this.#owner = owner;
     this.#followsLinks = followsLinks;
@@ -89,7 +101,10 @@ export class GitFiles {
     return this.#followsLinks || resolveLinks(path) === path ? readBytes(path, bytesMax) : null;
   }
 
-  /** Makes a file that must not exist yet. Returns false if it does, which for a lock means that git is at work. */
+  /**
+   * Makes a file that must not exist yet. Returns false if it does, which for a lock means that git
+   * is at work.
+   */
   create(path: string, content: string | Uint8Array): boolean {
     this.makeFolder(folderOf(path));
     const fd = ifThere(() => openSync(bufferOf(path), 'wx'), ['EEXIST']);
@@ -107,7 +122,8 @@ export class GitFiles {
   }
 
   /**
-   * Creates `path.lock`, as git does. It appears atomically with its content, which distinguishes it from git's locks.
+   * Creates `path.lock`, as git does. It appears atomically with its content, which distinguishes
+   * it from git's locks.
    * @returns a function to call once the lock is gone, or null if the lock is taken already
    */
   lock(path: string, content: string): (() => void) | null {
@@ -137,7 +153,10 @@ export class GitFiles {
       throw new GitFailure(`${shownPath(path)}.lock exists`);
   }
 
-  /** Like `write`, for a file that others change, too. @throws GitFailure unless it still holds `read` */
+  /**
+   * Like `write`, for a file that others change, too.
+   * @throws GitFailure unless it still holds `read`
+   */
   replace(path: string, read: string, content: string | null): void {
     const isAsRead = (): boolean => (this.read(path, Infinity)?.toString('latin1') ?? '') === read;
     if (!this.writeIf(path, content, isAsRead))
@@ -178,12 +197,18 @@ export class GitFiles {
       throw new GitFailure(`${shownPath(path)} is reached through a link`);
   }
 
-  /** Gives a file to the repository's owner, if this process is root and works in another user's repository. */
+  /**
+   * Gives a file to the repository's owner, if this process is root and works in another user's
+   * repository.
+   */
   giveToOwner(path: string): void {
     if (this.#owner !== null) lchownSync(bufferOf(path), this.#owner.uid, this.#owner.gid);
   }
 
-  /** Calls `use` with a temporary path in a git folder, which git can reach under any account, and then removes it. */
+  /**
+   * Calls `use` with a temporary path in a git folder, which git can reach under any account, and
+   * then removes it.
+   */
   async withTemporary<T>(folder: string, use: (path: string) => T | Promise<T>): Promise<T> {
     const path = `${folder}/meshwork-${randomUUID()}`;
     const forget = noteLeftovers([{ path }, { path: `${path}.lock` }]);
@@ -196,14 +221,18 @@ export class GitFiles {
   }
 }
 
-// Removes the locks and temporary files that a killed daemon left in `.git`. Each is noted in MESHWORK_HOME before it
-// is made, with what proves it to be ours: a random name, or its content. Anybody else's lock has other content.
+// Removes the locks and temporary files that a killed daemon left in `.git`. Each is noted in
+// MESHWORK_HOME before it is made, with what proves it to be ours: a random name, or its content.
+// Anybody else's lock has other content.
 
 const LOCK_BYTES_MAX = 256 * 1024 * 1024;
 
 interface Leftover {
   readonly path: string;
-  /** The hash of the file's content, which proves it to be ours. It is absent if a random name proves that. */
+  /**
+   * The hash of the file's content, which proves it to be ours. It is absent if a random name
+   * proves that.
+   */
   readonly sha1?: string;
   /** A second lock file, which the same git process holds and leaves empty. */
   readonly along?: string;
@@ -215,7 +244,10 @@ export function setLeftoversFolder(workspaces: string): void {
   notes = join(workspaces, GIT_LEFTOVERS_FOLDER);
 }
 
-/** Notes files that are about to be made, for cleanup after a crash. @returns a function to call once they are gone */
+/**
+ * Notes files that are about to be made, for cleanup after a crash.
+ * @returns a function to call once they are gone
+ */
 export function noteLeftovers(files: readonly Leftover[]): () => void {
   if (notes === null || files.length === 0) return () => undefined;
   const note = join(notes, randomUUID());
@@ -224,7 +256,10 @@ export function noteLeftovers(files: readonly Leftover[]): () => void {
   return () => rmSync(note, { force: true });
 }
 
-/** Call this only when the sync thread starts or ends. A note stays while its files can't be removed. */
+/**
+ * Call this only when the sync thread starts or ends. A note stays while its files can't be
+ * removed.
+ */
 export function removeLeftovers(): void {
   const folder = notes;
   if (folder === null) return;

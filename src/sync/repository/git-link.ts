@@ -24,12 +24,18 @@ const UNANSWERED_MAX = 3;
 
 type Answer = { readonly bytes: number; readonly piece: Uint8Array };
 
-/** Wraps the error of a lost link, so that it is not handled as a failure of git but ends the whole round. */
+/**
+ * Wraps the error of a lost link, so that it is not handled as a failure of git but ends the whole
+ * round.
+ */
 export class LinkLost extends Error {}
 
 /** The origin's client for git calls. It cuts bodies into pieces, and validates each answer. */
 export class GitLink {
-  /** True if the node answers in order and supports a call's field "after", so calls need not wait for each other. */
+  /**
+   * True if the node answers in order and supports a call's field "after", so calls need not wait
+   * for each other.
+   */
   readonly isPipelined: boolean;
   readonly #call: GitCall;
   readonly #nodeName: string;
@@ -52,7 +58,10 @@ export class GitLink {
     return this.#parse(answer, parseJson(Buffer.concat(pieces).toString('utf8')));
   }
 
-  /** Uploads a file, and may return before the answer. If the upload fails, the next `ask` fails without running. */
+  /**
+   * Uploads a file, and may return before the answer. If the upload fails, the next `ask` fails
+   * without running.
+   */
   sendFile(request: GitRequest, file: string | Buffer): Promise<void> {
     return withFile(file, 'r', async (fd) => void (await this.#send(request, fd, UNANSWERED_MAX)));
   }
@@ -66,7 +75,10 @@ export class GitLink {
     });
   }
 
-  /** Sends bytes or an open file with the request, and waits until at most `openMax` calls lack their answers. */
+  /**
+   * Sends bytes or an open file with the request, and waits until at most `openMax` calls lack
+   * their answers.
+   */
   async #send(
     request: GitRequest,
     body: Buffer | number,
@@ -86,7 +98,8 @@ export class GitLink {
         piece,
       );
       this.#unanswered.push({ id, answer });
-      // `#waitForAllBut` throws a failure later. Until then the rejection must not count as unhandled.
+      // `#waitForAllBut` throws a failure later. Until then the rejection must not count as
+      // unhandled.
       void Promise.allSettled([answer]);
       await this.#waitForAllBut(isLast ? openMax : UNANSWERED_MAX);
       if (isLast) return { answer };

@@ -1,7 +1,8 @@
-// Syncs the commits, refs, index and stashes of a project's repositories. Each endpoint's scan gives a fingerprint
-// (`mark`) of every repository, and only one whose fingerprint has changed gets an `Exchange`. A round calls `open`,
-// then `beforePlacing`, places files, and calls `afterPlacing`. The `mode` is `full` (both ways), `outward` (only to
-// the node) or `overwrite` (the node's changes are discarded). Repositories are named by folder; '' is the root.
+// Syncs the commits, refs, index and stashes of a project's repositories. Each endpoint's scan
+// gives a fingerprint (`mark`) of every repository, and only one whose fingerprint has changed gets
+// an `Exchange`. A round calls `open`, then `beforePlacing`, places files, and calls
+// `afterPlacing`. The `mode` is `full` (both ways), `outward` (only to the node) or `overwrite`
+// (the node's changes are discarded). Repositories are named by folder; '' is the root.
 import { type GitState, withDelta } from '../rules/git-state.ts';
 import { type MaybeEntry, foldersAbove } from '../rules/round/path-states.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
@@ -19,7 +20,10 @@ import { removeShelfRef } from './packs.ts';
 
 export type { GitAgreed } from './agreed-states.ts';
 
-/** A repository that failed twice without changing is skipped for this long, since each try may send a large pack. */
+/**
+ * A repository that failed twice without changing is skipped for this long, since each try may send
+ * a large pack.
+ */
 const BACKOFF_MS = 60_000;
 /** A notice that stays true is repeated after this time. */
 const REPEAT_MS = 60 * 60_000;
@@ -34,16 +38,24 @@ export interface GitRoundOptions extends Pick<
   readonly isPipelined?: boolean;
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
-  /** The fingerprint of each repository, and whether git is busy in it. Both scans must cover the same folders. */
+  /**
+   * The fingerprint of each repository, and whether git is busy in it. Both scans must cover the
+   * same folders.
+   */
   readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
-  /** Of the repositories that take part, those in ignored folders, and the mode that holds for them. */
+  /**
+   * Of the repositories that take part, those in ignored folders, and the mode that holds for them.
+   */
   readonly clones?: {
     readonly folders: ReadonlySet<string>;
     readonly mode: ExchangeContext['mode'];
   };
   /** Repositories that take no part, and keep their agreed state. */
   readonly resting?: ReadonlySet<string>;
-  /** The stored agreed states of all repositories, in the format of `AgreedStates`. Empty before the first round. */
+  /**
+   * The stored agreed states of all repositories, in the format of `AgreedStates`. Empty before the
+   * first round.
+   */
   readonly agreed: StoredMap<GitAgreed>;
 }
 
@@ -51,18 +63,27 @@ export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [
   ...new AgreedStates(agreed).all.keys(),
 ];
 
-/** Git's part of one round. A repository for which git fails is skipped with a notice. Only a lost link throws. */
+/**
+ * Git's part of one round. A repository for which git fails is skipped with a notice. Only a lost
+ * link throws.
+ */
 export class GitRound {
   readonly #options: GitRoundOptions;
   readonly #exchanges: Exchange[] = [];
-  /** The exchanges that have not failed, each with the name under which its failures are remembered. */
+  /**
+   * The exchanges that have not failed, each with the name under which its failures are remembered.
+   */
   readonly #running = new Map<Exchange, string>();
 
-  /** Begins git's part of a round. If all fingerprints are as agreed, it calls no node and starts no process. */
+  /**
+   * Begins git's part of a round. If all fingerprints are as agreed, it calls no node and starts no
+   * process.
+   */
   static async open(options: GitRoundOptions): Promise<GitRound> {
     const { repositories, withoutOldShelfRef } = options.here;
     for (const repository of repositories.among(Object.keys(options.fingerprints.here))) {
-      // Removes a ref that earlier releases made. If git is busy and this fails, the next round tries again.
+      // Removes a ref that earlier releases made. If git is busy and this fails, the next round
+      // tries again.
       if (!withoutOldShelfRef.has(repository))
         await removeShelfRef(repository).then(
           () => withoutOldShelfRef.add(repository),
@@ -106,7 +127,8 @@ export class GitRound {
       if (options.resting?.has(folder) === true) continue;
       const isClone = options.clones?.folders.has(folder) === true;
       const mode = isClone ? (options.clones?.mode ?? options.mode) : options.mode;
-      // The job may be deleting this clone, or cloning it anew. Only a full round can tell what has become of it.
+      // The job may be deleting this clone, or cloning it anew. Only a full round can tell what has
+      // become of it.
       if (isClone && mode === 'outward' && there?.mark !== old?.there) continue;
       const endsRebase = mode === 'overwrite' && there?.busy === 'rebase';
       if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase)
@@ -119,7 +141,10 @@ export class GitRound {
     }
   }
 
-  /** Whether the root's repository is on different branches here and there, so that the node's edits must wait. */
+  /**
+   * Whether the root's repository is on different branches here and there, so that the node's edits
+   * must wait.
+   */
   isOnOtherBranch(sourcesChangedThere: boolean): boolean {
     return (
       this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ??
@@ -127,14 +152,18 @@ export class GitRound {
     );
   }
 
-  /** Returns the given paths that the root's repository tracks; none if git's state changed at neither endpoint. */
+  /**
+   * Returns the given paths that the root's repository tracks; none if git's state changed at
+   * neither endpoint.
+   */
   tracked(paths: readonly string[]): string[] {
     return this.#exchanges.find(({ folder }) => folder === '')?.tracked(paths) ?? [];
   }
 
   /**
-   * Whether the node's changes must wait for a rebase or the like here: the node has commits that can't come home now,
-   * or an outward round would detach the tree's HEAD while its job may still commit to the branch.
+   * Whether the node's changes must wait for a rebase or the like here: the node has commits that
+   * can't come home now, or an outward round would detach the tree's HEAD while its job may still
+   * commit to the branch.
    */
   get waitsForRebase(): boolean {
     const { fingerprints, mode } = this.#options;
@@ -149,7 +178,10 @@ export class GitRound {
     return [...this.#running.keys()].some(({ folder, hasCommits }) => folder === '' && hasCommits);
   }
 
-  /** For each given path that the node's commits changed, returns its file in the last commit, or null if deleted. */
+  /**
+   * For each given path that the node's commits changed, returns its file in the last commit, or
+   * null if deleted.
+   */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     let files = new Map<string, CommittedFile | null>();
     await this.#forEachRepo(async (exchange) => {
@@ -159,9 +191,10 @@ export class GitRound {
   }
 
   /**
-   * Finds the changed paths whose new version is in a commit that the user had before the jobs, as after `git
-   * checkout`, and the folders above them. The round need not hold these as dangerous.
-   * @param cameHome what earlier rounds did to git here, oldest first; their commits are not the user's
+   * Finds the changed paths whose new version is in a commit that the user had before the jobs, as
+   * after `git checkout`, and the folders above them. The round need not hold these as dangerous.
+   * @param cameHome what earlier rounds did to git here, oldest first; their commits are not the
+   *   user's
    */
   async matchingUserCommits(
     changes: ReadonlyMap<string, MaybeEntry>,
@@ -205,8 +238,9 @@ export class GitRound {
   }
 
   /**
-   * Runs before files are placed: brings objects and new stashes, and deletes there the repositories deleted here. With
-   * `isHeld`, git's changes there go on the shelf, and are reverted in the tree.
+   * Runs before files are placed: brings objects and new stashes, and deletes there the
+   * repositories deleted here. With `isHeld`, git's changes there go on the shelf, and are reverted
+   * in the tree.
    */
   beforePlacing({
     isHeld,
@@ -227,7 +261,8 @@ export class GitRound {
   }
 
   /**
-   * Runs after files are placed: creates missing repositories, and updates refs and the index at both endpoints.
+   * Runs after files are placed: creates missing repositories, and updates refs and the index at
+   * both endpoints.
    * @param isDeleted says whether the round deletes a folder
    */
   async afterPlacing(
@@ -238,7 +273,10 @@ export class GitRound {
     return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }
 
-  /** Says, for a notice, why git's changes there have not come home, if `afterPlacing` returned `isSettled: false`. */
+  /**
+   * Says, for a notice, why git's changes there have not come home, if `afterPlacing` returned
+   * `isSettled: false`.
+   */
   get whyChangesStayedThere(): string {
     const unsettled = this.#exchanges.filter(({ isSettled }) => !isSettled);
     const busy = unsettled.map(({ folder }) => this.#options.fingerprints.here[folder]?.busy);

@@ -1,6 +1,7 @@
-// Lets `undo`, `apply` and `diff` handle what a job did in git, such as a commit or a new branch. The shelf keeps each
-// changed ref, index entry or setting with its value before and after. The objects stay in the repository. A key is
-// "incidental" if git writes it as a side effect, as it does ORIG_HEAD.
+// Lets `undo`, `apply` and `diff` handle what a job did in git, such as a commit or a new branch.
+// The shelf keeps each changed ref, index entry or setting with its value before and after. The
+// objects stay in the repository. A key is "incidental" if git writes it as a side effect, as it
+// does ORIG_HEAD.
 import { countOf, err, escapeControls, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   BRANCHES,
@@ -34,7 +35,10 @@ import type { Repository } from './repository.ts';
 const NAMES_MAX = 6;
 const LINES_MAX = 20;
 
-/** A change of one repository as the shelf stores it, in plain JSON. Keys and values are as in rules/git-state.ts. */
+/**
+ * A change of one repository as the shelf stores it, in plain JSON. Keys and values are as in
+ * rules/git-state.ts.
+ */
 export interface GitChange {
   readonly repository: string;
   readonly head: readonly [before: string, after: string];
@@ -67,10 +71,16 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
   return names.map((name) => `${shownGit(repository)} (${name})`);
 }
 
-/** `carryOut` returns the change as it really was applied or undone, or null if git was busy or failed. */
+/**
+ * `carryOut` returns the change as it really was applied or undone, or null if git was busy or
+ * failed.
+ */
 type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
 
-/** Plans how to apply or undo a shelved change in the repository as it is now, or says why not. It changes nothing. */
+/**
+ * Plans how to apply or undo a shelved change in the repository as it is now, or says why not. It
+ * changes nothing.
+ */
 export async function prepareGitChange(
   here: GitEndpoint,
   change: GitChange,
@@ -131,7 +141,10 @@ export async function prepareGitChange(
   }
 }
 
-/** Why `undo` can't remove a commit: its branch has moved on, and undoing the index alone would stage the reverse. */
+/**
+ * Why `undo` can't remove a commit: its branch has moved on, and undoing the index alone would
+ * stage the reverse.
+ */
 async function whyCommitStays(
   repository: Repository,
   { keys }: GitChange,
@@ -174,7 +187,10 @@ async function checkObjects(repository: Repository, values: GitDelta): Promise<v
   if (ids.some((id) => !types.has(id))) throw new GitFailure('git no longer has their objects');
 }
 
-/** Describes refs with the subjects of their commits, stashes and settings in a few lines, and names the rest. */
+/**
+ * Describes refs with the subjects of their commits, stashes and settings in a few lines, and names
+ * the rest.
+ */
 export async function describeGitChange(here: GitEndpoint, change: GitChange): Promise<string> {
   const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
   const shownRefs = refs.slice(0, LINES_MAX);

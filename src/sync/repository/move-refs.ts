@@ -1,6 +1,7 @@
-// Writes a `delta` (changed refs, index entries, stashes and settings) into a real repository, by git's plumbing and
-// under git's own locks. A `mark` is a fingerprint of the repository's state. `places.own` is the work tree's git
-// folder, and `places.shared` the one that all work trees share. `excludes` has the user's global ignore rules.
+// Writes a `delta` (changed refs, index entries, stashes and settings) into a real repository, by
+// git's plumbing and under git's own locks. A `mark` is a fingerprint of the repository's state.
+// `places.own` is the work tree's git folder, and `places.shared` the one that all work trees
+// share. `excludes` has the user's global ignore rules.
 import { randomUUID } from 'node:crypto';
 import { renameSync, lutimesSync } from 'node:fs';
 import { isUtf8 } from '../../util/index.ts';
@@ -31,9 +32,15 @@ import { type Repository, ROOT_REFS, type Snapshot } from './repository.ts';
 import { changeStashes } from './stash-list.ts';
 import { END_OF_EXCLUDES, IN_PROGRESS_FILES } from './state-reader.ts';
 
-/** If a new repository there gets more refs than this, they are written to `packed-refs` instead of a file each. */
+/**
+ * If a new repository there gets more refs than this, they are written to `packed-refs` instead of
+ * a file each.
+ */
 const LOOSE_REFS_MAX = 32;
-/** The limit for changed settings and symbolic refs together, since each one needs its own git process. */
+/**
+ * The limit for changed settings and symbolic refs together, since each one needs its own git
+ * process.
+ */
 const SINGLE_CHANGES_MAX = 1000;
 const REFRESH = ['update-index', '-q', '--unmerged', '--ignore-submodules', '--refresh'];
 /** For a new index, git reads all files of the project. */
@@ -43,11 +50,12 @@ const isSymbolic = (value: string | null | undefined): boolean =>
   value?.startsWith(SYMBOLIC) === true;
 
 /**
- * Applies a delta while holding `index.lock`, if what it rests on is still as in `from`. The new index is built in a
- * copy beforehand, so that the lock is held briefly and the user's git commands seldom run into it.
+ * Applies a delta while holding `index.lock`, if what it rests on is still as in `from`. The new
+ * index is built in a copy beforehand, so that the lock is held briefly and the user's git commands
+ * seldom run into it.
  * @param who is named in the reflog
- * @returns the new state, which lacks any change that git refused and has what others changed meanwhile; null if git
- * was busy or the delta was outdated
+ * @returns the new state, which lacks any change that git refused and has what others changed
+ *   meanwhile; null if git was busy or the delta was outdated
  */
 export async function applyDelta(
   repository: Repository,
@@ -81,7 +89,10 @@ export async function applyDelta(
   });
 }
 
-/** Updates the index with the times and inodes of files that were placed. Does nothing if git is busy. */
+/**
+ * Updates the index with the times and inodes of files that were placed. Does nothing if git is
+ * busy.
+ */
 export async function refreshIndex(repository: Repository): Promise<void> {
   const index = indexOf(repository);
   const before = stampOf(lstatOrNull(index));
@@ -98,7 +109,10 @@ export async function refreshIndex(repository: Repository): Promise<void> {
   });
 }
 
-/** Deletes git's record of an unfinished rebase or bisect, in a private tree that is being overwritten. */
+/**
+ * Deletes git's record of an unfinished rebase or bisect, in a private tree that is being
+ * overwritten.
+ */
 export function endRebase({ files, places }: Repository): void {
   const names = listNames(places.own).filter(
     (name) => IN_PROGRESS_FILES.includes(name) || /^BISECT_|^REBASE_HEAD$/.test(name),
@@ -137,7 +151,8 @@ function copyIndex(repository: Repository, copy: string): boolean {
   const content = repository.files.read(indexOf(repository), GIT_INDEX_BYTES_MAX);
   if (stats === null || content === null) return false;
   repository.files.create(copy, content);
-  // Git distrusts entries that are not older than their index. A newer copy would hide edits of that moment.
+  // Git distrusts entries that are not older than their index. A newer copy would hide edits of
+  // that moment.
   const seconds = Math.floor(stats.mtimeMs) / 1000;
   lutimesSync(bufferOf(copy), seconds, seconds);
   return true;
@@ -155,7 +170,8 @@ async function changeIndex(
   }));
   const env = { GIT_INDEX_FILE: copy };
   const isFresh = !copyIndex(repository, copy);
-  // Git shifts all later entries for each one that it adds or removes, so only what can't be replaced is removed.
+  // Git shifts all later entries for each one that it adds or removes, so only what can't be
+  // replaced is removed.
   const lines = paths.flatMap(({ path, stages }) => [
     ...(isFresh || (stages[0]?.stage === '0' && !stages[0].flags.includes('i'))
       ? []
@@ -269,8 +285,9 @@ async function writeFiles(
 }
 
 /**
- * Writes one setting, except in two cases. Git refuses if it has several values of which only the last is synced. And a
- * URL with a password stays here, since no state contains that password, so `undo` could not restore it.
+ * Writes one setting, except in two cases. Git refuses if it has several values of which only the
+ * last is synced. And a URL with a password stays here, since no state contains that password, so
+ * `undo` could not restore it.
  */
 async function writeSetting(
   repository: Repository,

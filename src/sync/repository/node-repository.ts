@@ -1,6 +1,7 @@
-// The origin's handle on one repository in a tree. A state is a map of refs, index entries and settings, a `delta`
-// lists changed keys, a `mark` is a state's fingerprint, and `tips` are what refs point to. The `identity` changes if a
-// job replaces the repository. `missed` has the keys that git there did not set as asked. Objects travel as packs.
+// The origin's handle on one repository in a tree. A state is a map of refs, index entries and
+// settings, a `delta` lists changed keys, a `mark` is a state's fingerprint, and `tips` are what
+// refs point to. The `identity` changes if a job replaces the repository. `missed` has the keys
+// that git there did not set as asked. Objects travel as packs.
 import { z } from 'zod';
 import {
   CONFIG,
@@ -34,7 +35,10 @@ import {
 } from './packs.ts';
 import type { Repositories, Repository, Snapshot } from './repository.ts';
 
-/** With more blobs than this, first ask which ones the receiver has: after a checkout, most are in another branch. */
+/**
+ * With more blobs than this, first ask which ones the receiver has: after a checkout, most are in
+ * another branch.
+ */
 const BLOBS_UNASKED_MAX = 32;
 const COMMITS_ASKED_MAX = 256;
 
@@ -64,8 +68,10 @@ export class NodeRepository {
   }
 
   /**
-   * Reads the state there. Keys that may not come home keep their agreed values, and are listed in `refused`.
-   * @param acceptsAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
+   * Reads the state there. Keys that may not come home keep their agreed values, and are listed in
+   * `refused`.
+   * @param acceptsAll is for a tree that is overwritten: none of its state comes home, and all of
+   *   it is to be replaced
    */
   async read(agreed: NodeSnapshot | null, acceptsAll: boolean): Promise<NodeReading> {
     const request = {
@@ -96,7 +102,10 @@ export class NodeRepository {
     return { ...answer, state, refused };
   }
 
-  /** Makes the repository, and reads it in the same round trip. Returns null if the folder is missing there. */
+  /**
+   * Makes the repository, and reads it in the same round trip. Returns null if the folder is
+   * missing there.
+   */
   async make({ format, state }: Snapshot): Promise<NodeSnapshot | null> {
     const settings = [...state].filter(([key]) => key.startsWith(CONFIG));
     const made = this.#link.ask(
@@ -114,7 +123,10 @@ export class NodeRepository {
     await this.#link.ask({ kind: 'remove', repository: this.#folder }, null, z.null());
   }
 
-  /** Fetches the objects for what changed there. Returns the shallow commits, at which the history here now ends. */
+  /**
+   * Fetches the objects for what changed there. Returns the shallow commits, at which the history
+   * here now ends.
+   */
   async fetch(into: Repository, { agreed, here, there }: GitStates): Promise<string[]> {
     const needs = needsOf(here, there, deltaOf(agreed, there));
     const all = [...needs.tips, ...needs.blobs];
@@ -141,7 +153,10 @@ export class NodeRepository {
     }
   }
 
-  /** Sends objects and state. Returns the resulting state there; null if git was busy or the state had changed. */
+  /**
+   * Sends objects and state. Returns the resulting state there; null if git was busy or the state
+   * had changed.
+   */
   async move(
     from: Repository,
     there: NodeSnapshot,
@@ -167,7 +182,10 @@ export class NodeRepository {
     return { ...there, mark: answer.mark, state: withDelta(to, kept) };
   }
 
-  /** Sends every object. Packs are sent unchanged with their indexes, so neither side has to read a large history. */
+  /**
+   * Sends every object. Packs are sent unchanged with their indexes, so neither side has to read a
+   * large history.
+   */
   async sendAllObjects(from: Repository): Promise<void> {
     const repository = this.#folder;
     // Loose objects go first, since `git gc` writes a pack before it deletes them.
@@ -185,7 +203,8 @@ export class NodeRepository {
     overwrites: boolean,
   ): Promise<void> {
     const repository = this.#folder;
-    // The commits of a tree that is overwritten are not known here, so they don't tell which history it has.
+    // The commits of a tree that is overwritten are not known here, so they don't tell which
+    // history it has.
     const isUnknown = overwrites && tips.length > 0 && known.length > 0;
     const list = ['rev-list', `--max-count=${COMMITS_ASKED_MAX}`, '--ignore-missing', '--stdin'];
     const commits = isUnknown ? linesOf(await from.run(list, { input: tips })) : [];

@@ -1,6 +1,7 @@
-// A job that runs `git checkout other` may change files such as `.envrc`, which a round would hold as dangerous. That
-// is needless if the new content comes from a commit or stash that the user already had. This file finds such changes.
-// A state maps keys (`HEAD`, refs, `INDEX + path`) to their values, and `own` is the user's state from before the jobs.
+// A job that runs `git checkout other` may change files such as `.envrc`, which a round would hold
+// as dangerous. That is needless if the new content comes from a commit or stash that the user
+// already had. This file finds such changes. A state maps keys (`HEAD`, refs, `INDEX + path`) to
+// their values, and `own` is the user's state from before the jobs.
 import { MIB } from '../../util/index.ts';
 import {
   branchOf,
@@ -22,8 +23,9 @@ const STASHES_MAX = 4;
 const COMPARED_BYTES_MAX = 16 * MIB;
 
 /**
- * Returns the changed paths whose new version is in one of the user's commits or stashes. The node's state only selects
- * among the commits reachable from `own`; their contents are read from the objects here.
+ * Returns the changed paths whose new version is in one of the user's commits or stashes. The
+ * node's state only selects among the commits reachable from `own`; their contents are read from
+ * the objects here.
  * @param changes are named by their paths in this repository
  */
 export async function matchingUserCommits(
@@ -73,14 +75,18 @@ const hashOfText = (bytes: string): string => hashOf(Buffer.from(bytes, 'latin1'
 const modeOf = (entry: NonNullable<MaybeEntry>): string =>
   entry.kind === 'file' ? (entry.mode & 0o100 ? '100755' : '100644') : '120000';
 
-/** The commits checked out or being merged there. For one that `own` does not reach, its nearest ancestors in `own`. */
+/**
+ * The commits checked out or being merged there. For one that `own` does not reach, its nearest
+ * ancestors in `own`.
+ */
 async function basesOf(repository: Repository, own: GitState, there: GitState): Promise<string[]> {
   const merged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD'));
   const starts = [...objectsOf('HEAD', commitOf(there)), ...merged].slice(0, BASE_COMMITS_MAX);
   const known = tipsOf(own).map((id) => `^${id}`);
   const bases: string[] = [];
   for (const [id, type] of await repository.typesOf(starts)) {
-    // `rev-list` prints nothing for a git tree object, which would look like a commit that `own` reaches.
+    // `rev-list` prints nothing for a git tree object, which would look like a commit that `own`
+    // reaches.
     if (type !== 'commit') continue;
     const input = [id, ...known];
     const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], {

@@ -1,6 +1,7 @@
-// Moves git objects between repositories, as packs, and checks what a node sends. A state maps refs and index entries
-// to object ids, and a `delta` lists its changed keys. The receiver needs `tips` (what refs name) and `blobs` (what the
-// index names), and has all that `known` reaches. Each `file` lies in the private folder of its endpoint.
+// Moves git objects between repositories, as packs, and checks what a node sends. A state maps refs
+// and index entries to object ids, and a `delta` lists its changed keys. The receiver needs `tips`
+// (what refs name) and `blobs` (what the index names), and has all that `known` reaches. Each
+// `file` lies in the private folder of its endpoint.
 import { readSync } from 'node:fs';
 import { posix } from 'node:path';
 import {
@@ -26,7 +27,10 @@ import type { Repository } from './repository.ts';
 import { MIB } from '../../util/index.ts';
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
-/** A pack with fewer objects is unpacked, as by `git fetch`: many small packs would soon trigger `git gc`. */
+/**
+ * A pack with fewer objects is unpacked, as by `git fetch`: many small packs would soon trigger
+ * `git gc`.
+ */
 const PACKED_OBJECTS_MIN = 100;
 const PACK_HEADER_BYTES = 12;
 const ALTERNATES_MAX = 32;
@@ -47,7 +51,10 @@ export interface Needs {
   readonly blobs: string[];
   readonly tips: string[];
   readonly known: string[];
-  /** The shallow commits, at which history is cut off: in the receiver's state (`has`), and in the new one (`gets`). */
+  /**
+   * The shallow commits, at which history is cut off: in the receiver's state (`has`), and in the
+   * new one (`gets`).
+   */
   readonly shallow: Readonly<Record<'has' | 'gets', ReadonlySet<string>>>;
 }
 
@@ -57,7 +64,8 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
     has: new Set(linesOf(has.get(SHALLOW))),
     gets: new Set(linesOf(gets.get(SHALLOW))),
   };
-  // When a shallow history is deepened, the new commits are ancestors of known ones, so nothing counts as known.
+  // When a shallow history is deepened, the new commits are ancestors of known ones, so nothing
+  // counts as known.
   const isDeepened =
     delta.some(([key]) => key === SHALLOW) && [...shallow.has].some((id) => !shallow.gets.has(id));
   const all = isDeepened
@@ -74,7 +82,10 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
   return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known], shallow };
 }
 
-/** Builds git's revision list for what `wanted` reaches and `known` does not, without objects that are missing. */
+/**
+ * Builds git's revision list for what `wanted` reaches and `known` does not, without objects that
+ * are missing.
+ */
 const revisions = (
   present: ReadonlyMap<string, string>,
   wanted: string[],
@@ -84,7 +95,10 @@ const revisions = (
   ...known.filter((id) => present.has(id)).map((id) => `^${id}`),
 ];
 
-/** Writes the requested pack to `file`. Objects that this repository lacks, as in a partial clone, are left out. */
+/**
+ * Writes the requested pack to `file`. Objects that this repository lacks, as in a partial clone,
+ * are left out.
+ */
 export async function writePack(
   repository: Repository,
   { wanted, known }: PackOrder,
@@ -98,7 +112,10 @@ export async function writePack(
   );
 }
 
-/** Lists the repository's own object folder and those that it borrows (`git clone --shared` or `--reference`). */
+/**
+ * Lists the repository's own object folder and those that it borrows (`git clone --shared` or
+ * `--reference`).
+ */
 function objectFolders(repository: Repository): string[] {
   const folders = new Set([`${repository.places.shared}/objects`]);
   for (const folder of folders) {
@@ -125,7 +142,10 @@ export async function packLooseObjects(repository: Repository, file: string): Pr
   return true;
 }
 
-/** Lists the files of all packs by their names there. A pack's index comes last, since it makes git use the pack. */
+/**
+ * Lists the files of all packs by their names there. A pack's index comes last, since it makes git
+ * use the pack.
+ */
 export function packFiles(repository: Repository): Map<string, string> {
   const files = new Map<string, string>();
   for (const objects of objectFolders(repository)) {
@@ -141,7 +161,10 @@ export function packFiles(repository: Repository): Map<string, string> {
   return files;
 }
 
-/** Imports a pack. On the origin git checks each object; on an executor it does not, since that trusts its origin. */
+/**
+ * Imports a pack. On the origin git checks each object; on an executor it does not, since that
+ * trusts its origin.
+ */
 export async function readPack(
   repository: Repository,
   file: string,
@@ -167,7 +190,8 @@ export async function readPack(
 }
 
 /**
- * Stores a node's pack here, and checks that every object of the node's state exists, complete and of the right type.
+ * Stores a node's pack here, and checks that every object of the node's state exists, complete and
+ * of the right type.
  * @param file is null if no object was lacking
  * @returns the shallow commits, at which the history here now ends
  */
@@ -216,7 +240,10 @@ export async function receivePack(
   });
 }
 
-/** Finds commits with missing parents. Only these may be shallow, or a node could have `git gc` delete history. */
+/**
+ * Finds commits with missing parents. Only these may be shallow, or a node could have `git gc`
+ * delete history.
+ */
 async function withMissingParents(repository: Repository, commits: string[]): Promise<Set<string>> {
   const parentsOf = (text: string): string[] =>
     (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
@@ -234,7 +261,8 @@ function checkTypes(
 ): void {
   const asked = new Set([...blobs, ...tips]);
   for (const [key, value] of delta) {
-    // Keys such as ORIG_HEAD are incidental. A partial clone may lack the blobs of skip-worktree entries (flag `s`).
+    // Keys such as ORIG_HEAD are incidental. A partial clone may lack the blobs of skip-worktree
+    // entries (flag `s`).
     if (
       isIncidental(key) ||
       (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)
@@ -250,8 +278,9 @@ function checkTypes(
 }
 
 /**
- * Protects the objects of these values from `git gc` by listing them in a reflog, which `git log --all` does not show.
- * Git expires such entries after 30 days. Only with reftables does a reflog need a ref; it points to a git tree object.
+ * Protects the objects of these values from `git gc` by listing them in a reflog, which
+ * `git log --all` does not show. Git expires such entries after 30 days. Only with reftables does a
+ * reflog need a ref; it points to a git tree object.
  */
 export async function pin(repository: Repository, values: GitDelta): Promise<void> {
   const types = [
@@ -276,7 +305,10 @@ export async function pin(repository: Repository, values: GitDelta): Promise<voi
   await repository.inTurn(() => Promise.resolve(appendToShelfLog(repository, textOf(added))));
 }
 
-/** Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before 2.47 complains. */
+/**
+ * Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before
+ * 2.47 complains.
+ */
 export async function removeShelfRef(repository: Repository): Promise<void> {
   const { files, places } = repository;
   if (repository.hasReftables) return;

@@ -1,5 +1,6 @@
-// Merges what was done in git here and there. If both committed to one branch, the node's commits are replayed on top
-// of those here, as by a rebase. Only plumbing is used, so no merge driver, hook or signing program runs.
+// Merges what was done in git here and there. If both committed to one branch, the node's commits
+// are replayed on top of those here, as by a rebase. Only plumbing is used, so no merge driver,
+// hook or signing program runs.
 import {
   branchOf,
   clashesWith,
@@ -22,7 +23,10 @@ import type { Repository } from './repository.ts';
 /** The limit exists because replaying one commit takes about seven git processes. */
 const REPLAYED_COMMITS_MAX = 100;
 
-/** Decides what changes here, and which notices to show. The repository must have the objects of all states. */
+/**
+ * Decides what changes here, and which notices to show. The repository must have the objects of all
+ * states.
+ */
 export async function reconcile(
   repository: Repository,
   states: GitStates,
@@ -54,7 +58,10 @@ export async function entriesOf(repository: Repository, commit: string | null): 
   );
 }
 
-/** Merges a path's three index entries: the agreed one, the one here and the one there. Returns null for a conflict. */
+/**
+ * Merges a path's three index entries: the agreed one, the one here and the one there. Returns null
+ * for a conflict.
+ */
 async function mergeEntries(
   repository: Repository,
   values: readonly (string | null)[],
@@ -80,7 +87,10 @@ async function mergeEntries(
   return merged === null ? null : plainEntry(mode, await repository.writeObject('blob', merged));
 }
 
-/** Merges texts the same way as a round merges files, so that the merged file still equals what is staged. */
+/**
+ * Merges texts the same way as a round merges files, so that the merged file still equals what is
+ * staged.
+ */
 async function mergeTexts(
   repository: Repository,
   texts: readonly Buffer[],
@@ -103,14 +113,20 @@ async function mergeTexts(
   });
 }
 
-/** The node's commits that were put on top of those made here. `newIds` has the new id of each by its old one. */
+/**
+ * The node's commits that were put on top of those made here. `newIds` has the new id of each by
+ * its old one.
+ */
 interface Replays {
   readonly repository: Repository;
   readonly notices: string[];
   readonly newIds: Map<string, string>;
 }
 
-/** Returns the new tip of a branch that both sides have moved, or null if the node's commits don't fit. */
+/**
+ * Returns the new tip of a branch that both sides have moved, or null if the node's commits don't
+ * fit.
+ */
 async function replay(
   replays: Replays,
   agreed: string | null,
@@ -120,7 +136,8 @@ async function replay(
   const { repository, notices, newIds } = replays;
   const list = async (...args: string[]) =>
     linesOf(await repository.run(['rev-list', ...args, '--']));
-  // Commits that were dropped or rewritten here are still below the node's, and must not come back with them.
+  // Commits that were dropped or rewritten here are still below the node's, and must not come back
+  // with them.
   const dropped = new Set(
     agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`),
   );
@@ -156,7 +173,10 @@ async function replay(
   return tip;
 }
 
-/** Points the node's tags at the replayed commits. A signed tag stays, since its signature covers the old commit. */
+/**
+ * Points the node's tags at the replayed commits. A signed tag stays, since its signature covers
+ * the old commit.
+ */
 async function withTagsMoved(
   { repository, notices, newIds }: Replays,
   delta: GitDelta,
@@ -188,7 +208,10 @@ async function withTagsMoved(
   return [...moved];
 }
 
-/** Makes a commit like the one with this text, but with another parent, and with these changes of its files. */
+/**
+ * Makes a commit like the one with this text, but with another parent, and with these changes of
+ * its files.
+ */
 function commitLike(
   repository: Repository,
   text: string,
@@ -205,7 +228,10 @@ function commitLike(
   });
 }
 
-/** Lines for `update-index --index-info`; 'done' if nothing is left to change, and null for a conflict. */
+/**
+ * Lines for `update-index --index-info`; 'done' if nothing is left to change, and null for a
+ * conflict.
+ */
 type Changes = string[] | 'done' | null;
 
 /** Finds the changes that apply `commit` on top of `tip`, as a cherry-pick would. */

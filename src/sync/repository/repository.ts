@@ -1,7 +1,8 @@
-// Reads a git repository as one state (a map of its refs, index entries, stashes and settings), and runs git in it
-// without hooks, filters or network. `top` is the work tree's folder, `places.own` its git folder, and `places.shared`
-// the one that all work trees share. `isHere` is true for the user's own repository, and false for one in a tree. A
-// `REFUSED` key names a setting in a tree that never comes home. `excludes` has the user's global ignore patterns.
+// Reads a git repository as one state (a map of its refs, index entries, stashes and settings), and
+// runs git in it without hooks, filters or network. `top` is the work tree's folder, `places.own`
+// its git folder, and `places.shared` the one that all work trees share. `isHere` is true for the
+// user's own repository, and false for one in a tree. A `REFUSED` key names a setting in a tree
+// that never comes home. `excludes` has the user's global ignore patterns.
 import { join, posix } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -58,7 +59,10 @@ const SET_BY_GIT =
 const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
 const BRANCH_NAME_FILES = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
 const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
-/** With these options, `rev-list --objects` names just those of the given objects that the repository has. */
+/**
+ * With these options, `rev-list --objects` names just those of the given objects that the
+ * repository has.
+ */
 const ONLY_PRESENT = [
   '--no-walk',
   '--filter=tree:0',
@@ -66,7 +70,10 @@ const ONLY_PRESENT = [
   '--ignore-missing',
   '--no-object-names',
 ];
-/** Git fetches nothing, lets no replaced object hide a real one, and asks no name server for an address in its logs. */
+/**
+ * Git fetches nothing, lets no replaced object hide a real one, and asks no name server for an
+ * address in its logs.
+ */
 const ENVIRONMENT = {
   GIT_ALLOW_PROTOCOL: 'none',
   GIT_NO_REPLACE_OBJECTS: '1',
@@ -91,7 +98,10 @@ const LIST_STASHES = [
   'refs/stash',
 ];
 
-/** Each work tree is a project with rounds of its own. They take turns by the git folder that they share. */
+/**
+ * Each work tree is a project with rounds of its own. They take turns by the git folder that they
+ * share.
+ */
 const turns = new KeyedQueue();
 
 export interface Snapshot {
@@ -107,7 +117,10 @@ interface RunOptions extends Omit<GitStreams, 'input'> {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** One git work tree with its repository, on either endpoint. Methods throw a GitFailure if git fails. */
+/**
+ * One git work tree with its repository, on either endpoint. Methods throw a GitFailure if git
+ * fails.
+ */
 export class Repository {
   /** The path is absolute and without links, and has one character per byte. */
   readonly top: string;
@@ -141,7 +154,10 @@ export class Repository {
     return this.#reader.scan();
   }
 
-  /** Reads the state. Starts git only if the settings here or reftables have changed, or for a rare index format. */
+  /**
+   * Reads the state. Starts git only if the settings here or reftables have changed, or for a rare
+   * index format.
+   */
   async read(): Promise<Snapshot> {
     const scan = this.scan();
     if (this.#last?.mark === scan.mark) return this.#last;
@@ -163,19 +179,25 @@ export class Repository {
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
     if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
     const snapshot = { mark: scan.mark, state, format: scan.format };
-    // The state may have changed since the fingerprint (`mark`) was taken. Then the snapshot gets no fingerprint.
+    // The state may have changed since the fingerprint (`mark`) was taken. Then the snapshot gets
+    // no fingerprint.
     const hasAsked = scan.index?.value === null || this.isHere || this.hasReftables;
     if (hasAsked && this.scan().mark !== scan.mark) return { ...snapshot, mark: '' };
     this.#last = snapshot;
     return snapshot;
   }
 
-  /** Runs `work` while no round of another work tree changes this repository. `work` must not ask for a turn itself. */
+  /**
+   * Runs `work` while no round of another work tree changes this repository. `work` must not ask
+   * for a turn itself.
+   */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     return turns.run(this.places.shared, work);
   }
 
-  /** Runs git and returns its stdout. Arguments and output are strings with one character per byte. */
+  /**
+   * Runs git and returns its stdout. Arguments and output are strings with one character per byte.
+   */
   async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
     const ran = await this.tryRun(args, options);
     if (!ran.ok) throw new GitFailure(ran.error);
@@ -264,8 +286,8 @@ export class Repository {
   }
 
   /**
-   * Options that keep git from starting programs. In the user's repository that includes filters: a node could select
-   * one through `.gitattributes`, or change the script that a filter runs.
+   * Options that keep git from starting programs. In the user's repository that includes filters: a
+   * node could select one through `.gitattributes`, or change the script that a filter runs.
    */
   #safetyOptions(): string[] {
     const settings = this.isHere
@@ -281,7 +303,10 @@ export class Repository {
     return ['gc.auto=0', 'maintenance.auto=false', ...off].flatMap((setting) => ['-c', setting]);
   }
 
-  /** Asks git for the effective settings, the user's global ones too. Included files can depend on the branch. */
+  /**
+   * Asks git for the effective settings, the user's global ones too. Included files can depend on
+   * the branch.
+   */
   async #listSettings({ settings }: Scan, head: string): Promise<readonly GitSetting[]> {
     const digest =
       settings.digest +
@@ -293,7 +318,10 @@ export class Repository {
     return this.#listed.value;
   }
 
-  /** Asks git for HEAD, the refs, the stashes and ROOT_REFS, which reftables don't keep in files of their own. */
+  /**
+   * Asks git for HEAD, the refs, the stashes and ROOT_REFS, which reftables don't keep in files of
+   * their own.
+   */
   async #readReftables(): Promise<GitState> {
     const state = new Map<string, string>();
     for (const [ref = '', id = '', target = ''] of linesOf(await this.run(LIST_REFS)).map((line) =>
@@ -352,7 +380,10 @@ export interface GitEndpointOptions {
   readonly side: 'here' | 'there';
 }
 
-/** Finds, makes and removes the repositories of one endpoint by their folders. None is reached through a link. */
+/**
+ * Finds, makes and removes the repositories of one endpoint by their folders. None is reached
+ * through a link.
+ */
 export class Repositories {
   readonly #options: GitEndpointOptions;
   readonly #known = new Map<string, Repository>();
@@ -361,12 +392,18 @@ export class Repositories {
     this.#options = options;
   }
 
-  /** The endpoint's root folder with links resolved, one character per byte; null if the folder is missing. */
+  /**
+   * The endpoint's root folder with links resolved, one character per byte; null if the folder is
+   * missing.
+   */
   get root(): string | null {
     return resolveLinks(bytesOfText(this.#options.root));
   }
 
-  /** The folder's absolute path; null unless it is a real folder of the project, reached through no link. */
+  /**
+   * The folder's absolute path; null unless it is a real folder of the project, reached through no
+   * link.
+   */
   pathOfFolder(folder: string): string | null {
     const root = isRepositoryFolder(folder) ? this.root : null;
     if (root === null || folder === '') return root;

@@ -1,5 +1,6 @@
-// Changes a repository's list of stashes. All work trees share that list, and no `index.lock` guards it, so anybody may
-// push a stash while a round is at work. A round's change is therefore joined with the list as it is at that moment.
+// Changes a repository's list of stashes. All work trees share that list, and no `index.lock`
+// guards it, so anybody may push a stash while a round is at work. A round's change is therefore
+// joined with the list as it is at that moment.
 import { isUtf8 } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
@@ -13,14 +14,18 @@ const STASH_REF = 'refs/stash';
 const TRIES_MAX = 40;
 const RETRY_MS = 25;
 
-/** Two values of the key `stash` of a GitState: the list that a round has read, and what it wants in its place. */
+/**
+ * Two values of the key `stash` of a GitState: the list that a round has read, and what it wants in
+ * its place.
+ */
 export interface StashChange {
   readonly read: string | null;
   readonly wanted: string | null;
 }
 
 /**
- * Adds and drops the stashes in which the two lists differ. One that was pushed since the reading stays, on top.
+ * Adds and drops the stashes in which the two lists differ. One that was pushed since the reading
+ * stays, on top.
  * @param who is named in the reflog
  * @throws GitFailure if the list stays locked, or keeps changing
  */
@@ -42,8 +47,9 @@ const joined = ({ read, wanted }: StashChange, now: string | null): string[] =>
   linesOf(mergedStashes(read, wanted, now));
 
 /**
- * Writes the log itself, since git drops a stash only by its number, which each push changes. Whoever changes the list
- * holds the lock of its ref, so a log that is still as it was read under that lock can be replaced.
+ * Writes the log itself, since git drops a stash only by its number, which each push changes.
+ * Whoever changes the list holds the lock of its ref, so a log that is still as it was read under
+ * that lock can be replaced.
  */
 async function tryInFiles(
   repository: Repository,
@@ -73,7 +79,10 @@ async function tryInFiles(
   );
 }
 
-/** Deletes the list, unless another stash is on top by now. Git does that, since the ref may be among the packed ones. */
+/**
+ * Deletes the list, unless another stash is on top by now. Git does that, since the ref may be
+ * among the packed ones.
+ */
 async function clear(
   repository: Repository,
   now: readonly string[],
@@ -93,7 +102,10 @@ async function clear(
   return (await repository.tryRun(args)).ok;
 }
 
-/** Reftables have no file for the list, so git's commands change it. They add before they drop, so no stash is lost. */
+/**
+ * Reftables have no file for the list, so git's commands change it. They add before they drop, so
+ * no stash is lost.
+ */
 async function tryInReftables(
   repository: Repository,
   change: StashChange,
@@ -105,7 +117,8 @@ async function tryInReftables(
   const old = linesOf(now);
   const lines = joined(change, now);
   if (lines.length === 0) return clear(repository, old, who);
-  // The stashes that already stand in the wanted order stay. Positions count from the oldest, so no push changes them.
+  // The stashes that already stand in the wanted order stay. Positions count from the oldest, so no
+  // push changes them.
   let kept = 0;
   const dropped: number[] = [];
   for (const [at, line] of old.entries()) {
@@ -116,7 +129,8 @@ async function tryInReftables(
   if (dropped.length === 0) return true;
   const longer = linesOf(await readList());
   if (dropped.some((at) => longer[at] !== old[at])) return false;
-  // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as they are.
+  // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as
+  // they are.
   const names = dropped.map((at) => `${STASH_REF}@{${longer.length - 1 - at}}`);
   await repository.run(['reflog', 'delete', '--updateref', '--rewrite', ...names]);
   return true;

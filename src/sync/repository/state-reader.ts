@@ -1,5 +1,6 @@
-// Every round must learn whether a repository has changed. Starting git each time would be too slow, so this file reads
-// `.git` directly. `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
+// Every round must learn whether a repository has changed. Starting git each time would be too
+// slow, so this file reads `.git` directly. `places.own` is the work tree's git folder, and
+// `places.shared` the one that all work trees share.
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { bytesOfText, MIB } from '../../util/index.ts';
@@ -35,9 +36,13 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 export const IN_PROGRESS_FILES = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
 /** The prefix of the mark of a repository there whose HEAD names a missing commit. */
 export const DAMAGED = 'damaged ';
-/** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
+/**
+ * In `info/exclude` there, this line ends the patterns that the user ignores in all repositories.
+ */
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
-/** These refs are not synced, since they belong to one work tree, to one machine or to the shelf. */
+/**
+ * These refs are not synced, since they belong to one work tree, to one machine or to the shelf.
+ */
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
 export const isRefThatTravels = (ref: string): boolean =>
   isRef(ref) && !REFS_THAT_STAY.test(ref) && isRefName(ref);
@@ -51,20 +56,28 @@ interface RefFolder {
   readonly locks: string[];
 }
 
-/** A repository's files at one moment. The `mark` is a fingerprint of their contents, not of their times. */
+/**
+ * A repository's files at one moment. The `mark` is a fingerprint of their contents, not of their
+ * times.
+ */
 export interface Scan {
   readonly mark: string;
   readonly busy: GitFingerprints[string]['busy'];
   readonly format: ObjectFormat;
   readonly settings: ParsedSettings;
-  /** Null if the repository has no index. The `value` is null if git has to convert the index first. */
+  /**
+   * Null if the repository has no index. The `value` is null if git has to convert the index first.
+   */
   readonly index: Parsed<GitIndex | null> | null;
   /** Gives the state without index and settings, and without what is in reftables. */
   baseState(): Map<string, string>;
   locks(): string[];
 }
 
-/** Reads a repository's state from its files (gitrepository-layout(5)), and again only those that changed. */
+/**
+ * Reads a repository's state from its files (gitrepository-layout(5)), and again only those that
+ * changed.
+ */
 export class StateReader {
   readonly #places: GitDirs;
   readonly #files: GitFiles;
@@ -96,7 +109,8 @@ export class StateReader {
       texts.set(HOOK + path, { value: '', digest: '' });
     const head = this.#head();
     const stash = this.text(`${shared}/${STASH_LOG}`, GIT_INDEX_BYTES_MAX);
-    // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes them.
+    // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes
+    // them.
     const folders = this.#refsBelow('refs');
     const loose = folders.map(({ value }) => value);
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
@@ -173,7 +187,10 @@ export class StateReader {
     };
   }
 
-  /** Git renames refs into place, so a folder's stats can guard its cache. But branches are also written by hand. */
+  /**
+   * Git renames refs into place, so a folder's stats can guard its cache. But branches are also
+   * written by hand.
+   */
   #refsBelow(folder: string): Parsed<RefFolder>[] {
     const read = (): Parsed<RefFolder> => this.#refFolder(folder);
     const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);
@@ -202,7 +219,8 @@ export class StateReader {
   /** Whether an object is surely missing, found out without starting git. */
   #isMissing(id: string): boolean {
     const objects = `${this.#places.shared}/objects`;
-    // Check for a loose object first, since `git gc` writes a pack before it deletes the loose objects.
+    // Check for a loose object first, since `git gc` writes a pack before it deletes the loose
+    // objects.
     const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
     if ([loose, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null))
       return false;
@@ -217,7 +235,10 @@ export class StateReader {
   }
 }
 
-/** Lists the hooks by their paths in the git folder. A link in the place of their folder is not followed. */
+/**
+ * Lists the hooks by their paths in the git folder. A link in the place of their folder is not
+ * followed.
+ */
 function hooksIn(gitFolder: string): string[] {
   if (lstatOrNull(`${gitFolder}/hooks`)?.isSymbolicLink() === true) return ['hooks'];
   return listNames(`${gitFolder}/hooks`).flatMap((name) =>
@@ -225,7 +246,10 @@ function hooksIn(gitFolder: string): string[] {
   );
 }
 
-/** Null on a branch without commits. Every scan calls this function, so it searches `packed` without parsing it. */
+/**
+ * Null on a branch without commits. Every scan calls this function, so it searches `packed` without
+ * parsing it.
+ */
 function commitOfHead(head: string, packed: string, loose: readonly RefFolder[]): string | null {
   const branch = head.slice(SYMBOLIC.length);
   const ofBranch = (): string => {
@@ -267,16 +291,25 @@ const FILES_MAX = 100;
 const LINKS_IN_A_ROW_MAX = 16;
 const INCLUDE = /^include(?:if\..*)?\.path$/s;
 const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
-/** If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole project. */
+/**
+ * If the hooks folder is the work tree's top folder, only these names count as hooks, not the whole
+ * project.
+ */
 const USUAL_HOOKS =
   `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg
   commit-msg post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite
   post-index-change`.split(/\s+/);
 
-/** All settings in the files, whether or not the condition of an `includeIf` holds. `files` includes missing ones. */
+/**
+ * All settings in the files, whether or not the condition of an `includeIf` holds. `files` includes
+ * missing ones.
+ */
 type ParsedSettings = Parsed<readonly GitSetting[]> & { readonly files: readonly string[] };
 
-/** Reads the files with a repository's settings without starting git. Paths are absolute, one character per byte. */
+/**
+ * Reads the files with a repository's settings without starting git. Paths are absolute, one
+ * character per byte.
+ */
 export class SettingsFiles {
   readonly #top: string;
   readonly #places: GitDirs;
@@ -329,7 +362,9 @@ export class SettingsFiles {
     ];
   }
 
-  /** Lists the paths that git runs or reads settings from, and the targets of any links among them. */
+  /**
+   * Lists the paths that git runs or reads settings from, and the targets of any links among them.
+   */
   pathsThatRun(): string[] {
     const { own, shared } = this.#places;
     const { value: settings, files } = this.all();
@@ -380,7 +415,10 @@ export class SettingsFiles {
   }
 }
 
-/** Lists the path as given and with its folder resolved, and likewise each link target. The last may be missing. */
+/**
+ * Lists the path as given and with its folder resolved, and likewise each link target. The last may
+ * be missing.
+ */
 function withTargets(path: string, depth: number): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
   const target = ifThere(() => readlinkSync(bufferOf(real), 'latin1'), UNREADABLE);

@@ -1,5 +1,5 @@
-// Works on the contents of files here for a round, `undo` or `apply`: hashes them, and copies them into the content
-// store before they are replaced.
+// Works on the contents of files here for a round, `undo` or `apply`: hashes them, and copies them
+// into the content store before they are replaced.
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { type FileAt, filesOf } from '../rules/round/path-states.ts';
 import { ifThere, NO_ACCESS } from '../../platform/if-there.ts';
@@ -25,7 +25,10 @@ export async function fillInHashes(
     entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });
 }
 
-/** Stores the contents of files here that are about to be replaced. @returns the paths that changed since the scan */
+/**
+ * Stores the contents of files here that are about to be replaced.
+ * @returns the paths that changed since the scan
+ */
 export async function backUpHere(
   { endpoint, contents }: ProjectStore,
   files: readonly FileAt[],

@@ -1,5 +1,6 @@
-// Keeps a tree's record of what was agreed (`trees/agreed-record.ts`) up to date. What the tree was told is remembered
-// in memory only. So after a restart here, or a lost call, the next update has all of it, and otherwise what changed.
+// Keeps a tree's record of what was agreed (`trees/agreed-record.ts`) up to date. What the tree was
+// told is remembered in memory only. So after a restart here, or a lost call, the next update has
+// all of it, and otherwise what changed.
 import { randomUUID } from 'node:crypto';
 import {
   type AgreedRepository,
@@ -93,7 +94,10 @@ async function agreedUpdateOf(
   };
 }
 
-/** The tree's dependencies, caches and builds of another place. Caches that its node knows by name are not listed. */
+/**
+ * The tree's dependencies, caches and builds of another place. Caches that its node knows by name
+ * are not listed.
+ */
 function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path),
@@ -106,8 +110,9 @@ function remakeableIn({ request }: RoundParts, { scans, states }: Situation): st
 }
 
 /**
- * A command with `--clean` starts without ignored files and brings none home unasked, so what it ignores is a build from
- * the sources alone. If that kept its private tree, each such command would leave a whole copy of the project behind.
+ * A command with `--clean` starts without ignored files and brings none home unasked, so what it
+ * ignores is a build from the sources alone. If that kept its private tree, each such command would
+ * leave a whole copy of the project behind.
  */
 function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
   if (request.budget !== null || request.tree === SHARED_TREE) return [];
@@ -142,7 +147,10 @@ function agreedRepositoriesOf({ git }: Pair): AgreedRepository[] {
   }));
 }
 
-/** Reads what lies here now at the paths that `--out` has named, whether or not this round could place them. */
+/**
+ * Reads what lies here now at the paths that `--out` has named, whether or not this round could
+ * place them.
+ */
 async function fetchedOutputs(
   { store, pair }: RoundParts,
   { scans, jobs }: Situation,
@@ -164,7 +172,10 @@ async function fetchedOutputs(
   });
 }
 
-/** A node before protocol 5 proves nothing, and removes a tree unless it is told that this may hold only copies. */
+/**
+ * A node before protocol 5 proves nothing, and removes a tree unless it is told that this may hold
+ * only copies.
+ */
 function mayHoldOnlyCopies({ request }: RoundParts, { scans, states }: Situation): boolean {
   if (request.tree !== SHARED_TREE) return false;
   const unlisted = pathsWhere(scans.there.excluded, (why) => !isRemade(why) && why !== 'special');

@@ -1,6 +1,6 @@
-// A clone is a repository in an ignored folder, such as `ext/lib` or CMake's `build/_deps/fmt-src`. Its `.git` takes
-// part in a round when its files do. Where the files arrive without it, git would find the repository around them and
-// act on that one, so commands are told.
+// A clone is a repository in an ignored folder, such as `ext/lib` or CMake's `build/_deps/fmt-src`.
+// Its `.git` takes part in a round when its files do. Where the files arrive without it, git would
+// find the repository around them and act on that one, so commands are told.
 import { INDEX } from '../rules/git-state.ts';
 import type { RoundScope } from '../rules/round/carried-products.ts';
 import { foldersAbove, pathsWhere } from '../rules/round/path-states.ts';
@@ -11,7 +11,10 @@ import type { RoundParts, Scans } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
 import { namesOfPaths } from './report.ts';
 
-/** Each clone costs every round a look at its `.git`, and its first round about twenty git processes. */
+/**
+ * Each clone costs every round a look at its `.git`, and its first round about twenty git
+ * processes.
+ */
 export const CLONES_MAX = 64;
 
 export interface RoundRepositories {
@@ -77,7 +80,10 @@ function travelCheck(
   };
 }
 
-/** Whether a clone without an agreed state may travel: its folder does, and its history gives away no withheld secret. */
+/**
+ * Whether a clone without an agreed state may travel: its folder does, and its history gives away
+ * no withheld secret.
+ */
 async function mayBegin(
   { store }: RoundParts,
   { here }: Scans,
@@ -103,7 +109,10 @@ async function mayBegin(
 const hasRepositoryAround = (folder: string, repositories: ReadonlySet<string>): boolean =>
   ['', ...foldersAbove(folder)].some((above) => repositories.has(above));
 
-/** Tells a starting job of the repositories here whose folder it gets without `.git`, for whatever reason. */
+/**
+ * Tells a starting job of the repositories here whose folder it gets without `.git`, for whatever
+ * reason.
+ */
 export function noticesOfMissingGit(
   { request, store, pair }: RoundParts,
   { scans, states }: Situation,

@@ -1,7 +1,8 @@
-// The first step of a round. `scanBoth` scans the project and the tree while git is idle in both. `compare` then finds
-// the paths that differ from the agreed state, and hashes only those files whose content decides. `pair` is what the
-// origin stores about this project and this tree. An entry's `top` is its topmost ignored folder, and its `twin`
-// another path of the same hard-linked file. A `mark` is the fingerprint of a git repository's state.
+// The first step of a round. `scanBoth` scans the project and the tree while git is idle in both.
+// `compare` then finds the paths that differ from the agreed state, and hashes only those files
+// whose content decides. `pair` is what the origin stores about this project and this tree. An
+// entry's `top` is its topmost ignored folder, and its `twin` another path of the same hard-linked
+// file. A `mark` is the fingerprint of a git repository's state.
 import { cliCommand } from '../../util/index.ts';
 import { stampOf } from '../rules/round/renames.ts';
 import { type Budget, type RoundScope, scopeOf } from '../rules/round/carried-products.ts';
@@ -24,7 +25,10 @@ import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 
-/** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
+/**
+ * How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until
+ * its job ends.
+ */
 const GIT_WAIT_MS_MAX = 1500;
 const GIT_POLL_MS = 50;
 /** A scan asks the tree for the fingerprints of this many clones that have no agreed state. */
@@ -32,7 +36,10 @@ const ASKED_CLONES_MAX = 256;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
-/** Each pair's last `scopeOf` result without differences, and its inputs, so an idle round need not compare paths. */
+/**
+ * Each pair's last `scopeOf` result without differences, and its inputs, so an idle round need not
+ * compare paths.
+ */
 const scopes = new WeakMap<
   Pair,
   { readonly inputs: readonly unknown[]; readonly scope: RoundScope }
@@ -50,7 +57,10 @@ export interface Scans {
   readonly here: ScanHere;
   readonly there: ScanThere;
   readonly fingerprintsHere: GitFingerprints;
-  /** Unlike `there.marks`, these include clones that have no agreed state, and what the rules here don't accept. */
+  /**
+   * Unlike `there.marks`, these include clones that have no agreed state, and what the rules here
+   * don't accept.
+   */
   readonly allFingerprintsThere: GitFingerprints;
   readonly scannedMs: number;
   /** The project's folder was replaced by another one since earlier jobs ran. */
@@ -59,12 +69,16 @@ export interface Scans {
   readonly skewMs: number;
 }
 
-/** Scans both endpoints at a moment when git is busy on neither. @throws RoundError if no such moment comes */
+/**
+ * Scans both endpoints at a moment when git is busy on neither.
+ * @throws RoundError if no such moment comes
+ */
 export async function scanBoth(parts: RoundParts): Promise<Scans> {
   const { request, store, pair } = parts;
   const { scan, nodeName, isPeriodic, isThorough, jobs, prepared, installed, kind } = request;
   const depth = isPeriodic ? 'hinted' : 'watched';
-  // The globs of `--out` count once a job has ended. The fault `rests` pauses rounds; `starting` jobs await this one.
+  // The globs of `--out` count once a job has ended. The fault `rests` pauses rounds; `starting`
+  // jobs await this one.
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
   let isNewFolder = false;
   for (
@@ -134,7 +148,8 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     );
     if (!isBusyThere && !hasMoved && !busy(fingerprintsHere, 'locked')) return scans;
     if (Date.now() < untilMs) continue;
-    // Files are exchanged even if git stays locked here, since a git hook may be waiting for this very round.
+    // Files are exchanged even if git stays locked here, since a git hook may be waiting for this
+    // very round.
     if (!isBusyThere && !isPeriodic) return scans;
     throw new RoundError(
       'locked',
@@ -143,7 +158,10 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
   }
 }
 
-/** Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which does not know them. */
+/**
+ * Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which
+ * does not know them.
+ */
 function forComparison<Scan extends { readonly entries: Entries }>(
   { isMirror }: RoundRequest,
   snapshot: Scan,
@@ -155,7 +173,10 @@ function forComparison<Scan extends { readonly entries: Entries }>(
   return { ...snapshot, entries };
 }
 
-/** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
+/**
+ * Whether a repository that is new there may be made here. The rules here decide, whatever the node
+ * says.
+ */
 function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
   if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
   return (
@@ -174,11 +195,16 @@ export interface Compared extends RoundScope {
   /** Files that were only appended to: they begin with their agreed content. */
   readonly grewHere: ReadonlySet<string>;
   readonly grewThere: ReadonlySet<string>;
-  /** Whether the agreed state of a path is unknown, after an interrupted round or a restored backup. */
+  /**
+   * Whether the agreed state of a path is unknown, after an interrupted round or a restored backup.
+   */
   readonly isInDoubt: (path: string) => boolean;
 }
 
-/** Finds the paths that may take part in a round after these scans. It reads no file, and stores nothing. */
+/**
+ * Finds the paths that may take part in a round after these scans. It reads no file, and stores
+ * nothing.
+ */
 export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): RoundScope {
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget =
@@ -232,19 +258,23 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const unsteady = new Set(there.unsteady);
   const changed = new Set<string>();
   for (const path of scope.changed) {
-    // Without an agreed state, an unchanged file there was taken as agreed. Store the hash that it has now.
+    // Without an agreed state, an unchanged file there was taken as agreed. Store the hash that it
+    // has now.
     if (lacksAgreedState && scope.there.get(path) === scope.agreed.get(path))
       pair.agreed.set(path, there.entries.get(path) ?? null);
     const old = scope.agreed.get(path);
     const isChangedThere = !isSame(there.entries.get(path), old);
-    // A version there that is in doubt must be held back, even if it equals the outdated agreed one.
+    // A version there that is in doubt must be held back, even if it equals the outdated agreed
+    // one.
     if (isChangedThere && isInDoubt(path) && there.entries.has(path)) pair.agreed.set(path, null);
-    // A file that keeps changing here is sent as it is when read. It is postponed only if it changed there, too.
+    // A file that keeps changing here is sent as it is when read. It is postponed only if it
+    // changed there, too.
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
     if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
   }
   for (const path of changedByInstall(parts, scans, { ...scope, there: there.entries, changed })) {
-    // After the install, the version there counts as the agreed one, so the one here is sent like any edit.
+    // After the install, the version there counts as the agreed one, so the one here is sent like
+    // any edit.
     if (request.followsInstall) pair.agreed.set(path, there.entries.get(path) ?? null);
     else changed.delete(path);
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
@@ -259,15 +289,17 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
 }
 
 /**
- * Finds the sources that a dependency install may have changed or deleted there. Such changes never come home. If
- * commands may have changed the tree, too, only paths in the folders that the install makes are counted.
+ * Finds the sources that a dependency install may have changed or deleted there. Such changes never
+ * come home. If commands may have changed the tree, too, only paths in the folders that the install
+ * makes are counted.
  */
 function changedByInstall(
   { request, pair }: RoundParts,
   scans: Scans,
   scope: RoundScope,
 ): string[] {
-  // A job `isPreparing` until its command begins. `pending` paths are changes of earlier jobs, yet to come home.
+  // A job `isPreparing` until its command begins. `pending` paths are changes of earlier jobs, yet
+  // to come home.
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
   const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
@@ -276,7 +308,8 @@ function changedByInstall(
   const pending = new Set(pair.pending.all.keys());
   const { agreed, there, changed, ignoredRootOf } = scope;
   const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
-  // `mayHoldMore`: the last full round trusted the file watcher, and may have missed changes of its jobs.
+  // `mayHoldMore`: the last full round trusted the file watcher, and may have missed changes of its
+  // jobs.
   const isOfEarlierJob = (path: string): boolean =>
     pair.facts.mayHoldMore && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
@@ -301,7 +334,10 @@ const endpointOf = (snapshot: ScanHere) => ({
   isInstalled: snapshot.isInstalled.bind(snapshot),
 });
 
-/** Starts an agreed state: the tree's files count as older versions from here, except those that jobs changed. */
+/**
+ * Starts an agreed state: the tree's files count as older versions from here, except those that
+ * jobs changed.
+ */
 function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans): void {
   const isKept = request.kind !== 'overwrite';
   const begun = `${here.identity} ${there.identity}`;
@@ -312,7 +348,8 @@ function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans)
   // The node may have installed these dependencies itself, so they don't count as changes of a job.
   const isInstalled = (path: string): boolean =>
     here.isInstalled(there.entries.get(path)?.top ?? '');
-  // `newer` paths changed there since all last came home; `newerThere` are ignored folders known to be newest there.
+  // `newer` paths changed there since all last came home; `newerThere` are ignored folders known to
+  // be newest there.
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
   for (const path of products) pair.pending.set(path, true);
@@ -337,8 +374,9 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
 }
 
 /**
- * Picks the files to hash here. A new file, or a large one that changed only here, is instead hashed while it is sent,
- * unless it may be the result of a rename, or is large and the tree has a file of the same size.
+ * Picks the files to hash here. A new file, or a large one that changed only here, is instead
+ * hashed while it is sent, unless it may be the result of a rename, or is large and the tree has a
+ * file of the same size.
  */
 function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
   let sizes: ReadonlySet<number> | null = null;
@@ -349,7 +387,8 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
     const entry = fileOf(here.get(path));
     if (entry === undefined) return false;
     if (entry.hash !== null) return isLog(path) && hasGrown(entry, agreed.get(path));
-    // A file that is open for writing has no cached hash, and only its content shows whether it has changed.
+    // A file that is open for writing has no cached hash, and only its content shows whether it has
+    // changed.
     if (seemsTheSame(entry, agreed.get(path))) return true;
     const isOnlySent =
       entry.size > BATCH_BYTES && !isLog(path) && isSame(there.get(path), agreed.get(path));
@@ -362,7 +401,9 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
   });
 }
 
-/** Picks the files to hash there. An outward round skips those that it would not bring home anyway. */
+/**
+ * Picks the files to hash there. An outward round skips those that it would not bring home anyway.
+ */
 function toHashThere(
   { agreed, here, there, changed }: RoundScope,
   { kind, jobs }: RoundRequest,

@@ -1,9 +1,10 @@
-// The second step of a round makes the plan, which says what each changed path is to hold afterwards. It finds the
-// changes to hold (`waits`), reconciles the rest, merges conflicting texts, postpones files open for writing, fetches
-// what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A "unit" is a
-// build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow job. `pair` is
-// the stored state of project and tree, whose `pending` paths are changes that have yet to come home. An entry's `top`
-// is its ignored root, and its `twin` a hard link to the same file.
+// The second step of a round makes the plan, which says what each changed path is to hold
+// afterwards. It finds the changes to hold (`waits`), reconciles the rest, merges conflicting
+// texts, postpones files open for writing, fetches what comes home, and sets file times. The rules
+// are in `../rules/round`; this file does their I/O. A "unit" is a build folder or a database,
+// whose files go together. A "second copy" is a batch's duplicate of a slow job. `pair` is the
+// stored state of project and tree, whose `pending` paths are changes that have yet to come home.
+// An entry's `top` is its ignored root, and its `twin` a hard link to the same file.
 import { bytesOfText, KIB, normalisedText } from '../../util/index.ts';
 import {
   countOfEqualLines,
@@ -73,7 +74,10 @@ import { IGNORE_FILE } from '../scan/path-classifier.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { ignoreChange, onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 
-/** What a round knows before it decides. `verdict` is the reason to hold all changes there, if there is one. */
+/**
+ * What a round knows before it decides. `verdict` is the reason to hold all changes there, if there
+ * is one.
+ */
 export interface Situation extends Pick<HoldRules, 'verdict' | 'isOnOtherBranch'> {
   readonly scans: Scans;
   readonly states: Compared;
@@ -82,9 +86,15 @@ export interface Situation extends Pick<HoldRules, 'verdict' | 'isOnOtherBranch'
 }
 
 export interface Decided extends HeldChanges {
-  /** What each path is to hold on both endpoints after the round. The paths in `postponed` are not in it. */
+  /**
+   * What each path is to hold on both endpoints after the round. The paths in `postponed` are not
+   * in it.
+   */
   readonly plan: Map<string, MaybeEntry>;
-  /** The paths that are postponed to a later round, for example because a file is `open` for writing. */
+  /**
+   * The paths that are postponed to a later round, for example because a file is `open` for
+   * writing.
+   */
   readonly postponed: Set<string>;
   readonly open: Readonly<Record<EndpointName, readonly string[]>>;
   readonly losers: readonly Loser[];
@@ -161,7 +171,8 @@ async function heldChangesOf(
   const waiting = heldChanges(states, rules);
   const held = [...waiting.waits].filter(([, why]) => needsWarning(why) || why === 'lfs');
   if (held.length === 0) return waiting;
-  // A commit that an earlier job brought home does not count as the user's, or it could approve a dangerous file.
+  // A commit that an earlier job brought home does not count as the user's, or it could approve a
+  // dangerous file.
   const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
   const sets = parts.store.shelf.all.filter(
     ([, { atMs }]) => runsThings || atMs > firstStartMs(jobs),
@@ -176,7 +187,10 @@ async function heldChangesOf(
   });
 }
 
-/** Finds git-lfs files that have content here, but that the node turned into pointers or deleted (not just moved). */
+/**
+ * Finds git-lfs files that have content here, but that the node turned into pointers or deleted
+ * (not just moved).
+ */
 async function lostByLfs(
   { store }: RoundParts,
   states: Compared,
@@ -207,10 +221,12 @@ export async function holdRulesOf(
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
   const root = bytesOfText(store.project.root);
   const sinceMs = firstStartMs(jobs);
-  // A round that trusted the file watcher (`mayHoldMore`) may have missed an older change, such as one by `mmap`.
+  // A round that trusted the file watcher (`mayHoldMore`) may have missed an older change, such as
+  // one by `mmap`.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
-  // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
+  // Hooks count even if their repository does not travel, and protected links even if the scan
+  // leaves them out.
   const repositories = [
     '',
     ...here.foldersWithGit,
@@ -248,7 +264,10 @@ export async function holdRulesOf(
 export const firstStartMs = (jobs: readonly RoundJob[]): number =>
   Math.min(...jobs.map(({ sinceMs }) => sinceMs));
 
-/** How the file that is here now came from a node; undefined if it was made or edited on this machine. */
+/**
+ * How the file that is here now came from a node; undefined if it was made or edited on this
+ * machine.
+ */
 export function provenanceOf(
   { provenance: made }: ProjectStore,
   { here }: Compared,
@@ -258,7 +277,10 @@ export function provenanceOf(
   return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
-/** Picks who wins a conflict. A local edit always does, and so does a second copy. Else (null) the later one wins. */
+/**
+ * Picks who wins a conflict. A local edit always does, and so does a second copy. Else (null) the
+ * later one wins.
+ */
 function winnerOf(
   { request, store }: RoundParts,
   states: Compared,
@@ -270,7 +292,10 @@ function winnerOf(
   };
 }
 
-/** Makes the plan, merges the texts that conflict, and makes the plan again. The merged texts are staged. */
+/**
+ * Makes the plan, merges the texts that conflict, and makes the plan again. The merged texts are
+ * staged.
+ */
 async function reconcileAndMerge(
   parts: RoundParts,
   situation: Situation,
@@ -334,7 +359,10 @@ function writingOf(store: ProjectStore, { states, jobs }: Situation, path: strin
   return { there: 'unknown', isFromJob };
 }
 
-/** The agreed files that must stay agreed until a full round, since each may be the base of a conflict at a new path. */
+/**
+ * The agreed files that must stay agreed until a full round, since each may be the base of a
+ * conflict at a new path.
+ */
 function possibleBases(states: Compared, { losers }: Reconciled): string[] {
   if (losers.every(({ path }) => states.agreed.has(path))) return [];
   return vanishedTexts(states).filter((path) => !states.here.has(path) && !states.there.has(path));
@@ -369,7 +397,10 @@ async function openFiles(
   return { here, there };
 }
 
-/** The losers of conflicts that go on the shelf. Of a build folder, only files that differ from the winner's do. */
+/**
+ * The losers of conflicts that go on the shelf. Of a build folder, only files that differ from the
+ * winner's do.
+ */
 function shelvedLosers({ plan, losers }: Reconciled, units: AtomicUnits): Loser[] {
   return losers.filter(
     ({ path, entry }) =>
@@ -378,7 +409,10 @@ function shelvedLosers({ plan, losers }: Reconciled, units: AtomicUnits): Loser[
   );
 }
 
-/** Lists the files to fetch before anything is placed: those that come home, and those that go on the shelf. */
+/**
+ * Lists the files to fetch before anything is placed: those that come home, and those that go on
+ * the shelf.
+ */
 function filesToFetch(
   { store }: RoundParts,
   { agreed, here, there, grewThere, ignoredRootOf }: Compared,
@@ -388,7 +422,8 @@ function filesToFetch(
   openThere: ReadonlySet<string>,
 ): Wanted[] {
   const wanted = new Map<string, Wanted>(filesOf(there, shelved).map((file) => [file.path, file]));
-  // Appending would also change a hard link to the file, which may be a path that needs the user's consent.
+  // Appending would also change a hard link to the file, which may be a path that needs the user's
+  // consent.
   const hasOtherName = (path: string): boolean =>
     fileOf(here.get(path))?.twin !== undefined ||
     [...here.values()].some((entry) => fileOf(entry)?.twin === path);
@@ -413,7 +448,10 @@ function filesToFetch(
   return [...wanted.values()].filter(({ path }) => !postponed.has(path));
 }
 
-/** Gives sources in the plan later file times, so that build tools don't take outdated products for up to date. */
+/**
+ * Gives sources in the plan later file times, so that build tools don't take outdated products for
+ * up to date.
+ */
 function raiseTimes(
   parts: RoundParts,
   { states, jobs, scans }: Situation,
@@ -423,7 +461,8 @@ function raiseTimes(
   const { pair, request } = parts;
   const winnerAt = winnerOf(parts, states);
   const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
-  // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round could not raise.
+  // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round
+  // could not raise.
   const arrived = [...pair.arrived.all].filter(
     ([, atMs]) => request.kind === 'full' && atMs > endedMs,
   );
@@ -440,15 +479,19 @@ function raiseTimes(
   return renewed;
 }
 
-// For some changed files there, the content decides whether they are held. A job could edit `.meshworkignore` so
-// that the next round sends a secret, or write a dot file that a tool here runs. So these files are fetched and read
-// before the plan is made. A change "exposes" if a file that stays here now would be sent afterwards.
+// For some changed files there, the content decides whether they are held. A job could edit
+// `.meshworkignore` so that the next round sends a secret, or write a dot file that a tool here
+// runs. So these files are fetched and read before the plan is made. A change "exposes" if a file
+// that stays here now would be sent afterwards.
 
 const SETTINGS_BYTES_MAX = 64 * KIB;
 const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);
 const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
 
-/** The paths here that the tree never got: those that the scan leaves out, except caches, and unsent ignored files. */
+/**
+ * The paths here that the tree never got: those that the scan leaves out, except caches, and unsent
+ * ignored files.
+ */
 export function withheldIn(
   here: ScanHere,
   agreed: States['agreed'],
@@ -492,7 +535,8 @@ async function checkContents(
   const unread = new Set(wanted.length === 0 ? [] : await fetcher.fetch(wanted));
   const textThere = (path: string): string =>
     Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
-  // Dependencies in a folder that the command removes with `rm -r` (`cleared`) go too, so they can't be exposed.
+  // Dependencies in a folder that the command removes with `rm -r` (`cleared`) go too, so they
+  // can't be exposed.
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const stays = (why: string, path: string): boolean =>
     why !== 'dependency' || !isWithin(path, cleared);
@@ -508,11 +552,13 @@ async function checkContents(
     if (name === '.meshwork.toml')
       return [before, after].some(mayChooseSentFiles) ? 'exposes' : null;
     const inside = withheld.filter((one) => folder === '' || one.startsWith(`${folder}/`));
-    // Outside of git the file would make its folder a project, in which the rules of the folders above don't hold.
+    // Outside of git the file would make its folder a project, in which the rules of the folders
+    // above don't hold.
     const beginsProject =
       name === IGNORE_FILE && store.project.kind === 'plain' && folder !== '' && !here.has(path);
     const changeAt = ignoreChange(folder, before, after);
-    // A dependency folder that becomes ignored is sent whole, even files in it whose names look like secrets.
+    // A dependency folder that becomes ignored is sent whole, even files in it whose names look
+    // like secrets.
     const opens = (above: string, change = changeAt(above, true)): boolean =>
       change < 0 ||
       (change > 0 && (isDependencyFolder(above) || identifyingLockfiles(above).length > 0));
@@ -525,7 +571,8 @@ async function checkContents(
       ? 'may expose'
       : null;
   };
-  // Some folders count as dependencies only beside a lockfile, so a new lockfile could expose what they hold.
+  // Some folders count as dependencies only beside a lockfile, so a new lockfile could expose what
+  // they hold.
   const locks = pathsWhere(scan.excluded, (why) => why === 'secret' || why === 'ignore_file')
     .flatMap(foldersAbove)
     .flatMap((above) =>

@@ -1,6 +1,7 @@
-// Shows a job's changes as patches, for `meshwork diff`. They are read from the shelf, which has a "set" of files, each
-// with its version before and after, for every round and reason (came home, conflict, held). An entry with a `top` is
-// ignored by git. A change `isApplied` while the project has it, and a set `isGone` once the shelf has dropped it.
+// Shows a job's changes as patches, for `meshwork diff`. They are read from the shelf, which has a
+// "set" of files, each with its version before and after, for every round and reason (came home,
+// conflict, held). An entry with a `top` is ignored by git. A change `isApplied` while the project
+// has it, and a set `isGone` once the shelf has dropped it.
 import { KIB, textOfBytes } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
@@ -18,11 +19,17 @@ import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { ProjectStore } from './project-store.ts';
 import { Report } from './report.ts';
 
-/** The patches are returned in pages of about this size, so that each fits into a frame of the control socket. */
+/**
+ * The patches are returned in pages of about this size, so that each fits into a frame of the
+ * control socket.
+ */
 const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
 
-/** Builds the output of `meshwork diff` from a job's sets on the shelf, starting with the file at `offset`. */
+/**
+ * Builds the output of `meshwork diff` from a job's sets on the shelf, starting with the file at
+ * `offset`.
+ */
 export async function diffOf(
   store: ProjectStore,
   job: string,
@@ -62,7 +69,10 @@ export async function diffOf(
   return { job, root: store.project.root, notices, git: git.slice(0, GIT_LINES_MAX), files, more };
 }
 
-/** Reads the file here. A held change to an ignored file is compared with that, since its old content is not stored. */
+/**
+ * Reads the file here. A held change to an ignored file is compared with that, since its old
+ * content is not stored.
+ */
 async function textHere({ endpoint }: ProjectStore, path: string): Promise<Uint8Array | null> {
   const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
   if (size === 0) return NO_BYTES;
@@ -100,7 +110,10 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
 
 type Shown = ShelfFile & Pick<DiffFile, 'state'>;
 
-/** Successive changes of one file are shown as one. Of ignored files, only held or conflicting ones are shown. */
+/**
+ * Successive changes of one file are shown as one. Of ignored files, only held or conflicting ones
+ * are shown.
+ */
 function shownFiles(sets: readonly ShelfSet[]): Shown[] {
   const shown: Shown[] = [];
   const last = new Map<string, number>();

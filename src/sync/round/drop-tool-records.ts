@@ -1,5 +1,6 @@
-// Some build tools keep a record of what they have built, such as `.tsbuildinfo`. If a round replaces the products but
-// not the record, the tool would trust the wrong files. So the round deletes such records, and the tool rebuilds.
+// Some build tools keep a record of what they have built, such as `.tsbuildinfo`. If a round
+// replaces the products but not the record, the tool would trust the wrong files. So the round
+// deletes such records, and the tool rebuilds.
 import { readdirSync } from 'node:fs';
 import { bytesOfText } from '../../util/index.ts';
 import { outdatedRecords } from '../rules/round/carried-products.ts';
@@ -19,7 +20,10 @@ import { fillInHashes } from './agreed-texts.ts';
 /** A tool writes its record after its products, or at most this long before them. */
 const RECORD_EARLIER_US_MAX = 60_000_000;
 
-/** Deletes the tool records that the plan would outdate. It runs before placing, so a crash leaves none stale. */
+/**
+ * Deletes the tool records that the plan would outdate. It runs before placing, so a crash leaves
+ * none stale.
+ */
 export async function dropToolRecords(
   parts: RoundParts,
   situation: Situation,
@@ -41,8 +45,8 @@ export async function dropToolRecords(
   );
   await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
 
-  // A tool's folder may hold other files. So only those as new as the replaced products that were built here (no node
-  // sent them, by `provenance`) are deleted, after being shelved.
+  // A tool's folder may hold other files. So only those as new as the replaced products that were
+  // built here (no node sent them, by `provenance`) are deleted, after being shelved.
   const built = mine.replaced.filter(
     (path) => store.provenance.get(path)?.hash !== fileOf(states.here.get(path))?.hash,
   );

@@ -1,5 +1,6 @@
-// Two commands that each append `ok` to a file leave it alike on both sides, although it is to get two lines. This file
-// finds such files for the merge, and tells the user where it can't be certain. `countOfEqualLines` has the rules.
+// Two commands that each append `ok` to a file leave it alike on both sides, although it is to get
+// two lines. This file finds such files for the merge, and tells the user where it can't be
+// certain. `countOfEqualLines` has the rules.
 import { countOfEqualLines, hasGrownAlike, type Writing } from '../rules/round/merge-kinds.ts';
 import { fileOf, filesOf, hasSameContent, sizeOf } from '../rules/round/path-states.ts';
 import type { Compared, RoundParts } from './compare.ts';
@@ -14,7 +15,8 @@ export async function appendedAlike(
   writingOf: WritingOf,
 ): Promise<string[]> {
   const { agreed, here, there } = states;
-  // `apply` may have taken a held version that is still in the tree. That is one change, which came by two ways.
+  // `apply` may have taken a held version that is still in the tree. That is one change, which came
+  // by two ways.
   const wasHeld = (path: string): boolean =>
     store.shelf.all.some(
       ([, { why, files }]) =>
@@ -35,7 +37,10 @@ export async function appendedAlike(
   return suspects.map(({ path }) => path).filter(beginsAsAgreed);
 }
 
-/** Names those of the files from `appendedAlike` that did not merge, or merged although no command's words prove it. */
+/**
+ * Names those of the files from `appendedAlike` that did not merge, or merged although no command's
+ * words prove it.
+ */
 export function reportEqualLines(
   { request, report }: RoundParts,
   alike: readonly string[],

@@ -1,5 +1,6 @@
-// A round downloads all that it needs before it changes the project. Contents wait as "staged" files in a private
-// folder, from which they are placed, merged or put on the shelf. An entry without a `top` (ignored root) is a source.
+// A round downloads all that it needs before it changes the project. Contents wait as "staged"
+// files in a private folder, from which they are placed, merged or put on the shelf. An entry
+// without a `top` (ignored root) is a source.
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
 import { formatSize } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
@@ -17,7 +18,10 @@ export interface Wanted extends FileAt {
   readonly offset?: number;
 }
 
-/** Fetches contents from the tree into staged files here. Each whole file is checked against its hash. */
+/**
+ * Fetches contents from the tree into staged files here. Each whole file is checked against its
+ * hash.
+ */
 export class Fetcher {
   readonly #parts: RoundParts;
   readonly #here: Entries;
@@ -29,7 +33,10 @@ export class Fetcher {
     this.#here = here;
   }
 
-  /** @returns the paths of the files that have changed there since they were hashed, or for which there is no room */
+  /**
+   * @returns the paths of the files that have changed there since they were hashed, or for which
+   *   there is no room
+   */
   async fetch(all: readonly Wanted[]): Promise<string[]> {
     const missing = all.filter(({ path }) => !this.#staged.has(path));
     // If not everything fits on the disk, at least the sources are fetched.
@@ -61,7 +68,10 @@ export class Fetcher {
     return missing.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
   }
 
-  /** Stages the content for a path. The text of a source is also stored, since merges and `diff` need it. */
+  /**
+   * Stages the content for a path. The text of a source is also stored, since merges and `diff`
+   * need it.
+   */
   put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
     const { endpoint, contents } = this.#parts.store;
     const content = endpoint.newStagedName();
@@ -90,7 +100,10 @@ export class Fetcher {
     else contents.keepVerified(hash, readFileSync(endpoint.stagedPath(staged.content)));
   }
 
-  /** An appended part has no hash to check. So the node hashes the file again, and the part is dropped if that differs. */
+  /**
+   * An appended part has no hash to check. So the node hashes the file again, and the part is
+   * dropped if that differs.
+   */
   async #dropRewritten(wanted: readonly Wanted[]): Promise<void> {
     const ends = wanted.filter(
       ({ path, offset }) => offset !== undefined && this.#staged.has(path),
@@ -120,7 +133,10 @@ export class Fetcher {
     else rmSync(store.endpoint.stagedPath(content));
   }
 
-  /** Reserves room for these files, or notes why there is none. A node could otherwise fill this disk. */
+  /**
+   * Reserves room for these files, or notes why there is none. A node could otherwise fill this
+   * disk.
+   */
   #reserveRoom(files: readonly Wanted[]): boolean {
     const { request, store, report } = this.#parts;
     const bytes = files.reduce((sum, one) => sum + sizeOf(one), 0);
@@ -143,7 +159,10 @@ export class Fetcher {
 
 const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
 
-/** Finds a file in `entries` whose chunks a large transfer can reuse: one with the same content, or the old version. */
+/**
+ * Finds a file in `entries` whose chunks a large transfer can reuse: one with the same content, or
+ * the old version.
+ */
 export function reusableOf(
   path: string,
   { hash }: FileEntry,

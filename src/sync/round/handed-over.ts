@@ -1,5 +1,5 @@
-// The parts of a split suite hand their logs and reports over as results, and exclude them from rounds. The user has
-// left nothing out and misses nothing, so no notice names these files.
+// The parts of a split suite hand their logs and reports over as results, and exclude them from
+// rounds. The user has left nothing out and misses nothing, so no notice names these files.
 import { bytesOfText } from '../../util/index.ts';
 import { patternsOf } from '../scan/path-classifier.ts';
 import type { RoundRequest } from '../thread/origin-interface.ts';

@@ -1,10 +1,11 @@
-// A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply` is interrupted. A
-// "placing" changes one path from `seen` to `entry`. Before each call with placings, its intention is stored: what will
-// hold for each path once it is placed. The call's answer concludes the intention; without an answer, the next round
-// reads the endpoint's receipt (`endpoint/receipts.ts`). The `holder` of an intention is the `Pair` (the stored state
-// of project and tree) if it is about the tree, and the project's store if it is about files here. Of a placed path,
-// `made` notes that its content came from a node, and `turns` is its new record on the shelf after `undo` or `apply`. A
-// path with an unknown outcome becomes `doubted`.
+// A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply`
+// is interrupted. A "placing" changes one path from `seen` to `entry`. Before each call with
+// placings, its intention is stored: what will hold for each path once it is placed. The call's
+// answer concludes the intention; without an answer, the next round reads the endpoint's receipt
+// (`endpoint/receipts.ts`). The `holder` of an intention is the `Pair` (the stored state of project
+// and tree) if it is about the tree, and the project's store if it is about files here. Of a placed
+// path, `made` notes that its content came from a node, and `turns` is its new record on the shelf
+// after `undo` or `apply`. A path with an unknown outcome becomes `doubted`.
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
@@ -31,7 +32,10 @@ import type { ScanCall, ScanThere, TreeClient } from './tree-client.ts';
 /** Whether a placing happened; null if that is unknown. */
 type Outcome = boolean | null;
 
-/** The tree or shelf set that a call serves, and what is to be stored about each path once it is placed. */
+/**
+ * The tree or shelf set that a call serves, and what is to be stored about each path once it is
+ * placed.
+ */
 export interface Purpose extends Omit<Intention, 'intents'> {
   readonly resultOf?: (placing: Placing) => Pick<Intent, 'agreed' | 'made' | 'turns'>;
 }
@@ -72,7 +76,10 @@ export function intendedCall(
   };
 }
 
-/** Stores what holds after these outcomes, and then forgets the intention. Doing so twice does no harm. */
+/**
+ * Stores what holds after these outcomes, and then forgets the intention. Doing so twice does no
+ * harm.
+ */
 function conclude(
   store: ProjectStore,
   holder: ProjectStore | Pair,
@@ -101,7 +108,9 @@ function conclude(
   else holder.intentions.flush();
 }
 
-/** Concludes the open intentions about the project's folder, whichever tree or set they were for. */
+/**
+ * Concludes the open intentions about the project's folder, whichever tree or set they were for.
+ */
 export async function recoverHere(store: ProjectStore): Promise<void> {
   const { endpoint, intentions } = store;
   if (intentions.all.size === 0) return;
@@ -142,7 +151,10 @@ async function recover(
   }
 }
 
-/** Without a receipt, the file shows whether it was placed: no if it is untouched, yes if it has the new content. */
+/**
+ * Without a receipt, the file shows whether it was placed: no if it is untouched, yes if it has the
+ * new content.
+ */
 async function inferPlaced(
   { contents }: ProjectStore,
   { endpoint, entries }: Found,
@@ -169,8 +181,9 @@ async function inferPlaced(
   return text && hasLinesOf(text, planned) ? true : null;
 }
 
-// The tree's scan concludes the open intentions. Both nodes also count their rounds, to detect that one was restored
-// from a backup. The next count is stored before it is sent, so the tree must have either the last count or the next.
+// The tree's scan concludes the open intentions. Both nodes also count their rounds, to detect that
+// one was restored from a backup. The next count is stored before it is sent, so the tree must have
+// either the last count or the next.
 
 const COUNT_DIGITS = 12;
 
@@ -189,7 +202,10 @@ function storeNextCount(pair: Pair): RoundCounts {
   return { last, next };
 }
 
-/** Stores the round counter that the tree confirmed after a round's end, unless a later round has done so. */
+/**
+ * Stores the round counter that the tree confirmed after a round's end, unless a later round has
+ * done so.
+ */
 export function confirmCount(pair: Pair, count: string | null): void {
   if (count !== pair.facts.nextCount) return;
   pair.update({ count, nextCount: undefined });
@@ -207,7 +223,8 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
     open: [...pair.intentions.all.keys()],
   });
   const { count = null, entries, receipts } = seen;
-  // A tree that was restored by copying is a new folder, and all its files look as if a job had just written them.
+  // A tree that was restored by copying is a new folder, and all its files look as if a job had
+  // just written them.
   const isCopy =
     entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
   const isOtherCount = count !== last && count !== next;
@@ -215,14 +232,16 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
     pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
   await recover(store, pair, { endpoint: tree, entries, receipts });
-  // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed. So count once more.
+  // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed.
+  // So count once more.
   const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
   return isCounted || isAgain ? seen : scanThere(parts, call, true);
 }
 
 /**
- * Returns the scan that the node sent unasked when a job ended. Null if there is none, or if anything is unusual: an
- * interrupted round, another tree or round counter, or a time far from `nowMs` (an old scan, or clocks that differ).
+ * Returns the scan that the node sent unasked when a job ended. Null if there is none, or if
+ * anything is unusual: an interrupted round, another tree or round counter, or a time far from
+ * `nowMs` (an old scan, or clocks that differ).
  */
 export async function scanSentAhead(
   { pair, tree }: Parts,

@@ -1,7 +1,7 @@
-// A folder of dependencies, such as `node_modules`, is either synced file by file or installed by the node itself,
-// never both. The scan here lists all such folders; this file hides from a round those that its tree installs itself.
-// In a request, `installed` names the folders that are synced, and `prepared` the paths that the node installs. An
-// entry's `top` is its topmost ignored folder.
+// A folder of dependencies, such as `node_modules`, is either synced file by file or installed by
+// the node itself, never both. The scan here lists all such folders; this file hides from a round
+// those that its tree installs itself. In a request, `installed` names the folders that are synced,
+// and `prepared` the paths that the node installs. An entry's `top` is its topmost ignored folder.
 import { bytesOfText } from '../../util/index.ts';
 import { hasDependencyName, PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { filesOf, pathsWhere } from '../rules/round/path-states.ts';
@@ -22,7 +22,10 @@ interface Parts {
 
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
-/** Caches the filtered lists, since rounds recognise "nothing changed" by getting the same objects again. */
+/**
+ * Caches the filtered lists, since rounds recognise "nothing changed" by getting the same objects
+ * again.
+ */
 const filtered = new WeakMap<
   Entries,
   { readonly of: ScanHere['excluded']; readonly key: string; readonly lists: Lists }
@@ -36,7 +39,10 @@ const installedIn = (here: ScanHere): string[] =>
     .map(({ folder }) => bytesOfText(folder))
     .filter((folder) => here.isInstalled(folder));
 
-/** The folders of dependencies that the tree installed itself. Syncing them file by file would mix two installs. */
+/**
+ * The folders of dependencies that the tree installed itself. Syncing them file by file would mix
+ * two installs.
+ */
 function installedThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
   if (request.kind === 'overwrite' || pair.facts.identities?.there !== there.identity) return [];
   return installedIn(here).filter(
@@ -44,7 +50,10 @@ function installedThere({ request, pair }: Parts, here: ScanHere, there: ScanThe
   );
 }
 
-/** Returns the scan with those dependencies moved to `excluded` that do not travel between here and this tree. */
+/**
+ * Returns the scan with those dependencies moved to `excluded` that do not travel between here and
+ * this tree.
+ */
 export function withoutUnsyncedDependencies(
   parts: Parts,
   here: ScanHere,
@@ -81,7 +90,8 @@ function listsWithout({ entries, excluded }: Lists, folders: readonly string[]):
 }
 
 /**
- * Before a job starts in an idle tree, removes dependency folders there that switch between synced and installed.
+ * Before a job starts in an idle tree, removes dependency folders there that switch between synced
+ * and installed.
  * @returns whether there was such a folder
  */
 export async function clearOtherInstalls(
@@ -105,7 +115,10 @@ export async function clearOtherInstalls(
   return true;
 }
 
-/** Sends the state files of uv and pnpm, so that they take the sent packages as up to date if they do so here. */
+/**
+ * Sends the state files of uv and pnpm, so that they take the sent packages as up to date if they
+ * do so here.
+ */
 export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);

@@ -1,5 +1,6 @@
-// Finds all that ended jobs wrote in a tree and that is not here after their round: what the tree's scan lists, what it
-// leaves out, and what the round had to postpone. `pending-notices.ts` tells the user of it.
+// Finds all that ended jobs wrote in a tree and that is not here after their round: what the tree's
+// scan lists, what it leaves out, and what the round had to postpone. `pending-notices.ts` tells
+// the user of it.
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { filePathProblem } from '../../protocol/sync/tree-path.ts';
 import {
@@ -15,7 +16,10 @@ import { type Decided, firstStartMs, type Situation } from './decide.ts';
 import type { Outputs } from './out-files.ts';
 import type { Pair } from './project-store.ts';
 
-/** How many scans of one tree are kept for jobs that run in it. Further jobs are measured by an earlier scan. */
+/**
+ * How many scans of one tree are kept for jobs that run in it. Further jobs are measured by an
+ * earlier scan.
+ */
 const START_SCANS_MAX = 16;
 
 /** What a tree held when a job started in it. */
@@ -35,7 +39,10 @@ const startScans = new WeakMap<Pair, readonly StartScan[]>();
 const scanAt = (pair: Pair, sinceMs: number): StartScan =>
   startScans.get(pair)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
 
-/** Keeps the scan of a round that starts jobs. It later shows what they wrote with old times, at no round trip. */
+/**
+ * Keeps the scan of a round that starts jobs. It later shows what they wrote with old times, at no
+ * round trip.
+ */
 export function keepStartScan(
   { pair }: RoundParts,
   { scans: { there }, jobs }: Situation,
@@ -51,11 +58,17 @@ export function keepStartScan(
 
 export interface LeftInTree {
   readonly left: readonly LeftFiles[];
-  /** Left-out folders that are too large to be searched whole, and in whose searched part the jobs wrote nothing. */
+  /**
+   * Left-out folders that are too large to be searched whole, and in whose searched part the jobs
+   * wrote nothing.
+   */
   readonly unsearched: readonly string[];
 }
 
-/** Finds what the ended jobs of this round wrote and did not bring home, summed up by the paths that kept it there. */
+/**
+ * Finds what the ended jobs of this round wrote and did not bring home, summed up by the paths that
+ * kept it there.
+ */
 export async function findLeft(
   parts: RoundParts,
   situation: Situation,
@@ -78,7 +91,8 @@ export async function findLeft(
   const refused = [...outputs.belowLinks].map(([path, link]): LeftFiles => {
     return { path: link, why: 'outward', files: 1, bytes: sizeOf(scans.there.entries.get(path)) };
   });
-  // While other jobs run, what is still being written counts as theirs, and is named when the last of them ends.
+  // While other jobs run, what is still being written counts as theirs, and is named when the last
+  // of them ends.
   const postponed = ended.length === jobs.length ? postponedWrites(parts, situation, decided) : [];
   const excluded = await withPreciseReasons(parts, scans, summedUp([...listed, ...unlisted.left]));
   return {
@@ -87,7 +101,10 @@ export async function findLeft(
   };
 }
 
-/** Asks the tree what was written at the paths that its scan leaves out. Without such paths it asks nothing. */
+/**
+ * Asks the tree what was written at the paths that its scan leaves out. Without such paths it asks
+ * nothing.
+ */
 async function writtenUnlisted(
   { tree }: RoundParts,
   { there }: Scans,
@@ -112,7 +129,10 @@ async function writtenUnlisted(
   return { left, unsearched };
 }
 
-/** The changed files there that a later round has to bring. Those that wait for a program here count as held back. */
+/**
+ * The changed files there that a later round has to bring. Those that wait for a program here count
+ * as held back.
+ */
 function postponedWrites(
   { pair, report }: RoundParts,
   { states }: Situation,
@@ -135,8 +155,9 @@ function postponedWrites(
 }
 
 /**
- * A scan says `ignore_file` also of a link or a secret that `.meshworkignore` names, and of what `[ship] exclude` does.
- * Each of these has another way home, so each gets its own reason. A link that both sides have alike is dropped.
+ * A scan says `ignore_file` also of a link or a secret that `.meshworkignore` names, and of what
+ * `[ship] exclude` does. Each of these has another way home, so each gets its own reason. A link
+ * that both sides have alike is dropped.
  */
 async function withPreciseReasons(
   { store }: RoundParts,

@@ -1,5 +1,6 @@
-// Merges a text that both endpoints have changed, for a round, `undo` or `apply`. The "base" is the content from which
-// both versions started: the agreed one at that path, or that of a file which was moved there.
+// Merges a text that both endpoints have changed, for a round, `undo` or `apply`. The "base" is the
+// content from which both versions started: the agreed one at that path, or that of a file which
+// was moved there.
 import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
@@ -28,7 +29,9 @@ import { hashOf } from '../files/file-content.ts';
 import { createGit } from '../git/run-git.ts';
 import type { ProjectStore } from './project-store.ts';
 
-/** To find the base of a file that is new on both sides, at most this many vanished files are read. */
+/**
+ * To find the base of a file that is new on both sides, at most this many vanished files are read.
+ */
 const BASES_READ_MAX = 16;
 
 /** The two versions of a path. */
@@ -44,7 +47,8 @@ interface Merged {
 }
 
 /**
- * Merges the file here with the other side's text, if `mergeKindOf` allows that. The result is as new as the newer one.
+ * Merges the file here with the other side's text, if `mergeKindOf` allows that. The result is as
+ * new as the newer one.
  * @returns `changed` if the file here is not as the states say, and null if the two don't merge
  */
 export async function mergeFile(
@@ -87,15 +91,16 @@ async function mergeOn(
     if (ends !== null) return ends;
   }
   const old = kind === 'ends' ? null : store.contents.read(base.hash ?? '');
-  // A merge may have added lines here while the file grew again there. The agreed lines are then still here, in order.
+  // A merge may have added lines here while the file grew again there. The agreed lines are then
+  // still here, in order.
   if (old === null && hasAppended(there) && hasLinesOf(here, there.subarray(0, base.size)))
     return mergeEnds(base.size, here, there);
   return old === null || !isText(old) ? null : mergeByGit(store, [here, old, there]);
 }
 
 /**
- * Merges a file that has no agreed version. Its two texts are joined as lists only if nothing shows that they once had
- * a base. If they had one, they merge on it, or conflict if it is lost.
+ * Merges a file that has no agreed version. Its two texts are joined as lists only if nothing shows
+ * that they once had a base. If they had one, they merge on it, or conflict if it is lost.
  */
 async function mergeNew(
   store: ProjectStore,
@@ -117,7 +122,10 @@ async function mergeNew(
   return mergeEnds(writing.there === 'appended' ? 0 : commonLinesLength(here, there), here, there);
 }
 
-/** Finds a vanished file from which either text was made: one with the same content or name, else any. */
+/**
+ * Finds a vanished file from which either text was made: one with the same content or name, else
+ * any.
+ */
 function movedBase(
   { contents }: ProjectStore,
   states: States,
@@ -137,7 +145,10 @@ function movedBase(
   return null;
 }
 
-/** @param texts the version here, the base and the version there @returns null if they conflict */
+/**
+ * @param texts the version here, the base and the version there
+ * @returns null if they conflict
+ */
 async function mergeByGit(
   { endpoint, env }: ProjectStore,
   texts: readonly Uint8Array[],

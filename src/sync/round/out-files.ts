@@ -1,6 +1,7 @@
-// `--out GLOB` asks for files that a round would leave on the node, such as a binary built for another platform. They
-// are fetched one way after the round, through the same checks as other changes. Whatever they replace is on the shelf
-// first, and none is written through a link here, or in the place of one that has files below it there.
+// `--out GLOB` asks for files that a round would leave on the node, such as a binary built for
+// another platform. They are fetched one way after the round, through the same checks as other
+// changes. Whatever they replace is on the shelf first, and none is written through a link here, or
+// in the place of one that has files below it there.
 import {
   type MaybeEntry,
   fileOf,
@@ -46,8 +47,9 @@ const NO_OUTPUTS: Outputs = {
 };
 
 /**
- * Brings the files that `--out` names and that the round did not sync: builds that work only there ("unportable"),
- * files over the size budget, left-out files, or dependencies. They replace what is here.
+ * Brings the files that `--out` names and that the round did not sync: builds that work only there
+ * ("unportable"), files over the size budget, left-out files, or dependencies. They replace what is
+ * here.
  */
 export async function bringOutputs(
   parts: RoundParts,
@@ -85,8 +87,9 @@ export async function bringOutputs(
 }
 
 /**
- * What `--out` leaves alone: names that this disk would take for others, and secrets. As with `--include`, a secret is
- * meant only if the command's own option spells its path, since anybody may have committed the project's settings.
+ * What `--out` leaves alone: names that this disk would take for others, and secrets. As with
+ * `--include`, a secret is meant only if the command's own option spells its path, since anybody
+ * may have committed the project's settings.
  */
 function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
   const spelt = new Set(
@@ -97,7 +100,10 @@ function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
   return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.folded]);
 }
 
-/** Finds the paths of which a folder is a link here. It asks the disk, since scans leave out some links. */
+/**
+ * Finds the paths of which a folder is a link here. It asks the disk, since scans leave out some
+ * links.
+ */
 async function linksAbove(
   { store }: RoundParts,
   paths: readonly string[],
@@ -111,7 +117,10 @@ async function linksAbove(
   return links;
 }
 
-/** Builds states in which the outputs that differ, and their folders, are ignored files that only the node changed. */
+/**
+ * Builds states in which the outputs that differ, and their folders, are ignored files that only
+ * the node changed.
+ */
 async function statesOf(
   parts: RoundParts,
   situation: Situation,
@@ -143,7 +152,10 @@ async function statesOf(
   return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };
 }
 
-/** The files that are older there than here, and that no job wrote. The tree is asked, since `tar` sets old times. */
+/**
+ * The files that are older there than here, and that no job wrote. The tree is asked, since `tar`
+ * sets old times.
+ */
 async function olderAndUnwritten(
   { tree }: RoundParts,
   { states, scans, jobs }: Situation,
@@ -162,7 +174,10 @@ async function olderAndUnwritten(
   return older.filter((path, at) => counts[at]?.files === 0 || isAsSent(path));
 }
 
-/** Fetches the changed files of these states, and places those that are not held back. @returns what was not placed */
+/**
+ * Fetches the changed files of these states, and places those that are not held back.
+ * @returns what was not placed
+ */
 async function placeOutputs(
   parts: RoundParts,
   situation: Situation,
@@ -200,14 +215,18 @@ async function placeOutputs(
 function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
   const entry = states.there.get(path);
   if (entry?.kind !== 'file') return entry;
-  // An old time keeps build tools here from taking a file built for another platform or path for up to date.
+  // An old time keeps build tools here from taking a file built for another platform or path for up
+  // to date.
   if (isWithin(path, states.unportable)) return { ...entry, timeUs: OLDEST_US };
   const secret =
     scans.here.excluded.get(path) === 'secret' ? fileOf(states.here.get(path)) : undefined;
   return secret === undefined ? entry : { ...entry, mode: secret.mode };
 }
 
-/** Outputs don't enter the agreed state. But one that travelled before it was left out is in it, and now alike again. */
+/**
+ * Outputs don't enter the agreed state. But one that travelled before it was left out is in it, and
+ * now alike again.
+ */
 function renewAgreed(
   { pair, store }: RoundParts,
   { scans, states }: Situation,

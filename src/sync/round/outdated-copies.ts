@@ -1,5 +1,6 @@
-// A file that was sent before it was left out stays in the tree, and later edits don't reach it. It is not deleted,
-// since people leave out large data on purpose once it has arrived. But no command may read an old version untold.
+// A file that was sent before it was left out stays in the tree, and later edits don't reach it. It
+// is not deleted, since people leave out large data on purpose once it has arrived. But no command
+// may read an old version untold.
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { isRemade, rootAmong } from '../rules/round/left-there.ts';
 import {
@@ -13,10 +14,16 @@ import type { Situation } from './decide.ts';
 import { handedOverIn } from './handed-over.ts';
 import { pluralize, quoted, Report } from './report.ts';
 
-/** How many such files are checked before a command. The folders of further ones are named unchecked. */
+/**
+ * How many such files are checked before a command. The folders of further ones are named
+ * unchecked.
+ */
 const CHECKED_FILES_MAX = 4096;
 
-/** The notices for starting jobs about left-out files that the tree has in another version than the project. */
+/**
+ * The notices for starting jobs about left-out files that the tree has in another version than the
+ * project.
+ */
 export async function outdatedCopyNotices(
   parts: RoundParts,
   situation: Situation,
@@ -45,7 +52,9 @@ export async function outdatedCopyNotices(
   return [...report.notices];
 }
 
-/** The files that the tree once got and may still have, each with the left-out path at or above it. */
+/**
+ * The files that the tree once got and may still have, each with the left-out path at or above it.
+ */
 function sentAndLeftOut(
   { pair, request }: RoundParts,
   { states, scans: { here, there } }: Situation,

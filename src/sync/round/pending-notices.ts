@@ -1,5 +1,5 @@
-// Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts` finds those files, and
-// `ways-home.ts` words how to fetch them.
+// Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts`
+// finds those files, and `ways-home.ts` words how to fetch them.
 import type { LeftFiles } from '../rules/round/left-there.ts';
 import { pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
@@ -14,7 +14,10 @@ import { leftNotices } from './ways-home.ts';
 
 const INSTALLS_NAMED_MAX = 3;
 
-/** For each tree, the folders that could not be searched after its last job. Each is named once, not to every job. */
+/**
+ * For each tree, the folders that could not be searched after its last job. Each is named once, not
+ * to every job.
+ */
 const lastUnsearched = new WeakMap<Pair, readonly string[]>();
 
 /** Reports to ended jobs which of their changes are not here. */
@@ -35,7 +38,8 @@ export async function reportLeft(
   const missed = left.filter(({ path }) => !isHandedOver(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   for (const notice of leftNotices(request, missed)) report.notify(notice);
-  // Otherwise a command without that option would hold these files back, as changes that no job has made.
+  // Otherwise a command without that option would hold these files back, as changes that no job has
+  // made.
   for (const { path, why } of left) if (why === 'option') pair.pending.set(path, true);
   reportOpenThere(parts, decided, left);
   reportUnsearched(parts, unsearched);
@@ -98,7 +102,10 @@ function reportUnsearched(
   );
 }
 
-/** Reports dependencies that exist only there, since a command installed them there or they were removed here. */
+/**
+ * Reports dependencies that exist only there, since a command installed them there or they were
+ * removed here.
+ */
 function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): void {
   const isExpected = (path: string): boolean =>
     scans.here.entries.has(path) ||
@@ -118,12 +125,16 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
   );
 }
 
-/** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go to that node. */
+/**
+ * The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go
+ * to that node.
+ */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) =>
     report.leftThere.every((one) => one.path !== path),
   );
-  // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each as a folder.
+  // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each
+  // as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
 }

@@ -1,6 +1,7 @@
-// Copies file contents from one endpoint to the other, in either direction, with several calls in flight. As with
-// rsync, a large file is cut into chunks, and the receiver takes those that it has from its own older version. The file
-// is put together as a "staged" file in a private folder, so that an interrupted copy can be resumed.
+// Copies file contents from one endpoint to the other, in either direction, with several calls in
+// flight. As with rsync, a large file is cut into chunks, and the receiver takes those that it has
+// from its own older version. The file is put together as a "staged" file in a private folder, so
+// that an interrupted copy can be resumed.
 import { createHash } from 'node:crypto';
 import { MIB } from '../../util/index.ts';
 import { readAt } from '../../platform/descriptors.ts';
@@ -12,12 +13,18 @@ import { Chunker, offsetsOf } from '../files/chunker.ts';
 import type { ChunkLists } from '../files/chunk-lists.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 
-/** A call carries about this much. A larger file is put together in a staged file before it is placed. */
+/**
+ * A call carries about this much. A larger file is put together in a staged file before it is
+ * placed.
+ */
 export const BATCH_BYTES = MIB;
 /** How many calls may be in flight at once, so that neither endpoint waits for the other. */
 const CALLS_AHEAD_MAX = 4;
 export const PIECES_AHEAD_MAX = 2;
-/** A lost link wastes the pieces in flight. So pieces grow beyond BATCH_BYTES only to this share of the bytes sent. */
+/**
+ * A lost link wastes the pieces in flight. So pieces grow beyond BATCH_BYTES only to this share of
+ * the bytes sent.
+ */
 const PIECE_SHARE = 1 / 8;
 /** The most bytes that an endpoint copies from its own files in one call. */
 const REUSED_BYTES_MAX = 32 * MIB;
@@ -30,7 +37,9 @@ const pieceBytesAfter = (carried: number): number =>
     Math.max(1, Math.floor((carried * PIECE_SHARE) / BATCH_BYTES)) * BATCH_BYTES,
   );
 
-/** Keeps a few calls in flight, and passes their answers to the callbacks in the order of the calls. */
+/**
+ * Keeps a few calls in flight, and passes their answers to the callbacks in the order of the calls.
+ */
 export class Pipeline {
   readonly #waiting: (() => Promise<void>)[] = [];
   readonly #aheadMax: number;
@@ -64,9 +73,10 @@ export interface LargeCopy extends Piece {
 }
 
 /**
- * Copies a large piece of a file into a staged file at the receiver. Chunks that the receiver has are not sent, nor is
- * what an interrupted round has staged.
- * @returns null if a file changed meanwhile; else the piece's hash, which is null unless this call sent all of it
+ * Copies a large piece of a file into a staged file at the receiver. Chunks that the receiver has
+ * are not sent, nor is what an interrupted round has staged.
+ * @returns null if a file changed meanwhile; else the piece's hash, which is null unless this call
+ *   sent all of it
  */
 export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: string | null } | null> {
   const { from, to, name, onBytes } = copy;
@@ -102,11 +112,13 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
 }
 
 /**
- * Sends a whole open file into a new staged file. It is read once: each piece is hashed, chunked and sent while the
- * receiver writes the previous one.
+ * Sends a whole open file into a new staged file. It is read once: each piece is hashed, chunked
+ * and sent while the receiver writes the previous one.
  * @param had the chunks of the receiver's file at `path`
- * @param lists gets the file's chunks, for the next version; null if the file is unlikely to be edited
- * @returns the hash of what was read; null if the sender's or the receiver's file has become shorter
+ * @param lists gets the file's chunks, for the next version; null if the file is unlikely to be
+ *   edited
+ * @returns the hash of what was read; null if the sender's or the receiver's file has become
+ *   shorter
  */
 export async function sendLarge(
   { to, name, path, size, onBytes }: Omit<LargeCopy, 'like'>,
@@ -173,7 +185,10 @@ interface Run {
   readonly isReused: boolean;
 }
 
-/** Cuts the rest after the first `had` bytes into one piece for each call. `at` is its offset in the staged file. */
+/**
+ * Cuts the rest after the first `had` bytes into one piece for each call. `at` is its offset in the
+ * staged file.
+ */
 function* stepsOf(runs: readonly Run[], had: number): Generator<Run & { readonly at: number }> {
   let at = had;
   let end = 0;

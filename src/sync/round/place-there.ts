@@ -1,6 +1,7 @@
-// Changes the files of the tree. A "placing" writes or deletes one path, if that is still as the scan saw it (`seen`).
-// Small files go in the body of the call that places them. Large ones are first copied to a "staged" file on the node.
-// A file's `twin` is another path of the same hard-linked file, and its `top` the ignored folder that it lies in.
+// Changes the files of the tree. A "placing" writes or deletes one path, if that is still as the
+// scan saw it (`seen`). Small files go in the body of the call that places them. Large ones are
+// first copied to a "staged" file on the node. A file's `twin` is another path of the same
+// hard-linked file, and its `top` the ignored folder that it lies in.
 import { closeSync } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
@@ -35,7 +36,10 @@ import { type IntendedCall, intendedCall } from './intentions.ts';
 
 /** A file that changes while it is read is read up to this many times, to get a consistent copy. */
 const READS_MAX = 3;
-/** A buffer that all calls share. That is safe, since a call copies its body before any other code runs. */
+/**
+ * A buffer that all calls share. That is safe, since a call copies its body before any other code
+ * runs.
+ */
 let body: Buffer | null = null;
 
 export interface SendOptions {
@@ -50,7 +54,10 @@ interface Step {
   readonly path: string;
   readonly entry: MaybeEntry;
   readonly seen: MaybeEntry;
-  /** The tree lacks `size` bytes of the file from this offset on. It is null if the path needs no content. */
+  /**
+   * The tree lacks `size` bytes of the file from this offset on. It is null if the path needs no
+   * content.
+   */
   readonly offset: number | null;
   readonly size: number;
   /** The placing of a large file, once its content is staged there. */
@@ -59,7 +66,10 @@ interface Step {
 type StepWithContent = Step & { readonly entry: FileEntry; readonly offset: number };
 const needsContent = (step: Step): step is StepWithContent => step.offset !== null;
 
-/** Whether a hard link needs no content of its own, since the file that it links to will have that content. */
+/**
+ * Whether a hard link needs no content of its own, since the file that it links to will have that
+ * content.
+ */
 export function comesAsHardLink(
   entry: FileEntry,
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -70,7 +80,10 @@ export function comesAsHardLink(
   return seemsTheSame(twin, entry) && fileOf(twin)?.hash === entry.hash;
 }
 
-/** Writes the plan into the tree. Each file is opened, read and hashed once, and is sent as it is at that moment. */
+/**
+ * Writes the plan into the tree. Each file is opened, read and hashed once, and is sent as it is at
+ * that moment.
+ */
 export class Sender {
   /** What was not placed: `false` if it changed meanwhile, else the code of the system's error. */
   readonly unplaced = new Map<string, Exclude<Placed, true>>();
@@ -80,7 +93,10 @@ export class Sender {
   readonly #parts: RoundParts;
   readonly #states: Compared;
   readonly #plan: ReadonlyMap<string, MaybeEntry>;
-  /** Files that other hard links name as their `twin`, each with the entry that it had when it was read. */
+  /**
+   * Files that other hard links name as their `twin`, each with the entry that it had when it was
+   * read.
+   */
   readonly #twins = new Map<string, FileEntry | null>();
 
   constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, MaybeEntry>) {
@@ -120,7 +136,8 @@ export class Sender {
         );
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
-        // Flushing the content store and the hash cache while the node is busy saves time at the end of the round.
+        // Flushing the content store and the hash cache while the node is busy saves time at the
+        // end of the round.
         for (const stored of [store.contents, store.scanner]) stored.flush();
         await calls.add(call, (placed) => this.#recordResults(intended, placings, placed));
       }
@@ -178,7 +195,8 @@ export class Sender {
         const send = (chunks: typeof had) => sendLarge({ ...piece, name }, file.fd, chunks, lists);
         let copied = await (begun === 0 ? send(had) : copyLarge({ ...piece, name, like }));
         let isUnchecked = copied?.hash === null || had.length > 0;
-        // If the file changed here during the copy, the mixed pieces match no known hash. So it is sent again, whole.
+        // If the file changed here during the copy, the mixed pieces match no known hash. So it is
+        // sent again, whole.
         if (
           copied === null
             ? like !== null
@@ -230,7 +248,10 @@ export class Sender {
     return { placings, bytes: body.subarray(0, used) };
   }
 
-  /** Makes a placing that needs no content. A hard link takes the size, time and hash that its twin had when read. */
+  /**
+   * Makes a placing that needs no content. A hard link takes the size, time and hash that its twin
+   * had when read.
+   */
   #withoutContent({ path, entry, seen }: Step): Placing {
     const twin = this.#twins.get(fileOf(entry)?.twin ?? '') ?? null;
     if (entry?.kind !== 'file' || twin === null) return { path, seen, entry };
@@ -241,7 +262,10 @@ export class Sender {
     };
   }
 
-  /** Makes a placing with content, which it reads into `into`. Null if the file is unreadable or does not fit. */
+  /**
+   * Makes a placing with content, which it reads into `into`. Null if the file is unreadable or
+   * does not fit.
+   */
   #withContent(
     step: StepWithContent,
     open: FileOpener,
@@ -261,7 +285,8 @@ export class Sender {
         }
         if (file.stat.size > into.length) return null;
         const bytes = readAt(file.fd, 0, file.stat.size, into);
-        // A write to a file that has been idle changes its time, so the next scan sees it without a second `fstat`.
+        // A write to a file that has been idle changes its time, so the next scan sees it without a
+        // second `fstat`.
         const isSteady =
           bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
         if (!isSteady && reads < READS_MAX) continue;
@@ -312,8 +337,9 @@ export class Sender {
     for (const [at, { path, content, seen, isUnchecked }] of placings.entries()) {
       const result = placed[at] ?? false;
       if (result !== true) this.unplaced.set(path, result);
-      // A file built from the tree's own chunks (`isUnchecked`) has its hash checked there. The cached chunk list may
-      // be damaged, or the file there changed unnoticed. The next try asks the node for one.
+      // A file built from the tree's own chunks (`isUnchecked`) has its hash checked there. The
+      // cached chunk list may be damaged, or the file there changed unnoticed. The next try asks
+      // the node for one.
       if (result !== true && isUnchecked) this.#parts.store.chunkLists.drop(fileOf(seen)?.hash);
       if (content !== undefined) this.progress.files += 1;
     }

@@ -1,5 +1,6 @@
-// What an origin keeps on its disk between rounds. A `ProjectStore` has what belongs to the project: the hash cache,
-// the shelf and stored contents. A `Pair` has what belongs to the project and one tree, above all their agreed state.
+// What an origin keeps on its disk between rounds. A `ProjectStore` has what belongs to the
+// project: the hash cache, the shelf and stored contents. A `Pair` has what belongs to the project
+// and one tree, above all their agreed state.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { RecentMap } from '../../util/index.ts';
@@ -26,15 +27,24 @@ const PAIRS_IN_MEMORY_MAX = 16;
 export const PROJECT_FILE = 'project.json';
 export const SHELF_FILE = 'shelf';
 
-/** Notes that a file here came from a node. A file with any other hash was made by a person or a command here. */
+/**
+ * Notes that a file here came from a node. A file with any other hash was made by a person or a
+ * command here.
+ */
 export interface Provenance {
   readonly hash: string;
   readonly atMs: number;
-  /** The file came from a batch's duplicate of a slow job, and wins conflicts with what the first copy leaves. */
+  /**
+   * The file came from a batch's duplicate of a slow job, and wins conflicts with what the first
+   * copy leaves.
+   */
   readonly isSecondCopy?: true;
 }
 
-/** A placing, which changes one path from `seen` to `entry`, and what is to be stored once it has happened. */
+/**
+ * A placing, which changes one path from `seen` to `entry`, and what is to be stored once it has
+ * happened.
+ */
 export interface Intent {
   readonly path: string;
   readonly seen: MaybeEntry;
@@ -42,11 +52,17 @@ export interface Intent {
   /** The agreed entry after the placing, if that is not `entry`. */
   readonly agreed?: Entry | null | undefined;
   readonly made?: Provenance | null | undefined;
-  /** For `undo` and `apply`: the path's new record in the shelf's set. The field's name is in stored files. */
+  /**
+   * For `undo` and `apply`: the path's new record in the shelf's set. The field's name is in stored
+   * files.
+   */
   readonly turns?: ShelfFile | undefined;
 }
 
-/** A logged call that places files (`intentions.ts`). A call that changes the project names its tree or shelf set. */
+/**
+ * A logged call that places files (`intentions.ts`). A call that changes the project names its tree
+ * or shelf set.
+ */
 export interface Intention {
   readonly intents: readonly Intent[];
   readonly pair?: readonly [node: string, tree: string];
@@ -55,7 +71,9 @@ export interface Intention {
   readonly hasNoReceipt?: boolean;
 }
 
-/** All that this node stores about one of its projects, in `MESHWORK_HOME/workspaces/projects/KEY`. */
+/**
+ * All that this node stores about one of its projects, in `MESHWORK_HOME/workspaces/projects/KEY`.
+ */
 export class ProjectStore {
   readonly project: Project;
   readonly folder: string;
@@ -112,7 +130,10 @@ export class ProjectStore {
     utimesSync(join(this.folder, PROJECT_FILE), new Date(), new Date());
   }
 
-  /** Forgets agreed states that no round has used since that moment, and the contents that nothing names any more. */
+  /**
+   * Forgets agreed states that no round has used since that moment, and the contents that nothing
+   * names any more.
+   */
   sweep(beforeMs: number): void {
     // An open intention may be the only reference to the content that its placing replaced.
     if (this.intentions.all.size > 0) return;
@@ -144,7 +165,10 @@ export class ProjectStore {
   }
 }
 
-/** The `Scan.identity` of each project folder for which a store has an agreed state. It loads no lists of files. */
+/**
+ * The `Scan.identity` of each project folder for which a store has an agreed state. It loads no
+ * lists of files.
+ */
 export function identitiesIn(folder: string): string[] {
   const names = ifThere(() => readdirSync(join(folder, 'agreed'))) ?? [];
   return names.flatMap(
@@ -159,33 +183,57 @@ export interface PairFacts {
   readonly identities: Readonly<Record<EndpointName, string>> | null;
   /** The identities of both endpoints, while their first round is unfinished. */
   readonly begun?: string | undefined;
-  /** The tree's round counter, and the next value until the tree confirms it. Releases before 1.0 have none. */
+  /**
+   * The tree's round counter, and the next value until the tree confirms it. Releases before 1.0
+   * have none.
+   */
   readonly count?: string | null | undefined;
   readonly nextCount?: string | undefined;
-  /** Set from the moment that unequal round counts show a restore from a backup, until a full round has ended. */
+  /**
+   * Set from the moment that unequal round counts show a restore from a backup, until a full round
+   * has ended.
+   */
   readonly isRestored?: boolean | undefined;
-  /** The notice of that restore, kept for the next command, since the jobs in a backup may have no client any more. */
+  /**
+   * The notice of that restore, kept for the next command, since the jobs in a backup may have no
+   * client any more.
+   */
   readonly untold?: string | undefined;
   readonly atMs: number;
   /** When a round that postponed nothing last scanned each endpoint, by that endpoint's clock. */
   readonly sinceMs: Readonly<Record<EndpointName, number>>;
   /** When the last full round scanned the tree, by the executor's clock. */
   readonly fullSinceMs: number;
-  /** The jobs of the last full round that had any. Changes that are still pending are attributed to them. */
+  /**
+   * The jobs of the last full round that had any. Changes that are still pending are attributed to
+   * them.
+   */
   readonly lastJobs: readonly string[];
-  /** The last full round trusted the file watcher, so it may have missed changes that `lastJobs` made in the tree. */
+  /**
+   * The last full round trusted the file watcher, so it may have missed changes that `lastJobs`
+   * made in the tree.
+   */
   readonly mayHoldMore: boolean;
   /** The tree has changes in git, such as commits, that should have come home but could not yet. */
   readonly owesGit: boolean;
   /** Why rounds with this tree are paused, as a message; null if they are not. */
   readonly rests: string | null;
-  /** How many sources each round deleted here since the oldest running job began. It detects a mass deletion. */
+  /**
+   * How many sources each round deleted here since the oldest running job began. It detects a mass
+   * deletion.
+   */
   readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
-  /** Renames that are about to be made on one endpoint. After an interruption, `recoverRenames` checks each. */
+  /**
+   * Renames that are about to be made on one endpoint. After an interruption, `recoverRenames`
+   * checks each.
+   */
   readonly renaming?:
     | { readonly on: EndpointName; readonly renames: readonly Rename[] }
     | undefined;
-  /** The folders of dependencies that the node installed in the tree. They may be deleted along with their parent. */
+  /**
+   * The folders of dependencies that the node installed in the tree. They may be deleted along with
+   * their parent.
+   */
   readonly prepared?: readonly string[];
   /** An audit explains differences by the terms of the last round. Release 1.0.0 stored none. */
   readonly lastTerms?: LastTerms | undefined;
@@ -211,7 +259,10 @@ const NO_FACTS: PairFacts = {
   deletions: [],
 };
 
-/** The agreed state of a project and one of its trees, with what later rounds must remember of earlier ones. */
+/**
+ * The agreed state of a project and one of its trees, with what later rounds must remember of
+ * earlier ones.
+ */
 export class Pair {
   readonly agreed: StoredMap<Entry>;
   readonly git: StoredMap<GitAgreed>;
@@ -220,7 +271,10 @@ export class Pair {
   readonly doubted: StoredMap<true>;
   /** Paths at and below which changes of jobs were to come home, and could not yet. */
   readonly pending: StoredMap<true>;
-  /** Sources whose times still have to be raised above those of all products (`rules/round/file-times.ts`). */
+  /**
+   * Sources whose times still have to be raised above those of all products
+   * (`rules/round/file-times.ts`).
+   */
   readonly renewed: StoredMap<true>;
   /** When each source was sent to the tree while jobs ran in it. */
   readonly arrived: StoredMap<number>;

@@ -1,7 +1,8 @@
-// A folder that a round removes may hold files that were never synced, such as `.env` or `node_modules`, so that the
-// other endpoint has no copy. They stay, and a notice names them. A file is deleted along with the folder only if a
-// tool can make it again (`remakeable`) or the user asked for that (`unwanted`). The plan says what each path is to
-// hold after the round, and a scan's `excluded` gives the reason for each path that it leaves out.
+// A folder that a round removes may hold files that were never synced, such as `.env` or
+// `node_modules`, so that the other endpoint has no copy. They stay, and a notice names them. A
+// file is deleted along with the folder only if a tool can make it again (`remakeable`) or the user
+// asked for that (`unwanted`). The plan says what each path is to hold after the round, and a
+// scan's `excluded` gives the reason for each path that it leaves out.
 import { bytesOfText } from '../../util/index.ts';
 import {
   type MaybeEntry,
@@ -18,7 +19,10 @@ import { type Situation, firstStartMs } from './decide.ts';
 import { namesOfPaths, quoted } from './report.ts';
 import { RoundError } from './tree-client.ts';
 
-/** Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold results. */
+/**
+ * Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold
+ * results.
+ */
 const DERIVED =
   /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
@@ -26,7 +30,8 @@ type Plan = ReadonlyMap<string, MaybeEntry>;
 type Lists = Pick<Scan, 'entries' | 'excluded'>;
 
 /**
- * Splits the unsynced paths in removed folders into those to delete (`going`) and those to keep (`staying`).
+ * Splits the unsynced paths in removed folders into those to delete (`going`) and those to keep
+ * (`staying`).
  * @param mayDelete selects the paths to delete in addition to the DERIVED caches
  */
 function leftovers(
@@ -51,7 +56,10 @@ function leftovers(
   return { going, staying: [...staying, ...unsynced] };
 }
 
-/** Clears removed folders here. Dependencies and non-DERIVED caches are deleted only if `rm -r` names the folder. */
+/**
+ * Clears removed folders here. Dependencies and non-DERIVED caches are deleted only if `rm -r`
+ * names the folder.
+ */
 export async function clearRemovedHere(
   { store, report, request }: RoundParts,
   { scans, jobs }: Situation,
@@ -72,8 +80,9 @@ export async function clearRemovedHere(
 }
 
 /**
- * Deletes the dependencies that the node installed (`prepared`) from folders that the round removes there. An
- * `overwrite` round, which resets a private tree, deletes all but sockets, devices and the like (`special`).
+ * Deletes the dependencies that the node installed (`prepared`) from folders that the round removes
+ * there. An `overwrite` round, which resets a private tree, deletes all but sockets, devices and
+ * the like (`special`).
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere(

@@ -1,7 +1,8 @@
-// Repeats one endpoint's renames on the other, so that a renamed folder is not sent again and keeps its unsynced files.
-// A folder is renamed before the plan is made, and the round scans again. A file is renamed in place of a planned
-// deletion and copy. A rename that this file skips is still synced, as a deletion and a copy. `pair` is the stored
-// state of project and tree, and an entry's `top` is its topmost ignored folder.
+// Repeats one endpoint's renames on the other, so that a renamed folder is not sent again and keeps
+// its unsynced files. A folder is renamed before the plan is made, and the round scans again. A
+// file is renamed in place of a planned deletion and copy. A rename that this file skips is still
+// synced, as a deletion and a copy. `pair` is the stored state of project and tree, and an entry's
+// `top` is its topmost ignored folder.
 import { bytesOfText } from '../../util/index.ts';
 import {
   afterRenames,
@@ -39,7 +40,10 @@ import { Fetcher } from './fetcher.ts';
 import { shelve } from './shelve-changes.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 
-/** The protocol from which a node renames files in its trees. A mirror, which stands for an older node, does not. */
+/**
+ * The protocol from which a node renames files in its trees. A mirror, which stands for an older
+ * node, does not.
+ */
 const RENAMES_PROTOCOL = 4;
 
 const canRenameThere = ({ request, tree }: RoundParts): boolean =>
@@ -51,7 +55,8 @@ export function recoverRenames(parts: RoundParts, scans: Scans): void {
   if (renaming === undefined) return;
   const { entries, excluded } = scans[renaming.on];
   const has = (path: string): boolean => entries.has(path) || excluded.has(path);
-  // A rename that is unclear is not agreed. The files at both names then count as new, so none is deleted.
+  // A rename that is unclear is not agreed. The files at both names then count as new, so none is
+  // deleted.
   const made = renaming.renames.filter(({ from, to }) => has(to) && !has(from));
   recordRenames(parts, made);
 }
@@ -74,7 +79,10 @@ async function renameOn(
   return made;
 }
 
-/** Renames the paths in the stored state. It can be repeated after a crash, since the old names are removed last. */
+/**
+ * Renames the paths in the stored state. It can be repeated after a crash, since the old names are
+ * removed last.
+ */
 function recordRenames({ store, pair }: RoundParts, renames: readonly Rename[]): void {
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
     const all = movedBy(renames, map.all);
@@ -89,7 +97,10 @@ function recordRenames({ store, pair }: RoundParts, renames: readonly Rename[]):
   pair.flush();
 }
 
-/** Turns planned deletions and copies into renames. @returns the states afterwards, and the paths changed there */
+/**
+ * Turns planned deletions and copies into renames.
+ * @returns the states afterwards, and the paths changed there
+ */
 export async function renameFiles(
   parts: RoundParts,
   situation: Situation,
@@ -117,7 +128,10 @@ export async function renameFiles(
   return { states: after, sent: there.flatMap(({ from, to }) => [from, to]) };
 }
 
-/** Repeats the renames of folders, on one endpoint at a time. @returns whether that has outdated the scans */
+/**
+ * Repeats the renames of folders, on one endpoint at a time.
+ * @returns whether that has outdated the scans
+ */
 export async function renameFolders(
   parts: RoundParts,
   situation: Situation,
@@ -138,13 +152,17 @@ export async function renameFolders(
 }
 
 /**
- * Whether nothing but a rename can bring this change. A disk that takes both names for one would put a copy into the
- * old folder, if anything keeps that in being, and the next round would carry the old name back.
+ * Whether nothing but a rename can bring this change. A disk that takes both names for one would
+ * put a copy into the old folder, if anything keeps that in being, and the next round would carry
+ * the old name back.
  */
 const isOnlyWay = ({ scans }: Situation, on: EndpointName, rename: Rename): boolean =>
   scans[on].foldsNames && isRespelling(rename);
 
-/** Keeps the renames that may be made on that endpoint. A notice names the others if no copy can stand in for them. */
+/**
+ * Keeps the renames that may be made on that endpoint. A notice names the others if no copy can
+ * stand in for them.
+ */
 function possibleRenames(
   parts: RoundParts,
   situation: Situation,
@@ -168,7 +186,10 @@ function possibleRenames(
 const leavesOut = (here: ScanHere, path: string): boolean =>
   here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
-/** Whether an excluded path would still be kept back under its new name. The reason `option` is `--exclude`. */
+/**
+ * Whether an excluded path would still be kept back under its new name. The reason `option` is
+ * `--exclude`.
+ */
 export function staysExcluded(
   here: ScanHere,
   { secrets }: ScanRequest,
@@ -183,7 +204,10 @@ export function staysExcluded(
   return verdict !== 'plain' && verdict === classifySecret(from, true) && !isSent;
 }
 
-/** Drops each rename after which an ignored or excluded path, such as a secret, would be synced under its new name. */
+/**
+ * Drops each rename after which an ignored or excluded path, such as a secret, would be synced
+ * under its new name.
+ */
 function withoutExposedPaths(
   parts: RoundParts,
   situation: Situation,
@@ -206,7 +230,8 @@ function withoutExposedPaths(
     if (moved.value !== 'cache' && moved.value !== 'dependency')
       return staysExcluded(here, parts.request.scan, moved);
     if (on === 'here') return staysIgnored(moved);
-    // A Python virtual environment works at one path only, so it is not moved unless a job is running.
+    // A Python virtual environment works at one path only, so it is not moved unless a job is
+    // running.
     const wouldBreak =
       isVirtualEnv(moved.from) && there.running.length === 0 && !isOnlyWay(situation, on, moved);
     return leavesOut(here, moved.to) && !wouldBreak;
@@ -267,18 +292,23 @@ async function withoutHeldPaths(
     ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { verdict: null }),
   ];
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
-  // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is copied instead.
+  // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is
+  // copied instead.
   const getsDotName = (to: string): boolean =>
     fromDotName(to) !== null && states.ignoredRootOf(to) === null;
   return found.filter((rename) => {
     const { from, to } = rename;
-    // Programs here find the same files by either spelling, so what is held within the folder can be held afterwards.
+    // Programs here find the same files by either spelling, so what is held within the folder can
+    // be held afterwards.
     if (isOnlyWay(situation, 'here', rename)) return !held.includes(from) && !held.includes(to);
     return !touched.has(from) && !touched.has(to) && !getsDotName(to);
   });
 }
 
-/** Renames folders here. The shelf and the job's `changes` record each as deleted files and new ones. */
+/**
+ * Renames folders here. The shelf and the job's `changes` record each as deleted files and new
+ * ones.
+ */
 async function bringFolders(
   parts: RoundParts,
   situation: Situation,
@@ -293,7 +323,8 @@ async function bringFolders(
   const plan = new Map<string, MaybeEntry>(
     newAbove(found).map((folder) => [folder, there.get(folder)]),
   );
-  // Ignored files need no copy on the shelf if the folder has sources, along with which `undo` moves them.
+  // Ignored files need no copy on the shelf if the folder has sources, along with which `undo`
+  // moves them.
   const withSources = new Set(
     moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
   );
@@ -313,7 +344,8 @@ async function bringFolders(
     new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))),
   );
   shelfWriter.addRenames([...made]);
-  // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary changes.
+  // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary
+  // changes.
   for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made])))
     pair.agreed.set(folder, entry);
   const done = moved
@@ -324,7 +356,10 @@ async function bringFolders(
   return [...made];
 }
 
-/** Marks renamed sources for new times (`renewed`), if an `unportable` (unsynced) build has a folder of their name. */
+/**
+ * Marks renamed sources for new times (`renewed`), if an `unportable` (unsynced) build has a folder
+ * of their name.
+ */
 function forceRebuild(
   { pair }: RoundParts,
   states: Compared,

@@ -6,10 +6,16 @@ import { folderOf } from '../../protocol/sync/tree-path.ts';
 
 const NOTICES_MAX = 16;
 const ADVISED_PATHS_MAX = 8;
-/** If more paths change in a folder of dependencies (their `top`), only it is listed, so they crowd out no source. */
+/**
+ * If more paths change in a folder of dependencies (their `top`), only it is listed, so they crowd
+ * out no source.
+ */
 const PATHS_PER_INSTALL_MAX = 20;
 
-/** Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths come as bytes. */
+/**
+ * Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths
+ * come as bytes.
+ */
 export class Report {
   readonly returned = new Set<string>();
   readonly deleted = new Set<string>();
@@ -23,7 +29,10 @@ export class Report {
   readonly advice: string[] = [];
   readonly #filled = new Set<string>();
   readonly #emptied = new Set<string>();
-  /** Whether each placed path existed before. A path that was created and deleted again is not reported. */
+  /**
+   * Whether each placed path existed before. A path that was created and deleted again is not
+   * reported.
+   */
   readonly #existed = new Map<string, boolean>();
   readonly #withNewMode = new Set<string>();
   readonly #placedByTop = new Map<string, Set<string>>();
@@ -32,12 +41,18 @@ export class Report {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
 
-  /** Adds a notice about these paths, unless there are none. `notice` builds its text from their names. */
+  /**
+   * Adds a notice about these paths, unless there are none. `notice` builds its text from their
+   * names.
+   */
   notifyOf(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
     if (paths.length > 0) this.notify(notice(namesOfPaths(paths, shownMax)));
   }
 
-  /** Notes what was placed here. A folder is listed only if its mode has changed, or nothing in it is listed. */
+  /**
+   * Notes what was placed here. A folder is listed only if its mode has changed, or nothing in it
+   * is listed.
+   */
   notePlaced(path: string, before: MaybeEntry, after: MaybeEntry): void {
     const top = (after ?? before)?.top;
     if (top !== undefined)
@@ -82,7 +97,10 @@ export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
 
 export const quoted = (words: string): string => `\`${cliCommand(words)}\``;
 
-/** The `meshwork apply` command that restores the losing versions of conflicts at these paths, or at the first few. */
+/**
+ * The `meshwork apply` command that restores the losing versions of conflicts at these paths, or at
+ * the first few.
+ */
 export function applyCommand(job: string, paths: readonly string[]): string {
   const words = paths.slice(0, ADVISED_PATHS_MAX).map((path) => pathWord(textOfBytes(path)));
   return quoted(`apply ${job} ${words.join(' ')}`);

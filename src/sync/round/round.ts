@@ -1,10 +1,12 @@
-// Runs the steps of a round in their order; each lies in a file beside this one. A `full` round syncs both ways. An
-// `outward` round runs while a job does, and brings only logs home. An `overwrite` round resets a tree that one job has
-// to itself. `pair` is the stored state of project and tree, the `plan` says what each path is to hold afterwards, and
-// a `verdict` is a reason to hold all changes there. The fault `rests` means that rounds pause until its cause is gone.
-// Two kinds of paths are left for a later round: `folded` ones, whose names the other disk takes for one (`a` and `A`),
-// and `doubted` ones, whose agreed state is unknown after a crash. `owesGit` says that commits have yet to come home,
-// and `untold` is a notice for the next command. A mirror is a local folder that stands for an old node's tree.
+// Runs the steps of a round in their order; each lies in a file beside this one. A `full` round
+// syncs both ways. An `outward` round runs while a job does, and brings only logs home. An
+// `overwrite` round resets a tree that one job has to itself. `pair` is the stored state of project
+// and tree, the `plan` says what each path is to hold afterwards, and a `verdict` is a reason to
+// hold all changes there. The fault `rests` means that rounds pause until its cause is gone. Two
+// kinds of paths are left for a later round: `folded` ones, whose names the other disk takes for
+// one (`a` and `A`), and `doubted` ones, whose agreed state is unknown after a crash. `owesGit`
+// says that commits have yet to come home, and `untold` is a notice for the next command. A mirror
+// is a local folder that stands for an old node's tree.
 import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { overBudgetThere } from '../rules/round/carried-products.ts';
 import {
@@ -52,13 +54,22 @@ import { reportLeft, reportPendingGit, unlistedProducts } from './pending-notice
 import { startNoticesOf } from './start-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
-/** If files change during a round that somebody waits for, its steps are repeated, up to this many passes in all. */
+/**
+ * If files change during a round that somebody waits for, its steps are repeated, up to this many
+ * passes in all.
+ */
 const PASSES_MAX = 3;
-/** After renaming folders, a pass scans again and may find more renames within them. This limits the repeats. */
+/**
+ * After renaming folders, a pass scans again and may find more renames within them. This limits the
+ * repeats.
+ */
 const RENAMINGS_MAX = 3;
 const SPLIT_NAMES_MAX = 3;
 
-/** Another pass is needed if a file changed meanwhile (`raced`), or if this one only removed old files (`cleared`). */
+/**
+ * Another pass is needed if a file changed meanwhile (`raced`), or if this one only removed old
+ * files (`cleared`).
+ */
 type PassEnd = 'done' | 'raced' | 'cleared';
 
 type Result = {
@@ -68,9 +79,11 @@ type Result = {
 };
 
 /**
- * Runs one round: scans both endpoints, plans, writes the shelf, fetches git's objects and stashes, places files here
- * and then there, moves git's refs, and stores the agreed state. If it is interrupted, the next round resumes its work.
- * @param onCounted gets the round counter that the tree confirms, if that answer comes after the round's end
+ * Runs one round: scans both endpoints, plans, writes the shelf, fetches git's objects and stashes,
+ * places files here and then there, moves git's refs, and stores the agreed state. If it is
+ * interrupted, the next round resumes its work.
+ * @param onCounted gets the round counter that the tree confirms, if that answer comes after the
+ *   round's end
  */
 export async function runRound(
   store: ProjectStore,
@@ -165,8 +178,9 @@ class Round {
       return 'cleared';
     if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'cleared';
     const states = await compare(parts, scans);
-    // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal. A tree
-    // `isUnsettled` if a job has run in it, and no round has brought all of its changes home since.
+    // Jobs that this node does not know may have run, too: those of an earlier release, or of a
+    // lost journal. A tree `isUnsettled` if a job has run in it, and no round has brought all of
+    // its changes home since.
     const mayHaveRun = running.length > 0 || (states.lacksAgreedState && scans.there.isUnsettled);
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : whyAllHeld(jobs);
     const ofState: Situation['verdict'] =
@@ -177,7 +191,8 @@ class Round {
     const git = await this.#openGit(scans, repositories, isOverwritten, ofTree ?? 'rebase');
     const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
     const edited = changedThere(states).filter((path) => states.ignoredRootOf(path) === null);
-    // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the old branch.
+    // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the
+    // old branch.
     const ofBranch = this.result.running.length > 0 ? git.tracked(edited) : edited;
     const isOnOtherBranch = git.isOnOtherBranch(ofBranch.length > 0);
     if (isOnOtherBranch && request.kind === 'outward')
@@ -231,7 +246,10 @@ class Round {
     await store.endpoint.finish();
   }
 
-  /** Removes the tree's ignored files, for `--clean`. @returns whether it had any */
+  /**
+   * Removes the tree's ignored files, for `--clean`.
+   * @returns whether it had any
+   */
   async #clearIgnored({ there }: Scans): Promise<boolean> {
     const isTopmost = (path: string): boolean =>
       there.entries.get(folderOf(path))?.top === undefined;
@@ -272,7 +290,10 @@ class Round {
     });
   }
 
-  /** Hashes new files here that only get a later time, so that the placing step sees that their content is the same. */
+  /**
+   * Hashes new files here that only get a later time, so that the placing step sees that their
+   * content is the same.
+   */
   async #hashRaised({ states }: Situation, { plan, postponed }: Decided): Promise<void> {
     const files = [...plan].flatMap(([path, entry]) => {
       const mine = fileOf(states.here.get(path));
@@ -292,7 +313,10 @@ class Round {
     Object.assign(states, { here });
   }
 
-  /** Places the plan on both endpoints. @returns the paths that could not be placed, and those changed there */
+  /**
+   * Places the plan on both endpoints.
+   * @returns the paths that could not be placed, and those changed there
+   */
   async #place(situation: Situation, decided: Decided) {
     const parts = this.#parts;
     const { request, pair } = parts;
@@ -332,7 +356,10 @@ class Round {
     return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
-  /** Stores in `pair` what later rounds must know of this one, such as its times and the changes still pending. */
+  /**
+   * Stores in `pair` what later rounds must know of this one, such as its times and the changes
+   * still pending.
+   */
   #storeState(
     situation: Situation,
     decided: Decided,
@@ -344,7 +371,8 @@ class Round {
     const { plan, postponed, renewed, deleted } = decided;
     const { atMs, running } = this.result;
     const { facts } = pair;
-    // `renewed` sources must still get times above all products; `arrived` ones were sent while a job ran.
+    // `renewed` sources must still get times above all products; `arrived` ones were sent while a
+    // job ran.
     const stillToRenew = renewed.filter((path) => postponed.has(path));
     replaceKeys(pair.renewed, stillToRenew);
     const unexchanged = [
@@ -406,7 +434,10 @@ class Round {
     this.result.hasPending = pending.length > 0 || owesGit;
   }
 
-  /** Brings the `--out` files of jobs that have ended, and reports which of their changes are not here. */
+  /**
+   * Brings the `--out` files of jobs that have ended, and reports which of their changes are not
+   * here.
+   */
   async #reportJobs(
     situation: Situation,
     decided: Decided,
@@ -432,7 +463,10 @@ class Round {
     this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 
-  /** Tells starting jobs what they do not get, and notes what the tree holds before they write to it. */
+  /**
+   * Tells starting jobs what they do not get, and notes what the tree holds before they write to
+   * it.
+   */
   async #reportToStarting(
     situation: Situation,
     decided: Decided,
@@ -449,7 +483,10 @@ class Round {
     ];
   }
 
-  /** Lets both endpoints clean up. Git's index is refreshed only when no git command is likely to run into its lock. */
+  /**
+   * Lets both endpoints clean up. Git's index is refreshed only when no git command is likely to
+   * run into its lock.
+   */
   async #finish(situation: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
     const { scans, states } = situation;
     const { request, store, pair, tree } = this.#parts;
@@ -489,8 +526,9 @@ function otherBranchText(tracked: readonly string[]): string {
 }
 
 /**
- * Handles commits that can't come home during a rebase here. They wait with their files: in the tree, so that a later
- * round brings them, or on the shelf if another job needs the tree. @throws RoundError `rests` if they stay in the tree
+ * Handles commits that can't come home during a rebase here. They wait with their files: in the
+ * tree, so that a later round brings them, or on the shelf if another job needs the tree.
+ * @throws RoundError `rests` if they stay in the tree
  */
 function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jobs']): 'rebase' {
   const isIdle = jobs.every(({ stage }) => stage !== 'running');
@@ -502,7 +540,10 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
   throw new RoundError('rests', `${why}: ${then}`);
 }
 
-/** Finds files sent earlier but excluded now, to delete there before a job starts. Secrets that a job made stay. */
+/**
+ * Finds files sent earlier but excluded now, to delete there before a job starts. Secrets that a
+ * job made stay.
+ */
 function newlyExcluded(
   { store }: RoundParts,
   { scans, states }: Situation,
@@ -511,8 +552,8 @@ function newlyExcluded(
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean =>
     (store.provenance.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
-  // After `npm link`, the published package must not stand in for the linked one. As a reason to exclude a path,
-  // `outward` is a symbolic link out of the project, and `option` is `--exclude`.
+  // After `npm link`, the published package must not stand in for the linked one. As a reason to
+  // exclude a path, `outward` is a symbolic link out of the project, and `option` is `--exclude`.
   const isLinked = (path: string, why: string): boolean =>
     why === 'outward' && scans.here.isInstalled(agreed.get(path)?.top ?? '');
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
@@ -525,7 +566,9 @@ function newlyExcluded(
   return new Map([...agreed].filter(([path, old]) => isWithin(path, tops) && isAsSent(path, old)));
 }
 
-/** @throws RoundError if a job would start without a source that can't be read here or written there */
+/**
+ * @throws RoundError if a job would start without a source that can't be read here or written there
+ */
 function refuseIfMissing(
   { states }: Situation,
   { unreadable, unplaced }: Sender,

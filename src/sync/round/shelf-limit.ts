@@ -1,7 +1,8 @@
-// Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The shelf holds "sets": the changes of one
-// round, for one reason. They are kept in this order: the newest round's sets, held sets, base texts for merges, then
-// sets that only serve `undo` (`isUndoOnly`), newer ones first. A held set has the only copy of its files. So once
-// held sets fill half of the shelf, the user is warned (the set is then `named`), and only a later command evicts it.
+// Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The shelf holds "sets":
+// the changes of one round, for one reason. They are kept in this order: the newest round's sets,
+// held sets, base texts for merges, then sets that only serve `undo` (`isUndoOnly`), newer ones
+// first. A held set has the only copy of its files. So once held sets fill half of the shelf, the
+// user is warned (the set is then `named`), and only a later command evicts it.
 import { formatSize, messageOf, systemCodeOf } from '../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf } from '../rules/round/path-states.ts';
@@ -12,14 +13,20 @@ import { quoted, Report } from './report.ts';
 import { removeConflictCopies, shownPaths } from './shelf-writer.ts';
 import { fillInHashes } from './agreed-texts.ts';
 
-/** A full store is brought down to this share of the limit, so that not every round has to rewrite its packs. */
+/**
+ * A full store is brought down to this share of the limit, so that not every round has to rewrite
+ * its packs.
+ */
 const SHARE_AFTER_TIDYING = 7 / 8;
 const SHARE_OF_TEXTS_MAX = 1 / 2;
 const SHARE_BEFORE_WARNING = 1 / 2;
 
 type Terms = ShelfTerms & Partial<Pick<RoundRequest, 'jobs' | 'batch'>>;
 
-/** Runs after each round, `undo` and `apply`. @returns their outcome, with notices of what was or may be dropped */
+/**
+ * Runs after each round, `undo` and `apply`.
+ * @returns their outcome, with notices of what was or may be dropped
+ */
 export async function keepWithinLimit<Outcome extends { readonly notices: readonly string[] }>(
   store: ProjectStore,
   terms: Terms,
@@ -76,7 +83,8 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
       return void evicted.push(set);
     }
     count += 1;
-    // A set that alone exceeds the limit is evicted by the next command. Until then it does not count against others.
+    // A set that alone exceeds the limit is evicted by the next command. Until then it does not
+    // count against others.
     keep(hashes, costOf(hashes) <= bytesMax);
     const isAtRisk =
       !fits ||
@@ -110,7 +118,10 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   return [...report.notices];
 }
 
-/** Stores a large version as its difference to the file here, which `undo` and `apply` need unchanged anyway. */
+/**
+ * Stores a large version as its difference to the file here, which `undo` and `apply` need
+ * unchanged anyway.
+ */
 async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Promise<void> {
   const users = new Map<string, number>();
   for (const [, set] of shelf.all)

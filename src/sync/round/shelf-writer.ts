@@ -1,5 +1,6 @@
-// A round files its changes on the shelf in "sets", one for each reason: `came home` (kept for `undo`), `conflict` (the
-// versions that lost), or a reason to hold them (kept for `apply`). A "unit" is a build folder or a database.
+// A round files its changes on the shelf in "sets", one for each reason: `came home` (kept for
+// `undo`), `conflict` (the versions that lost), or a reason to hold them (kept for `apply`). A
+// "unit" is a build folder or a database.
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -21,11 +22,17 @@ import type { RoundParts } from './compare.ts';
 import { applyCommand, namesOfPaths, quoted, pluralize } from './report.ts';
 import { closing } from '../../platform/descriptors.ts';
 
-/** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
+/**
+ * At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can
+ * open them.
+ */
 const CONFLICT_COPIES_MAX = 1000;
 
 export class ShelfWriter {
-  /** Whose version lost the conflict at each path. `first copy`, a job beaten by its duplicate, is not reported. */
+  /**
+   * Whose version lost the conflict at each path. `first copy`, a job beaten by its duplicate, is
+   * not reported.
+   */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
@@ -36,7 +43,10 @@ export class ShelfWriter {
     this.#atMs = atMs;
   }
 
-  /** Filters out changes that are on the shelf already, because an earlier round could not revert them in the tree. */
+  /**
+   * Filters out changes that are on the shelf already, because an earlier round could not revert
+   * them in the tree.
+   */
   notYetShelved(why: HoldReason, files: readonly ShelfFile[]): ShelfFile[] {
     const jobs = this.#jobsOf(why).join();
     const sets = this.#parts.store.shelf.all.filter(
@@ -61,7 +71,10 @@ export class ShelfWriter {
     if (files.length > 0) this.#change(why, (set) => ({ ...set, files: [...set.files, ...files] }));
   }
 
-  /** Closes the set `came home`. Another pass of the round may replace the same files, and so starts a new set. */
+  /**
+   * Closes the set `came home`. Another pass of the round may replace the same files, and so starts
+   * a new set.
+   */
   closeUndoSet(): void {
     const id = this.#sets.get('came home')?.id;
     if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
@@ -99,11 +112,15 @@ export class ShelfWriter {
     }
   }
 
-  /** The jobs to which a set belongs. Manual edits go to the starting job, and late changes to the tree's last jobs. */
+  /**
+   * The jobs to which a set belongs. Manual edits go to the starting job, and late changes to the
+   * tree's last jobs.
+   */
   #jobsOf(why: ShelfSet['why']): readonly string[] {
     const { request, pair } = this.#parts;
     const ended = request.jobs.filter(({ stage }) => stage !== 'running');
-    // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the fewest changes of others.
+    // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the
+    // fewest changes of others.
     const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
     const lists = [
       [...ended, ...running].map(({ job }) => job),
@@ -210,7 +227,10 @@ export class ShelfWriter {
   }
 }
 
-/** Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have no set, and stay. */
+/**
+ * Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have
+ * no set, and stay.
+ */
 export function removeConflictCopies(
   shelf: Shelf,
   { why, jobs: [job] }: ShelfSet,
@@ -221,7 +241,10 @@ export function removeConflictCopies(
     rmSync(join(conflicts, job), { recursive: true, force: true });
 }
 
-/** The paths of files that differ, and of folders that have another mode or contain no differing path. */
+/**
+ * The paths of files that differ, and of folders that have another mode or contain no differing
+ * path.
+ */
 export function shownPaths(files: readonly ShelfFile[]): string[] {
   const differing = files.filter(({ before, after }) => !isEquivalent(before, after));
   const filled = new Set(differing.map(({ path }) => folderOf(path)));

@@ -1,7 +1,8 @@
-// The steps of a round that change this machine. `shelve` first saves all that would otherwise be lost: held changes
-// (`waits`), the losers of conflicts, and the files about to be replaced. `placeHere` then writes the plan into the
-// project. A "unit" is a build folder or a database, kept whole. An entry's `top` is its topmost ignored folder.
-// `provenance` has the hashes of the files here that came from a node. A "second copy" duplicates a slow job.
+// The steps of a round that change this machine. `shelve` first saves all that would otherwise be
+// lost: held changes (`waits`), the losers of conflicts, and the files about to be replaced.
+// `placeHere` then writes the plan into the project. A "unit" is a build folder or a database, kept
+// whole. An entry's `top` is its topmost ignored folder. `provenance` has the hashes of the files
+// here that came from a node. A "second copy" duplicates a slow job.
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
   fileOf,
@@ -42,8 +43,10 @@ import type { Report } from './report.ts';
 const LINK_MODE = 0o120_000;
 
 /**
- * Shelves held changes, losers of conflicts, and files to be replaced here. What can't be stored is postponed.
- * @param kept which replaced files are kept for `undo`: those that somebody may have made here, or all
+ * Shelves held changes, losers of conflicts, and files to be replaced here. What can't be stored is
+ * postponed.
+ * @param kept which replaced files are kept for `undo`: those that somebody may have made here, or
+ *   all
  */
 export async function shelve(
   parts: RoundParts,
@@ -132,8 +135,9 @@ export async function shelve(
 }
 
 /**
- * Whether a change is recorded for `undo`. All changes of sources and of folders' modes are. So is the change of an
- * ignored file that was made here, unless the file is built, a tool's record or a log that grew.
+ * Whether a change is recorded for `undo`. All changes of sources and of folders' modes are. So is
+ * the change of an ignored file that was made here, unless the file is built, a tool's record or a
+ * log that grew.
  */
 function isRecorded(
   { store, pair }: RoundParts,
@@ -146,20 +150,23 @@ function isRecorded(
   const top = states.ignoredRootOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
-  // One binary makes any folder count as a build folder, so small files that vanish from it may be somebody's work.
+  // One binary makes any folder count as a build folder, so small files that vanish from it may be
+  // somebody's work.
   const isBuilt =
     states.builds.has(top) &&
     !isLog(path) &&
     (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
-  // A file that differs from the agreed one, as one that `--out` replaces, was never on the node, so it is recorded.
+  // A file that differs from the agreed one, as one that `--out` replaces, was never on the node,
+  // so it is recorded.
   if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path)))
     return false;
   return mine?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(mine)?.hash;
 }
 
 /**
- * `undo` leaves new products where they are. But a file or link can't come back while a folder with products is in its
- * place, and a folder's files can't while a product is. So these are recorded with the paths that they replace.
+ * `undo` leaves new products where they are. But a file or link can't come back while a folder with
+ * products is in its place, and a folder's files can't while a product is. So these are recorded
+ * with the paths that they replace.
  */
 function inTheWayOfUndo(
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -175,7 +182,10 @@ function inTheWayOfUndo(
   return [...below, ...above];
 }
 
-/** Reads these paths from the node's commits. The commits come home to their branch, so only later edits are held. */
+/**
+ * Reads these paths from the node's commits. The commits come home to their branch, so only later
+ * edits are held.
+ */
 async function committedOf(
   { store }: RoundParts,
   git: GitRound,
@@ -202,14 +212,20 @@ async function committedOf(
   return entries;
 }
 
-/** Restores a secret's real mode here. Rounds compare and send secrets with SECRET_MODE, for their owner only. */
+/**
+ * Restores a secret's real mode here. Rounds compare and send secrets with SECRET_MODE, for their
+ * owner only.
+ */
 function withRealMode({ scans: { here } }: Situation, path: string, entry: MaybeEntry): MaybeEntry {
   const real = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
   const isNarrowed = entry?.kind === 'file' && entry.mode === SECRET_MODE;
   return real !== undefined && isNarrowed ? { ...entry, mode: real.mode } : entry;
 }
 
-/** Places the plan here. Once a path is placed, the tree's version is its agreed one. @returns what was not placed */
+/**
+ * Places the plan here. Once a path is placed, the tree's version is its agreed one.
+ * @returns what was not placed
+ */
 export async function placeHere(
   parts: RoundParts,
   situation: Situation,
@@ -250,7 +266,9 @@ export async function placeHere(
   });
 }
 
-/** Removes the folders of deleted repositories, which is possible only once their `.git` is gone. */
+/**
+ * Removes the folders of deleted repositories, which is possible only once their `.git` is gone.
+ */
 export async function removeEmptied(
   { store }: RoundParts,
   repositories: readonly string[],
@@ -261,9 +279,10 @@ export async function removeEmptied(
   if (gone.length > 0) await removeIfEmpty(store.endpoint, gone);
 }
 
-// Before a round overwrites or deletes a file, it must name a reason why no data is lost (`endpoint/only-copy.ts`).
-// These functions find that reason in what is really stored, not in the plan, so that a faulty rule loses nothing. A
-// "set" is one group of changes on the shelf, and `seen` is the version that is about to be replaced.
+// Before a round overwrites or deletes a file, it must name a reason why no data is lost
+// (`endpoint/only-copy.ts`). These functions find that reason in what is really stored, not in the
+// plan, so that a faulty rule loses nothing. A "set" is one group of changes on the shelf, and
+// `seen` is the version that is about to be replaced.
 
 const keyOf = (path: string, entry: Entry | undefined): string =>
   `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;
@@ -272,7 +291,8 @@ const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
   seen?.kind === 'link' || (seen?.kind === 'file' && seen.hash !== null && contents.has(seen.hash));
 
 /**
- * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored.
+ * Allows replacing a file if a set on the shelf names its content at that path, and the content is
+ * stored.
  * @param intended files that the placing's intention will add to a set
  */
 export function expendableByShelf(
@@ -291,7 +311,10 @@ export function expendableByShelf(
   };
 }
 
-/** Like `expendableByShelf`, but also allows agreed and merged files. Use it for both endpoints, after `shelve`. */
+/**
+ * Like `expendableByShelf`, but also allows agreed and merged files. Use it for both endpoints,
+ * after `shelve`.
+ */
 export function expendableInRound(
   { store, pair }: RoundParts,
   { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
@@ -309,8 +332,9 @@ export function expendableInRound(
   };
 }
 
-// A "placing" writes or deletes one path of the project, if that is still as the scan saw it (`seen`). `whyExpendable`
-// must name a reason why the old content may be destroyed, and an intention is stored beforehand.
+// A "placing" writes or deletes one path of the project, if that is still as the scan saw it
+// (`seen`). `whyExpendable` must name a reason why the old content may be destroyed, and an
+// intention is stored beforehand.
 
 interface PlaceHereOptions {
   readonly plan: ReadonlyMap<string, MaybeEntry>;
@@ -321,7 +345,10 @@ interface PlaceHereOptions {
   readonly purpose?: Purpose;
 }
 
-/** Writes the plan into the project's folder. @returns the paths that were not placed, as in `Sender.unplaced` */
+/**
+ * Writes the plan into the project's folder.
+ * @returns the paths that were not placed, as in `Sender.unplaced`
+ */
 export async function writeHere(store: ProjectStore, report: Report, bringing: PlaceHereOptions) {
   const { plan, here, contentOf, areClocksApart, whyExpendable, purpose = {} } = bringing;
   const differing = new Map([...plan].filter(([path, entry]) => !isSame(entry, here.get(path))));

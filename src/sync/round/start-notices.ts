@@ -1,5 +1,5 @@
-// Tells a starting job which files it does not get in their newest version. The outcome of the round says which files
-// these are; the causes that are known only choose the words.
+// Tells a starting job which files it does not get in their newest version. The outcome of the
+// round says which files these are; the causes that are known only choose the words.
 import { isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { formatDuration } from '../../util/index.ts';
 import { newestUnportable } from '../rules/round/carried-products.ts';
@@ -19,7 +19,10 @@ interface Cause {
   readonly text: string;
 }
 
-/** Call this once the round has placed its files. `boundHere` are the unportable builds that are newer here. */
+/**
+ * Call this once the round has placed its files. `boundHere` are the unportable builds that are
+ * newer here.
+ */
 export function startNoticesOf(
   parts: RoundParts,
   situation: Situation,
@@ -100,7 +103,9 @@ function causesOf(
   ];
 }
 
-/** The paths with sources first, and with one name for an ignored folder that holds many of them. */
+/**
+ * The paths with sources first, and with one name for an ignored folder that holds many of them.
+ */
 function summedUp({ ignoredRootOf }: States, paths: readonly string[]): string[] {
   const counts = new Map<string | null, number>();
   for (const top of paths.map(ignoredRootOf)) counts.set(top, (counts.get(top) ?? 0) + 1);

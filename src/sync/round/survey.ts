@@ -1,8 +1,9 @@
-// Before a job is given to a node, the scheduler needs to know what sending the project would cost. A "survey" sums up
-// one scan: the bytes that each node is missing, the build folders and the dependencies. A `warm` node has a tree of
-// the project, and a `cold` one has none. An `alike` node has this platform and path, so it also gets build folders. An
-// entry's `top` is its topmost ignored folder. `isBuilt` marks machine code or a build tool's state, and `buildTree` is
-// a file that works only at the project's own path. `rests` says why rounds with a node are paused.
+// Before a job is given to a node, the scheduler needs to know what sending the project would cost.
+// A "survey" sums up one scan: the bytes that each node is missing, the build folders and the
+// dependencies. A `warm` node has a tree of the project, and a `cold` one has none. An `alike` node
+// has this platform and path, so it also gets build folders. An entry's `top` is its topmost
+// ignored folder. `isBuilt` marks machine code or a build tool's state, and `buildTree` is a file
+// that works only at the project's own path. `rests` says why rounds with a node are paused.
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -31,17 +32,29 @@ import type { ScanHere } from '../scan/scan-types.ts';
 import type { ProjectStore } from './project-store.ts';
 
 const NOTHING: Entries = new Map();
-/** Dependencies are many small files. Creating one on a node takes about as long as sending this many bytes. */
+/**
+ * Dependencies are many small files. Creating one on a node takes about as long as sending this
+ * many bytes.
+ */
 const FILE_COST_BYTES = 4 * KIB;
-/** The most symbolic links that are followed from a virtual environment's `bin/python` to its interpreter. */
+/**
+ * The most symbolic links that are followed from a virtual environment's `bin/python` to its
+ * interpreter.
+ */
 const INTERPRETER_LINKS_MAX = 4;
-/** Settings and tests may name local servers, which affects where a job runs. Templates and lockfiles are skipped. */
+/**
+ * Settings and tests may name local servers, which affects where a job runs. Templates and
+ * lockfiles are skipped.
+ */
 const SETTINGS =
   /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
 const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
 const NO_SETTINGS =
   /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
-/** The most settings and test files that a survey lists, since each of them is checked before every job. */
+/**
+ * The most settings and test files that a survey lists, since each of them is checked before every
+ * job.
+ */
 const SETTINGS_MAX = 64;
 /** Caches the summary of each scan, since a batch of jobs asks for it again and again. */
 const summaries = new WeakMap<Entries, Summary>();
@@ -52,7 +65,10 @@ interface Summary {
   readonly settings: readonly string[];
   readonly compiles: boolean;
   readonly installed: readonly Installed[];
-  /** Caches how much of the project each node has yet to receive. The key is the agreed state with that node. */
+  /**
+   * Caches how much of the project each node has yet to receive. The key is the agreed state with
+   * that node.
+   */
   readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: SendCosts }>;
 }
 
@@ -61,7 +77,8 @@ export async function survey(
   request: SurveyRequest,
 ): Promise<Result<Survey, ScanRefusal>> {
   const { scan, isBusy, budget, warm } = request;
-  // While other jobs run (`isBusy`) the file watcher is trusted. The first `watched` scan is thorough, and starts it.
+  // While other jobs run (`isBusy`) the file watcher is trusted. The first `watched` scan is
+  // thorough, and starts it.
   const scanned = await store.scanner.scan(
     scan,
     isBusy || store.repositories === null ? 'watched' : 'thorough',
@@ -126,7 +143,10 @@ function homeOf(root: string): string {
   return real !== null && isAtOrBelow(real, root) ? real : named;
 }
 
-/** Lists the linked work trees. A parent that holds nothing else, such as `.claude/worktrees`, is named instead. */
+/**
+ * Lists the linked work trees. A parent that holds nothing else, such as `.claude/worktrees`, is
+ * named instead.
+ */
 function workTreesIn({ excluded, entries }: ScanHere): string[] {
   return pathsWhere(excluded, (why) => why === 'work_tree').map((path) => {
     const above = entries.get(folderOf(path));
@@ -179,7 +199,10 @@ function summaryOf(snapshot: ScanHere, root: string): Summary {
   return summary;
 }
 
-/** Finds a virtual environment's interpreter. A copied one still needs the original's library, which `home` names. */
+/**
+ * Finds a virtual environment's interpreter. A copied one still needs the original's library, which
+ * `home` names.
+ */
 function interpreterOf(root: string, folder: string, entries: Entries): Installed['interpreter'] {
   let path = `${root}/${folder}/bin/python`;
   for (let links = 0; links < INTERPRETER_LINKS_MAX && path.startsWith(`${root}/`); links++) {
@@ -220,7 +243,10 @@ function costOf(
   return { bytes: Math.max(0, bytes), missed };
 }
 
-/** What a command would miss if this set is not sent: its folder, or its largest loose file. Logs don't count. */
+/**
+ * What a command would miss if this set is not sent: its folder, or its largest loose file. Logs
+ * don't count.
+ */
 function unsentOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): LeftThere[] {
   const files = paths.filter((path) => entries.get(path)?.kind === 'file');
   const all =

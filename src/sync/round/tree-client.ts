@@ -1,5 +1,6 @@
-// The origin's end of the calls by which a round scans, reads and changes a tree (`protocol/sync/tree-calls.ts`). On
-// the wire, a scan is called `look`, and its excluded paths `out`. A "placing" writes or deletes one path.
+// The origin's end of the calls by which a round scans, reads and changes a tree
+// (`protocol/sync/tree-calls.ts`). On the wire, a scan is called `look`, and its excluded paths
+// `out`. A "placing" writes or deletes one path.
 import { messageOf } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import type {
@@ -47,7 +48,10 @@ type Answer<Op extends TreeCall['op']> = {
   readonly body: Uint8Array;
 };
 
-/** These calls change files or may see newer versions, so they invalidate the contents that came with the scan. */
+/**
+ * These calls change files or may see newer versions, so they invalidate the contents that came
+ * with the scan.
+ */
 const OUTDATING = new Set<TreeCall['op']>(['read', 'place', 'rename', 'clear', 'uv']);
 
 export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
@@ -55,21 +59,33 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
 }
 
-/** The endpoint for a tree on another node. Every answer is validated. All methods throw a RoundError on failure. */
+/**
+ * The endpoint for a tree on another node. Every answer is validated. All methods throw a
+ * RoundError on failure.
+ */
 export class TreeClient implements Endpoint {
   /** The round's progress, which is reported to the daemon with each call. */
   progress: RoundProgress | null = null;
-  /** The tree's answer to `advanceCount`. It is null until that is called; a lost answer resolves to null. */
+  /**
+   * The tree's answer to `advanceCount`. It is null until that is called; a lost answer resolves to
+   * null.
+   */
   confirmedCount: Promise<string | null> | null = null;
   #hasScanAhead: boolean;
-  /** These came with the last scan, and save calls: file contents, and the files that nobody has open for writing. */
+  /**
+   * These came with the last scan, and save calls: file contents, and the files that nobody has
+   * open for writing.
+   */
   #contents = new Map<string, Uint8Array>();
   #closed = new Set<string>();
   readonly #ask: CallTree;
   readonly #request: RoundRequest;
   readonly #known: { list: TreeList | null };
 
-  /** @param known caches the tree's file list between rounds, so that a scan need only send the difference */
+  /**
+   * @param known caches the tree's file list between rounds, so that a scan need only send the
+   *   difference
+   */
   constructor(ask: CallTree, request: RoundRequest, known: { list: TreeList | null }) {
     this.#known = known;
     this.#ask = ask;
@@ -77,7 +93,9 @@ export class TreeClient implements Endpoint {
     this.#hasScanAhead = request.hasScanAhead === true;
   }
 
-  /** Whether the tree's node knows the calls and fields that came with this version of the protocol. */
+  /**
+   * Whether the tree's node knows the calls and fields that came with this version of the protocol.
+   */
   speaks(protocol: number): boolean {
     return (this.#request.protocol ?? protocol) >= protocol;
   }
@@ -90,7 +108,10 @@ export class TreeClient implements Endpoint {
     return seen;
   }
 
-  /** Gives, only once, the scan that the node sent unasked at a job's end, if its `question` is the hash of `call`. */
+  /**
+   * Gives, only once, the scan that the node sent unasked at a job's end, if its `question` is the
+   * hash of `call`.
+   */
   async scanSentAhead(call: ScanCall): Promise<ScanThere | null> {
     const known = this.#known.list;
     if (!this.#hasScanAhead || known === null) return null;
@@ -102,7 +123,10 @@ export class TreeClient implements Endpoint {
       : null;
   }
 
-  /** Advances the tree's round counter without waiting. If the answer is lost, the next round counts again. */
+  /**
+   * Advances the tree's round counter without waiting. If the answer is lost, the next round counts
+   * again.
+   */
   advanceCount(counts: RoundCounts): void {
     this.confirmedCount = this.#call({ op: 'count', counts }).then(
       ({ value }) => value,
@@ -110,7 +134,9 @@ export class TreeClient implements Endpoint {
     );
   }
 
-  /** Applies a scan's answer to the known file list, and keeps the file contents that came with it. */
+  /**
+   * Applies a scan's answer to the known file list, and keeps the file contents that came with it.
+   */
   #applyScan({ value, body }: Answer<'look'>, known: TreeList | null): ScanThere {
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
     const entries = last.withDifference(value.entries);
@@ -178,7 +204,10 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'chunks', path })).value as readonly Chunk[];
   }
 
-  /** Appends to a temporary ("staged") file there, in which a content is assembled before it is placed. */
+  /**
+   * Appends to a temporary ("staged") file there, in which a content is assembled before it is
+   * placed.
+   */
   async stage(
     name: string,
     offset: number,
@@ -192,7 +221,10 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'staged', name })).value;
   }
 
-  /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
+  /**
+   * Counts the files written since `sinceMs` at and below each of these paths, which scans leave
+   * out.
+   */
   async countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
     const counts: TreeAnswer<'written'>[number][] = [];
     for (let at = 0; at < paths.length; at += PATHS_PER_CALL_MAX) {
@@ -249,8 +281,9 @@ export class TreeClient implements Endpoint {
   }
 
   /**
-   * Ends the round. Nothing depends on the answer, and a lost call is like a link that was cut just before. A node of
-   * protocol 4 carries the call out before it starts a job (`after_call` of `ws.filled`), so it is not waited for.
+   * Ends the round. Nothing depends on the answer, and a lost call is like a link that was cut just
+   * before. A node of protocol 4 carries the call out before it starts a job (`after_call` of
+   * `ws.filled`), so it is not waited for.
    */
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
     const finished = this.#call({ op: 'finish', ...call });

@@ -1,7 +1,8 @@
-// Carries out `apply` and `undo` ("taking" changes from the shelf). A "set" on the shelf has each file's version before
-// and after a job. `apply` is a three-way merge with "before" as the agreed state and "after" as there; `undo` swaps
-// the two. So edits made since are merged or kept, as in a round. To "turn" a file is to note in its set that it is now
-// applied or undone. A "unit" is a build folder or a database, taken whole. An entry's `top` is its ignored root.
+// Carries out `apply` and `undo` ("taking" changes from the shelf). A "set" on the shelf has each
+// file's version before and after a job. `apply` is a three-way merge with "before" as the agreed
+// state and "after" as there; `undo` swaps the two. So edits made since are merged or kept, as in a
+// round. To "turn" a file is to note in its set that it is now applied or undone. A "unit" is a
+// build folder or a database, taken whole. An entry's `top` is its ignored root.
 import { closeSync } from 'node:fs';
 import { MeshError, ok, type Result } from '../../util/index.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
@@ -65,7 +66,8 @@ export async function undoOrApply(
   await recoverHere(store);
   const sets = store.shelf.of(job);
   let isAnyDue = false;
-  // A file may lose several conflicts while a shell runs. `apply` takes the last loser; the others stay on the shelf.
+  // A file may lose several conflicts while a shell runs. `apply` takes the last loser; the others
+  // stay on the shelf.
   const conflicts = isUndo ? [] : sets.filter(([, { why }]) => why === 'conflict');
   const lastLoss = new Map(
     conflicts.flatMap(([id, set]) => dueFiles(taking, set).map((file) => [unitName(file), id])),
@@ -80,7 +82,8 @@ export async function undoOrApply(
     )
       continue;
     isAnyDue = true;
-    // Dangerous changes that were shelved since `unwarnedSinceMs` stay held: the user has not been warned of them.
+    // Dangerous changes that were shelved since `unwarnedSinceMs` stay held: the user has not been
+    // warned of them.
     if (needsWarning(set.why) && set.atMs >= unwarnedSinceMs) {
       for (const path of shownPaths(files)) report.held.add(path);
       continue;
@@ -108,7 +111,10 @@ export async function undoOrApply(
 
 const unitName = ({ path, unit }: ShelfFile): string => unit?.name ?? path;
 
-/** The files of a set to apply or undo. Losers of conflicts count only if they are named, and a unit counts whole. */
+/**
+ * The files of a set to apply or undo. Losers of conflicts count only if they are named, and a unit
+ * counts whole.
+ */
 function dueFiles({ paths, isUndo }: TakeContext, { why, files }: ShelfSet): ShelfFile[] {
   const due = files.filter(({ isApplied }) => isApplied === isUndo);
   if (paths === null) return why === 'conflict' && !isUndo ? [] : due;
@@ -153,7 +159,10 @@ function reportRest(taking: TakeContext, isAnyDue: boolean): void {
   else report.notify(`the changes of ${job} are here already`);
 }
 
-/** Applies or undoes these files of a set, and its git changes unless paths were named. Conflicting files stay. */
+/**
+ * Applies or undoes these files of a set, and its git changes unless paths were named. Conflicting
+ * files stay.
+ */
 async function takeSet(
   taking: TakeContext,
   id: string,
@@ -185,7 +194,10 @@ async function takeSet(
   }
 }
 
-/** Builds the three states: `here` from the disk, even for paths that scans leave out, the others from the set. */
+/**
+ * Builds the three states: `here` from the disk, even for paths that scans leave out, the others
+ * from the set.
+ */
 async function statesOf(
   { store, isUndo }: TakeContext,
   files: readonly ShelfFile[],
@@ -197,7 +209,8 @@ async function statesOf(
     .flatMap((path) => DATABASE_SUFFIXES.map((ending) => path + ending))
     .filter((path) => listed.has(path));
   const asked = [...new Set([...paths, ...paths.flatMap(foldersAbove), ...journals])];
-  // A disk that ignores case finds what the job has respelled by both names. Only the name that the scan lists counts.
+  // A disk that ignores case finds what the job has respelled by both names. Only the name that the
+  // scan lists counts.
   const spellings = new Set(
     scan.foldsNames ? asked.filter((path) => listed.has(path)).map(foldedPath) : [],
   );
@@ -215,8 +228,9 @@ async function statesOf(
     const put = (half: Map<string, Entry>, entry: MaybeEntry): void => {
       if (entry === undefined) half.delete(path);
       else if (entry.kind !== 'file') half.set(path, entry);
-      // Times and hard links (`twin`) on the shelf are outdated, so only contents and permission bits count. A file
-      // that the job changed in place (`isRewritten`) is written in place here, too.
+      // Times and hard links (`twin`) on the shelf are outdated, so only contents and permission
+      // bits count. A file that the job changed in place (`isRewritten`) is written in place here,
+      // too.
       else if (mine && hasSameContent(mine, entry)) half.set(path, { ...mine, mode: entry.mode });
       else half.set(path, { ...entry, twin: undefined, isRewritten });
     };
@@ -309,7 +323,10 @@ async function takeFiles(
   for (const path of [...busy, ...unkept]) if (byPath.has(path)) report.conflicts.add(path);
 }
 
-/** Copies a content from the shelf to the new file `to`. The shelf may have only its difference to `path`. */
+/**
+ * Copies a content from the shelf to the new file `to`. The shelf may have only its difference to
+ * `path`.
+ */
 async function copyKept(
   store: ProjectStore,
   path: string,
@@ -327,7 +344,10 @@ async function copyKept(
   });
 }
 
-/** The version here wins every conflict. A path is `stuck` if the wanted change can't be made, even by a merge. */
+/**
+ * The version here wins every conflict. A path is `stuck` if the wanted change can't be made, even
+ * by a merge.
+ */
 async function reconcileAndMerge(
   { store, isUndo }: TakeContext,
   states: States,
@@ -341,7 +361,8 @@ async function reconcileAndMerge(
     merged: new Map<string, FileEntry>(),
   };
   for (const { path, entry } of reconcile(states, rules).losers) {
-    // An interrupted `undo` or `apply` may have changed a file that `isInDoubt`, so it has no base for a merge.
+    // An interrupted `undo` or `apply` may have changed a file that `isInDoubt`, so it has no base
+    // for a merge.
     const there =
       units.has(path) || files.get(path)?.isInDoubt
         ? null
@@ -368,7 +389,10 @@ async function reconcileAndMerge(
   };
 }
 
-/** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
+/**
+ * The set's record of a file after `apply` or `undo`, with the versions that really were here
+ * before and after.
+ */
 function newRecord(
   isUndo: boolean,
   path: string,
@@ -385,8 +409,9 @@ function newRecord(
 }
 
 /**
- * Sets the plan's times. A build folder becomes older than all sources. Sources become newer than all products, and get
- * a later second than the versions that they replace, so that caches such as `__pycache__` see the change.
+ * Sets the plan's times. A build folder becomes older than all sources. Sources become newer than
+ * all products, and get a later second than the versions that they replace, so that caches such as
+ * `__pycache__` see the change.
  */
 function withNewTimes(
   states: States,

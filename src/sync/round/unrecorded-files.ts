@@ -1,5 +1,6 @@
-// `undo` and `apply` place the files that a set on the shelf records. A folder that the job renamed holds others, too,
-// such as `.env`, which never travelled. This file moves those after the recorded ones, or names them if they stay.
+// `undo` and `apply` place the files that a set on the shelf records. A folder that the job renamed
+// holds others, too, such as `.env`, which never travelled. This file moves those after the
+// recorded ones, or names them if they stay.
 import {
   composed,
   isRespelling,
@@ -29,7 +30,9 @@ interface Taking extends Pick<UndoRequest, 'scan' | 'paths'> {
 
 interface TakenSet {
   readonly set: ShelfSet;
-  /** The files of the set that were to be undone or applied, and those of them that could not be. */
+  /**
+   * The files of the set that were to be undone or applied, and those of them that could not be.
+   */
   readonly taken: readonly ShelfFile[];
   readonly left: readonly ShelfFile[];
 }
@@ -99,7 +102,10 @@ export async function moveUnrecordedFiles(
   );
 }
 
-/** Folders count even if an earlier try has taken them, since a file that conflicted then may have kept them in being. */
+/**
+ * Folders count even if an earlier try has taken them, since a file that conflicted then may have
+ * kept them in being.
+ */
 function halvesOf({ isUndo, paths }: Taking, { set, taken }: TakenSet): Halves {
   const folders = set.files.filter(
     ({ before, after }) => paths === null && (before ?? after)?.kind === 'folder',
@@ -113,7 +119,10 @@ function halvesOf({ isUndo, paths }: Taking, { set, taken }: TakenSet): Halves {
   return isUndo ? { old: after, wanted: before } : { old: before, wanted: after };
 }
 
-/** The renames that the round noted in the set. A held set has none, nor has one of an earlier release: its files tell. */
+/**
+ * The renames that the round noted in the set. A held set has none, nor has one of an earlier
+ * release: its files tell.
+ */
 function renamesOf({ isUndo }: Taking, set: ShelfSet, { old, wanted }: Halves): Rename[] {
   const noted = composed(set.renames ?? []);
   if (noted.length > 0)
@@ -128,7 +137,8 @@ function renamesOf({ isUndo }: Taking, set: ShelfSet, { old, wanted }: Halves): 
 }
 
 /**
- * Gives folders their new spelling on a disk that ignores case. One that held unrecorded files still has the old one.
+ * Gives folders their new spelling on a disk that ignores case. One that held unrecorded files
+ * still has the old one.
  * @returns those that keep it, since they are `blocked`
  */
 function respell(

@@ -1,5 +1,6 @@
-// Words the notices about files that a job left on its node: why they stayed, and a command that fetches them. Each
-// begins with "NAMES stays on NODE" or "NAMES stay on NODE", by which clients know that they need not add advice.
+// Words the notices about files that a job left on its node: why they stayed, and a command that
+// fetches them. Each begins with "NAMES stays on NODE" or "NAMES stay on NODE", by which clients
+// know that they need not add advice.
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { literalGlob, pathWord, textOfBytes, unreachable } from '../../util/index.ts';
@@ -9,7 +10,10 @@ import { namesOfPaths, pluralize, quoted } from './report.ts';
 
 const BUILDS_NAMED_MAX = 3;
 
-/** One notice for each reason. Where the reason is the user's own rule and `--out` helps, clients say that instead. */
+/**
+ * One notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
+ * say that instead.
+ */
 export function leftNotices(request: RoundRequest, left: readonly LeftFiles[]): string[] {
   return [...new Set(left.map(({ why }) => why))].flatMap((why) => {
     const paths = left.filter((one) => one.why === why).map(({ path }) => path);

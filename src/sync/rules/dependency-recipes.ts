@@ -3,42 +3,72 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-/** How an executor installs a package manager's folders when they are not sent. Paths are bytes as in TreePath. */
+/**
+ * How an executor installs a package manager's folders when they are not sent. Paths are bytes as
+ * in TreePath.
+ */
 export interface DependencyRecipe {
   /** The package manager. The executor needs it, and installs again when its version changes. */
   readonly tool: string;
   /** The program that the tool runs on, whose version matters too; null if there is none. */
   readonly runtime: string | null;
-  /** The folders (with `makesFiles`, the files) that the tool makes, by the last parts of their paths. */
+  /**
+   * The folders (with `makesFiles`, the files) that the tool makes, by the last parts of their
+   * paths.
+   */
   readonly makes: readonly string[];
-  /** The folder's name is a common one, so it counts as dependencies only if a lockfile lies beside it. */
+  /**
+   * The folder's name is a common one, so it counts as dependencies only if a lockfile lies beside
+   * it.
+   */
   readonly onlyBesideLock?: true;
-  /** People use the folder's name for their own files, too. It is deleted only if one of `inputs` lies beside it. */
+  /**
+   * People use the folder's name for their own files, too. It is deleted only if one of `inputs`
+   * lies beside it.
+   */
   readonly hasEverydayName?: true;
   readonly makesFiles?: true;
   /** Lockfiles. One of them beside the folder shows that this recipe makes it. */
   readonly locks: readonly string[];
   /** Files beside the lockfile whose content decides what is installed. */
   readonly inputs: readonly (string | RegExp)[];
-  /** The shell line that makes the folder, or null. `beside`: the files that are sent from the lockfile's folder. */
+  /**
+   * The shell line that makes the folder, or null. `beside`: the files that are sent from the
+   * lockfile's folder.
+   */
   readonly run: string | ((name: string, beside: readonly string[]) => string) | null;
-  /** What happens to a copy of the folder at another path: it works, needs a new install, or must be removed first. */
+  /**
+   * What happens to a copy of the folder at another path: it works, needs a new install, or must be
+   * removed first.
+   */
   readonly copy: 'works' | 'is made again' | 'is removed';
   /** Subcommands with which users install everything; '' is the tool without a subcommand. */
   readonly installs?: readonly string[];
   /** One install serves all packages below the lockfile. */
   readonly isForAllBelow?: true;
-  /** Tells apart recipes with the same lockfile by other files beside it, if neither `mark` nor `header` does. */
+  /**
+   * Tells apart recipes with the same lockfile by other files beside it, if neither `mark` nor
+   * `header` does.
+   */
   readonly isMeant?: (has: (file: string) => boolean) => boolean;
   /** A file that the tool leaves in what it made, relative to the lockfile's folder. */
   readonly mark?: string;
   /** Text in the first lines of the lockfile, to tell apart recipes that share its name. */
   readonly header?: string;
-  /** A file that lists what was installed, if more than `inputs` decides that. A new list means a new install. */
+  /**
+   * A file that lists what was installed, if more than `inputs` decides that. A new list means a
+   * new install.
+   */
   readonly list?: string;
-  /** The folder may be build output, so a job is not refused if no lockfile says how to make the folder. */
+  /**
+   * The folder may be build output, so a job is not refused if no lockfile says how to make the
+   * folder.
+   */
   readonly isProduct?: true;
-  /** What a project without git ignores, as a .gitignore pattern. With a leading slash, only beside a lockfile. */
+  /**
+   * What a project without git ignores, as a .gitignore pattern. With a leading slash, only beside
+   * a lockfile.
+   */
   readonly leftOut?: string;
 }
 
@@ -60,7 +90,10 @@ const YARN_2 = {
   inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'],
   run: 'yarn install --immutable',
 };
-/** The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a new install. */
+/**
+ * The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a
+ * new install.
+ */
 const GO = {
   tool: 'go',
   runtime: null,
@@ -173,7 +206,8 @@ export const RECIPES: readonly DependencyRecipe[] = [
     makes: ['.venv', 'venv'],
     locks: ['requirements.txt'],
     inputs: [PIP_FILES, 'setup.py', 'setup.cfg', ...PYTHON_PINS],
-    // Without --clear, an environment copied from another folder would still run the programs there.
+    // Without --clear, an environment copied from another folder would still run the programs
+    // there.
     run: (name, beside) => {
       const lists = beside
         .filter((file) => PIP_LISTS.test(file))
@@ -265,7 +299,10 @@ export function isDependencyFile(path: string): boolean {
   return INPUTS.has(name) || INPUT_PATTERNS.some((pattern) => pattern.test(name));
 }
 
-/** Whether an ignored folder holds dependencies or a build, by its name alone (see also `identifyingLockfiles`). */
+/**
+ * Whether an ignored folder holds dependencies or a build, by its name alone (see also
+ * `identifyingLockfiles`).
+ */
 export function isDependencyFolder(path: string): boolean {
   // A quick test first, because this is asked for very many paths.
   return (
@@ -274,14 +311,18 @@ export function isDependencyFolder(path: string): boolean {
   );
 }
 
-/** Whether a folder is the product of the project's own build, as Cargo's `target` is. No lockfile makes it again. */
+/**
+ * Whether a folder is the product of the project's own build, as Cargo's `target` is. No lockfile
+ * makes it again.
+ */
 export function isBuildFolder(path: string): boolean {
   const makers = recipesFor(path);
   return makers.length > 0 && makers.every(({ run, isProduct }) => run === null && isProduct);
 }
 
 /**
- * Whether nothing but an everyday name, such as `vendor`, suggests that a tool has made this folder.
+ * Whether nothing but an everyday name, such as `vendor`, suggests that a tool has made this
+ * folder.
  * @param has says whether the project has a file
  */
 export function isOnlyNamedLikeDependencies(path: string, has: (file: string) => boolean): boolean {
@@ -314,30 +355,43 @@ export function matchedSuffix({ makes }: DependencyRecipe, path: string): string
   return makes.find((part) => path === part || path.endsWith(`/${part}`));
 }
 
-/** Finds the recipe of an install step. For a command from the project's settings, the tool that it runs decides. */
+/**
+ * Finds the recipe of an install step. For a command from the project's settings, the tool that it
+ * runs decides.
+ */
 export function recipeOf({
   tool,
   makes,
 }: Pick<PrepareStep, 'tool' | 'makes'>): DependencyRecipe | undefined {
   const own = RECIPES.filter((recipe) => recipe.tool === tool);
-  // Recipes whose result works at one path only come later in the table, and one of them decides for the whole step.
+  // Recipes whose result works at one path only come later in the table, and one of them decides
+  // for the whole step.
   return (
     own.findLast((recipe) => makes.some((path) => matchedSuffix(recipe, path) !== undefined)) ??
     own[0]
   );
 }
 
-/** Folders of other tools that a project without git leaves out, besides caches. `dist` and `build` are sent. */
+/**
+ * Folders of other tools that a project without git leaves out, besides caches. `dist` and `build`
+ * are sent.
+ */
 const OTHERS_LEFT_OUT = ['.terraform/', '.svn/', '.hg/'];
 const LEFT_OUT_ANYWHERE = new Set(
   RECIPES.flatMap(({ leftOut }) => (leftOut?.startsWith('/') === false ? leftOut : [])),
 );
 
-/** What a project without git ignores, and what it excludes. `!NAME/` in a `.meshworkignore` overrides both. */
+/**
+ * What a project without git ignores, and what it excludes. `!NAME/` in a `.meshworkignore`
+ * overrides both.
+ */
 export const PLAIN_IGNORED = [...LEFT_OUT_ANYWHERE, ...OTHER_CACHE_PATTERNS, ''].join('\n');
 export const PLAIN_EXCLUDES = [...SELF_CHECKING_PATTERNS, ...OTHERS_LEFT_OUT, ''].join('\n');
 
-/** The pattern of files that are not sent if they lie beside a lockfile of this name. For projects without git. */
+/**
+ * The pattern of files that are not sent if they lie beside a lockfile of this name. For projects
+ * without git.
+ */
 export function excludesBeside(name: string): string | undefined {
   const recipe = RECIPES.find(
     ({ leftOut, locks }) => leftOut?.startsWith('/') === true && locks.includes(name),
@@ -345,5 +399,8 @@ export function excludesBeside(name: string): string | undefined {
   return recipe && `${recipe.leftOut}\n`;
 }
 
-/** Files that mark their folder as made by a tool: a virtual environment, a cache (bford.info/cachedir). */
+/**
+ * Files that mark their folder as made by a tool: a virtual environment, a cache
+ * (bford.info/cachedir).
+ */
 export const MADE_FOLDER_MARKS: readonly string[] = ['pyvenv.cfg', 'CACHEDIR.TAG'];

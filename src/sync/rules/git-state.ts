@@ -3,15 +3,17 @@ import { allowedValues, isDiskSetting } from '../../protocol/sync/git-config.ts'
 import { foldersAbove } from './round/path-states.ts';
 
 /**
- * The pure rules for syncing git. A `GitState` is all of a repository but its objects, as a map of byte strings:
+ * The pure rules for syncing git. A `GitState` is all of a repository but its objects, as a map of
+ * byte strings:
  * - `HEAD` and `refs/…`: an object, or `ref: refs/…`
- * - `index:PATH`: `MODE OBJECT STAGE FLAGS` for each stage, joined by commas. The flags are `a` (assume-unchanged),
- *   `s` (skip-worktree) and `i` (intent-to-add)
+ * - `index:PATH`: `MODE OBJECT STAGE FLAGS` for each stage, joined by commas. The flags are `a`
+ *   (assume-unchanged), `s` (skip-worktree) and `i` (intent-to-add)
  * - `stash`: the lines of its log without their first word, oldest first
  * - `file:NAME`: the content of one of GIT_FILES
  * - `config:KEY`: the values of a setting that may travel, joined by NULs
  * - `excludes`: the patterns that the user ignores in all repositories
- * - `hook:PATH` and `refused:KEY`: nothing. They name a hook or a setting in a node's tree that never comes home
+ * - `hook:PATH` and `refused:KEY`: nothing. They name a hook or a setting in a node's tree that
+ *   never comes home
  */
 export type GitState = ReadonlyMap<string, string>;
 export type GitDelta = readonly (readonly [key: string, value: string | null])[];
@@ -31,7 +33,10 @@ export const NO_STATE: GitState = new Map();
 const OTHER_HEADS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD'];
 const MERGE_FILES = [...OTHER_HEADS, 'MERGE_MSG', 'MERGE_MODE', 'MERGE_AUTOSTASH', 'SQUASH_MSG'];
 export const WORK_TREE_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
-/** All work trees of a repository share these files, while each has its own copy of `WORK_TREE_FILES`. */
+/**
+ * All work trees of a repository share these files, while each has its own copy of
+ * `WORK_TREE_FILES`.
+ */
 export const SHARED_FILES = ['shallow', 'info/exclude', 'info/attributes'];
 const GIT_FILES: ReadonlySet<string> = new Set(
   [...WORK_TREE_FILES, ...SHARED_FILES].map((name) => FILE + name),
@@ -45,7 +50,10 @@ const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
 // oxlint-disable-next-line no-control-regex -- that is what must not be there
 const INVALID_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
-/** Settings that never come home: they describe the repository's format or disk, or allow missing objects. */
+/**
+ * Settings that never come home: they describe the repository's format or disk, or allow missing
+ * objects.
+ */
 const LOCAL_SETTING =
   /^config:(?:core\.(?:filemode|symlinks|bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
 
@@ -83,8 +91,9 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 }
 
 /**
- * Whether a delta that was made for the state `read` no longer fits the state `now`. Other work trees change stashes,
- * refs and settings at any time. Of these, only what the delta changes counts, and the branch that is checked out.
+ * Whether a delta that was made for the state `read` no longer fits the state `now`. Other work
+ * trees change stashes, refs and settings at any time. Of these, only what the delta changes
+ * counts, and the branch that is checked out.
  */
 export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): boolean {
   const changed = deltaOf(read, now);
@@ -100,8 +109,8 @@ export function outdatesDelta(read: GitState, now: GitState, delta: GitDelta): b
 }
 
 /**
- * The state that a delta alone has led to, given the state that was read afterwards. That one also has what others did
- * meanwhile, which `undo` must not take back.
+ * The state that a delta alone has led to, given the state that was read afterwards. That one also
+ * has what others did meanwhile, which `undo` must not take back.
  */
 export function withAppliedDelta(
   before: GitState,
@@ -115,13 +124,17 @@ export function withAppliedDelta(
   );
 }
 
-/** Whether a key is only sent from the origin to the tree. A job's change to such a key stays in the tree. */
+/**
+ * Whether a key is only sent from the origin to the tree. A job's change to such a key stays in the
+ * tree.
+ */
 export const onlyGoesThere = (key: string): boolean =>
   isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || LOCAL_SETTING.test(key);
 
 /**
- * Tells whether a setting from a node would change where git here pushes to or fetches from. A new repository and a new
- * submodule may bring their addresses, and a branch may begin or cease to follow one of the user's remotes.
+ * Tells whether a setting from a node would change where git here pushes to or fetches from. A new
+ * repository and a new submodule may bring their addresses, and a branch may begin or cease to
+ * follow one of the user's remotes.
  */
 export function changesRemote(here: GitState, key: string, value: string | null): boolean {
   const mine = here.get(key) ?? null;
@@ -140,7 +153,10 @@ export function changesRemote(here: GitState, key: string, value: string | null)
 const STAGE = /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/;
 const STASH_LINE = /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/;
 
-/** Tells whether a node may give a key this value, in a repository whose objects have names of so many digits. */
+/**
+ * Tells whether a node may give a key this value, in a repository whose objects have names of so
+ * many digits.
+ */
 export function isAcceptable(key: string, value: string | null, digits: number): boolean {
   if (/[^\0-\xff]/.test(key + value) || (value?.length ?? 0) > GIT_FILE_BYTES_MAX) return false;
   const isObject = (word: string): boolean =>
@@ -256,7 +272,10 @@ export const checkoutOf = (state: GitState): GitState =>
 export const isOfHistory = (key: string): boolean =>
   key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
-/** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */
+/**
+ * Whether the endpoints work on different branches, so that the node's files don't belong in the
+ * folder here.
+ */
 export function areOnOtherBranches(
   { agreed, here, there }: GitStates,
   sourcesChangedThere: boolean,
@@ -270,19 +289,28 @@ export function areOnOtherBranches(
   );
 }
 
-/** Returns the delta that takes back what the node had staged beyond its last commit, and its merge under way. */
+/**
+ * Returns the delta that takes back what the node had staged beyond its last commit, and its merge
+ * under way.
+ */
 export function withoutUncommitted({ agreed, there }: GitStates, lastCommit: GitState): GitDelta {
   return deltaOf(agreed, there).flatMap(([key]) =>
     isIndex(key) || isOfMerge(key) ? [[key, lastCommit.get(key) ?? null] as const] : [],
   );
 }
 
-/** Refs of the node that can't keep their names here. `storeDisplaced` stores them under other names. */
+/**
+ * Refs of the node that can't keep their names here. `storeDisplaced` stores them under other
+ * names.
+ */
 type Displaced = [ref: string, value: string][];
 
 interface GitInputs extends GitStates {
   readonly nodeName: string;
-  /** The endpoints are on different branches, so HEAD, the index and a merge under way stay as they are here. */
+  /**
+   * The endpoints are on different branches, so HEAD, the index and a merge under way stay as they
+   * are here.
+   */
   readonly isOnOtherBranch: boolean;
   /** These branches must not move, since a work tree here has them checked out. */
   readonly taken: ReadonlySet<string>;
@@ -293,7 +321,10 @@ interface GitInputs extends GitStates {
   notify(notice: string): void;
 }
 
-/** Merges the node's changes of git's state with those here. Returns the delta to apply to the repository here. */
+/**
+ * Merges the node's changes of git's state with those here. Returns the delta to apply to the
+ * repository here.
+ */
 export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
   const { agreed, here, there, isOnOtherBranch } = given;
   const decided = new Map<string, string | null>();
@@ -316,7 +347,8 @@ export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
   }
   storeDisplaced(given, decided, aside);
   if (agreed.size > 0) return [...decided];
-  // Without an agreed state it is unknown who staged what, so the index follows the endpoint whose HEAD wins.
+  // Without an agreed state it is unknown who staged what, so the index follows the endpoint whose
+  // HEAD wins.
   const commit = commitOf(withDelta(here, [...decided]));
   const followsThere = isEmpty(here) || (commit !== commitOf(here) && commit === commitOf(there));
   return [
@@ -325,7 +357,10 @@ export async function reconcileGit(given: GitInputs): Promise<GitDelta> {
   ];
 }
 
-/** Returns the value that a key gets here. A ref of the node that can't have its own name here is added to `aside`. */
+/**
+ * Returns the value that a key gets here. A ref of the node that can't have its own name here is
+ * added to `aside`.
+ */
 async function decide(
   given: GitInputs,
   key: string,
@@ -355,7 +390,10 @@ async function decide(
   return joined ?? mine;
 }
 
-/** Merges the stash lists. A stash that either side dropped is removed. New ones are kept, the node's on top. */
+/**
+ * Merges the stash lists. A stash that either side dropped is removed. New ones are kept, the
+ * node's on top.
+ */
 export function mergedStashes(
   agreed: string | null,
   here: string | null,
@@ -381,7 +419,10 @@ export const withoutStashes = (state: GitState, others: string | null): string |
 export const stashIdsOf = (list: string | null | undefined): string[] =>
   linesOf(list).map(firstWord);
 
-/** Returns a test for paths that can't exist beside these, because one would be a folder of the other. */
+/**
+ * Returns a test for paths that can't exist beside these, because one would be a folder of the
+ * other.
+ */
 export function clashesWith(paths: readonly string[]): (path: string) => boolean {
   const files = new Set(paths);
   const folders = new Set(paths.flatMap(foldersAbove));

@@ -13,7 +13,9 @@ interface Folder extends Weighed {
   readonly below: Map<string, Folder>;
 }
 
-/** Finds the folders that make a project large, the largest first. No file counts in two of them. */
+/**
+ * Finds the folders that make a project large, the largest first. No file counts in two of them.
+ */
 export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   const root: Folder = { path: '', weight: 0, below: new Map() };
   for (const file of files) addFile(root, file);
@@ -24,7 +26,8 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
     const weight: number = parts.reduce((rest, part) => rest - part.weight, largest.weight);
     const own = weight > 0 ? [{ path: largest.path, weight, below: new Map() }] : [];
     const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...parts, ...own];
-    // Stop splitting when the list gets long: one folder's name says more than its many small subfolders.
+    // Stop splitting when the list gets long: one folder's name says more than its many small
+    // subfolders.
     if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
     shown = next.toSorted(
       (one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1),
@@ -61,7 +64,10 @@ const LIMITS = {
   project_bytes_max: { ofAll: mib, ofMax: mib, ofFolder: formatSize },
 };
 
-/** The message for a project that is beyond a limit. @param files weighed in the unit of that limit */
+/**
+ * The message for a project that is beyond a limit.
+ * @param files weighed in the unit of that limit
+ */
 export function whyTooLarge(
   files: readonly Weighed[],
   limit: keyof typeof LIMITS,

@@ -16,15 +16,24 @@ const SIGNATURES: readonly string[] = [
   'BC\xc0\xde',
   '\xde\xc0\x17\x0b',
 ];
-/** Precompiled headers of GCC (with language and version) and of Clang (binary from the fifth byte on). */
+/**
+ * Precompiled headers of GCC (with language and version) and of Clang (binary from the fifth byte
+ * on).
+ */
 const PRECOMPILED = /^(?:gpch[CoO+]\d{3}|CPCH[^\t\n\r -~])/;
 const FAT_MACH_O = /^\xca\xfe\xba[\xbe\xbf]\0\0\0/;
-/** A Java class begins like a fat Mach-O file, but has its version, from 45 up, in place of the number of platforms. */
+/**
+ * A Java class begins like a fat Mach-O file, but has its version, from 45 up, in place of the
+ * number of platforms.
+ */
 const JAVA_VERSION_MIN = 45;
 /** Where a DOS header says at which byte the PE header begins. */
 const PE_POINTER_AT = 0x3c;
 
-/** WebAssembly and Java classes run anywhere, so they don't count. @param head the first bytes, one character each */
+/**
+ * WebAssembly and Java classes run anywhere, so they don't count.
+ * @param head the first bytes, one character each
+ */
 export function isMachineCode(head: string): boolean {
   if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head))
     return true;
@@ -36,7 +45,10 @@ export function isMachineCode(head: string): boolean {
 const BUILD_STATE =
   /(?:^|\/)(?:CMakeCache\.txt|\.ninja_(?:log|deps)|config\.(?:status|cache)|\.rustc_info\.json|meson-private\/coredata\.dat|\.sconsign\.dblite|c4che\/_cache\.py|XCBuildData\/build\.db|project\.assets\.json)$/;
 
-/** The first lines of makefiles and scripts that CMake and configure generate. These may lie among the sources. */
+/**
+ * The first lines of makefiles and scripts that CMake and configure generate. These may lie among
+ * the sources.
+ */
 const GENERATED =
   /^(?:# CMAKE generated file|# CMake generated Testfile|# Install script for directory: |(?:#.*\n){0,3}#.* Generated from \S+ by configure\.)/;
 
@@ -50,6 +62,9 @@ export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 const COMPILED_SOURCE =
   /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
 
-/** Whether a file of this name is written in a language that is compiled to machine code, or describes such a build. */
+/**
+ * Whether a file of this name is written in a language that is compiled to machine code, or
+ * describes such a build.
+ */
 export const isCompiledSource = (path: string): boolean =>
   COMPILED_SOURCE.test(path) || path.endsWith('CMakeLists.txt');

@@ -1,9 +1,12 @@
-// Rules for products (ignored files) that a job left on its node, so that only that node has their newest version.
+// Rules for products (ignored files) that a job left on its node, so that only that node has their
+// newest version.
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { isCacheName } from './tool-caches.ts';
 
-/** Temporary files, and files that tools write for themselves. The next command needs none of them. */
+/**
+ * Temporary files, and files that tools write for themselves. The next command needs none of them.
+ */
 const SCRATCH_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
 const SCRATCH_FOLDERS: ReadonlySet<string> = new Set([
   'log',
@@ -15,7 +18,10 @@ const SCRATCH_FOLDERS: ReadonlySet<string> = new Set([
   '.vscode',
 ]);
 
-/** Whether a product that stayed on a node ties the project's next jobs to that node. Logs and caches don't. */
+/**
+ * Whether a product that stayed on a node ties the project's next jobs to that node. Logs and
+ * caches don't.
+ */
 export function pinsProject({ path, files }: LeftThere): boolean {
   const name = nameOf(path);
   if (SCRATCH_FOLDERS.has(name.toLowerCase()) || isCacheName(name)) return false;

@@ -1,5 +1,8 @@
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
-/** An executor shows a tree at its project's own path (the origin's), but never on top of these system folders. */
+/**
+ * An executor shows a tree at its project's own path (the origin's), but never on top of these
+ * system folders.
+ */
 const SYSTEM = /^\/(?:bin|boot|dev|etc|lib(?:32|64|x32)?|proc|run|sbin|sys|usr)(?:\/|$)/;
 /** Folders that hold the folders of users and services. None of them is a project. */
 const SHARED = new Set([
@@ -17,7 +20,10 @@ const SHARED = new Set([
 ]);
 const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|tmp\/?$)/;
 
-/** Returns why this node can't show a project at `path`, or null if it can. The `kept` folders must stay visible. */
+/**
+ * Returns why this node can't show a project at `path`, or null if it can. The `kept` folders must
+ * stay visible.
+ */
 export function whyNotShown(path: string, kept: readonly string[]): string | null {
   const hasDots = path.split('/').some((part) => part === '.' || part === '..');
   if (!path.startsWith('/') || path.includes('\0') || hasDots) return 'its path is not absolute';
@@ -28,9 +34,10 @@ export function whyNotShown(path: string, kept: readonly string[]): string | nul
 }
 
 /**
- * Lists the paths at which a project is shown: its own and, if the user came there through a symbolic link, that one.
- * `folder` is the command's directory below the root, and `typed` its path in the submitter's shell. `parts` are the
- * folders of the project that are shown, the command's one first; '' is the root.
+ * Lists the paths at which a project is shown: its own and, if the user came there through a
+ * symbolic link, that one. `folder` is the command's directory below the root, and `typed` its path
+ * in the submitter's shell. `parts` are the folders of the project that are shown, the command's
+ * one first; '' is the root.
  */
 export function shownFolders(
   root: string,
@@ -52,16 +59,25 @@ export function shownFolders(
 /** Folders where programs and libraries have the same place on every machine. */
 const PROGRAMS = /^\/(?:bin|lib\w*|opt|sbin|usr)\//;
 
-/** Whether a symbolic link's absolute target (bytes) works on other nodes: it is in PROGRAMS, or in the project. */
+/**
+ * Whether a symbolic link's absolute target (bytes) works on other nodes: it is in PROGRAMS, or in
+ * the project.
+ */
 export const isPortableTarget = (target: string, root: string): boolean =>
   !target.split('/').includes('..') &&
   (PROGRAMS.test(target) || target === root || target.startsWith(`${root}/`));
 
-/** The characters that may surround a path in a text. An option's letter may precede it, as in `-I/home/ann/app`. */
+/**
+ * The characters that may surround a path in a text. An option's letter may precede it, as in
+ * `-I/home/ann/app`.
+ */
 const BEFORE = String.raw`(^|[^\w./-]|(?<![\w./-])-[A-Za-z])`;
 const AFTER = String.raw`(?=$|/|[^\w.-])`;
 
-/** Replaces the origin's path `root` in a text by the tree's path, for executors that can't provide a view. */
+/**
+ * Replaces the origin's path `root` in a text by the tree's path, for executors that can't provide
+ * a view.
+ */
 export function replaceRoot(text: string, root: string, tree: string): string {
   if (!text.includes(root)) return text;
   const named = new RegExp(
@@ -75,16 +91,23 @@ export function replaceRoot(text: string, root: string, tree: string): string {
 export const belowHome = (path: string, home: string): string | null =>
   path.startsWith(`${home}/`) ? path.slice(home.length) : null;
 
-/** Finds `~`, `$HOME`, and what decides whether a shell expands them: quotes, escapes, comments, `<<` and `HOME=`. */
+/**
+ * Finds `~`, `$HOME`, and what decides whether a shell expands them: quotes, escapes, comments,
+ * `<<` and `HOME=`.
+ */
 const LINE_PARTS =
   /"\$(?:HOME|\{HOME\})"|\$(?:HOME\b|\{HOME\})|(?<=^|[\s;&|(<>])[~#]|\\.|<<|\bHOME=|\$[(']|['"`]/gs;
-/** What may follow a whole name. Any other character would continue the name, as in `~/app+old` or `~/app$n`. */
+/**
+ * What may follow a whole name. Any other character would continue the name, as in `~/app+old` or
+ * `~/app$n`.
+ */
 const ENDS_NAME = /^(?:$|[\s/:;&|)<>"'`])/;
 const NEEDS_NO_QUOTES = /^[\w./@+-]+$/;
 
 /**
- * Expands `~` and `$HOME` as the submitter's shell would, where they lead to one of these paths. The command then finds
- * the project without a view, and its builds record the project's own path. Doubtful cases are left unchanged.
+ * Expands `~` and `$HOME` as the submitter's shell would, where they lead to one of these paths.
+ * The command then finds the project without a view, and its builds record the project's own path.
+ * Doubtful cases are left unchanged.
  */
 export function withHomeExpanded(line: string, home: string, paths: readonly string[]): string {
   const rests = NEEDS_NO_QUOTES.test(home)
@@ -117,7 +140,10 @@ export function withHomeExpanded(line: string, home: string, paths: readonly str
 /** Files in which CMake, autotools and Meson write the project's path. */
 const BUILD_TREE = /(?:^|\/)(?:CMakeCache\.txt|config\.status|meson-private\/coredata\.dat)$/;
 
-/** Whether a file, or a link with that target, works only where the project is seen at `root`. All are bytes. */
+/**
+ * Whether a file, or a link with that target, works only where the project is seen at `root`. All
+ * are bytes.
+ */
 export const needsOwnPath = (path: string, target: string | null, root: string): boolean =>
   BUILD_TREE.test(path) || (target !== null && `${target}/`.startsWith(`${root}/`));
 

@@ -1,8 +1,9 @@
-// Compares the packages that an executor has installed (there) with those at the origin (here). It describes the
-// differences to the user, and builds the command that removes those that it can. A package's `kind` is `generated` for
-// files that are no package, and `link` for a linked folder, whose `version` is its target. `script` says what that
-// machine does with its install script, if it has one. `hash` leaves out machine code (`is_native`), and is '' if the
-// files are not compared.
+// Compares the packages that an executor has installed (there) with those at the origin (here). It
+// describes the differences to the user, and builds the command that removes those that it can. A
+// package's `kind` is `generated` for files that are no package, and `link` for a linked folder,
+// whose `version` is its target. `script` says what that machine does with its install script, if
+// it has one. `hash` leaves out machine code (`is_native`), and is '' if the files are not
+// compared.
 import { namesOf, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 
@@ -19,7 +20,10 @@ export interface Difference {
   readonly there: InstalledPackage | undefined;
 }
 
-/** The lenient comparison. Install scripts write per-machine files, so only their count or machine code matters. */
+/**
+ * The lenient comparison. Install scripts write per-machine files, so only their count or machine
+ * code matters.
+ */
 function isRoughlySame(here: InstalledPackage, there: InstalledPackage): boolean {
   if (here.script === undefined && here.kind !== 'generated') return here.hash === there.hash;
   if (here.is_native || there.is_native) return here.is_native === there.is_native;
@@ -33,7 +37,10 @@ const keyOf = ({ name, version }: InstalledPackage): string => `${name}\0${versi
 const byKey = (packages: Packages): Map<string, InstalledPackage> =>
   new Map(packages.map((one) => [keyOf(one), one]));
 
-/** Compares the packages here and there, except platform-specific ones. Generated and linked ones come first. */
+/**
+ * Compares the packages here and there, except platform-specific ones. Generated and linked ones
+ * come first.
+ */
 export function differencesOf(
   here: Packages,
   there: Packages,
@@ -102,8 +109,9 @@ export function fixUpCommand(
 }
 
 /**
- * The packages whose install script has run here and not there. No package manager records that, so it is inferred from
- * the files that a script left. If one script has run here, so have all others that the settings here allow.
+ * The packages whose install script has run here and not there. No package manager records that, so
+ * it is inferred from the files that a script left. If one script has run here, so have all others
+ * that the settings here allow.
  */
 function skippedScripts(here: Packages, there: Packages): string[] {
   const theirs = byKey(there);
@@ -124,8 +132,9 @@ function skippedScripts(here: Packages, there: Packages): string[] {
 }
 
 /**
- * Builds the pip command that installs the origin's versions, which requirements need not pin. A package that they
- * don't name is not fetched: the origin's may be from another index, and a stranger may own its name in the public one.
+ * Builds the pip command that installs the origin's versions, which requirements need not pin. A
+ * package that they don't name is not fetched: the origin's may be from another index, and a
+ * stranger may own its name in the public one.
  */
 function pipCommand(environment: string, differences: readonly Difference[]): string | null {
   const wanted = differences.flatMap(({ name, here, there }) => {

@@ -3,7 +3,10 @@ const INSTALL_SCRIPT = /^(?:pre|post)?(?:install|prepare|prepublish|dependencies
 /** Matches an install script that may run other scripts of the package. */
 const RUNS_SCRIPTS = /\b(?:npm|pnpm|yarn|bun|run-[sp]|node --run)\b/;
 
-/** Drops from a package.json the scripts that no install runs, so that editing them causes none. Bad JSON is kept. */
+/**
+ * Drops from a package.json the scripts that no install runs, so that editing them causes none. Bad
+ * JSON is kept.
+ */
 export function installPartOf(text: string): string {
   try {
     const { scripts, ...rest } = JSON.parse(text) as {

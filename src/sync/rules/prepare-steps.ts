@@ -1,4 +1,5 @@
-// Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a project's dependencies.
+// Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a
+// project's dependencies.
 import { err, namesOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   PREPARE_INPUTS_MAX,
@@ -21,7 +22,10 @@ export interface DependencyFacts {
   readonly folders: readonly string[];
   /** Files that are sent, at least all that `isDependencyFile` accepts. */
   readonly files: readonly string[];
-  /** The recipe that was used here, by the lockfile's folder, as far as `mark` or `header` of a recipe show it. */
+  /**
+   * The recipe that was used here, by the lockfile's folder, as far as `mark` or `header` of a
+   * recipe show it.
+   */
   readonly used: ReadonlyMap<string, DependencyRecipe>;
   /** A hash of `DependencyRecipe.list` for each folder that has one. */
   readonly lists: ReadonlyMap<string, string>;
@@ -29,7 +33,10 @@ export interface DependencyFacts {
 
 /** `[prepare]` of .meshwork.toml, with paths as bytes. */
 export interface PrepareSettings {
-  /** The shell lines that install the dependencies. With null the lockfiles decide; with false nothing is run. */
+  /**
+   * The shell lines that install the dependencies. With null the lockfiles decide; with false
+   * nothing is run.
+   */
   readonly run: readonly string[] | false | null;
   readonly inputs: readonly string[];
   readonly makes: readonly string[];
@@ -42,7 +49,10 @@ export interface PrepareRefusal {
 
 const SHOWN_FOLDERS_MAX = 5;
 
-/** Returns the step from `[prepare] run` if that is set, and otherwise one step per install, outer folders first. */
+/**
+ * Returns the step from `[prepare] run` if that is set, and otherwise one step per install, outer
+ * folders first.
+ */
 export function prepareSteps(
   facts: DependencyFacts,
   settings: PrepareSettings,
@@ -71,7 +81,10 @@ export function prepareSteps(
   return err({ code: 'needs_prepare', message });
 }
 
-/** Leaves out the steps that the command itself begins with, such as `npm ci`. `folder` is its directory. */
+/**
+ * Leaves out the steps that the command itself begins with, such as `npm ci`. `folder` is its
+ * directory.
+ */
 export function withoutTypedInstall(
   steps: readonly PrepareStep[],
   { invocations: [first] }: TypedParts,
@@ -99,7 +112,10 @@ function namesByFolder(files: readonly string[]): Names {
 const isProduct = (folder: string): boolean =>
   recipesFor(folder).some((recipe) => recipe.isProduct);
 
-/** The step that makes a folder, by a lockfile beside it or, for a recipe `isForAllBelow`, above; else null. */
+/**
+ * The step that makes a folder, by a lockfile beside it or, for a recipe `isForAllBelow`, above;
+ * else null.
+ */
 function stepFor(
   folder: string,
   files: Names,
@@ -121,7 +137,10 @@ function stepFor(
   }
 }
 
-/** Picks the recipe that was `used` here, else the first that fits `names`; null if several JavaScript recipes fit. */
+/**
+ * Picks the recipe that was `used` here, else the first that fits `names`; null if several
+ * JavaScript recipes fit.
+ */
 function recipeAmong(
   locked: readonly DependencyRecipe[],
   names: ReadonlySet<string>,
@@ -136,7 +155,10 @@ function recipeAmong(
     : (meant[0] ?? null);
 }
 
-/** The step that makes `folder`; null if the recipe has no command. `names`: the files beside the lockfile, sorted. */
+/**
+ * The step that makes `folder`; null if the recipe has no command. `names`: the files beside the
+ * lockfile, sorted.
+ */
 function stepOf(
   { tool, run, inputs, list = '' }: DependencyRecipe,
   lockFolder: string,
@@ -149,7 +171,8 @@ function stepOf(
   const decisive = inputs.flatMap((input) =>
     names.filter((name) => (typeof input === 'string' ? name === input : input.test(name))),
   );
-  // The list is not sent. Its hash becomes part of an input's name, so executors of any release notice a change.
+  // The list is not sent. Its hash becomes part of an input's name, so executors of any release
+  // notice a change.
   const listed = listHash === undefined ? [] : [`${childPath(folder, list)}#${listHash}`];
   return {
     folder: lockFolder,

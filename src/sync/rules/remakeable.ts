@@ -1,4 +1,5 @@
-// Says which of the paths that a tree's scan leaves out may go with the tree, since a tool makes them again.
+// Says which of the paths that a tree's scan leaves out may go with the tree, since a tool makes
+// them again.
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { isOnlyNamedLikeDependencies } from './dependency-recipes.ts';
 import { isRemade } from './round/left-there.ts';

@@ -3,7 +3,10 @@ import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { isBuildFolder, recipesFor, RECIPES } from './dependency-recipes.ts';
 
-/** Decides which dependencies are sent to a node as installed here. The node installs the rest. Paths are bytes. */
+/**
+ * Decides which dependencies are sent to a node as installed here. The node installs the rest.
+ * Paths are bytes.
+ */
 
 /** A folder of dependencies whose files a scan lists. */
 export interface Installed {
@@ -11,17 +14,26 @@ export interface Installed {
   readonly hasMachineCode: boolean;
   /** It works only where the project is seen at its own path, as a virtual environment does. */
   readonly needsOwnPath: boolean;
-  /** The program outside of the project that a virtual environment runs on, and the name of its real file here. */
+  /**
+   * The program outside of the project that a virtual environment runs on, and the name of its real
+   * file here.
+   */
   readonly interpreter: { readonly path: string; readonly name: string } | null;
 }
 
-/** A node with the origin's platform, which may be sent dependencies. `isOwnPath`: it sees the origin's paths. */
+/**
+ * A node with the origin's platform, which may be sent dependencies. `isOwnPath`: it sees the
+ * origin's paths.
+ */
 export interface Receiver {
   readonly isOwnPath: boolean;
   /** The versions of tools, by their names. */
   readonly toolsHere: Readonly<Record<string, string>>;
   readonly toolsThere: Readonly<Record<string, string>>;
-  /** The names of the real files of interpreters there, by their paths. Null until the node has been asked. */
+  /**
+   * The names of the real files of interpreters there, by their paths. Null until the node has been
+   * asked.
+   */
   readonly programs: Readonly<Record<string, string>> | null;
 }
 
@@ -49,13 +61,18 @@ const NAMES = [...new Set(RECIPES.flatMap(({ makes, makesFiles }) => (makesFiles
 export const hasDependencyName = (top: string): boolean =>
   recipesFor(top).length > 0 && !isBuildFolder(top);
 
-/** Judges by the folder's name. Only a virtual environment's recipe says that a copy at another path `is removed`. */
+/**
+ * Judges by the folder's name. Only a virtual environment's recipe says that a copy at another path
+ * `is removed`.
+ */
 export const isVirtualEnv = (folder: string): boolean =>
   recipesFor(folder).some(({ copy }) => copy === 'is removed');
 
 /**
- * Chooses the dependency folders to send to a node. If one of an install's folders won't work there, none is sent.
- * @param folders all dependencies here, listed or not @param lockfiles as in `DependencyFacts.files`
+ * Chooses the dependency folders to send to a node. If one of an install's folders won't work
+ * there, none is sent.
+ * @param folders all dependencies here, listed or not
+ * @param lockfiles as in `DependencyFacts.files`
  * @param receiver is null for a node that gets none
  */
 export function sendingPlanOf(
@@ -77,7 +94,8 @@ export function sendingPlanOf(
   );
   const staying = all.filter((folder) => remade.has(installKeyOf(folder, locks)));
   const sent = all.filter((folder) => !staying.includes(folder));
-  // A folder that a command makes there has unknown contents, and a new environment would lack its interpreter here.
+  // A folder that a command makes there has unknown contents, and a new environment would lack its
+  // interpreter here.
   const mayTravel = (made: string): boolean =>
     !isBuildFolder(made) &&
     !isVirtualEnv(made) &&
@@ -107,7 +125,10 @@ function whyUnfit(
     : `holds machine code, and that node has another version of ${other}`;
 }
 
-/** Names a runtime that differs there. `ldd` gives the C library: 1.x is musl, 2.x glibc, which runs older builds. */
+/**
+ * Names a runtime that differs there. `ldd` gives the C library: 1.x is musl, 2.x glibc, which runs
+ * older builds.
+ */
 function differingRuntime({ toolsHere, toolsThere }: Receiver, folder: string): string | undefined {
   const [here, there] = [toolsHere, toolsThere].map(({ ldd }) =>
     ldd ? ldd.split('.').map(Number) : null,
@@ -127,7 +148,10 @@ function differingRuntime({ toolsHere, toolsThere }: Receiver, folder: string): 
   );
 }
 
-/** Returns a key for the install that makes a folder. All packages of an npm-style workspace share one install. */
+/**
+ * Returns a key for the install that makes a folder. All packages of an npm-style workspace share
+ * one install.
+ */
 function installKeyOf(folder: string, lockfiles: ReadonlySet<string>): string {
   const locks = recipesFor(folder).flatMap((recipe) => (recipe.isForAllBelow ? recipe.locks : []));
   for (let at = folder; at !== '';) {
@@ -137,10 +161,16 @@ function installKeyOf(folder: string, lockfiles: ReadonlySet<string>): string {
   return folder;
 }
 
-/** uv's record of the files from which it has built a package. It holds only on the machine that wrote it. */
+/**
+ * uv's record of the files from which it has built a package. It holds only on the machine that
+ * wrote it.
+ */
 export const isUvRecord = (path: string): boolean => path.endsWith('.dist-info/uv_cache.json');
 
-/** The local path from which a package was installed, by its `direct_url.json` (PEP 610); undefined if it has none. */
+/**
+ * The local path from which a package was installed, by its `direct_url.json` (PEP 610); undefined
+ * if it has none.
+ */
 export function codeFolderOf(directUrl: string): string | undefined {
   const url = /"url":\s*"file:\/\/([^"]+)"/.exec(directUrl)?.[1];
   return url?.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) =>
@@ -152,9 +182,15 @@ export function codeFolderOf(directUrl: string): string | undefined {
 export const editableFolderOf = (directUrl: string): string | undefined =>
   /"editable":\s*true/.test(directUrl) ? codeFolderOf(directUrl) : undefined;
 
-/** pnpm 11 and later install anew before each script, unless this file names the real path of the project. */
+/**
+ * pnpm 11 and later install anew before each script, unless this file names the real path of the
+ * project.
+ */
 export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
 
-/** Records of uv and pnpm that must not travel. pnpm's names its store, and a foreign one makes `install` fail. */
+/**
+ * Records of uv and pnpm that must not travel. pnpm's names its store, and a foreign one makes
+ * `install` fail.
+ */
 export const isMachineSpecific = (path: string): boolean =>
   isUvRecord(path) || path.endsWith('node_modules/.modules.yaml');

@@ -1,32 +1,54 @@
-// The events that the transfer of a project's files sends to the state machines of jobs, at origin and executor.
+// The events that the transfer of a project's files sends to the state machines of jobs, at origin
+// and executor.
 import type { Reason } from '../../protocol/jobs.ts';
 import type { AttemptKey, LeaseId } from '../../util/index.ts';
 
-/** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
+/**
+ * `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the
+ * executor.
+ */
 export type SyncPhase = 'syncing' | 'preparing';
 
-/** Identifies an attempt with its slot and file transfer. An attempt that could not start gets a new lease. */
+/**
+ * Identifies an attempt with its slot and file transfer. An attempt that could not start gets a new
+ * lease.
+ */
 export interface LeaseKey extends AttemptKey {
   readonly lease: LeaseId;
 }
 
-/** Answers to a `sync` effect. An answer with another lease than the job's present one is outdated and ignored. */
+/**
+ * Answers to a `sync` effect. An answer with another lease than the job's present one is outdated
+ * and ignored.
+ */
 export type SyncInput =
-  /** The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without the node's name. */
+  /**
+   * The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without
+   * the node's name.
+   */
   | (LeaseKey & {
       readonly kind: 'sync_progress';
       readonly phase: SyncPhase;
       readonly detail: string;
     })
   | (LeaseKey & { readonly kind: 'synced'; readonly cwd: string })
-  /** `final`: the node is not asked again for this job. A lost link is reported by `link_down` instead. */
+  /**
+   * `final`: the node is not asked again for this job. A lost link is reported by `link_down`
+   * instead.
+   */
   | (LeaseKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
 
-/** Tells the executor's state machine how the file transfer for a lease goes. Ignored if there is no such lease. */
+/**
+ * Tells the executor's state machine how the file transfer for a lease goes. Ignored if there is no
+ * such lease.
+ */
 export type LeaseInput =
   /** The files are on their way, so the lease lasts for at least `ttlMs` from now. */
   | (LeaseKey & { readonly kind: 'renew'; readonly ttlMs: number })
   /** The files are in place. The attempt may be started within `ttlMs`, and runs in `cwd`. */
   | (LeaseKey & { readonly kind: 'ready'; readonly cwd: string; readonly ttlMs: number })
-  /** The files will not come, so the slot is free. `wasted`: the origin fell silent, which counts against it. */
+  /**
+   * The files will not come, so the slot is free. `wasted`: the origin fell silent, which counts
+   * against it.
+   */
   | (LeaseKey & { readonly kind: 'unlease'; readonly wasted: boolean });

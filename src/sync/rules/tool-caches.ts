@@ -1,8 +1,11 @@
-// Recognises the caches and records of build tools. Only a cache that is known to be safe to leave behind does not
-// travel. All others travel like any product.
+// Recognises the caches and records of build tools. Only a cache that is known to be safe to leave
+// behind does not travel. All others travel like any product.
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 
-/** Caches that validate each entry against its input files, and record nothing about products outside the cache. */
+/**
+ * Caches that validate each entry against its input files, and record nothing about products
+ * outside the cache.
+ */
 const SELF_CHECKING: ReadonlySet<string> = new Set([
   '__pycache__',
   '.eslintcache',
@@ -16,7 +19,10 @@ const SELF_CHECKING: ReadonlySet<string> = new Set([
   'install-state.gz',
   '.DS_Store',
 ]);
-/** Caches that may hold a tool's record of what it has built or tested, or the only copy of a download. */
+/**
+ * Caches that may hold a tool's record of what it has built or tested, or the only copy of a
+ * download.
+ */
 const OTHERS: ReadonlySet<string> = new Set([
   '.cache',
   '.gradle',
@@ -25,11 +31,17 @@ const OTHERS: ReadonlySet<string> = new Set([
   '.vite',
 ]);
 
-/** An ignored cache of this kind is not sent unless an option names it. Vite has a product in `dist/.vite`. */
+/**
+ * An ignored cache of this kind is not sent unless an option names it. Vite has a product in
+ * `dist/.vite`.
+ */
 export const isSelfChecking = (path: string): boolean =>
   path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || path.endsWith('node_modules/.vite');
 
-/** Matches both kinds of cache. Releases before protocol 4 send neither, and comparisons of installs skip both. */
+/**
+ * Matches both kinds of cache. Releases before protocol 4 send neither, and comparisons of installs
+ * skip both.
+ */
 export const isCacheName = (path: string): boolean =>
   isSelfChecking(path) || OTHERS.has(nameOf(path));
 
@@ -38,20 +50,27 @@ export const isToolCache = (path: string): boolean => path.split('/').some(isCac
 export const SELF_CHECKING_PATTERNS: readonly string[] = [...SELF_CHECKING, '*.pyc'];
 export const OTHER_CACHE_PATTERNS: readonly string[] = [...OTHERS];
 
-/** A user's `gradle.properties` may lie in `.gradle`, too, so the pattern matches only what Gradle writes there. */
+/**
+ * A user's `gradle.properties` may lie in `.gradle`, too, so the pattern matches only what Gradle
+ * writes there.
+ */
 const RECORD =
   /(?:^|\/)\.gradle(?=\/(?:\d[^/]*|buildOutputCleanup|configuration-cache|noVersion|vcs-1)\/|\/file-system\.probe$)|(?:^|\/)\.pytest_cache(?=\/v\/cache\/)|\.tsbuildinfo$/;
 
 /**
- * Names the record to which a file belongs, or gives null. A record says what a tool has built or tested. Without it
- * the tool does all its work again, while with an outdated one it skips work that is due.
+ * Names the record to which a file belongs, or gives null. A record says what a tool has built or
+ * tested. Without it the tool does all its work again, while with an outdated one it skips work
+ * that is due.
  */
 export function recordOf(path: string): string | null {
   const found = RECORD.exec(path);
   return found === null ? null : path.slice(0, found.index + found[0].length);
 }
 
-/** Whether a record describes products. pytest's record describes sources, so it is valid even without products. */
+/**
+ * Whether a record describes products. pytest's record describes sources, so it is valid even
+ * without products.
+ */
 export const isAboutProducts = (record: string): boolean => nameOf(record) !== '.pytest_cache';
 
 /** The folders in which tools of any kind keep their records within a folder of dependencies. */

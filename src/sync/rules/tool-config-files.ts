@@ -1,5 +1,6 @@
-// Decides whether a dotfile, or a file in a dot folder, may configure ("steer") a tool. Jobs' changes to it are held.
-// No list of such names stays complete, so each is suspected, and classified by its name or content.
+// Decides whether a dotfile, or a file in a dot folder, may configure ("steer") a tool. Jobs'
+// changes to it are held. No list of such names stays complete, so each is suspected, and
+// classified by its name or content.
 const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
 
 /** Release notes, files that only name other files, and what builds and test runs write. */
@@ -22,7 +23,10 @@ const DATA_NAME = /stamp|\.(?:log|[ct]sv|jsonl|ndjson|out|lock|sum|pid|done|d)$/
 const CONFIG_LINE =
   /^[ \t]*(?:#!|\[[A-Za-z][^\n]*\][ \t\r]*$|[{(]|--?[a-z]|(?:export |set )?[A-Za-z][\w.-]* ?(?:=|:\s))/m;
 
-/** Returns the path in lower case, from its first part that begins with a dot and is not HARMLESS; null if none. */
+/**
+ * Returns the path in lower case, from its first part that begins with a dot and is not HARMLESS;
+ * null if none.
+ */
 export function fromDotName(path: string): string | null {
   if (!path.startsWith('.') && !path.includes('/.')) return null;
   const names = path.toLowerCase().split('/');
@@ -30,7 +34,9 @@ export function fromDotName(path: string): string | null {
   return first === -1 ? null : names.slice(first).join('/');
 }
 
-/** Classifies a source by its path. `content` means that it has to be read: see `readsLikeSettings`. */
+/**
+ * Classifies a source by its path. `content` means that it has to be read: see `readsLikeSettings`.
+ */
 export function classifyToolConfig(path: string): 'steers' | 'content' | 'plain' {
   const rest = fromDotName(path);
   if (rest === null || IN_DATA_FOLDER.test(rest)) return 'plain';

@@ -1,4 +1,5 @@
-// Reads the facts of the file system that scans rely on: whether a file has changed, its exact time, and its identity.
+// Reads the facts of the file system that scans rely on: whether a file has changed, its exact
+// time, and its identity.
 import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -22,7 +23,10 @@ const exactStat = (path: string | Buffer) =>
     UNREADABLE,
   );
 
-/** A file's time in microseconds, rounded down; 0 before 1970. @param path absolute, as bytes */
+/**
+ * A file's time in microseconds, rounded down; 0 before 1970.
+ * @param path absolute, as bytes
+ */
 export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeMs'>): number {
   if (mtimeMs <= 0) return 0;
   const wholeMs = Math.floor(mtimeMs);
@@ -36,16 +40,23 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
 }
 
-/** An id that all hard links of a file share. Some file systems have inode numbers that a double can't hold. */
+/**
+ * An id that all hard links of a file share. Some file systems have inode numbers that a double
+ * can't hold.
+ */
 export const inodeOf = (path: string, stat: Stats): string =>
   `${stat.dev}:${Number.isSafeInteger(stat.ino) ? stat.ino : (exactStat(path)?.ino ?? path)}`;
 
 /** Cached, since a `stat` of /proc counts all processes. */
 let procStat: Stats | null = null;
 
-/** An id that tells a folder from a later one at its path. It omits the device number, which a reboot may change. */
+/**
+ * An id that tells a folder from a later one at its path. It omits the device number, which a
+ * reboot may change.
+ */
 export function identityOf(stat: Stats): string {
-  // When Linux refuses statx(2), Node.js reports the ctime as the birth time. Equal times of /proc reveal that.
+  // When Linux refuses statx(2), Node.js reports the ctime as the birth time. Equal times of /proc
+  // reveal that.
   const proc = system.hasProc ? (procStat ??= lstatOrNull('/proc')) : null;
   const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
@@ -56,7 +67,10 @@ const otherSpelling = (name: string): string =>
     letter < 'a' ? letter.toLowerCase() : letter.toUpperCase(),
   );
 
-/** Whether the disk ignores case. It looks up an existing name in another case, or else makes a file to test with. */
+/**
+ * Whether the disk ignores case. It looks up an existing name in another case, or else makes a file
+ * to test with.
+ */
 export function ignoresCaseIn(folder: string): boolean {
   const names = listNames(folder);
   const probe = temporaryName('spelling', folder);

@@ -1,7 +1,8 @@
-// Turns `stat` results into a scan's entries without reading the files. A cached hash holds while the file's "stamp"
-// (inode, size, times) is the same. A round that reads or writes a file passes its hash to `note`, for later scans. A
-// hash is cached only if it is proved (`hash-proofs.ts`). An entry's `top` is its topmost ignored folder, and its
-// `twin` the first path of the same hard-linked file.
+// Turns `stat` results into a scan's entries without reading the files. A cached hash holds while
+// the file's "stamp" (inode, size, times) is the same. A round that reads or writes a file passes
+// its hash to `note`, for later scans. A hash is cached only if it is proved (`hash-proofs.ts`). An
+// entry's `top` is its topmost ignored folder, and its `twin` the first path of the same
+// hard-linked file.
 import { fstatSync, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isUnportableContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
@@ -17,13 +18,18 @@ import { closing, readAt } from '../../platform/descriptors.ts';
 import { hashOf, openRegular, READ_FLAGS } from '../files/file-content.ts';
 
 const MODE_MASK = 0o777;
-/** Among installed dependencies, only files with these extensions and executables are checked for machine code. */
+/**
+ * Among installed dependencies, only files with these extensions and executables are checked for
+ * machine code.
+ */
 const LIBRARY = /\.(?:node|so|so\.[\d.]+|dylib|bundle|dll|a|o)$/;
 const OWNER_READS = 0o400;
 const EXECUTABLE = 0o111;
 const head = Buffer.alloc(HEAD_BYTES);
 
-/** What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted. */
+/**
+ * What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted.
+ */
 export interface ScannedPath extends Stamp {
   readonly path: string;
   entry: Entry | null;
@@ -36,16 +42,25 @@ export interface HashedFile {
   readonly readMs?: number;
   /** The round wrote this content itself, so no program has the file mapped. */
   readonly isOwnContent?: boolean;
-  /** The file's stamp before the round changed only its time or mode. A hash that was proved for it still is. */
+  /**
+   * The file's stamp before the round changed only its time or mode. A hash that was proved for it
+   * still is.
+   */
   readonly before?: Stamp;
 }
 
-/** `isBuilt`: the file is machine code or a build tool's state. `isRewritten`: its last change was made in place. */
+/**
+ * `isBuilt`: the file is machine code or a build tool's state. `isRewritten`: its last change was
+ * made in place.
+ */
 type EntryFlags = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
 export class FileEntries {
   readonly entries = new SnapshotMap<Entry>();
-  /** This scan has found a new hard link. The file watcher does not report that for the file's first path. */
+  /**
+   * This scan has found a new hard link. The file watcher does not report that for the file's first
+   * path.
+   */
   hasNewLink = false;
   readonly #root: string;
   readonly #all: ReadonlyMap<string, ScannedPath>;
@@ -61,10 +76,15 @@ export class FileEntries {
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
   #noted: string[] = [];
-  /** Hashes that are unproved, or were read in the clock tick of the file's last change. A scan drops them. */
+  /**
+   * Hashes that are unproved, or were read in the clock tick of the file's last change. A scan
+   * drops them.
+   */
   readonly #racyHashes = new Map<string, string>();
   #scanMs = Date.now();
-  /** Files that were written in one tick share their time, so its microseconds are found out once. */
+  /**
+   * Files that were written in one tick share their time, so its microseconds are found out once.
+   */
   #lastTime = { mtimeMs: 0, timeUs: 0 };
 
   /** @param all what the walker has found, by path */
@@ -75,7 +95,10 @@ export class FileEntries {
     this.#proofs = new HashProofs(root, (path) => this.#fileAt(path));
   }
 
-  /** Begins a scan, and applies the hashes that rounds noted. @returns the noted paths that have to be checked again */
+  /**
+   * Begins a scan, and applies the hashes that rounds noted.
+   * @returns the noted paths that have to be checked again
+   */
   begin(scanMs: number): string[] {
     const noted = this.#noted;
     this.#noted = [];
@@ -95,7 +118,10 @@ export class FileEntries {
     return [...outdated, ...this.#proofs.unproved];
   }
 
-  /** Makes a file's entry. @param isInstalled it is a dependency, whose hard links only save room and are ignored */
+  /**
+   * Makes a file's entry.
+   * @param isInstalled it is a dependency, whose hard links only save room and are ignored
+   */
   update(seen: ScannedPath, stat: Stats, top: string | undefined, isInstalled: boolean): void {
     const { path } = seen;
     const known = this.#hashCache.get(path);
@@ -132,7 +158,10 @@ export class FileEntries {
     seen.entry = null;
   }
 
-  /** Ends a scan: marks hard links and one built file in each topmost ignored folder, and renews unproved hashes. */
+  /**
+   * Ends a scan: marks hard links and one built file in each topmost ignored folder, and renews
+   * unproved hashes.
+   */
   async finish(slice: TimeSlice): Promise<void> {
     const firsts = new Map<string, string>();
     for (const [{ path }, inode] of this.#linked)
@@ -159,13 +188,14 @@ export class FileEntries {
       file.isOwnContent === true ||
       this.#proofs.wasClosed(path, stat) ||
       this.#cached(path, before)?.hash === hash;
-    // No scan could read a file again whose mode locks its owner out, and `undo` of that mode needs the hash.
+    // No scan could read a file again whose mode locks its owner out, and `undo` of that mode needs
+    // the hash.
     const isKept = isProved || (stat.mode & OWNER_READS) === 0;
     if (isKept) this.#proofs.forget(path);
     else this.#proofs.markUnproved(path);
     const { mtimeMs, ctimeMs } = stat;
-    // If the file's time is older than its reading, any write gives it a new one; only on a disk that stores whole
-    // seconds is there time to write and to set that old time again.
+    // If the file's time is older than its reading, any write gives it a new one; only on a disk
+    // that stores whole seconds is there time to write and to set that old time again.
     const isRacy =
       mayHaveChangedSince(ctimeMs, readMs) &&
       (mayHaveChangedSince(mtimeMs, readMs) || ctimeMs % 1000 === 0);
@@ -182,7 +212,10 @@ export class FileEntries {
     this.#noted.push(path);
   }
 
-  /** `Scanner.known`, which also answers during a scan. @param ignoredRootOf is asked about a file that is new */
+  /**
+   * `Scanner.known`, which also answers during a scan.
+   * @param ignoredRootOf is asked about a file that is new
+   */
   known(path: string, stat: Stats, ignoredRootOf: (path: string) => string | null): Entry | null {
     const seen = this.#all.get(path);
     const entry = seen?.entry ?? null;
@@ -234,8 +267,9 @@ export class FileEntries {
   }
 
   /**
-   * Finds out whether the file was written in place since it was last read or placed. A new file often reuses the old
-   * inode number, so birth times count, too. Machine code is exempt: rewriting it would crash a process that uses it.
+   * Finds out whether the file was written in place since it was last read or placed. A new file
+   * often reuses the old inode number, so birth times count, too. Machine code is exempt: rewriting
+   * it would crash a process that uses it.
    */
   #trackRewrite(path: string, stat: Stats, known: Stamp | null): true | undefined {
     if (known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs) this.#rewritten.delete(path);
@@ -309,7 +343,10 @@ export class FileEntries {
   }
 }
 
-/** Fields are added one by one, since spreading objects would cost more than the `lstat` of the file. */
+/**
+ * Fields are added one by one, since spreading objects would cost more than the `lstat` of the
+ * file.
+ */
 function entryOf(
   size: number,
   mode: number,
@@ -341,7 +378,10 @@ function hashAtStamp(path: string, stamp: Stamp): string | null {
   });
 }
 
-/** The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by now. */
+/**
+ * The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by
+ * now.
+ */
 function headOf(file: string): string {
   const fd = ifThere(() => openSync(nativePath(file), READ_FLAGS), UNREADABLE);
   if (fd === null) return '';

@@ -6,20 +6,31 @@ import { system } from '../../platform/system/this-system.ts';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
 
-/** After more events, everything counts as changed. Linux drops events beyond 16,384, and Node.js does not say so. */
+/**
+ * After more events, everything counts as changed. Linux drops events beyond 16,384, and Node.js
+ * does not say so.
+ */
 const REPORTS_MAX = 4096;
-/** Linux limits the watches of each user, and editors need some, too. So all projects together take at most half. */
+/**
+ * Linux limits the watches of each user, and editors need some, too. So all projects together take
+ * at most half.
+ */
 const WATCHES_MAX = Math.min(
   131_072,
   Number(readByteText('/proc/sys/fs/inotify/max_user_watches') ?? Infinity) / 2,
 );
 const IN_GIT = /(?:^|\/)\.git\//;
 
-/** Counted per thread, since all its watches share one event queue, which another project can fill. */
+/**
+ * Counted per thread, since all its watches share one event queue, which another project can fill.
+ */
 let reportsOfThread = 0;
 let watchesOfThread = 0;
 
-/** Collects the paths that the system reports as changed: Linux needs a watch for each folder, macOS one in all. */
+/**
+ * Collects the paths that the system reports as changed: Linux needs a watch for each folder, macOS
+ * one in all.
+ */
 export class FolderWatch {
   readonly #root: string;
   readonly #watchers = new Map<string, FSWatcher>();
@@ -34,7 +45,8 @@ export class FolderWatch {
 
   /**
    * Watches a folder. Call it before the folder is listed.
-   * @param isNew the folder may have been replaced, so its watch is renewed @returns true if a new watch began
+   * @param isNew the folder may have been replaced, so its watch is renewed
+   * @returns true if a new watch began
    */
   add(folder: string, isNew: boolean): boolean {
     const recursive = system.watchesRecursively;
@@ -67,9 +79,13 @@ export class FolderWatch {
     reportsOfThread += 1;
   }
 
-  /** Returns the paths at or below which something changed since the last call; '' (the root) if events may be lost. */
+  /**
+   * Returns the paths at or below which something changed since the last call; '' (the root) if
+   * events may be lost.
+   */
   async takeChanges(): Promise<ReadonlySet<string>> {
-    // Between two `setImmediate` callbacks the event loop polls for I/O, which delivers the pending events.
+    // Between two `setImmediate` callbacks the event loop polls for I/O, which delivers the pending
+    // events.
     await setImmediate();
     await setImmediate();
     const reported = this.#reported;
@@ -95,9 +111,11 @@ export class FolderWatch {
     if (name !== null && IN_GIT.test(name)) return;
     reportsOfThread += 1;
     this.#ownReports += 1;
-    // Further reports would tell nothing, and a program that writes for hours must not keep an idle daemon busy.
+    // Further reports would tell nothing, and a program that writes for hours must not keep an idle
+    // daemon busy.
     if (this.#ownReports > REPORTS_MAX) return this.#removeAll();
-    // An event for the watched folder itself has its own name, or none. Only the root has no parent watch to report it.
+    // An event for the watched folder itself has its own name, or none. Only the root has no parent
+    // watch to report it.
     const isFolderItself =
       name === null || name === '' || (folder === '' && name === nameOf(this.#root));
     if (isFolderItself) this.#reported.add(folder);

@@ -4,7 +4,10 @@ import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Stamp } from './disk-facts.ts';
 
-/** The log is compacted when its outdated rows, or those of deleted files, outnumber the others by this many. */
+/**
+ * The log is compacted when its outdated rows, or those of deleted files, outnumber the others by
+ * this many.
+ */
 const OUTDATED_MIN = 1024;
 const ROWS_PER_BLOCK_MAX = 1024;
 const NUMBERS_PER_ROW = 6;
@@ -20,9 +23,10 @@ export interface CachedFile extends Stamp {
 }
 
 /**
- * Caches the hashes of files by path, as a log of rows in which the newest row of a path counts. The file has the same
- * rows in blocks: the count of rows and of bytes of text, the numbers, and the texts with a NUL between them. An object
- * and a line of JSON for each file would cost ten times as much.
+ * Caches the hashes of files by path, as a log of rows in which the newest row of a path counts.
+ * The file has the same rows in blocks: the count of rows and of bytes of text, the numbers, and
+ * the texts with a NUL between them. An object and a line of JSON for each file would cost ten
+ * times as much.
  */
 export class HashCache {
   readonly #file: string;
@@ -34,7 +38,10 @@ export class HashCache {
   /** The file ends with half a block, so nothing can be appended to it. */
   #isTorn = false;
 
-  /** Reads the file if there is one. A block that a crash has cut off is dropped, with all that follows it. */
+  /**
+   * Reads the file if there is one. A block that a crash has cut off is dropped, with all that
+   * follows it.
+   */
   constructor(file: string) {
     this.#file = file;
     let rest = ifThere(() => readFileSync(file)) ?? Buffer.alloc(0);
@@ -90,13 +97,18 @@ export class HashCache {
     this.#texts.push(path, hash ?? '');
   }
 
-  /** Forgets the paths that are not in `present`, but only once they clearly outnumber those that are. */
+  /**
+   * Forgets the paths that are not in `present`, but only once they clearly outnumber those that
+   * are.
+   */
   forgetOthers(present: ReadonlyMap<string, unknown>): void {
     if (this.#rowByPath.size <= 2 * present.size + OUTDATED_MIN) return;
     for (const path of this.#rowByPath.keys()) if (!present.has(path)) this.#rowByPath.delete(path);
   }
 
-  /** @throws the system's error, such as for a full disk. The rows are then written by the next call */
+  /**
+   * @throws the system's error, such as for a full disk. The rows are then written by the next call
+   */
   flush(): void {
     const rows = this.#texts.length / 2;
     if (rows === this.#rowsInFile) return;

@@ -1,10 +1,12 @@
-// Decides whether the hash of a file may be kept. A stamp (inode, size, times) does not show every write: a program
-// that has mapped a file changes its times only with the first write to a page, and write(2) changes them before the
-// content. So a hash is "proved" only if no program had the file open or mapped for writing when the reading began.
-// Whoever opens it later changes the stamp with the first write.
+// Decides whether the hash of a file may be kept. A stamp (inode, size, times) does not show every
+// write: a program that has mapped a file changes its times only with the first write to a page,
+// and write(2) changes them before the content. So a hash is "proved" only if no program had the
+// file open or mapped for writing when the reading began. Whoever opens it later changes the stamp
+// with the first write.
 //
-// To ask the system about all its processes costs more than to read a few small files. So the hashes of those stay
-// unproved, and each scan reads them again. The system is asked once they have become too many, or a file is large.
+// To ask the system about all its processes costs more than to read a few small files. So the
+// hashes of those stay unproved, and each scan reads them again. The system is asked once they have
+// become too many, or a file is large.
 import { KIB, MeshError } from '../../util/index.ts';
 import { mayHaveChangedSince } from '../../platform/disk-clock.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -37,7 +39,10 @@ export class HashProofs {
     return this.#unproved;
   }
 
-  /** Call this before these files are read. It asks the system about them, unless scans can read them all again. */
+  /**
+   * Call this before these files are read. It asks the system about them, unless scans can read
+   * them all again.
+   */
   expectReads(paths: readonly string[]): void {
     if (paths.length === 0) return;
     const files = this.#filesAt(new Set([...paths, ...this.toReadAgain().map(({ path }) => path)]));
@@ -64,7 +69,10 @@ export class HashProofs {
     this.#closed.delete(path);
   }
 
-  /** The unproved files that a scan reads. It gives the others no hash, so the next round reads those. */
+  /**
+   * The unproved files that a scan reads. It gives the others no hash, so the next round reads
+   * those.
+   */
   toReadAgain(): ScannedFile[] {
     return withinLimits(this.#filesAt(this.#unproved));
   }

@@ -1,10 +1,12 @@
-// Gives each path one of three verdicts: a source (`src/a.c`), ignored by git but listed (`build/a.o`, whose `top` is
-// `build`), or excluded with a reason (a cache, or a match of `.meshworkignore`). A `Scope` has the rules of one
-// folder; `enter` makes the scope of a subfolder. The "parts" of a project are its root, or the folders that `--sync`
-// joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them itself. Among
-// the rules, `asIs` is `[ship] ignored`, which sends ignored files as sources. For a node of another platform, it is
-// `ofThisPlatform` and keeps them here. `sent` has the paths that the user decided to send, and `typedExclude` is
-// `--exclude`. Without `sendsCaches`, as before protocol 4, no cache travels.
+// Gives each path one of three verdicts: a source (`src/a.c`), ignored by git but listed
+// (`build/a.o`, whose `top` is `build`), or excluded with a reason (a cache, or a match of
+// `.meshworkignore`). A `Scope` has the rules of one folder; `enter` makes the scope of a
+// subfolder. The "parts" of a project are its root, or the folders that `--sync` joins.
+// Dependencies are "installed" if their files are listed, and "prepared" if the node installs them
+// itself. Among the rules, `asIs` is `[ship] ignored`, which sends ignored files as sources. For a
+// node of another platform, it is `ofThisPlatform` and keeps them here. `sent` has the paths that
+// the user decided to send, and `typedExclude` is `--exclude`. Without `sendsCaches`, as before
+// protocol 4, no cache travels.
 import { isUtf8, normalisedText } from '../../util/index.ts';
 import {
   excludesBeside,
@@ -29,9 +31,15 @@ import { isShallowEqual } from './snapshot-map.ts';
 import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 export const IGNORE_FILE = '.meshworkignore';
-/** Files that macOS writes into folders that the Finder shows, and beside files on disks of other systems. */
+/**
+ * Files that macOS writes into folders that the Finder shows, and beside files on disks of other
+ * systems.
+ */
 const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
-/** pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files don't list it. */
+/**
+ * pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files
+ * don't list it.
+ */
 const PNPM_STORE = '.pnpm-store';
 const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(
   excludesBeside,
@@ -46,9 +54,14 @@ const NO_RULES: OwnRules = {
 
 export interface Verdict {
   readonly excluded: ExclusionReason | null;
-  /** The topmost ignored folder above the path, or the path itself if only that is ignored. Null for a source. */
+  /**
+   * The topmost ignored folder above the path, or the path itself if only that is ignored. Null for
+   * a source.
+   */
   readonly top: string | null;
-  /** This is like `top`, but it is also set for what travels as a source although git ignores it. */
+  /**
+   * This is like `top`, but it is also set for what travels as a source although git ignores it.
+   */
   readonly ignored: string | null;
   /** The path holds dependencies, which a node installs itself if they are not sent. */
   readonly isDependency: boolean;
@@ -57,7 +70,10 @@ export interface Verdict {
 export interface FolderVerdict extends Verdict {
   /** Something in the folder may be listed, even if the folder is `excluded`. */
   readonly isEntered: boolean;
-  /** Include patterns may match in it; the user decided to send it; it is or lies in listed dependencies. */
+  /**
+   * Include patterns may match in it; the user decided to send it; it is or lies in listed
+   * dependencies.
+   */
   readonly mayInclude: boolean;
   readonly isSent: boolean;
   readonly isInstalled: boolean;
@@ -79,7 +95,10 @@ type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
 /** What the origin asks of a scan of its tree, besides the rules. */
 export interface TreeScanOptions {
-  /** The globs of `--out`, from the root. What they match is listed even within dependencies and caches. */
+  /**
+   * The globs of `--out`, from the root. What they match is listed even within dependencies and
+   * caches.
+   */
   readonly outputs: readonly string[];
   /** The paths that the node installs itself, as bytes. They are excluded as dependencies. */
   readonly prepared: readonly string[];
@@ -102,8 +121,9 @@ export const patternsOf = (lines: readonly string[]): Patterns | null =>
   lines.length === 0 ? null : new Patterns().add('', lines.join('\n'));
 
 /**
- * Classifies paths as sources, ignored or left out, alike on both endpoints. Excluding options win over all; then come
- * the user's decisions, including options, `.meshworkignore`, git's index, and git's ignore files.
+ * Classifies paths as sources, ignored or left out, alike on both endpoints. Excluding options win
+ * over all; then come the user's decisions, including options, `.meshworkignore`, git's index, and
+ * git's ignore files.
  */
 export class PathClassifier {
   /** The initial scope, outside the root folder, in which no ignore file applies yet. */
@@ -131,7 +151,10 @@ export class PathClassifier {
   readonly #sent: PathSet;
   readonly #outputs: OutputGlobs;
   readonly #prepared: ReadonlySet<string>;
-  /** The names of the dependency folders whose files are listed. Null, as at the origin, means all of them. */
+  /**
+   * The names of the dependency folders whose files are listed. Null, as at the origin, means all
+   * of them.
+   */
   readonly #installed: readonly string[] | null;
 
   /** @param asked is given for a tree on an executor, and absent for the user's own folder */
@@ -154,7 +177,10 @@ export class PathClassifier {
     return this.rules.parts.find((part) => part.folder === folder)?.kind;
   }
 
-  /** Whether a rule excludes a file that git tracks. It runs for every such file, so the cheap test comes first. */
+  /**
+   * Whether a rule excludes a file that git tracks. It runs for every such file, so the cheap test
+   * comes first.
+   */
   leavesOutTracked(scope: Scope, path: string): boolean {
     return (
       (this.#exclude !== null || scope.meshworkignore !== null) &&
@@ -162,7 +188,10 @@ export class PathClassifier {
     );
   }
 
-  /** Whether the rules keep this `.git` from being synced. Git's own ignore files don't apply to `.git`. */
+  /**
+   * Whether the rules keep this `.git` from being synced. Git's own ignore files don't apply to
+   * `.git`.
+   */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
     if (this.#whyExcluded(scope, dotGit, true) !== null) return true;
     return (
@@ -210,7 +239,10 @@ export class PathClassifier {
       : verdict(excluded);
   }
 
-  /** Classifies a folder by its path and, once it has been listed, by what `#byContents` found in it. */
+  /**
+   * Classifies a folder by its path and, once it has been listed, by what `#byContents` found in
+   * it.
+   */
   folder(
     scope: Scope,
     path: string,
@@ -231,7 +263,8 @@ export class PathClassifier {
     const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
     const isNamed = leavesOut(scope.meshworkignore, scope, path, true);
     const isLeftOut = !isIncluded && (marked !== null || isNamed);
-    // Only a folder that git or the project's rules set apart from the sources can hold dependencies, or be decided on.
+    // Only a folder that git or the project's rules set apart from the sources can hold
+    // dependencies, or be decided on.
     const isApart =
       byGit !== null || (scope.repository === null && (isLeftOut || byExclude !== null));
     const isTopmost = scope.ignored === null && scope.excluded === null;
@@ -277,7 +310,10 @@ export class PathClassifier {
     };
   }
 
-  /** Reclassifies a folder by its contents, and makes its inner scope. @param before its scope in the last scan */
+  /**
+   * Reclassifies a folder by its contents, and makes its inner scope.
+   * @param before its scope in the last scan
+   */
   enter(
     scope: Scope,
     path: string,
@@ -307,7 +343,10 @@ export class PathClassifier {
     return { verdict, inner: [scope, before].find((one) => isShallowEqual(one, inner)) ?? inner };
   }
 
-  /** Finds the scope in any folder, even a missing one. @param known the scopes of folders with rules of their own */
+  /**
+   * Finds the scope in any folder, even a missing one.
+   * @param known the scopes of folders with rules of their own
+   */
   scopeFinder(known: ReadonlyMap<string, Scope>): (folder: string) => Scope {
     const found = new Map<string, Scope>();
     const find = (folder: string): Scope => {
@@ -321,7 +360,10 @@ export class PathClassifier {
     return find;
   }
 
-  /** Detects from a folder's contents that git ignores all of it, or that a tool's marker file lies in it. */
+  /**
+   * Detects from a folder's contents that git ignores all of it, or that a tool's marker file lies
+   * in it.
+   */
   #byContents(
     inner: Scope,
     path: string,
@@ -375,7 +417,8 @@ export class PathClassifier {
     if (isDependency || this.#prepared.has(path)) return 'dependency';
     if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isMachineSpecific(path)))
       return 'cache';
-    // Tools keep their caches at the top of dependencies. Further down, such a name is part of a package.
+    // Tools keep their caches at the top of dependencies. Further down, such a name is part of a
+    // package.
     const mayBeCache =
       !scope.isInstalled || folderOf(path) === scope.ignored || path.endsWith('/__pycache__');
     const isCache = this.rules.sendsCaches === true ? isSelfChecking : isCacheName;
@@ -388,7 +431,10 @@ export class PathClassifier {
     return scope.mayInclude && this.#includes.some((patterns) => patterns.match(path, isFolder));
   }
 
-  /** Whether an include pattern may match below. In dependencies it must name their path; a bare name finds sources. */
+  /**
+   * Whether an include pattern may match below. In dependencies it must name their path; a bare
+   * name finds sources.
+   */
   #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
     return [...this.rules.include, ...this.rules.asIs].some((pattern) => {
       const plain = pattern.replace(/^\//, '');
@@ -402,7 +448,10 @@ export class PathClassifier {
     });
   }
 
-  /** Whether a link leads to dependencies outside of the project. Another node installs those itself. */
+  /**
+   * Whether a link leads to dependencies outside of the project. Another node installs those
+   * itself.
+   */
   #leadsToDependencies(link: string): boolean {
     const end = isDependencyFolder(link) ? resolveLinks(`${this.#root}/${link}`) : null;
     return (
@@ -421,7 +470,10 @@ const isRemade = (excluded: ExclusionReason | null): boolean =>
 const mayBeOutput = (excluded: ExclusionReason | null): boolean =>
   isRemade(excluded) || excluded === 'ignore_file';
 
-/** Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would break packages. */
+/**
+ * Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would
+ * break packages.
+ */
 function leavesOut(
   patterns: Patterns | null,
   scope: Scope,
@@ -440,7 +492,10 @@ function leavesOut(
 const ignoredRoot = (scope: Scope, path: string, isFolder: boolean): string | null =>
   scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
 
-/** Whether a tracked path must be sent in `TreeRules.tracked`, since the executor would not take it for a source. */
+/**
+ * Whether a tracked path must be sent in `TreeRules.tracked`, since the executor would not take it
+ * for a source.
+ */
 export const mustListAsTracked = (scope: Scope, path: string, isFolder: boolean): boolean =>
   ignoredRoot(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
 

@@ -2,7 +2,10 @@ import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 
-/** A set of paths that can also tell which folders hold any of them. Paths of folders end with a slash. */
+/**
+ * A set of paths that can also tell which folders hold any of them. Paths of folders end with a
+ * slash.
+ */
 export class PathSet {
   readonly paths: readonly string[];
   readonly #fold: (path: string) => string;
@@ -30,7 +33,10 @@ export class PathSet {
   }
 }
 
-/** What a scan knows of one repository. Outer ignore rules end here. The object is reused while it is unchanged. */
+/**
+ * What a scan knows of one repository. Outer ignore rules end here. The object is reused while it
+ * is unchanged.
+ */
 export interface Repository {
   readonly folder: string;
   /** Patterns that hold besides the .gitignore files, which win over them. */
@@ -54,7 +60,10 @@ export const NO_GIT = {
   recurring: [],
 } as const;
 
-/** The rules that hold in one folder. While this object stays the same, no name in it is classified again. */
+/**
+ * The rules that hold in one folder. While this object stays the same, no name in it is classified
+ * again.
+ */
 export interface Scope {
   /** Identifies the options and settings under which the scope was made. */
   readonly request: symbol;
@@ -70,7 +79,10 @@ export interface Scope {
   readonly unclear: string | null;
   /** The topmost ignored folder at or above this one. */
   readonly ignored: string | null;
-  /** Why the folder's contents are excluded, except what is tracked, included, sent by a decision or an output. */
+  /**
+   * Why the folder's contents are excluded, except what is tracked, included, sent by a decision or
+   * an output.
+   */
   readonly excluded: ExclusionReason | null;
   /** Patterns that include files may match in the folder. */
   readonly mayInclude: boolean;

@@ -1,4 +1,5 @@
-// Finds the project that a command's directory belongs to, and refuses folders that must never be synced whole.
+// Finds the project that a command's directory belongs to, and refuses folders that must never be
+// synced whole.
 import { createHash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
@@ -18,7 +19,10 @@ const KEY_CHARS = 32;
 const FIRST_PERSON_UID = 1000;
 const NO_LOGIN = /\/(nologin|false|sync)$/;
 
-/** Lists `/` and all home directories. They are never projects, though many people keep a dotfiles repository there. */
+/**
+ * Lists `/` and all home directories. They are never projects, though many people keep a dotfiles
+ * repository there.
+ */
 export function homeFolders(more: readonly string[]): ReadonlySet<string> {
   // passwd(5): name:password:uid:gid:gecos:home:shell. An empty shell means /bin/sh.
   const accounts = textOfBytes(readByteText('/etc/passwd') ?? '')
@@ -39,9 +43,11 @@ export function homeFolders(more: readonly string[]): ReadonlySet<string> {
 }
 
 /**
- * Finds the project that a directory lies in: the nearest folder upwards that is the top of a git work tree or contains
- * `.meshwork.toml`. Outside of git work trees, `.meshworkignore` marks a project, too.
- * @param named the folder of `--sync`: the project if `cwd` lies in it or has none, else added to the project of `cwd`
+ * Finds the project that a directory lies in: the nearest folder upwards that is the top of a git
+ * work tree or contains `.meshwork.toml`. Outside of git work trees, `.meshworkignore` marks a
+ * project, too.
+ * @param named the folder of `--sync`: the project if `cwd` lies in it or has none, else added to
+ *   the project of `cwd`
  */
 export function findProject(
   cwd: string,
@@ -65,7 +71,10 @@ export function findProject(
   return isAtOrBelow(own, real) ? ok(projectAt(own, homes)) : joinProjects([own, real], homes);
 }
 
-/** Makes one project of two folders. Its root is the nearest folder above both, even a home directory, but not `/`. */
+/**
+ * Makes one project of two folders. Its root is the nearest folder above both, even a home
+ * directory, but not `/`.
+ */
 function joinProjects(
   roots: readonly [string, string],
   homes: ReadonlySet<string>,
@@ -122,14 +131,20 @@ const keyOf = (name: string): string =>
 
 const insideGitFolder = (path: string): boolean => path.split('/').includes('.git');
 
-/** `.git` is a folder with a HEAD, or, in linked work trees and submodules, a file that names such a folder. */
+/**
+ * `.git` is a folder with a HEAD, or, in linked work trees and submodules, a file that names such a
+ * folder.
+ */
 function isGitTop(folder: string): boolean {
   const dotGit = bytesOfText(join(folder, '.git'));
   if (statOrNull(dotGit)?.isDirectory() === true) return lstatOrNull(`${dotGit}/HEAD`) !== null;
   return readByteText(dotGit)?.startsWith('gitdir:') === true;
 }
 
-/** Resolves symbolic links. Returns null if that fails or the result isn't UTF-8, since roots are handled as text. */
+/**
+ * Resolves symbolic links. Returns null if that fails or the result isn't UTF-8, since roots are
+ * handled as text.
+ */
 function realpathOrNull(path: string): string | null {
   const bytes = resolveLinks(bytesOfText(path));
   return bytes !== null && isUtf8(bytes) ? textOfBytes(bytes) : null;

@@ -1,7 +1,8 @@
-// A scan needs to know from git which files are tracked, and which ignore patterns hold besides the `.gitignore` files
-// in the project. This file reads both for one repository, and caches the result until one of the files behind it
-// changes. The project may be only a subfolder of a work tree: then git's rules hold in it, but `.git` is not synced.
-// `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
+// A scan needs to know from git which files are tracked, and which ignore patterns hold besides the
+// `.gitignore` files in the project. This file reads both for one repository, and caches the result
+// until one of the files behind it changes. The project may be only a subfolder of a work tree:
+// then git's rules hold in it, but `.git` is not synced. `places.own` is the work tree's git
+// folder, and `places.shared` the one that all work trees share.
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -28,17 +29,26 @@ import { SettingsFiles } from '../repository/state-reader.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { NO_GIT, PathSet, type Repository } from './path-set.ts';
 
-/** If running git failed, it is retried only after this time, since a git that hangs costs a minute each time. */
+/**
+ * If running git failed, it is retried only after this time, since a git that hangs costs a minute
+ * each time.
+ */
 const RETRY_MS = 300_000;
 const TRUE = /^(?:true|yes|on|1)$/i;
 
-/** The stamps (inode, size, times) of the files behind a cached result. It is valid while they are the same. */
+/**
+ * The stamps (inode, size, times) of the files behind a cached result. It is valid while they are
+ * the same.
+ */
 class InputStamps {
   readonly #stamps = new Map<string, Stamp | null>();
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
 
-  /** Notes a file's stamp and returns its path. A file changed just now may change unseen, so the result expires. */
+  /**
+   * Notes a file's stamp and returns its path. A file changed just now may change unseen, so the
+   * result expires.
+   */
   add(file: string): string {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
@@ -78,12 +88,18 @@ interface Settings {
   readonly all: readonly GitSetting[];
   /** The file with the user's own ignore patterns. */
   readonly excludesFile: string;
-  /** Why `git config` failed, so that the settings were parsed from the files instead; null if it worked. */
+  /**
+   * Why `git config` failed, so that the settings were parsed from the files instead; null if it
+   * worked.
+   */
   readonly failure: string | null;
   readonly inputs: InputStamps;
 }
 
-/** Reads what one repository of the user says about its files. Git is started only when its settings have changed. */
+/**
+ * Reads what one repository of the user says about its files. Git is started only when its settings
+ * have changed.
+ */
 export class RepositoryReader {
   readonly #folder: string;
   readonly #absolute: string;
@@ -164,7 +180,10 @@ export class RepositoryReader {
     return this.#reuseIfSame({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
   }
 
-  /** Reuses the previous object if nothing differs. Git often rewrites its index without changing any path in it. */
+  /**
+   * Reuses the previous object if nothing differs. Git often rewrites its index without changing
+   * any path in it.
+   */
   #reuseIfSame(found: Partial<Repository>, paths: readonly string[] = []): Repository {
     const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
@@ -190,7 +209,10 @@ function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
 const valueOf = (settings: readonly GitSetting[], wanted: string): string | undefined =>
   settings.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
 
-/** Runs `git config`, since only git knows which conditional includes apply. It runs again when its files change. */
+/**
+ * Runs `git config`, since only git knows which conditional includes apply. It runs again when its
+ * files change.
+ */
 async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
@@ -211,7 +233,10 @@ async function settingsOf(tree: WorkTree, env: Variables): Promise<Settings> {
 /** An ignore file that holds from the folder `depth` names below the top of the work tree. */
 type OuterIgnoreFile = readonly [depth: number, text: string];
 
-/** Reads, by rising precedence, the user's global patterns, info/exclude, and .gitignore files above the folder. */
+/**
+ * Reads, by rising precedence, the user's global patterns, info/exclude, and .gitignore files above
+ * the folder.
+ */
 function outerIgnoreFiles(
   { tree, excludesFile }: Settings,
   inputs: InputStamps,
@@ -241,7 +266,10 @@ function hasWorkTreeElsewhere(
   return resolveLinks(isAbsolute(named) ? named : childPath(own, named)) !== resolveLinks(top);
 }
 
-/** The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules end with a slash. */
+/**
+ * The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules
+ * end with a slash.
+ */
 async function trackedIn(
   { tree, all, git }: Settings,
   inputs: InputStamps,
@@ -262,7 +290,10 @@ async function trackedIn(
   return ok(within.map((path) => path.slice(prefix.length)));
 }
 
-/** Warns that the project is only a folder of a repository, so that git finds none on the other node. */
+/**
+ * Warns that the project is only a folder of a repository, so that git finds none on the other
+ * node.
+ */
 function noticeOfSubfolder(topBytes: string): string {
   const top = escapeControls(textOfBytes(topBytes));
   const remedy = `\`--sync ${top}\` sends all of it; \`[ship] git = false\` in .meshwork.toml says that nothing needs it`;

@@ -3,10 +3,11 @@ import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 
 /**
- * How far a scan trusts the file watcher. `thorough` checks every file. `watched` checks only what the watcher has
- * reported since the last scan, on systems that report at once; elsewhere it is thorough. `hinted` also trusts reports
- * that may come late, as on macOS. Installed dependencies are many and seldom change, so they are scanned one level
- * less strictly: `thorough` acts like `watched` for them, and `watched` like `hinted`.
+ * How far a scan trusts the file watcher. `thorough` checks every file. `watched` checks only what
+ * the watcher has reported since the last scan, on systems that report at once; elsewhere it is
+ * thorough. `hinted` also trusts reports that may come late, as on macOS. Installed dependencies
+ * are many and seldom change, so they are scanned one level less strictly: `thorough` acts like
+ * `watched` for them, and `watched` like `hinted`.
  */
 export type ScanDepth = 'thorough' | 'watched' | 'hinted';
 
@@ -17,18 +18,31 @@ export interface ScanMark {
 }
 
 /**
- * A snapshot of a project's folder or a tree. No content is read for it. It is immutable; if nothing changed on the
- * disk and nothing was noted, the next scan has the very same `entries` and `excluded`.
+ * A snapshot of a project's folder or a tree. No content is read for it. It is immutable; if
+ * nothing changed on the disk and nothing was noted, the next scan has the very same `entries` and
+ * `excluded`.
  */
 export interface Scan {
-  /** An id of the root folder. It changes if another folder takes the root's place, but not after a reboot. */
+  /**
+   * An id of the root folder. It changes if another folder takes the root's place, but not after a
+   * reboot.
+   */
   readonly identity: string;
   readonly entries: Entries;
-  /** Everything else that exists below the root, by its topmost path, except `.git` and meshwork's temporary files. */
+  /**
+   * Everything else that exists below the root, by its topmost path, except `.git` and meshwork's
+   * temporary files.
+   */
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
-  /** Folders with a `.git` that are not ignored or left out; '' is the root. None with `[ship] git = false`. */
+  /**
+   * Folders with a `.git` that are not ignored or left out; '' is the root. None with
+   * `[ship] git = false`.
+   */
   readonly repositories: readonly string[];
-  /** Like `repositories`, but the folders that git ignores. Their files are products, and so is their `.git`. */
+  /**
+   * Like `repositories`, but the folders that git ignores. Their files are products, and so is
+   * their `.git`.
+   */
   readonly clones: readonly string[];
   /** All listed folders with a `.git`, also those whose `.git` never travels. */
   readonly foldersWithGit: readonly string[];
@@ -39,14 +53,26 @@ export interface Scan {
 /** A scan of the user's own folder, whose rules decide what is ignored. */
 export interface ScanHere extends Scan {
   readonly facts: ProjectFacts;
-  /** What a node needs to scan its tree by the same rules. It is the same object as long as they don't change. */
+  /**
+   * What a node needs to scan its tree by the same rules. It is the same object as long as they
+   * don't change.
+   */
   readonly treeRules: TreeRules;
   /** The secrets among the entries, which are sent because the user said so. Paths are bytes. */
   readonly secrets: ReadonlySet<string>;
-  /** The topmost ignored folder above a path, or the path itself; null for a source. The path need not exist here. */
+  /**
+   * The topmost ignored folder above a path, or the path itself; null for a source. The path need
+   * not exist here.
+   */
   ignoredRootOf(path: string, isFolder: boolean): string | null;
-  /** Whether a scan here would leave such a path out by its name alone. Names of secrets don't count. */
+  /**
+   * Whether a scan here would leave such a path out by its name alone. Names of secrets don't
+   * count.
+   */
   leavesOut(path: string, isFolder: boolean): boolean;
-  /** Whether this ignored root, which need not exist here, is a folder of dependencies whose files are listed. */
+  /**
+   * Whether this ignored root, which need not exist here, is a folder of dependencies whose files
+   * are listed.
+   */
   isInstalled(top: string): boolean;
 }

@@ -1,6 +1,7 @@
-// Makes the two scanners: `scannerHere` reads the ignore rules from the project, and `scannerThere` applies the rules
-// that the origin sent, so that both classify a path alike. A "scope" has the rules that hold in one folder. The
-// "parts" of a project are its root, or the folders that `--sync` joins. A path's `top` is its topmost ignored folder.
+// Makes the two scanners: `scannerHere` reads the ignore rules from the project, and `scannerThere`
+// applies the rules that the origin sent, so that both classify a path alike. A "scope" has the
+// rules that hold in one folder. The "parts" of a project are its root, or the folders that
+// `--sync` joins. A path's `top` is its topmost ignored folder.
 import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { bytesOfText, err, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
@@ -29,10 +30,16 @@ import {
 } from './summaries.ts';
 import { type ScanRules, type WalkResult, Walker } from './walker.ts';
 
-/** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
+/**
+ * File watchers miss some changes. So a thorough scan is repeated after this many times its own
+ * duration.
+ */
 const TRUSTED_FOR_DURATIONS = 100;
 const TRUSTED_MS_MIN = 5000;
-/** Installed dependencies are checked in full again after this time, whatever the file watcher reports. */
+/**
+ * Installed dependencies are checked in full again after this time, whatever the file watcher
+ * reports.
+ */
 const INSTALLED_TRUSTED_MS = 10 * 60_000;
 
 export interface RulesThere extends TreeScanOptions {
@@ -71,8 +78,9 @@ type ScopeIn = (folder: string) => Scope;
 type Scanned<Seen> = Result<Seen, ScanRefusal>;
 
 /**
- * Scans one folder repeatedly, a project or a tree, and caches the hashes of its files across restarts of the daemon.
- * It decides how far to trust the file watcher, and lets the `Walker` list the folder.
+ * Scans one folder repeatedly, a project or a tree, and caches the hashes of its files across
+ * restarts of the daemon. It decides how far to trust the file watcher, and lets the `Walker` list
+ * the folder.
  */
 export class Scanner<Rules, Seen extends Scan> {
   readonly #root: string;
@@ -99,13 +107,17 @@ export class Scanner<Rules, Seen extends Scan> {
     complete: FinishScan<Seen>,
   ) {
     this.#root = bytesOfText(root);
-    // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is classified again.
+    // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is
+    // classified again.
     this.#scanRulesOf = memoizeLast(scanRulesOf, isDeepStrictEqual);
     this.#finishScan = complete;
     this.#walker = new Walker(this.#root, memory);
   }
 
-  /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
+  /**
+   * One scan at a time; others wait.
+   * @returns `no_project` if the root is missing or can't be read
+   */
   scan(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
     return this.#queue.run('', () => this.#scanNow(rules, depth));
   }
@@ -114,7 +126,10 @@ export class Scanner<Rules, Seen extends Scan> {
     return this.#lastScan;
   }
 
-  /** Whether the next `watched` scan has to check files that one soon after it would leave to the file watcher. */
+  /**
+   * Whether the next `watched` scan has to check files that one soon after it would leave to the
+   * file watcher.
+   */
   get isOutdated(): boolean {
     const nowMs = performance.now();
     return (
@@ -123,25 +138,35 @@ export class Scanner<Rules, Seen extends Scan> {
     );
   }
 
-  /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
+  /**
+   * The entry of the last scan or note, if `stat` shows that the file has not changed since; else
+   * null.
+   */
   known(path: string, stat: Stats): Entry | null {
     return this.#walker.files.known(path, stat, this.#ignoredRootOf);
   }
 
-  /** Call this before reading files whose hashes are to be noted, so that those can be proved (`hash-proofs.ts`). */
+  /**
+   * Call this before reading files whose hashes are to be noted, so that those can be proved
+   * (`hash-proofs.ts`).
+   */
   expectReads(paths: readonly string[]): void {
     this.#walker.files.expectReads(paths);
   }
 
   /**
-   * Notes the content of a file that a round has just read or placed. As long as `stat` stays the same, later scans
-   * give this time, even if the disk stores a coarser one, and this hash if it is proved.
+   * Notes the content of a file that a round has just read or placed. As long as `stat` stays the
+   * same, later scans give this time, even if the disk stores a coarser one, and this hash if it is
+   * proved.
    */
   note(path: string, file: HashedFile, stat: Stats): void {
     this.#walker.files.note(path, file, stat);
   }
 
-  /** Notes the mode that a round gives a folder here. Later scans enter it even if that mode locks the owner out. */
+  /**
+   * Notes the mode that a round gives a folder here. Later scans enter it even if that mode locks
+   * the owner out.
+   */
   noteFolder(path: string, mode: number): void {
     this.#walker.noteFolder(path, mode);
   }
@@ -158,8 +183,9 @@ export class Scanner<Rules, Seen extends Scan> {
 
   async #scanNow(rules: Rules, depth: ScanDepth): Promise<Scanned<Seen>> {
     const scanRules = this.#scanRulesOf(rules);
-    // Linux watches each folder and reports changes at once. The recursive watch of macOS reports late, so there it
-    // serves only a `hinted` scan, which may miss the newest changes. A `thorough` scan asks the disk about every file.
+    // Linux watches each folder and reports changes at once. The recursive watch of macOS reports
+    // late, so there it serves only a `hinted` scan, which may miss the newest changes. A
+    // `thorough` scan asks the disk about every file.
     const hasReports = system.watchesRecursively ? depth === 'hinted' : depth !== 'thorough';
     if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
@@ -209,7 +235,10 @@ const missingFolder = (folder: string): ScanRefusal => ({
   message: `${textOfBytes(folder)} is not there any more; nothing was sent.`,
 });
 
-/** Makes the scanner for the user's own folder. @param options `env` is the environment for git */
+/**
+ * Makes the scanner for the user's own folder.
+ * @param options `env` is the environment for git
+ */
 export function scannerHere(
   options: ScannerOptions & { readonly env: Readonly<Record<string, string>> },
 ): Scanner<ScanRequest, ScanHere> {

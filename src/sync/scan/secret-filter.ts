@@ -1,6 +1,7 @@
-// The last check of a scan here. An untracked file that looks like a secret, such as `.env`, is excluded until the user
-// decides to `send` or `skip` it, and a symbolic link that leads out of the project is excluded, too. `verdict` is what
-// the ignore rules said of the path; its `top` is the topmost ignored folder, or null for a source.
+// The last check of a scan here. An untracked file that looks like a secret, such as `.env`, is
+// excluded until the user decides to `send` or `skip` it, and a symbolic link that leads out of the
+// project is excluded, too. `verdict` is what the ignore rules said of the path; its `top` is the
+// topmost ignored folder, or null for a source.
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
@@ -22,14 +23,18 @@ import { isTracked, type Scope } from './path-set.ts';
 
 /** A file that might be a secret and is larger than this counts as one without being read. */
 const SECRET_BYTES_MAX = 1024 * 1024;
-/** Links to Python: a virtual environment's, which goes only to nodes with that Python, and those node-gyp leaves. */
+/**
+ * Links to Python: a virtual environment's, which goes only to nodes with that Python, and those
+ * node-gyp leaves.
+ */
 const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
 
 /**
- * Why a path may need a notice. A secret is `sent` or `withheld` by the user's decision, or else `undecided`. Nobody is
- * asked about one in an ignored folder (`withheld_inside`). `decided`: it is tracked, so git's copy travels anyway.
+ * Why a path may need a notice. A secret is `sent` or `withheld` by the user's decision, or else
+ * `undecided`. Nobody is asked about one in an ignored folder (`withheld_inside`). `decided`: it is
+ * tracked, so git's copy travels anyway.
  */
 export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
@@ -63,7 +68,10 @@ export class SecretFilter {
     this.#shippedIgnored = patternsOf(ship.ignored.map(bytesOfText));
   }
 
-  /** Decides whether a file or link that the ignore rules classified is sent. @param target is null unless a link */
+  /**
+   * Decides whether a file or link that the ignore rules classified is sent.
+   * @param target is null unless a link
+   */
   check(scope: Scope, path: string, verdict: Verdict, target: string | null): FilterResult {
     const outcome = this.#checkSecret(scope, path, verdict);
     if (outcome.excluded !== null) return outcome;
@@ -110,7 +118,8 @@ export class SecretFilter {
         ? { excluded: 'secret', top: null, remark: 'decided' }
         : { ...verdict, remark: 'decided' };
     }
-    // Packages ship test keys and certificates, which are no secrets. A user's settings (`pip.conf`) lie at the top.
+    // Packages ship test keys and certificates, which are no secrets. A user's settings
+    // (`pip.conf`) lie at the top.
     const isOfPackage =
       scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
     if (byName === null && decision !== 'skip' && isOfPackage) return verdict;
@@ -141,7 +150,10 @@ export class SecretFilter {
   }
 }
 
-/** The folders that a `.pth` file adds to Python's path, or that a `direct_url.json` names as editable. */
+/**
+ * The folders that a `.pth` file adds to Python's path, or that a `direct_url.json` names as
+ * editable.
+ */
 const codeFoldersIn = (path: string, text: string): string[] =>
   path.endsWith('.pth')
     ? (text.match(/^[/.](?:.*\S)?/gm) ?? [])

@@ -6,13 +6,19 @@ export function isShallowEqual<V>(one: V, other: V): boolean {
   return Object.keys(one).length === Object.keys(other).length;
 }
 
-/** A map by path with immutable snapshots. Unchanged snapshots and values are reused, so `===` detects changes. */
+/**
+ * A map by path with immutable snapshots. Unchanged snapshots and values are reused, so `===`
+ * detects changes.
+ */
 export class SnapshotMap<V> {
   #last: ReadonlyMap<string, V> = new Map();
   #changed = new Map<string, V>();
   readonly #deleted = new Set<string>();
 
-  /** Null deletes the path. @returns the value that the next snapshot will have */
+  /**
+   * Null deletes the path.
+   * @returns the value that the next snapshot will have
+   */
   set<Value extends V | null>(path: string, value: Value): Value {
     const last = this.#last.get(path) ?? null;
     const isSame = isShallowEqual<V | null>(last, value);

@@ -1,8 +1,9 @@
-// Derives from a finished walk what others need: the refusal of a project that is too large, facts and notices for the
-// user, and the rules by which an executor scans its tree (`TreeRules`). `scopes` has the rules of each folder, and
-// `remarks` what is to be said about single paths, such as withheld secrets. An entry without a `top` is a source. A
-// secret is `withheld_inside` if it lies in an ignored folder, and `decided` if git tracks it and the user chose to
-// send or skip it. `outward` paths lead out of the project, and `recurring` notices are the same for every job.
+// Derives from a finished walk what others need: the refusal of a project that is too large, facts
+// and notices for the user, and the rules by which an executor scans its tree (`TreeRules`).
+// `scopes` has the rules of each folder, and `remarks` what is to be said about single paths, such
+// as withheld secrets. An entry without a `top` is a source. A secret is `withheld_inside` if it
+// lies in an ignored folder, and `decided` if git tracks it and the user chose to send or skip it.
+// `outward` paths lead out of the project, and `recurring` notices are the same for every job.
 import { escapeControls, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
@@ -98,7 +99,10 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
   return { lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
 }
 
-/** Lists the tracked paths that the executor would not take for sources, and the git notices for every job. */
+/**
+ * Lists the tracked paths that the executor would not take for sources, and the git notices for
+ * every job.
+ */
 function trackedIn(
   classifier: PathClassifier,
   repositories: readonly Repository[],
@@ -134,7 +138,10 @@ interface Summary {
   readonly secrets: ReadonlySet<string>;
 }
 
-/** Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom made anew. */
+/**
+ * Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom
+ * made anew.
+ */
 export function summaryOf(
   classifier: PathClassifier,
   scopes: Scopes,

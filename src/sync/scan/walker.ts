@@ -1,7 +1,8 @@
-// Walks a project or a tree for a scan. It keeps an `Item` for every path from one walk to the next, so that it need
-// only check what the file watcher reported, and classify only what has a new stamp (inode, size, times) or new rules
-// (`Scope`). A path ends up as an entry or as excluded. An entry's `top` is its topmost ignored folder. A folder is
-// "locked" if its mode keeps its owner from reading it.
+// Walks a project or a tree for a scan. It keeps an `Item` for every path from one walk to the
+// next, so that it need only check what the file watcher reported, and classify only what has a new
+// stamp (inode, size, times) or new rules (`Scope`). A path ends up as an entry or as excluded. An
+// entry's `top` is its topmost ignored folder. A folder is "locked" if its mode keeps its owner
+// from reading it.
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
@@ -44,12 +45,20 @@ import { type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 /** An ignored folder with more files is left out as a whole. */
 const IGNORED_FILES_MAX = 200_000;
-/** A folder that was left out as a whole is tried again after this many times the walk's duration. */
+/**
+ * A folder that was left out as a whole is tried again after this many times the walk's duration.
+ */
 const RETRY_DURATIONS = 100;
 const RETRY_MS_MIN = 30_000;
-/** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
+/**
+ * The walk goes on to this multiple of the limit for sources, so that the refusal can name the
+ * largest folders.
+ */
 const OVERSHOOT_FACTOR = 4;
-/** File watchers miss writes through mmap(2), so a file is checked by every scan for this long after each change. */
+/**
+ * File watchers miss writes through mmap(2), so a file is checked by every scan for this long after
+ * each change.
+ */
 const RECHECKED_MS = 5000;
 /** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
 const NAMES_PER_SLICE_CHECK = 64;
@@ -63,13 +72,19 @@ const NO_NAMES: readonly string[] = [];
 /** What differs between the user's folder and a tree on an executor. */
 export interface ScanRules {
   readonly classifier: PathClassifier;
-  /** Null for a tree. This also tells the two apart: an unreadable source is refused here, and made readable there. */
+  /**
+   * Null for a tree. This also tells the two apart: an unreadable source is refused here, and made
+   * readable there.
+   */
   readonly secretFilter: SecretFilter | null;
   readonly filesMax: number;
   readonly bytesMax: number;
   /** The repository that begins at this folder, if any. It is not called for ignored folders. */
   repositoryAt(folder: string, hasDotGit: boolean): Promise<Repository | null> | Repository | null;
-  /** Whether a folder with a `.git` is a linked work tree of the project's repository. Trees have none. */
+  /**
+   * Whether a folder with a `.git` is a linked work tree of the project's repository. Trees have
+   * none.
+   */
   readonly isOtherWorkTree?: (folder: string) => boolean;
 }
 
@@ -83,13 +98,18 @@ export interface WalkResult {
   readonly withDotGit: ReadonlyMap<string, true>;
 }
 
-/** Why an ignored folder is left out as a whole. `holds` checks whether that reason still applies. */
+/**
+ * Why an ignored folder is left out as a whole. `holds` checks whether that reason still applies.
+ */
 interface Fault {
   readonly reason: 'unreadable' | 'too_many';
   readonly holds: () => boolean;
 }
 
-/** What the walker remembers of one path. There is one for each file, so it stores nothing that can be derived. */
+/**
+ * What the walker remembers of one path. There is one for each file, so it stores nothing that can
+ * be derived.
+ */
 interface Item extends ScannedPath {
   /** The scope in which the item was classified; null if it has to be classified again. */
   scope: Scope | null;
@@ -104,14 +124,20 @@ interface Folder {
   children: readonly Item[];
   ignoredFiles: number;
   inner: Scope | null;
-  /** Why the folder is left out whole. It is tried again after `untilMs`, or when anything in `around` changes. */
+  /**
+   * Why the folder is left out whole. It is tried again after `untilMs`, or when anything in
+   * `around` changes.
+   */
   fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
 }
 
 interface Inherited {
   /** Paths that the file watcher did not report count as unchanged. */
   readonly trusts: boolean;
-  /** The watcher reported this folder or one above it, so it may have been replaced, and needs a new watch. */
+  /**
+   * The watcher reported this folder or one above it, so it may have been replaced, and needs a new
+   * watch.
+   */
   readonly isReported: boolean;
   /** The count of files in the topmost ignored folder; null outside of one. */
   readonly tally: { files: number; fault: Fault | null } | null;
@@ -143,7 +169,9 @@ export class Walker {
   readonly #withDotGit = new SnapshotMap<true>();
   /** Paths that may change without a report from the file watcher, and until when. */
   readonly #alwaysChecked = new Map<string, number>();
-  /** The folders here that a round has locked. A folder that the user has locked is never entered. */
+  /**
+   * The folders here that a round has locked. A folder that the user has locked is never entered.
+   */
   readonly #lockedByRounds: StoredMap<true>;
   /** If this is set, the remembered items are incomplete. */
   #wasAborted = false;
@@ -244,7 +272,8 @@ export class Walker {
   ): Promise<void> {
     const { path } = item;
     const isLockedByRound = this.#lockedByRounds.all.has(path);
-    // The user has unlocked the folder, so forget that a round locked it. A later lock is then the user's own.
+    // The user has unlocked the folder, so forget that a round locked it. A later lock is then the
+    // user's own.
     if (isLockedByRound && !isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat))
       this.noteFolder(path, OWNER_READS);
     const mustUnlock =
@@ -282,12 +311,14 @@ export class Walker {
     };
     const { folder } = item;
     const isReported = inherited.isReported || walk.reported.has(path);
-    // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names have changed.
+    // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names
+    // have changed.
     const areTimesReliable = this.#traced(item, (native) => isOnLocalDisk(native, stat));
     if (!areTimesReliable) walk.watch?.stop();
     const isWatchNew = this.#traced(item, () => walk.watch?.add(path, isReported)) === true;
     if (isWatchNew || !areTimesReliable || !isSameStamp(item, stat)) {
-      // The names are read without their types, since some file systems have none in their listings.
+      // The names are read without their types, since some file systems have none in their
+      // listings.
       const names = orCode(() => this.#traced(item, (native) => readdirSync(native, 'latin1')));
       if (typeof names === 'string') return this.#fail(walk, item, scope, inherited, names, first);
       folder.names = names.filter((name) => !isTemporary(name));
@@ -308,7 +339,8 @@ export class Walker {
       !(walk.scanMs < known.untilMs && isShallowEqual(known.around, around) && known.holds())
     )
       folder.fault = null;
-    // The loop runs twice if the first pass finds that an ignored folder must be left out as a whole.
+    // The loop runs twice if the first pass finds that an ignored folder must be left out as a
+    // whole.
     for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
       const { verdict, inner } = classifier.enter(
         scope,
@@ -389,12 +421,16 @@ export class Walker {
       tally.files = filesBefore + ignoredFilesOf(item);
       if (tally.files > IGNORED_FILES_MAX)
         tally.fault ??= { reason: 'too_many', holds: () => true };
-      // After a fault, the caller walks the folder again as an excluded one, to find the files that still travel.
+      // After a fault, the caller walks the folder again as an excluded one, to find the files that
+      // still travel.
       if (tally.fault !== null) return;
     }
   }
 
-  /** Checks an item and updates its entry. For a folder it only returns the stat, and the caller descends. */
+  /**
+   * Checks an item and updates its entry. For a folder it only returns the stat, and the caller
+   * descends.
+   */
   #visitUnlessFolder(walk: Walk, item: Item, scope: Scope, inherited: Inherited): Stats | null {
     try {
       const stat = this.#traced(item, freshStat);
@@ -430,7 +466,8 @@ export class Walker {
     if (item.excluded === null && target !== null)
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
     setStamp(item, stat);
-    // Classify it again next time if a link's target matters, or if a change in this clock tick could go unseen.
+    // Classify it again next time if a link's target matters, or if a change in this clock tick
+    // could go unseen.
     const isOpen =
       (target !== null && dependsOnTarget(path)) || mayHaveChangedSince(stat.ctimeMs, walk.scanMs);
     item.scope = isOpen ? null : scope;
@@ -474,7 +511,10 @@ export class Walker {
     return nativePath(path === '' ? this.#root : `${this.#root}/${path}`);
   }
 
-  /** Makes a file system call, and notes the path first, so that the daemon can name it if a dead mount hangs. */
+  /**
+   * Makes a file system call, and notes the path first, so that the daemon can name it if a dead
+   * mount hangs.
+   */
   #traced<T>({ path }: Item, call: (native: string | Buffer) => T): T {
     const whole = path === '' ? this.#root : `${this.#root}/${path}`;
     return syncThreadPosition.touching(whole, () => call(nativePath(whole)));
@@ -488,7 +528,10 @@ export class Walker {
     return true;
   }
 
-  /** Handles a path whose `lstat` failed, or a folder that can't be listed. `ofFolder` is that folder's verdict. */
+  /**
+   * Handles a path whose `lstat` failed, or a folder that can't be listed. `ofFolder` is that
+   * folder's verdict.
+   */
   #fail(
     walk: Walk,
     item: Item,
@@ -549,7 +592,10 @@ function setStamp(item: Item, stat: Stats): void {
   ({ ino: item.ino, size: item.size, mtimeMs: item.mtimeMs, ctimeMs: item.ctimeMs } = stat);
 }
 
-/** Runs a system call. @returns the code of its error if it fails */
+/**
+ * Runs a system call.
+ * @returns the code of its error if it fails
+ */
 function orCode<T extends object>(call: () => T): T | string {
   try {
     return call();

@@ -21,7 +21,10 @@ import { flushPath } from '../../platform/replace-file.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
-/** Once all packs together exceed this size, texts that only a later merge might need are no longer stored. */
+/**
+ * Once all packs together exceed this size, texts that only a later merge might need are no longer
+ * stored.
+ */
 const TEXTS_BYTES_MAX = 1024 * MIB;
 const PACK = /^pack-(\d+)$/;
 /** The name of the temporary file into which a large content is copied before it is renamed. */
@@ -32,8 +35,9 @@ const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
 type PackLocation = readonly [pack: number, offset: number, size: number];
 
 /**
- * Stores file contents by their hash: agreed texts, which merges need, and all versions that the shelf refers to. Small
- * ones are appended to packs, since a first sync brings thousands; large ones are files of their own.
+ * Stores file contents by their hash: agreed texts, which merges need, and all versions that the
+ * shelf refers to. Small ones are appended to packs, since a first sync brings thousands; large
+ * ones are files of their own.
  */
 export class ContentStore {
   readonly #folder: string;
@@ -44,7 +48,10 @@ export class ContentStore {
   #pack = 0;
   /** The contents that the next `flush` appends to the newest pack, by their hash. */
   #unwritten = new Map<string, Uint8Array>();
-  /** Packs that have not been fsynced since they were written, so that a power cut might still truncate them. */
+  /**
+   * Packs that have not been fsynced since they were written, so that a power cut might still
+   * truncate them.
+   */
   readonly #unsynced = new Set<string>();
 
   constructor(folder: string) {
@@ -87,12 +94,18 @@ export class ContentStore {
     );
   }
 
-  /** Stores a content of at most TEXT_BYTES_MAX. The caller must not change `bytes` until `flush` has run. */
+  /**
+   * Stores a content of at most TEXT_BYTES_MAX. The caller must not change `bytes` until `flush`
+   * has run.
+   */
   keep(hash: string, bytes: Uint8Array): void {
     if (!this.#index.all.has(hash)) this.#add(hash, bytes);
   }
 
-  /** Like `keep`, for what may become the only copy. It verifies a stored copy, which a power cut may have damaged. */
+  /**
+   * Like `keep`, for what may become the only copy. It verifies a stored copy, which a power cut
+   * may have damaged.
+   */
   keepVerified(hash: string, bytes: Uint8Array): void {
     if (this.read(hash) === null) this.#add(hash, bytes);
     else this.#unsynced.add(this.#pathOf(this.#index.get(hash)?.[0] ?? this.#pack));
@@ -107,7 +120,10 @@ export class ContentStore {
     return this.#packBytes.size * PACK_BYTES_MAX < TEXTS_BYTES_MAX;
   }
 
-  /** Stores a copy of a large file. @param hasThatHash is called after copying; if it gives false, nothing is stored */
+  /**
+   * Stores a copy of a large file.
+   * @param hasThatHash is called after copying; if it gives false, nothing is stored
+   */
   keepFile(hash: string, from: string | Buffer, hasThatHash = (): boolean => true): boolean {
     if (this.has(hash)) return true;
     const temporary = join(this.#folder, COPY);
@@ -119,14 +135,20 @@ export class ContentStore {
     return isSound;
   }
 
-  /** Replaces a large content by its difference to a file with these chunks, if that is much smaller. */
+  /**
+   * Replaces a large content by its difference to a file with these chunks, if that is much
+   * smaller.
+   */
   async keepAsDifference(hash: string, base: readonly Chunk[]): Promise<void> {
     if (!(await writeDifference(join(this.#folder, hash), base, join(this.#folder, COPY)))) return;
     this.#commitCopy(hash + DIFFERENCE);
     this.#dropLargeFile(hash);
   }
 
-  /** Rebuilds a content from its stored difference, as a new file. @returns false if it has no stored difference */
+  /**
+   * Rebuilds a content from its stored difference, as a new file.
+   * @returns false if it has no stored difference
+   */
   async copyFromDifference(hash: string, baseFd: number, path: string): Promise<boolean> {
     const isKept = this.#largeBytes.has(hash + DIFFERENCE);
     if (isKept) await applyDifference(join(this.#folder, hash + DIFFERENCE), baseFd, path);
@@ -148,7 +170,10 @@ export class ContentStore {
     this.#largeBytes.delete(name);
   }
 
-  /** Writes the pending contents. @param mustSync also fsync them, since one may be the user's only copy */
+  /**
+   * Writes the pending contents.
+   * @param mustSync also fsync them, since one may be the user's only copy
+   */
   flush(mustSync = false): void {
     const contents = this.#unwritten;
     this.#unwritten = new Map();
@@ -194,7 +219,10 @@ export class ContentStore {
     return hashOf(bytes) === hash ? bytes : null;
   }
 
-  /** Writes a content to a new file. @returns false if it is not kept */
+  /**
+   * Writes a content to a new file.
+   * @returns false if it is not kept
+   */
   copyTo(hash: string, path: string): boolean {
     const bytes = this.read(hash);
     if (bytes === null)
@@ -211,7 +239,10 @@ export class ContentStore {
       if (!isNeeded(LARGE.exec(name)?.[1] ?? '')) this.#dropLargeFile(name);
   }
 
-  /** Deletes unneeded contents. A pack that is mostly needed is rewritten only to get below `bytesMax`. */
+  /**
+   * Deletes unneeded contents. A pack that is mostly needed is rewritten only to get below
+   * `bytesMax`.
+   */
   keepOnly(isNeeded: (hash: string) => boolean, bytesMax = Number.POSITIVE_INFINITY): void {
     this.flush();
     this.dropLarge(isNeeded);

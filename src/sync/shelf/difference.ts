@@ -1,5 +1,6 @@
-// A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:
-// the chunk's size, its offset in the base or else -1, and in that case its bytes.
+// A large file can be stored as its difference to another version, the base. Such a file has a
+// record for each chunk: the chunk's size, its offset in the base or else -1, and in that case its
+// bytes.
 import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { Chunker, offsetsOf } from '../files/chunker.ts';
@@ -11,7 +12,10 @@ import { TimeSlice } from '../files/time-slice.ts';
 const HEADER_BYTES = 12;
 const NOT_IN_BASE = -1;
 
-/** Writes the difference of `whole` to `base`. @returns false, writing nothing, if over half of the file is new */
+/**
+ * Writes the difference of `whole` to `base`.
+ * @returns false, writing nothing, if over half of the file is new
+ */
 export async function writeDifference(
   whole: string,
   base: readonly Chunk[],
@@ -47,7 +51,10 @@ export async function writeDifference(
   });
 }
 
-/** Rebuilds the file from its difference and the base. The caller checks its hash, as the base may have changed. */
+/**
+ * Rebuilds the file from its difference and the base. The caller checks its hash, as the base may
+ * have changed.
+ */
 export async function applyDifference(
   difference: string,
   baseFd: number,

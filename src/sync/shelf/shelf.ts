@@ -8,18 +8,30 @@ import type { GitChange } from '../repository/git-shelf.ts';
 
 /** Beyond this many sets, the oldest are dropped. A live job may add one a second. */
 export const SETS_MAX = 10_000;
-/** Later rounds of the same jobs are joined into a set only up to this size, since each join rewrites all of it. */
+/**
+ * Later rounds of the same jobs are joined into a set only up to this size, since each join
+ * rewrites all of it.
+ */
 const JOINED_FILES_MAX = 256;
 
 export interface ShelfFile {
   readonly path: string;
   readonly before?: Entry | undefined;
   readonly after?: Entry | undefined;
-  /** Whether the project has the change. `before` and `after` are the file's versions without it and with it. */
+  /**
+   * Whether the project has the change. `before` and `after` are the file's versions without it and
+   * with it.
+   */
   readonly isApplied: boolean;
-  /** An `apply` or `undo` was interrupted, and may have changed this file. So neither version is a base for a merge. */
+  /**
+   * An `apply` or `undo` was interrupted, and may have changed this file. So neither version is a
+   * base for a merge.
+   */
   readonly isInDoubt?: true;
-  /** The build folder or database that the file belongs to. All files of a unit are applied and undone together. */
+  /**
+   * The build folder or database that the file belongs to. All files of a unit are applied and
+   * undone together.
+   */
   readonly unit?: { readonly name: string; readonly kind: 'build' | 'database' } | undefined;
 }
 
@@ -27,22 +39,34 @@ export interface ShelfFile {
 export interface ShelfSet {
   /** The jobs that ran in the tree. If there were several, nobody knows which of them made what. */
   readonly jobs: readonly string[];
-  /** The batch that the first of the jobs belongs to. `undo` and `apply` also find the set by this name. */
+  /**
+   * The batch that the first of the jobs belongs to. `undo` and `apply` also find the set by this
+   * name.
+   */
   readonly batch?: string | undefined;
   readonly nodeName: string;
   readonly why: 'came home' | 'conflict' | HoldReason;
   readonly atMs: number;
   readonly files: readonly ShelfFile[];
   readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];
-  /** The folders that were renamed here, in that order. `files` has each as deletions and new files, too. */
+  /**
+   * The folders that were renamed here, in that order. `files` has each as deletions and new files,
+   * too.
+   */
   readonly renames?: readonly Rename[] | undefined;
-  /** The set was dropped for its age or the shelf's size. This marker stays until its jobs are forgotten, too. */
+  /**
+   * The set was dropped for its age or the shelf's size. This marker stays until its jobs are
+   * forgotten, too.
+   */
   readonly isGone?: true;
   /** When the user was warned that the shelf may have to drop the set, and in which batch. */
   readonly named?: { readonly atMs: number; readonly batch?: string | undefined } | undefined;
 }
 
-/** A project's sets of changes: those held back, losers of conflicts, and what rounds replaced or deleted here. */
+/**
+ * A project's sets of changes: those held back, losers of conflicts, and what rounds replaced or
+ * deleted here.
+ */
 export class Shelf {
   /** The key is a number that grows with each set. */
   readonly #sets: StoredMap<ShelfSet>;
@@ -64,7 +88,10 @@ export class Shelf {
     return this.all.filter(([, { jobs, batch }]) => jobs.includes(job) || batch === job);
   }
 
-  /** Writes a set to the disk. An empty one is removed. @returns its id */
+  /**
+   * Writes a set to the disk. An empty one is removed.
+   * @returns its id
+   */
   put(set: ShelfSet | null, id = String(++this.#lastId)): string {
     const isEmpty =
       set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
@@ -74,7 +101,8 @@ export class Shelf {
     try {
       this.#sets.flush();
     } catch (error) {
-      // Undo the change in memory, or a later round would take these files for shelved and remove them from their tree.
+      // Undo the change in memory, or a later round would take these files for shelved and remove
+      // them from their tree.
       const hasGrown =
         set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
       if (hasGrown) this.#sets.set(id, before ?? null);
@@ -83,7 +111,10 @@ export class Shelf {
     return id;
   }
 
-  /** Updates a set after `apply` or `undo`: `turned` replaces its records by path. New paths are added. */
+  /**
+   * Updates a set after `apply` or `undo`: `turned` replaces its records by path. New paths are
+   * added.
+   */
   updateFiles(
     id: string,
     turned: readonly ShelfFile[],
@@ -99,7 +130,10 @@ export class Shelf {
     this.put({ ...set, files: [...own, ...turned.filter(({ path }) => !known.has(path))] }, id);
   }
 
-  /** Joins this set with the one before, if the same jobs made both and nobody changed a file in between. */
+  /**
+   * Joins this set with the one before, if the same jobs made both and nobody changed a file in
+   * between.
+   */
   joinWithEarlier(id: string): void {
     const later = this.#sets.get(id);
     const [earlierId, earlier] = this.all.findLast(([other]) => other !== id) ?? [];
@@ -138,14 +172,20 @@ export class Shelf {
     return new Set([...this.#sets.all.values()].flatMap((set) => [...hashesOf(set)]));
   }
 
-  /** Drops a set's changes. A marker stays so that `undo` and `apply` can say so, unless there are too many markers. */
+  /**
+   * Drops a set's changes. A marker stays so that `undo` and `apply` can say so, unless there are
+   * too many markers.
+   */
   evict(id: string): void {
     const set = this.#sets.get(id);
     if (set !== undefined)
       this.put(this.#sets.all.size > 2 * SETS_MAX ? null : tombstoneOf(set), id);
   }
 
-  /** Drops the sets older than `momentMs`, and the markers of those twice as old. @returns all of these sets */
+  /**
+   * Drops the sets older than `momentMs`, and the markers of those twice as old.
+   * @returns all of these sets
+   */
   evictBefore(momentMs: number, nowMs: number): ShelfSet[] {
     const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
     for (const [id, set] of old) {
@@ -162,7 +202,10 @@ const tombstoneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], 
 export const isUndoOnly = ({ files, git }: ShelfSet): boolean =>
   [...files, ...git].every(({ isApplied }) => isApplied);
 
-/** The contents that a set needs: each file's version that is not in the project, and for merges the other if small. */
+/**
+ * The contents that a set needs: each file's version that is not in the project, and for merges the
+ * other if small.
+ */
 export function hashesOf({ files }: ShelfSet): Set<string> {
   const needed = files.flatMap(({ before, after, isApplied }) => {
     const [absent, present] = isApplied ? [before, after] : [after, before];

@@ -12,10 +12,16 @@ import type {
 export interface Project {
   /** The path is absolute, and has no symbolic links. */
   readonly root: string;
-  /** Identifies the project to executors: half a SHA-256 of its path. Each git work tree is a separate project. */
+  /**
+   * Identifies the project to executors: half a SHA-256 of its path. Each git work tree is a
+   * separate project.
+   */
   readonly key: string;
   readonly kind: 'git' | 'plain';
-  /** Folders that `--sync` joined, the command's one first. Nothing else below the root belongs to the project then. */
+  /**
+   * Folders that `--sync` joined, the command's one first. Nothing else below the root belongs to
+   * the project then.
+   */
   readonly parts?: readonly ProjectPart[];
 }
 
@@ -40,7 +46,10 @@ export interface ScanRequest {
   readonly secrets: Readonly<Record<string, 'send' | 'skip'>>;
   readonly filesMax: number;
   readonly bytesMax: number;
-  /** Those patterns of `ship.include` that the user typed as `--include`. Only they are consent to send a secret. */
+  /**
+   * Those patterns of `ship.include` that the user typed as `--include`. Only they are consent to
+   * send a secret.
+   */
   readonly typedInclude?: readonly string[];
   /** Those patterns of `ship.exclude` that the user typed as `--exclude`. */
   readonly typedExclude?: readonly string[];
@@ -52,20 +61,40 @@ export interface ScanRequest {
 
 /** What a scan finds out about a project besides its files. */
 export interface ProjectFacts {
-  /** Untracked secrets that are not sent, for notices. If any is `undecided`, automatic routing keeps jobs here. */
+  /**
+   * Untracked secrets that are not sent, for notices. If any is `undecided`, automatic routing
+   * keeps jobs here.
+   */
   readonly withheld: readonly string[];
   readonly undecided: readonly string[];
-  /** Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are bytes. */
+  /**
+   * Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are
+   * bytes.
+   */
   readonly withheldInside: readonly string[];
-  /** Tracked files with a `send` or `skip` decision, for messages. Git's copy of them travels with the repository. */
+  /**
+   * Tracked files with a `send` or `skip` decision, for messages. Git's copy of them travels with
+   * the repository.
+   */
   readonly tracked: readonly string[];
-  /** Symbolic links that are not sent because they lead out of the project. The paths are escaped for messages. */
+  /**
+   * Symbolic links that are not sent because they lead out of the project. The paths are escaped
+   * for messages.
+   */
   readonly outward: readonly string[];
-  /** The dependency folders. Each path is relative to the root, as text, such as `packages/a/.venv`. */
+  /**
+   * The dependency folders. Each path is relative to the root, as text, such as `packages/a/.venv`.
+   */
   readonly dependencies: readonly { readonly folder: string }[];
-  /** Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root, as text. */
+  /**
+   * Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root,
+   * as text.
+   */
   readonly lockfiles: readonly string[];
-  /** A file of a build tree, or a link, that works only at the project's own path, as text; null if there is none. */
+  /**
+   * A file of a build tree, or a link, that works only at the project's own path, as text; null if
+   * there is none.
+   */
   readonly buildTree: string | null;
   readonly notices: readonly string[];
   /** Notices about what git shows differently at the executor. They are the same for every job. */
@@ -73,7 +102,10 @@ export interface ProjectFacts {
 }
 
 export interface ScanRefusal {
-  /** With `too_large` the message names the largest folders, and with the other codes a file or folder. */
+  /**
+   * With `too_large` the message names the largest folders, and with the other codes a file or
+   * folder.
+   */
   readonly code: 'too_large' | 'unreadable_file' | 'unstable' | 'no_project' | 'not_portable';
   readonly message: string;
 }
@@ -90,13 +122,19 @@ export interface OpenRequest extends AttemptKey {
   readonly project: string;
   readonly label: string;
   readonly root: string;
-  /** Identifies the git repository, so that the trees of its other work trees can be found (`siblings`). */
+  /**
+   * Identifies the git repository, so that the trees of its other work trees can be found
+   * (`siblings`).
+   */
   readonly repository?: string | undefined;
   readonly isPrivate: boolean;
 }
 
 export interface OpenedTree {
-  /** Names this use of the tree in the calls below until `close`, even after a restart of the daemon. */
+  /**
+   * Names this use of the tree in the calls below until `close`, even after a restart of the
+   * daemon.
+   */
   readonly id: string;
   /** The tree's path, and its name among those of the project. */
   readonly tree: string;
@@ -118,7 +156,9 @@ export interface TreeSummary {
   readonly inUse: number;
   readonly bytes: number;
   readonly usedMs: number;
-  /** What kept its trees when they were last about to go. It is empty if they have been used since. */
+  /**
+   * What kept its trees when they were last about to go. It is empty if they have been used since.
+   */
   readonly onlyCopies: readonly OnlyCopies[];
 }
 
@@ -130,7 +170,10 @@ export interface TreeRemoval {
   readonly kept: readonly OnlyCopies[];
 }
 
-/** What the end of a job needs to know, if its origin spoke version 1 or 2 of the protocol at its start. */
+/**
+ * What the end of a job needs to know, if its origin spoke version 1 or 2 of the protocol at its
+ * start.
+ */
 export interface OldJob {
   readonly returns: boolean;
   readonly outputs: readonly string[];
@@ -155,7 +198,10 @@ export interface InstallRequest {
 
 export interface ScannedPackage {
   readonly found: InstalledPackage;
-  /** `changedMs` is when the package's folder last changed, and `times` a hash of the times of its files. */
+  /**
+   * `changedMs` is when the package's folder last changed, and `times` a hash of the times of its
+   * files.
+   */
   readonly changedMs: number;
   readonly times: string;
   readonly isOfPlatform: boolean;
@@ -163,14 +209,20 @@ export interface ScannedPackage {
   readonly needs: readonly string[];
   readonly wants: readonly string[];
 }
-/** The packages that the last read of an install found, by their paths. The next read uses them as a cache. */
+/**
+ * The packages that the last read of an install found, by their paths. The next read uses them as a
+ * cache.
+ */
 export type PackageCache = readonly (readonly [string, ScannedPackage])[];
 
 export interface ScannedInstall {
   readonly packages: InstalledPackage[];
   /** The step's line, with the options that make it install the same elsewhere. */
   readonly run: string;
-  /** `print` hashes the packages and patches; `changed` also covers the inputs' times. Both are '' for a tree. */
+  /**
+   * `print` hashes the packages and patches; `changed` also covers the inputs' times. Both are ''
+   * for a tree.
+   */
   readonly print: string;
   readonly changed: string;
   readonly memory: PackageCache;

@@ -39,18 +39,26 @@ import type { Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
 export const KEY_CHARS_SHOWN = 8;
-/** At most this many trees that no command uses keep their file lists in memory and their folders watched. */
+/**
+ * At most this many trees that no command uses keep their file lists in memory and their folders
+ * watched.
+ */
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
 /**
- * The executor's file operations on trees. They run in the sync thread, because they would block the daemon. Every
- * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned. The trees
- * are below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. A tree's `leases` are the attempts that
- * use it. It is spare if it has none, and is proved to hold nothing that its origin lacks.
+ * The executor's file operations on trees. They run in the sync thread, because they would block
+ * the daemon. Every method may reject with MeshError `io`, or `internal` if the thread ended.
+ * Expected refusals are returned. The trees are below
+ * `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. A tree's `leases` are the
+ * attempts that use it. It is spare if it has none, and is proved to hold nothing that its origin
+ * lacks.
  */
 export interface ExecutorFiles extends Omit<ExecutorOperations, 'loaded'> {
-  /** Packs a job's changes for an origin of protocol 1 or 2. @param isCut the job did not end by itself */
+  /**
+   * Packs a job's changes for an origin of protocol 1 or 2.
+   * @param isCut the job did not end by itself
+   */
   collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
 }
 
@@ -82,7 +90,10 @@ export class ExecutorOperations {
     return null;
   }
 
-  /** Leases the project's shared tree, which other commands may use too, or a private copy for one attempt. */
+  /**
+   * Leases the project's shared tree, which other commands may use too, or a private copy for one
+   * attempt.
+   */
   open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     // The origin's first call follows its request at once, and must find the shared tree.
     const { origin, project, isPrivate } = request;
@@ -118,7 +129,9 @@ export class ExecutorOperations {
     return err({ code: 'refused', message });
   }
 
-  /** A private tree is overwritten for its next command, so only one that is spare is used again. */
+  /**
+   * A private tree is overwritten for its next command, so only one that is spare is used again.
+   */
   async #lease(request: OpenRequest): Promise<Tree | null> {
     const trees = request.isPrivate ? this.trees.of(request.origin, request.project) : [];
     const lastUsedFirst = trees
@@ -131,7 +144,10 @@ export class ExecutorOperations {
     return this.trees.lease(request, null);
   }
 
-  /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller must not use `frame` again. */
+  /**
+   * Answers a call of `tree-calls.ts` about one of that origin's trees. The caller must not use
+   * `frame` again.
+   */
   async serve(origin: NodeId, frame: Uint8Array): Promise<Uint8Array> {
     let isFar = false;
     const answer = async (): Promise<Answer> => {
@@ -150,7 +166,10 @@ export class ExecutorOperations {
     return frameOf(await answer().catch(faultOf), isFar);
   }
 
-  /** Scans a tree right after its command ended, which saves the origin a call (`last_look`). @param id from `open` */
+  /**
+   * Scans a tree right after its command ended, which saves the origin a call (`last_look`).
+   * @param id from `open`
+   */
   async scanAhead(id: string, look: FinalScan, isFar: boolean): Promise<Uint8Array> {
     const scanned = this.#enqueue(id.slice(0, id.lastIndexOf('/')), (server) =>
       server.scanAhead(look),
@@ -158,7 +177,10 @@ export class ExecutorOperations {
     return frameOf(await scanned.catch(faultOf), isFar);
   }
 
-  /** Scans the shared tree of a project, if there is one, so that the call of a command that follows has little to do. */
+  /**
+   * Scans the shared tree of a project, if there is one, so that the call of a command that follows
+   * has little to do.
+   */
   async scanEarly(origin: NodeId, project: string): Promise<void> {
     const id = `${origin}/${project}/${SHARED_TREE}`;
     await this.queue.run(id, async () => {
@@ -181,9 +203,13 @@ export class ExecutorOperations {
     return this.treeOf(id).isUnscanned;
   }
 
-  /** Notes that the command may run from now on. `reopen` gives `note` back. `returns`: changes are to go home. */
+  /**
+   * Notes that the command may run from now on. `reopen` gives `note` back. `returns`: changes are
+   * to go home.
+   */
   async begin(id: string, note: string, returns: boolean): Promise<void> {
-    // This waits in the tree's queue, since a call that is writing files assumes that no command runs.
+    // This waits in the tree's queue, since a call that is writing files assumes that no command
+    // runs.
     await this.queue.run(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
       if (tree.name !== SHARED_TREE) tree.setThrowaway(!returns);
@@ -191,15 +217,24 @@ export class ExecutorOperations {
     });
   }
 
-  /** Hashes the parts of these files that affect an install; null for missing ones. Paths are relative to the root. */
+  /**
+   * Hashes the parts of these files that affect an install; null for missing ones. Paths are
+   * relative to the root.
+   */
   async digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]> {
     return digestsOf(this.treeOf(id).root, paths);
   }
 
-  /** Lists what lies in the folders that a step makes. @param before the `memory` of the last answer for that step */
+  /**
+   * Lists what lies in the folders that a step makes.
+   * @param before the `memory` of the last answer for that step
+   */
   readonly readInstall = readInstall;
 
-  /** Reads a small text stored beside the tree, such as the stamp of an install; null if there is none. */
+  /**
+   * Reads a small text stored beside the tree, such as the stamp of an install; null if there is
+   * none.
+   */
   async readNote(id: string, name: string): Promise<string | null> {
     return this.treeOf(id).readNote(name);
   }
@@ -208,7 +243,10 @@ export class ExecutorOperations {
     this.treeOf(id).writeNote(name, text);
   }
 
-  /** Finds the trees of the repository's other work trees, the last used first, each with its note of that name. */
+  /**
+   * Finds the trees of the repository's other work trees, the last used first, each with its note
+   * of that name.
+   */
   async siblings(id: string, note: string): Promise<readonly SiblingTree[]> {
     const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({
@@ -218,7 +256,10 @@ export class ExecutorOperations {
     }));
   }
 
-  /** Releases the tree, whose files stay. @param isUnused the command has never started */
+  /**
+   * Releases the tree, whose files stay.
+   * @param isUnused the command has never started
+   */
   async close(id: string, isUnused = false): Promise<void> {
     const tree = this.trees.find(id);
     if (tree === null) return;
@@ -272,7 +313,10 @@ export class ExecutorOperations {
     return Promise.resolve(this.trees.find(`${origin}/${project}/${SHARED_TREE}`)?.root ?? null);
   }
 
-  /** Proves afresh what the trees here hold that exists nowhere else. @param of restricts that to one origin's trees */
+  /**
+   * Proves afresh what the trees here hold that exists nowhere else.
+   * @param of restricts that to one origin's trees
+   */
   async onlyCopies(of?: NodeId): Promise<OnlyCopies[]> {
     const found: OnlyCopies[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
@@ -284,7 +328,10 @@ export class ExecutorOperations {
     return found;
   }
 
-  /** Removes the unused trees of the named projects, whatever they hold. Null means all trees that are spare. */
+  /**
+   * Removes the unused trees of the named projects, whatever they hold. Null means all trees that
+   * are spare.
+   */
   remove(names: readonly string[] | null): Promise<TreeRemoval> {
     if (names === null)
       return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
@@ -292,7 +339,10 @@ export class ExecutorOperations {
     return this.#removeEach(named, (tree) => this.spare.giveUp(tree));
   }
 
-  /** Removes the unused trees of an origin that leaves for good; those with only copies only if it `givesUp` these. */
+  /**
+   * Removes the unused trees of an origin that leaves for good; those with only copies only if it
+   * `givesUp` these.
+   */
   forgetOrigin(origin: NodeId, givesUp: boolean): Promise<TreeRemoval> {
     const own = this.#projects().filter((project) => project.origin === origin);
     return this.#removeEach(own, (tree) =>
@@ -331,7 +381,10 @@ export class ExecutorOperations {
       if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
   }
 
-  /** Removes the spare trees of projects deleted at their origin. @param isForGood they were trials, so all trees go */
+  /**
+   * Removes the spare trees of projects deleted at their origin.
+   * @param isForGood they were trials, so all trees go
+   */
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
     for (const tree of projects.flatMap((project) => this.trees.of(origin, project))) {
       if (isForGood) await this.spare.giveUp(tree);
@@ -344,7 +397,10 @@ export class ExecutorOperations {
     await this.room.sweep(keepDays);
   }
 
-  /** The projects that have trees, each with the name that people see: its own, and a part of its key. */
+  /**
+   * The projects that have trees, each with the name that people see: its own, and a part of its
+   * key.
+   */
   #projects(): ProjectTrees[] {
     return this.trees.origins().flatMap((origin) =>
       this.trees.projects(origin).flatMap((project) => {

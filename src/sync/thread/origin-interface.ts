@@ -1,4 +1,5 @@
-// The requests and answers of the origin's file operations, which the daemon calls in its sync thread (`ProjectFiles`).
+// The requests and answers of the origin's file operations, which the daemon calls in its sync
+// thread (`ProjectFiles`).
 import type { Redirected } from '../rules/round/merge-kinds.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
@@ -26,7 +27,10 @@ export interface SendCost {
   readonly missed: readonly LeftThere[];
 }
 
-/** `alike` is for a node with this platform and path, and `unlike` for one that gets no build folders. */
+/**
+ * `alike` is for a node with this platform and path, and `unlike` for one that gets no build
+ * folders.
+ */
 export interface SendCosts extends Readonly<Record<'alike' | 'unlike', SendCost>> {
   /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
@@ -37,17 +41,28 @@ export interface SendCosts extends Readonly<Record<'alike' | 'unlike', SendCost>
 export interface Survey extends ProjectFacts {
   /** With `wantsStamp`: a hash of the names, sizes and times of all sources. */
   readonly stamp?: string;
-  /** The user's home directory, with symbolic links resolved if the project's real path needs that to lie below it. */
+  /**
+   * The user's home directory, with symbolic links resolved if the project's real path needs that
+   * to lie below it.
+   */
   readonly home: string;
-  /** The folders of the repository's linked work trees, which are not sent. Paths are relative to the root, as text. */
+  /**
+   * The folders of the repository's linked work trees, which are not sent. Paths are relative to
+   * the root, as text.
+   */
   readonly workTrees: readonly string[];
-  /** The git folder that all work trees of the repository share, if the project is the top of one. */
+  /**
+   * The git folder that all work trees of the repository share, if the project is the top of one.
+   */
   readonly sharedGit?: { readonly folder: string; readonly isLinked: boolean } | undefined;
   /** The topmost ignored folders, as bytes. */
   readonly ignoredFolders: readonly string[];
   /** The build folders, as text. They travel only to nodes with this platform and path. */
   readonly builds: readonly string[];
-  /** The absolute paths of sent files that may hold addresses of servers: settings, then tests, the topmost first. */
+  /**
+   * The absolute paths of sent files that may hold addresses of servers: settings, then tests, the
+   * topmost first.
+   */
   readonly settings: readonly string[];
   /** Whether the project has a build folder, or sources from which machine code is made. */
   readonly compiles: boolean;
@@ -55,7 +70,9 @@ export interface Survey extends ProjectFacts {
   readonly installed: readonly Installed[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
-  /** What must be sent to a node without a tree (`cold`), and to each of the request's `warm` nodes. */
+  /**
+   * What must be sent to a node without a tree (`cold`), and to each of the request's `warm` nodes.
+   */
   readonly cold: SendCosts;
   readonly warm: readonly SendCosts[];
 }
@@ -68,8 +85,8 @@ export interface RoundProgress {
 }
 
 /**
- * Sends a call to the tree's node, and returns its answer. It rejects if the node is unreachable. An empty call fetches
- * the answer that `RoundRequest.hasScanAhead` announces.
+ * Sends a call to the tree's node, and returns its answer. It rejects if the node is unreachable.
+ * An empty call fetches the answer that `RoundRequest.hasScanAhead` announces.
  */
 export type CallTree = (call: Uint8Array, progress: RoundProgress | null) => Promise<Uint8Array>;
 
@@ -90,38 +107,56 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly redirected?: Redirected | undefined;
   /** Globs of ignored files that come home at its end, whatever their size and place. */
   readonly outputs: readonly string[];
-  /** Those of the `outputs` that the job itself named. The others come from the project's settings. */
+  /**
+   * Those of the `outputs` that the job itself named. The others come from the project's settings.
+   */
   readonly asked?: readonly string[] | undefined;
   /** The job's command has not begun, and its node may be installing dependencies. */
   readonly isPreparing?: boolean | undefined;
 }
 
-/** Identifies a project's tree on another node, and gives the options that a job sets for the rounds with it. */
+/**
+ * Identifies a project's tree on another node, and gives the options that a job sets for the rounds
+ * with it.
+ */
 export interface TreeTerms {
   readonly scan: ScanRequest;
   readonly node: NodeId;
   readonly nodeName: string;
   /** The tree's name at its node. */
   readonly tree: string;
-  /** The node has this platform and sees the project at the same path, so build folders may travel. */
+  /**
+   * The node has this platform and sees the project at the same path, so build folders may travel.
+   */
   readonly isSamePlace: boolean;
   /** If `isSamePlace` is false and this is not set, only the project's path differs. */
   readonly isOtherPlatform?: boolean;
-  /** The limits for ignored files. With null none travel, and an `overwrite` round removes all of them there. */
+  /**
+   * The limits for ignored files. With null none travel, and an `overwrite` round removes all of
+   * them there.
+   */
   readonly budget: Budget | null;
   /** The dependencies that the node installs itself, as bytes. */
   readonly prepared: readonly string[];
-  /** Folders of dependencies with these names travel, unless they are `prepared`. Absent: none do. */
+  /**
+   * Folders of dependencies with these names travel, unless they are `prepared`. Absent: none do.
+   */
   readonly installed?: readonly string[] | undefined;
   /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
   readonly isSecondCopy: boolean;
-  /** How long the node took to grant the slot, which is about one round trip. Only for a job that is not live. */
+  /**
+   * How long the node took to grant the slot, which is about one round trip. Only for a job that is
+   * not live.
+   */
   readonly tripMs?: number | undefined;
   /** The batch to which the shelf ascribes what comes home, see `JobSpec.batch`. */
   readonly batch?: string | undefined;
 }
 
-/** Completes the sentence "the node …" with the reason why build folders don't travel to or from that node. */
+/**
+ * Completes the sentence "the node …" with the reason why build folders don't travel to or from
+ * that node.
+ */
 export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
   isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
 
@@ -139,22 +174,37 @@ export interface ShelfTerms {
 export interface RoundRequest extends TreeTerms, ShelfTerms {
   /** The tree is the mirror of a node that speaks protocol 1 or 2. */
   readonly isMirror?: true;
-  /** The version that the link to the tree's node speaks. It is absent for a mirror, which this program serves. */
+  /**
+   * The version that the link to the tree's node speaks. It is absent for a mirror, which this
+   * program serves.
+   */
   readonly protocol?: number;
   /** The link is slower than compression, so that is worth its cost. */
   readonly isFar: boolean;
-  /** `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a copy of here. */
+  /**
+   * `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a
+   * copy of here.
+   */
   readonly kind: 'full' | 'outward' | 'overwrite';
   /** A periodic round that nobody waits for. It gives way to git and trusts the file watchers. */
   readonly isPeriodic: boolean;
   /** The scan of the tree checks every file. */
   readonly isThorough: boolean;
-  /** The node has scanned the tree when the round's one job ended, and sends that without being asked. */
+  /**
+   * The node has scanned the tree when the round's one job ended, and sends that without being
+   * asked.
+   */
   readonly hasScanAhead?: boolean;
-  /** `apply` retries what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
+  /**
+   * `apply` retries what an earlier round postponed. The cause may be gone, so git is tried even if
+   * it just failed.
+   */
   readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];
-  /** Dependencies were installed in the tree. Sources that the install has changed are made like those here again. */
+  /**
+   * Dependencies were installed in the tree. Sources that the install has changed are made like
+   * those here again.
+   */
   readonly followsInstall?: boolean;
   /** The jobs that start after this round. */
   readonly starting: readonly JobId[];
@@ -169,13 +219,19 @@ export type AuditRequest = ShelfTerms &
   Pick<RoundRequest, 'scan' | 'node' | 'nodeName' | 'tree' | 'protocol' | 'isFar' | 'jobs'>;
 
 export interface RoundFault {
-  /** `away`: the node is unreachable. `locked`: git is busy. `rests`: rounds are paused, and the message says why. */
+  /**
+   * `away`: the node is unreachable. `locked`: git is busy. `rests`: rounds are paused, and the
+   * message says why.
+   */
   readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'rests' | 'gone';
   readonly message: string;
 }
 
 export interface RoundOutcome {
-  /** Why the round was aborted. What it had done until then stays, and is reported in the other fields. */
+  /**
+   * Why the round was aborted. What it had done until then stays, and is reported in the other
+   * fields.
+   */
   readonly fault: RoundFault | null;
   /** When the round began, in ms since 1970. Later rounds of the tree have later times. */
   readonly atMs: number;
@@ -185,11 +241,17 @@ export interface RoundOutcome {
   readonly advice?: readonly string[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
-  /** Build folders here that the tree lacks, or has in an older version, since they would not work there. */
+  /**
+   * Build folders here that the tree lacks, or has in an older version, since they would not work
+   * there.
+   */
   readonly boundHere: readonly string[];
   /** Changes that can't be placed here, for people; null if there are none. */
   readonly missing: string | null;
-  /** What stays there since it is over the budget, or since `.meshworkignore` names it. Paths are text. */
+  /**
+   * What stays there since it is over the budget, or since `.meshworkignore` names it. Paths are
+   * text.
+   */
   readonly overBudget: readonly LeftThere[];
   /** Globs of the ended jobs' outputs that match no file. */
   readonly unmatched: readonly string[];
@@ -210,11 +272,20 @@ export interface UndoRequest {
   readonly scan: ScanRequest;
   readonly job: string;
   readonly direction: 'apply' | 'undo';
-  /** Files and folders below the root, as bytes. Null means all except the versions that lost a conflict. */
+  /**
+   * Files and folders below the root, as bytes. Null means all except the versions that lost a
+   * conflict.
+   */
   readonly paths: readonly string[] | null;
-  /** Dangerous changes (`needsWarning`) shelved since then are not applied, since the user has not been warned yet. */
+  /**
+   * Dangerous changes (`needsWarning`) shelved since then are not applied, since the user has not
+   * been warned yet.
+   */
   readonly unwarnedSinceMs?: number | undefined;
-  /** A round has just brought changes of the job, so no notice is needed if nothing is left to apply. */
+  /**
+   * A round has just brought changes of the job, so no notice is needed if nothing is left to
+   * apply.
+   */
   readonly followsRound?: boolean;
 }
 

@@ -1,6 +1,6 @@
-// A project's "store" is all that this node keeps about it: agreed states, the shelf, and file contents. A "set" is one
-// entry of the shelf. Its `why` is `came home`, `conflict`, or why it is held, such as `no job` (no job made it). Of a
-// set that `isGone`, only a marker is left.
+// A project's "store" is all that this node keeps about it: agreed states, the shelf, and file
+// contents. A "set" is one entry of the shelf. Its `why` is `came home`, `conflict`, or why it is
+// held, such as `no job` (no job made it). Of a set that `isGone`, only a marker is left.
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { bytesOfText, DAY_MS, KeyedQueue, ok, type Result, textOfBytes } from '../../util/index.ts';
@@ -44,13 +44,22 @@ import { sentSecrets } from '../trees/sent-secrets.ts';
 /** At most this many idle projects stay in memory and keep their file watchers. */
 const IDLE_STORES_MAX = 8;
 
-/** Mirrors are local trees that stand in for executors of protocols 1 and 2. They are part of a project's store. */
+/**
+ * Mirrors are local trees that stand in for executors of protocols 1 and 2. They are part of a
+ * project's store.
+ */
 export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
-/** The origin's file operations on its own projects, in the sync thread. Methods reject as in `ExecutorFiles`. */
+/**
+ * The origin's file operations on its own projects, in the sync thread. Methods reject as in
+ * `ExecutorFiles`.
+ */
 export type ProjectFiles = Omit<OriginOperations, 'enqueue' | 'loaded'>;
 
-/** Implements `ProjectFiles` in the sync thread: it opens each project's store, and serialises the work on it. */
+/**
+ * Implements `ProjectFiles` in the sync thread: it opens each project's store, and serialises the
+ * work on it.
+ */
 export class OriginOperations {
   readonly #settings: ThreadSettings;
   readonly #folder: string;
@@ -63,7 +72,10 @@ export class OriginOperations {
     this.#folder = join(settings.folder, 'projects');
   }
 
-  /** Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there is none. */
+  /**
+   * Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there
+   * is none.
+   */
   async findProject(
     cwd: string,
     named: string | null,
@@ -78,7 +90,10 @@ export class OriginOperations {
     );
   }
 
-  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project never overlap. */
+  /**
+   * Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project
+   * never overlap.
+   */
   round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
@@ -95,13 +110,19 @@ export class OriginOperations {
     });
   }
 
-  /** Compares a project with a tree afresh, while no round runs. @returns as `auditTree` */
+  /**
+   * Compares a project with a tree afresh, while no round runs.
+   * @returns as `auditTree`
+   */
   audit(request: AuditRequest, ask: CallTree): Promise<Result<TreeAudit | null, string>> {
     const scan = this.#withSentSecrets(request.scan);
     return this.enqueue(scan.project, (store) => auditTree(store, { ...request, scan }, ask));
   }
 
-  /** Saves the tree's confirmed round counter. If that fails, or the project is gone or renamed, a round recounts. */
+  /**
+   * Saves the tree's confirmed round counter. If that fails, or the project is gone or renamed, a
+   * round recounts.
+   */
   #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
     const confirm = async (): Promise<void> => {
       if (this.#stores.get(project.key)?.store.project.root !== project.root) return;
@@ -119,12 +140,18 @@ export class OriginOperations {
     });
   }
 
-  /** Lists a job's changes on the shelf, for `meshwork diff`. @param offset the index of the first file to list */
+  /**
+   * Lists a job's changes on the shelf, for `meshwork diff`.
+   * @param offset the index of the first file to list
+   */
   diff({ job, project }: ShelvedJob, offset: number): Promise<DiffReport> {
     return this.#readStore(project, (store) => diffOf(store, job, offset));
   }
 
-  /** Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and keep their key. */
+  /**
+   * Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and
+   * keep their key.
+   */
   async followRenamed(cwd: string): Promise<readonly Project[]> {
     const rootsOf = (path: string): string[] =>
       path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))];
@@ -136,7 +163,8 @@ export class OriginOperations {
     const roots = new Map(around.map((root) => [identityAt(root), root]));
     const renamed = this.#projects().flatMap((project) => {
       const [identity = '', ...others] = new Set(identitiesIn(join(this.#folder, project.key)));
-      // Without its creation time, a folder can't be distinguished from a later one with the same inode.
+      // Without its creation time, a folder can't be distinguished from a later one with the same
+      // inode.
       const root = identity.includes(':') && others.length === 0 ? roots.get(identity) : undefined;
       return root === undefined || identityAt(project.root) === identity
         ? []
@@ -186,7 +214,10 @@ export class OriginOperations {
     return stores;
   }
 
-  /** Empties the stores of these projects. With null it trims all, but keeps held changes and the texts for merges. */
+  /**
+   * Empties the stores of these projects. With null it trims all, but keeps held changes and the
+   * texts for merges.
+   */
   async freeStores(
     names: readonly string[] | null,
     conflicts: string,
@@ -247,7 +278,10 @@ export class OriginOperations {
     });
   }
 
-  /** Deletes what is too old. @returns lines for the log about what was dropped from the shelf */
+  /**
+   * Deletes what is too old.
+   * @returns lines for the log about what was dropped from the shelf
+   */
   async sweepProjects(
     shelfDays: number,
     stateDays: number,
@@ -273,12 +307,18 @@ export class OriginOperations {
     return lines;
   }
 
-  /** Runs work that changes a project's folder or what is stored about it, when all earlier such work has ended. */
+  /**
+   * Runs work that changes a project's folder or what is stored about it, when all earlier such
+   * work has ended.
+   */
   enqueue<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
     return this.#queue.run(project.key, () => this.#withStore(project, work));
   }
 
-  /** Runs read-only work at once. It is queued only if the project's root has changed and the store must reopen. */
+  /**
+   * Runs read-only work at once. It is queued only if the project's root has changed and the store
+   * must reopen.
+   */
   #readStore<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
     return this.#hasOtherRoot(project)
       ? this.enqueue(project, work)
@@ -322,7 +362,10 @@ export class OriginOperations {
     this.#stores.delete(key);
   }
 
-  /** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
+  /**
+   * If a command from another node itself runs `meshwork run`, secrets that were sent with it may
+   * travel on.
+   */
   #withSentSecrets(scan: ScanRequest): ScanRequest {
     return {
       ...scan,
@@ -354,7 +397,10 @@ export class OriginOperations {
 const nameOf = ({ root, key }: Project): string =>
   `${basename(root)}-${key.slice(0, KEY_CHARS_SHOWN)}`;
 
-/** Whether a set waits for `apply`. Changes that came home and were undone don't: the user has rejected them. */
+/**
+ * Whether a set waits for `apply`. Changes that came home and were undone don't: the user has
+ * rejected them.
+ */
 const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isUndoOnly(set);
 
 const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>

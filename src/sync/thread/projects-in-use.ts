@@ -1,11 +1,14 @@
-// Decides which projects and trees stay in the sync thread's memory between commands. To load one again takes seconds,
-// and people think for minutes between two commands.
+// Decides which projects and trees stay in the sync thread's memory between commands. To load one
+// again takes seconds, and people think for minutes between two commands.
 import { HOUR_MS } from '../../util/index.ts';
 import type { ScanMark } from '../scan/scan-types.ts';
 
 /** A project is in use for this long after its last scan. */
 export const IN_USE_MS = 4 * HOUR_MS;
-/** The project that was used last always stays. The others stay while all together have at most this many paths. */
+/**
+ * The project that was used last always stays. The others stay while all together have at most this
+ * many paths.
+ */
 export const KEPT_PATHS_MAX = 100_000;
 
 /** A project or a tree whose file lists are in memory, and whose folders are watched. */

@@ -22,9 +22,15 @@ export const CALLS_OPEN_MAX = 4096;
 const IDLE_MS = 60 * MS_PER_SECOND;
 export const STOP_MS_MAX = 2 * MS_PER_SECOND;
 const LOG_CHARS_MAX = 2000;
-/** Enough for a manifest of a million entries. If a project needs more, the thread ends, not the daemon. */
+/**
+ * Enough for a manifest of a million entries. If a project needs more, the thread ends, not the
+ * daemon.
+ */
 const HEAP_MB_MAX = 1536;
-/** Bounds the memory for short-lived objects. A scan makes several for each file, so less than this slows it down. */
+/**
+ * Bounds the memory for short-lived objects. A scan makes several for each file, so less than this
+ * slows it down.
+ */
 const YOUNG_HEAP_MB_MAX = 12;
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
@@ -42,9 +48,9 @@ interface Running {
 }
 
 /**
- * Runs the file operations of sync in a worker thread. The first call starts it. It ends once it has had no call for a
- * minute, and no project is in use. If it crashes, open calls reject with MeshError `internal`, and the next call
- * starts a new one.
+ * Runs the file operations of sync in a worker thread. The first call starts it. It ends once it
+ * has had no call for a minute, and no project is in use. If it crashes, open calls reject with
+ * MeshError `internal`, and the next call starts a new one.
  */
 export class SyncThread<MoreFiles = object> {
   /** Each method runs the thread's operation of the same name. */
@@ -63,7 +69,10 @@ export class SyncThread<MoreFiles = object> {
     this.#options = options;
   }
 
-  /** Removes git lock files that a killed daemon left behind, by starting the thread, which removes them first. */
+  /**
+   * Removes git lock files that a killed daemon left behind, by starting the thread, which removes
+   * them first.
+   */
   async removeOwnLocks(): Promise<void> {
     const { folder, log } = this.#options;
     const removing = async (): Promise<unknown> =>
@@ -110,7 +119,8 @@ export class SyncThread<MoreFiles = object> {
 
   async #endIfUnused(running: Running): Promise<void> {
     const { calls } = running;
-    // If the question fails, the thread is ended as if no project were in use. The next call starts a new one.
+    // If the question fails, the thread is ended as if no project were in use. The next call starts
+    // a new one.
     const [asked] = await Promise.allSettled([calls.call('unloadUnused', [])]);
     // A call that has come meanwhile sets the timer again when it ends.
     if (running !== this.#running || calls.size > 0) return;
@@ -180,7 +190,8 @@ export class SyncThread<MoreFiles = object> {
     worker.once('exit', () => exited.abort());
     worker.postMessage({ t: 'stop' }, []);
     await pause(graceMs, exited.signal);
-    // A thread that hangs in a system call, as on a dead mount, can't be terminated, so this wait is limited.
+    // A thread that hangs in a system call, as on a dead mount, can't be terminated, so this wait
+    // is limited.
     await waitUpTo(holdingThread(worker.terminate()), STOP_MS_MAX);
   }
 }

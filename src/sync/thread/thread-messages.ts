@@ -9,15 +9,24 @@ import {
 } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 
-/** A message between the daemon and its sync thread. Both run the same build, so messages are not validated. */
+/**
+ * A message between the daemon and its sync thread. Both run the same build, so messages are not
+ * validated.
+ */
 export type ThreadMessage =
   | {
       readonly t: 'call';
       readonly id: number;
-      /** The name of an operation, or the id of the receiver's own call whose function is called back. */
+      /**
+       * The name of an operation, or the id of the receiver's own call whose function is called
+       * back.
+       */
       readonly op: string | number;
       readonly args: readonly unknown[];
-      /** A function can't be sent, so this tells its position among the arguments. It is -1 if there is none. */
+      /**
+       * A function can't be sent, so this tells its position among the arguments. It is -1 if there
+       * is none.
+       */
       readonly callback: number;
     }
   | { readonly t: 'done'; readonly id: number; readonly value: unknown }
@@ -31,11 +40,17 @@ export type ThreadMessage =
 type Post = (message: ThreadMessage, transfer: ArrayBuffer[]) => void;
 type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
 
-/** One end of the calls between the daemon and its sync thread. A function among the arguments is called back. */
+/**
+ * One end of the calls between the daemon and its sync thread. A function among the arguments is
+ * called back.
+ */
 export class ThreadCalls {
   readonly #post: Post;
   readonly #run: Run | undefined;
-  /** The calls that await an answer, each with its callback argument, which the other end may call meanwhile. */
+  /**
+   * The calls that await an answer, each with its callback argument, which the other end may call
+   * meanwhile.
+   */
   readonly #open = new Pending<number, Result<unknown, MeshError>, unknown>();
   #lastId = 0;
 
@@ -49,7 +64,10 @@ export class ThreadCalls {
     return this.#open.size;
   }
 
-  /** Calls the other end. A byte array that fills its whole buffer is transferred, so the caller can't use it again. */
+  /**
+   * Calls the other end. A byte array that fills its whole buffer is transferred, so the caller
+   * can't use it again.
+   */
   async call(op: string | number, given: readonly unknown[]): Promise<unknown> {
     const id = ++this.#lastId;
     const callback = given.findIndex((arg) => typeof arg === 'function');
@@ -99,7 +117,10 @@ export class ThreadCalls {
 /** Byte arrays are found down to this depth in arguments and results: a Result, and its value. */
 const DEPTH_MAX = 2;
 
-/** Prepares `value` for sending, and collects buffers to transfer. The caller loses arrays that own their buffer. */
+/**
+ * Prepares `value` for sending, and collects buffers to transfer. The caller loses arrays that own
+ * their buffer.
+ */
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) {
     const isOwn = value.byteLength === value.buffer.byteLength;
@@ -130,8 +151,14 @@ export interface ThreadSettings {
   readonly user: { readonly uid: number; readonly gid: number } | null;
   /** Limit for the trees of one origin. */
   readonly quotaBytes: number;
-  /** The thread passes this to `setCommandHome`, so that commands in its notices name the daemon's home. */
+  /**
+   * The thread passes this to `setCommandHome`, so that commands in its notices name the daemon's
+   * home.
+   */
   readonly namedHome?: string | null;
-  /** Shared memory in which the thread notes the path that it is accessing, in case it hangs (`syncThreadPosition`). */
+  /**
+   * Shared memory in which the thread notes the path that it is accessing, in case it hangs
+   * (`syncThreadPosition`).
+   */
   readonly trail?: SharedArrayBuffer;
 }

@@ -23,9 +23,10 @@ import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-sessio
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type FrameFormat, FrameReader } from '../../protocol/framing.ts';
 
-// Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is `u32 number |
-// u32 length (big endian) | bytes`; the daemons pass the bytes to their sync threads unread. While calls are open, the
-// executor sends empty frames with the number 0, so that slow work is not taken for silence.
+// Two streams of a link that carry an origin's calls to an executor, and the answers back. Each
+// frame is `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their sync
+// threads unread. While calls are open, the executor sends empty frames with the number 0, so that
+// slow work is not taken for silence.
 
 export interface TreeLink {
   readonly mux: StreamMux;
@@ -39,7 +40,10 @@ export interface TreeLink {
 
 /** About how fast one core compresses files. */
 const COMPRESSED_BYTES_PER_S = 60e6;
-/** Until its rate is measured, a link with a shorter round trip is taken for a wired one of a gigabit or more. */
+/**
+ * Until its rate is measured, a link with a shorter round trip is taken for a wired one of a
+ * gigabit or more.
+ */
 const WIRED_RTT_MS_MAX = 2;
 
 /** Whether the link is slower than compression, so that compressing saves time. */
@@ -54,10 +58,16 @@ const HEAD_BYTES = 8;
 const KEEPALIVE_MS = 400;
 /** A call fails after this time even if the executor keeps sending signs of life. */
 const CALL_MS_MAX = 10 * 60_000;
-/** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
+/**
+ * An executor reads no further calls while so many are open, or while they and unsent answers have
+ * so many bytes.
+ */
 const OPEN_CALLS_MAX = 64;
 const OPEN_BYTES_MAX = 32 * MIB;
-/** The most unrequested answers that may be expected. The oldest is dropped, and its round makes a call instead. */
+/**
+ * The most unrequested answers that may be expected. The oldest is dropped, and its round makes a
+ * call instead.
+ */
 const EXPECTED_MAX = 16;
 
 function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): void {
@@ -80,7 +90,9 @@ const CALL_FRAMES: FrameFormat<{ readonly number: number }> = {
 interface OpenCall {
   readonly sentAtMs: number;
   readonly patienceMs: number;
-  /** The position in the stream at which the call ends: it is fully sent once this many bytes are. */
+  /**
+   * The position in the stream at which the call ends: it is fully sent once this many bytes are.
+   */
   readonly endsAt: number;
 }
 
@@ -135,7 +147,10 @@ export class TreeChannel {
     return this.#calls.entries().findLast(([, { endsAt }]) => endsAt > 0)?.[0];
   }
 
-  /** Sends a call and awaits its answer. `patienceMs` limits the node's silence. @throws MeshError `job_unreachable` */
+  /**
+   * Sends a call and awaits its answer. `patienceMs` limits the node's silence.
+   * @throws MeshError `job_unreachable`
+   */
   call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
     this.#writtenBytes += HEAD_BYTES + bytes.length;
     const answered = this.#answerTo(++this.#lastNumber, patienceMs, this.#writtenBytes);
@@ -149,7 +164,10 @@ export class TreeChannel {
     return this.#lastNumber;
   }
 
-  /** Returns a function that awaits the answer which `expect` registered under this name; null if there is none. */
+  /**
+   * Returns a function that awaits the answer which `expect` registered under this name; null if
+   * there is none.
+   */
   takeExpected(name: string, patienceMs: number): (() => Promise<Uint8Array>) | null {
     const expected = this.#expected.get(name);
     if (expected === undefined) return null;
@@ -170,7 +188,10 @@ export class TreeChannel {
     return answer.value;
   }
 
-  /** Closes the channel if a call is answered before it is fully sent: its buffer, once reused, could leak data. */
+  /**
+   * Closes the channel if a call is answered before it is fully sent: its buffer, once reused,
+   * could leak data.
+   */
   #onAnswer(number: number, bytes: Uint8Array): void {
     for (const expected of this.#expected.values())
       if (expected.number === number) expected.answer = bytes;

@@ -1,5 +1,6 @@
-// A tree's own record of what its origin has. The agreed state lies at the origin, which may be switched off or gone
-// when the tree is to be removed. So each round ends by telling the tree what has changed in that state.
+// A tree's own record of what its origin has. The agreed state lies at the origin, which may be
+// switched off or gone when the tree is to be removed. So each round ends by telling the tree what
+// has changed in that state.
 import { join } from 'node:path';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type { AgreedRepository, AgreedUpdate } from '../../protocol/sync/agreed-update.ts';
@@ -11,7 +12,10 @@ const VERSION = '/version';
 const REMAKEABLE = '/remakeable';
 const REPOSITORIES = '/repositories';
 
-/** A record that is outdated or has lost its end is still true: the origin has had all that it lists. */
+/**
+ * A record that is outdated or has lost its end is still true: the origin has had all that it
+ * lists.
+ */
 export class AgreedRecord {
   readonly #agreed: StoredMap<string>;
   readonly #fetched: StoredMap<string>;
@@ -22,7 +26,10 @@ export class AgreedRecord {
     this.#fetched = new StoredMap(join(meta, 'fetched'));
   }
 
-  /** Names the last update. It is null if the tree has no record, as one of an earlier release has none. */
+  /**
+   * Names the last update. It is null if the tree has no record, as one of an earlier release has
+   * none.
+   */
   get version(): string | null {
     return this.#agreed.get(VERSION) ?? null;
   }
@@ -47,7 +54,10 @@ export class AgreedRecord {
     );
   }
 
-  /** An update that follows a lost one is dropped. The origin then sees an unknown version, and sends all anew. */
+  /**
+   * An update that follows a lost one is dropped. The origin then sees an unknown version, and
+   * sends all anew.
+   */
   apply({ from, to, files, fetched, remakeable, repositories }: AgreedUpdate): void {
     if (from !== null && from !== this.version) return;
     if (from === null || this.#agreed.all.size > 2 * MANIFEST_ENTRIES_MAX) this.#agreed.clear();
@@ -61,7 +71,8 @@ export class AgreedRecord {
       this.#fetched.flush();
       this.#agreed.flush();
     } catch (error) {
-      // The next update writes these changes, too. Until then, the files that they name count as only copies.
+      // The next update writes these changes, too. Until then, the files that they name count as
+      // only copies.
       if (!isDiskFull(error)) throw error;
     }
   }

@@ -10,7 +10,10 @@ import { closingAsync } from '../../platform/descriptors.ts';
 
 const FOLDER_DIGEST = 'folder';
 
-/** Hashes the inputs of an install in a tree: a file's content, or a link's target. An unreadable one gives null. */
+/**
+ * Hashes the inputs of an install in a tree: a file's content, or a link's target. An unreadable
+ * one gives null.
+ */
 export async function digestsOf(
   tree: string,
   paths: readonly string[],

@@ -1,5 +1,6 @@
-// What an executor knows, without asking the origin, about which files of a tree are copies. That is the tree's record
-// of what was agreed. A tree that an earlier release made or that serves an older origin has none, and less is known.
+// What an executor knows, without asking the origin, about which files of a tree are copies. That
+// is the tree's record of what was agreed. A tree that an earlier release made or that serves an
+// older origin has none, and less is known.
 import { join } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { type AgreedRepository, contentOfLink } from '../../protocol/sync/agreed-update.ts';
@@ -36,7 +37,10 @@ export interface Evidence {
 export interface EvidenceSources {
   /** The environment for git. */
   readonly env: Readonly<Record<string, string>>;
-  /** For a tree of an origin of protocol 1 or 2: the contents that this origin has, by path. Null for other trees. */
+  /**
+   * For a tree of an origin of protocol 1 or 2: the contents that this origin has, by path. Null
+   * for other trees.
+   */
   readonly contentsOfOldOrigin: (tree: Tree) => ReadonlyMap<string, string> | null;
 }
 
@@ -75,7 +79,8 @@ function evidenceOfRecord(record: AgreedRecord, repositories: Repositories): Evi
       try {
         return await holdsNothingNew(repository, agreed);
       } catch (error) {
-        // What git can't read is not proved to be a copy. This throws any error that is not git's or the system's.
+        // What git can't read is not proved to be a copy. This throws any error that is not git's
+        // or the system's.
         describeFailure(error);
         return false;
       }
@@ -84,7 +89,10 @@ function evidenceOfRecord(record: AgreedRecord, repositories: Repositories): Evi
   };
 }
 
-/** Asks git for commits and staged changes that the origin lacks. `--all` covers every ref and every work tree. */
+/**
+ * Asks git for commits and staged changes that the origin lacks. `--all` covers every ref and every
+ * work tree.
+ */
 async function holdsNothingNew(repository: Repository, agreed: AgreedRepository): Promise<boolean> {
   const { mark, state } = await repository.read();
   const input = [...tipsOf(state), ...agreed.tips.map((tip) => `^${tip}`)];
@@ -103,9 +111,9 @@ async function holdsNothingNew(repository: Repository, agreed: AgreedRepository)
 }
 
 /**
- * Rounds of protocols 3 and 4 leave no record, but the cache of hashes lists each file that one has placed or read. If
- * that was before the tree was last settled, the origin has got that version, unless a rule that only the origin knows
- * kept out a small file which was read to be sent ahead.
+ * Rounds of protocols 3 and 4 leave no record, but the cache of hashes lists each file that one has
+ * placed or read. If that was before the tree was last settled, the origin has got that version,
+ * unless a rule that only the origin knows kept out a small file which was read to be sent ahead.
  */
 async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
   const { remakeable, repositories } = await scanByOwnRules(tree);
@@ -117,8 +125,8 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
       if (found.kind === 'link') return found.stat.ctimeMs <= settledMs;
       const cached = cache.get(found.path);
       if (cached === null || cached.ctimeMs > settledMs) return false;
-      // A scan also notes ignored files of which it has read only the head, to see whether they are machine code.
-      // Only a small file may lack its hash although it came home.
+      // A scan also notes ignored files of which it has read only the head, to see whether they are
+      // machine code. Only a small file may lack its hash although it came home.
       if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
       return (
         isSameStamp(cached, found.stat) ||
@@ -149,7 +157,10 @@ async function evidenceOfOldOrigin(
   };
 }
 
-/** Finds dependencies, caches, builds and repositories by the ignore files in the tree, without the origin's rules. */
+/**
+ * Finds dependencies, caches, builds and repositories by the ignore files in the tree, without the
+ * origin's rules.
+ */
 async function scanByOwnRules({ root, meta }: Tree) {
   const isGit = lstatOrNull(bytesOfText(join(root, '.git'))) !== null;
   const rules: TreeRules = {

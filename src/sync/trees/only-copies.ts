@@ -1,5 +1,6 @@
-// The proof that has to succeed before a tree goes. A fresh walk must show of each file that the origin has had it, or
-// that a tool can make it again. Whatever is not proved to be so is an only copy.
+// The proof that has to succeed before a tree goes. A fresh walk must show of each file that the
+// origin has had it, or that a tool can make it again. Whatever is not proved to be so is an only
+// copy.
 import { lstatSync } from 'node:fs';
 import { basename } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
@@ -17,15 +18,18 @@ const FOUND_FILES_MAX = 100_000;
 
 /** Splits a path in a `.git` folder into what follows that folder. */
 const IN_GIT = /(?:^|\/)\.git\/(.+)$/s;
-/** Git's own folders. Any other, such as that of git-lfs, has files that no round carries, and so have hooks. */
+/**
+ * Git's own folders. Any other, such as that of git-lfs, has files that no round carries, and so
+ * have hooks.
+ */
 const OWN_GIT_FOLDER =
   /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
 const NAMES_COMMITS = /(?:^|\/)(?:HEAD|packed-refs|(?:refs|reftable)\/.+)$/s;
 
 /**
- * Lists what would be lost with this tree. It needs no link to the origin, and changes nothing. Paths are bytes,
- * relative to the tree's root. A folder that holds no copy is summed up, and `.git` stands for commits, stashes or
- * staged changes that never came home.
+ * Lists what would be lost with this tree. It needs no link to the origin, and changes nothing.
+ * Paths are bytes, relative to the tree's root. A folder that holds no copy is summed up, and
+ * `.git` stands for commits, stashes or staged changes that never came home.
  */
 export async function onlyCopiesIn(tree: Tree, sources: EvidenceSources): Promise<LeftThere[]> {
   if (tree.record.isThrowaway === true) return [];
@@ -76,7 +80,8 @@ class Proof {
   }
 
   async #visitContent(found: Found): Promise<NextStep> {
-    // Folders, FIFOs and sockets have no content. Nor has a link to a path of this machine, such as Bazel makes.
+    // Folders, FIFOs and sockets have no content. Nor has a link to a path of this machine, such as
+    // Bazel makes.
     if (found.kind === 'folder' || found.kind === 'special') return 'go on';
     if (found.kind === 'link' && found.target.startsWith('/')) return 'go on';
     if (found.kind !== 'unreadable' && (await this.#evidence.isCopy(found)))

@@ -1,4 +1,5 @@
-// Stores by which rules a tree was last scanned, so that it can be scanned ahead of its origin's call after a restart.
+// Stores by which rules a tree was last scanned, so that it can be scanned ahead of its origin's
+// call after a restart.
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { z } from 'zod';
@@ -12,7 +13,10 @@ export class ScanRequestFile {
   readonly #path: string;
   #last: TreeScanRequest | null;
 
-  /** The file only saves time, so a damaged one counts as missing. @param folder that of the tree's records */
+  /**
+   * The file only saves time, so a damaged one counts as missing.
+   * @param folder that of the tree's records
+   */
   constructor(folder: string) {
     this.#path = join(folder, 'scan-request.json');
     const read = readJsonFile(this.#path, scanRequestSchema);

@@ -7,7 +7,10 @@ import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Tree } from './tree.ts';
 import { TreeRegistry } from './tree-registry.ts';
 
-/** Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they may travel on. */
+/**
+ * Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they
+ * may travel on.
+ */
 
 const NOTE = 'secrets';
 const SECRETS_MAX = 1024;
@@ -21,7 +24,10 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
     );
 }
 
-/** If the project at `root` lies in a tree, returns `send` decisions for the secrets that its origin sent there. */
+/**
+ * If the project at `root` lies in a tree, returns `send` decisions for the secrets that its origin
+ * sent there.
+ */
 export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
   const trees = ifThere(() => realpathSync(join(workspaces, 'for')));
   const [origin, project, name, folder, ...above] =

@@ -1,5 +1,5 @@
-// The one gate through which trees are removed or overwritten. A tree is spare if it is idle, and a fresh proof finds
-// no only copy in it. Any other tree goes only if its user has given it up.
+// The one gate through which trees are removed or overwritten. A tree is spare if it is idle, and a
+// fresh proof finds no only copy in it. Any other tree goes only if its user has given it up.
 import { DAY_MS, systemCodeOf } from '../../util/index.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { ONLY_COPY_PATHS_MAX } from '../../protocol/sync/only-copies.ts';
@@ -9,7 +9,10 @@ import { onlyCopiesIn } from './only-copies.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
-/** A proof reads the whole tree. So cleanups pass over an unused tree in which one has found only copies this lately. */
+/**
+ * A proof reads the whole tree. So cleanups pass over an unused tree in which one has found only
+ * copies this lately.
+ */
 const KEPT_UNASKED_MS = DAY_MS;
 const WHOLE_TREE: LeftThere = { path: '.', files: 0, bytes: 0 };
 
@@ -22,7 +25,10 @@ export class SpareTrees {
     this.#sources = sources;
   }
 
-  /** Walks the tree, and notes its only copies in its record as `kept`. @returns whether it has none */
+  /**
+   * Walks the tree, and notes its only copies in its record as `kept`.
+   * @returns whether it has none
+   */
   async prove(tree: Tree): Promise<boolean> {
     const found = await onlyCopiesIn(tree, this.#sources).catch((error: unknown) => {
       if (systemCodeOf(error) === '') throw error;
@@ -42,23 +48,35 @@ export class SpareTrees {
     return found.length === 0;
   }
 
-  /** Calls `use` if the tree is spare, before any command can take it. @returns null if it is not */
+  /**
+   * Calls `use` if the tree is spare, before any command can take it.
+   * @returns null if it is not
+   */
   async ifSpare<T>(tree: Tree, use: () => T | Promise<T>): Promise<T | null> {
     const wasKeptLately = Date.now() - (tree.record.kept?.atMs ?? 0) < KEPT_UNASKED_MS;
     return tree.isIdle && !wasKeptLately ? this.#ifProved(tree, use) : null;
   }
 
-  /** For cleanups that nobody has asked for. @returns whether it has removed the tree */
+  /**
+   * For cleanups that nobody has asked for.
+   * @returns whether it has removed the tree
+   */
   async removeIfSpare(tree: Tree): Promise<boolean> {
     return (await this.ifSpare(tree, () => this.giveUp(tree))) ?? false;
   }
 
-  /** Removes an unused tree without only copies, even if a round had yet to fetch something, such as a deletion. */
+  /**
+   * Removes an unused tree without only copies, even if a round had yet to fetch something, such as
+   * a deletion.
+   */
   async removeIfProved(tree: Tree): Promise<void> {
     await this.#ifProved(tree, () => this.giveUp(tree));
   }
 
-  /** Removes a tree whatever it holds. @returns false if it is gone by now, or if a command uses it */
+  /**
+   * Removes a tree whatever it holds.
+   * @returns false if it is gone by now, or if a command uses it
+   */
   async giveUp(tree: Tree): Promise<boolean> {
     if (!this.#exists(tree) || tree.leases.size > 0) return false;
     await this.#trees.discard(tree);

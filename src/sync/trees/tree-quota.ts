@@ -12,7 +12,10 @@ import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { closingAsync } from '../../platform/descriptors.ts';
 
-/** Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is less. */
+/**
+ * Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is
+ * less.
+ */
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 16;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
@@ -20,7 +23,10 @@ const PROJECTS_MAX = 1024;
 /** An origin's trees are summed up again after this many bytes, not for each call. */
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
-/** Enforces the disk quota of each origin by removing spare trees: those that are unused and hold nothing unique. */
+/**
+ * Enforces the disk quota of each origin by removing spare trees: those that are unused and hold
+ * nothing unique.
+ */
 export class TreeQuota {
   readonly #trees: TreeRegistry;
   readonly #spare: SpareTrees;
@@ -34,7 +40,10 @@ export class TreeQuota {
     this.#quotaBytes = quotaBytes;
   }
 
-  /** Makes room for `bytes` in a tree, by removing its origin's spare trees. @returns null, or why there is no room */
+  /**
+   * Makes room for `bytes` in a tree, by removing its origin's spare trees.
+   * @returns null, or why there is no room
+   */
   async reserve(tree: Tree, bytes: number): Promise<TreeFault | null> {
     const { origin } = tree;
     let granted = this.#granted.get(origin) ?? 0;
@@ -53,7 +62,10 @@ export class TreeQuota {
     return null;
   }
 
-  /** At the limit of projects, removes the origin's least recently used one. @returns false if none is spare */
+  /**
+   * At the limit of projects, removes the origin's least recently used one.
+   * @returns false if none is spare
+   */
   async makeRoomFor(origin: NodeId, project: string): Promise<boolean> {
     const projects = this.#trees.projects(origin);
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
@@ -70,7 +82,10 @@ export class TreeQuota {
     return false;
   }
 
-  /** Removes spare trees that were not used for `keepDays`, then more until each origin fits into its quota. */
+  /**
+   * Removes spare trees that were not used for `keepDays`, then more until each origin fits into
+   * its quota.
+   */
   async sweep(keepDays: number): Promise<void> {
     for (const tree of this.#trees.all()) {
       const isOld = Date.now() - tree.record.usedMs > keepDays * DAY_MS;
@@ -94,7 +109,10 @@ export class TreeQuota {
     return tree.record.bytes;
   }
 
-  /** Removes spare trees, longest unused first, except `kept`. @returns the bytes left of `bytesMax`, maybe negative */
+  /**
+   * Removes spare trees, longest unused first, except `kept`.
+   * @returns the bytes left of `bytesMax`, maybe negative
+   */
   async #shrink(origin: NodeId, bytesMax: number, kept: Tree | null): Promise<number> {
     const bytesLeft = (): number =>
       this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);

@@ -73,7 +73,10 @@ export class TreeRegistry {
     );
   }
 
-  /** @param id begins with `Tree.id` @returns null if the tree does not exist */
+  /**
+   * @param id begins with `Tree.id`
+   * @returns null if the tree does not exist
+   */
   find(id: string): Tree | null {
     const [origin = '', project = '', name = ''] = id.split('/');
     const key = `${origin}/${project}/${name}`;
@@ -92,7 +95,10 @@ export class TreeRegistry {
     return tree;
   }
 
-  /** Gives a new record to a tree whose own is damaged or lost, since its files may exist nowhere else. */
+  /**
+   * Gives a new record to a tree whose own is damaged or lost, since its files may exist nowhere
+   * else.
+   */
   #salvage(key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
     const projectFolder = this.#folderOf(key.origin, key.project);
     if (!namesIn(projectFolder).includes(key.name)) return null;
@@ -127,7 +133,8 @@ export class TreeRegistry {
   }
 
   /**
-   * Gives a command the project's shared tree, or a private one. @returns null if there are too many private ones
+   * Gives a command the project's shared tree, or a private one.
+   * @returns null if there are too many private ones
    * @param spare a private tree that may be overwritten. Without one, a private tree is made anew
    */
   lease(request: OpenRequest, spare: Tree | null): Tree | null {
@@ -166,7 +173,10 @@ export class TreeRegistry {
     return tree;
   }
 
-  /** Makes the tree's folder if it is missing. A symbolic link or file that a job put in its place is removed first. */
+  /**
+   * Makes the tree's folder if it is missing. A symbolic link or file that a job put in its place
+   * is removed first.
+   */
   makeRoot(tree: Tree): void {
     const { parentFolder, root } = tree;
     for (const folder of [parentFolder, root]) {
@@ -183,7 +193,10 @@ export class TreeRegistry {
     chownSync(root, this.owner.uid, this.owner.gid);
   }
 
-  /** After `exec.user` was set, changed or removed, gives the tree to the account that commands run as now. */
+  /**
+   * After `exec.user` was set, changed or removed, gives the tree to the account that commands run
+   * as now.
+   */
   #updateOwner(tree: Tree): void {
     const account = this.owner === null ? undefined : `${this.owner.uid}:${this.owner.gid}`;
     if (account === tree.record.account) return;
@@ -197,7 +210,10 @@ export class TreeRegistry {
     tree.save();
   }
 
-  /** Finds a folder above the tree that the account of commands can't pass through; null if there is none. */
+  /**
+   * Finds a folder above the tree that the account of commands can't pass through; null if there is
+   * none.
+   */
   blockedAt({ parentFolder }: Tree): string | null {
     for (let folder = parentFolder; this.owner !== null; folder = dirname(folder)) {
       const stat = statSync(folder);
@@ -208,7 +224,10 @@ export class TreeRegistry {
     return null;
   }
 
-  /** Moves a tree and its records to the trash at once, then deletes the files with pauses for other work. */
+  /**
+   * Moves a tree and its records to the trash at once, then deletes the files with pauses for other
+   * work.
+   */
   discard(tree: Tree): Promise<void> {
     this.#forget(tree);
     return this.#remove(tree.origin, tree.project, [tree.name]);
@@ -219,7 +238,10 @@ export class TreeRegistry {
     return this.#remove(origin, project, []);
   }
 
-  /** Deletes these trees. The folders of the project and of its origin are deleted with their last tree. */
+  /**
+   * Deletes these trees. The folders of the project and of its origin are deleted with their last
+   * tree.
+   */
   async #remove(origin: NodeId, project: string, names: readonly string[]): Promise<void> {
     const folder = this.#folderOf(origin, project);
     const trash = join(folder, 'trash');
@@ -251,7 +273,10 @@ export class TreeRegistry {
     return join(this.#top, origin, project);
   }
 
-  /** Makes a project's folder, and lets the account of commands traverse all folders from MESHWORK_HOME down to it. */
+  /**
+   * Makes a project's folder, and lets the account of commands traverse all folders from
+   * MESHWORK_HOME down to it.
+   */
   #makeFolders(projectFolder: string): void {
     restorePlainPath(this.#top);
     mkdirSync(projectFolder, { recursive: true, mode: PRIVATE_FOLDER_MODE });

@@ -1,6 +1,7 @@
-// The call `look` scans the tree, `stage` assembles a file aside, and `uv` writes a package manager's records. A tree
-// is "settled" once its origin has all that jobs changed in it. An ignored entry has a `top`: the topmost ignored path
-// at or above it. One file that `isBuilt`, such as machine code, makes its `top` a build folder.
+// The call `look` scans the tree, `stage` assembles a file aside, and `uv` writes a package
+// manager's records. A tree is "settled" once its origin has all that jobs changed in it. An
+// ignored entry has a `top`: the topmost ignored path at or above it. One file that `isBuilt`, such
+// as machine code, makes its `top` a build folder.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import {
@@ -50,7 +51,9 @@ import type { TreeRegistry } from './tree-registry.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
-/** A scan's answer has the fingerprints of this many clones, besides those that the origin asks for. */
+/**
+ * A scan's answer has the fingerprints of this many clones, besides those that the origin asks for.
+ */
 const UNASKED_CLONES_MAX = 256;
 const SECRET_MODE = 0o600;
 
@@ -90,7 +93,10 @@ export class TreeServer {
   #lastScanCall: TreeCallOf<'look'> | null = null;
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
-  /** These files were sent too soon after a write to trust their hashes, so `#finish` hashes them again. */
+  /**
+   * These files were sent too soon after a write to trust their hashes, so `#finish` hashes them
+   * again.
+   */
   #sentTooNew: readonly File[] = [];
 
   constructor(tree: Tree, context: ServerContext) {
@@ -118,7 +124,9 @@ export class TreeServer {
     });
   }
 
-  /** Carries out one call of the origin. The caller must not let calls for the same tree overlap. */
+  /**
+   * Carries out one call of the origin. The caller must not let calls for the same tree overlap.
+   */
   async serve(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
     const { endpoint } = this;
     const plain = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
@@ -191,8 +199,9 @@ export class TreeServer {
   }
 
   /**
-   * Repeats the last scan for the round after a job, before it is asked for. The origin may ignore the answer, so this
-   * changes neither the file list that both nodes keep, nor the round counter, nor the receipts of placed files.
+   * Repeats the last scan for the round after a job, before it is asked for. The origin may ignore
+   * the answer, so this changes neither the file list that both nodes keep, nor the round counter,
+   * nor the receipts of placed files.
    */
   async scanAhead({ outputs, wanted }: FinalScan): Promise<Result<Served, TreeFault>> {
     const last = this.#lastScanCall;
@@ -216,15 +225,22 @@ export class TreeServer {
     return this.#scan(call, list.requestHashOf(call));
   }
 
-  /** Does now what the next `look` would otherwise have to: it loads the tree, and checks all of its files. */
+  /**
+   * Does now what the next `look` would otherwise have to: it loads the tree, and checks all of its
+   * files.
+   */
   async scanEarly(): Promise<void> {
     const request = this.#scanRequest.last;
     if (request === null || this.#isWriting || !this.scanner.isOutdated) return;
-    // A failure is dropped here: the origin's own request for a scan follows, and its answer reports why.
+    // A failure is dropped here: the origin's own request for a scan follows, and its answer
+    // reports why.
     await this.scanner.scan(rulesOf(request), 'watched');
   }
 
-  /** Scans the tree. @param question only for an unrequested scan: a hash of the call that it anticipates */
+  /**
+   * Scans the tree.
+   * @param question only for an unrequested scan: a hash of the call that it anticipates
+   */
   async #scan(call: TreeCallOf<'look'>, question?: string): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
     const nowMs = Date.now();
@@ -288,7 +304,10 @@ export class TreeServer {
     return ok({ value, body: files?.body ?? NO_BYTES });
   }
 
-  /** The paths that changed since the tree was last settled. A folder counts if an entry in it was added or removed. */
+  /**
+   * The paths that changed since the tree was last settled. A folder counts if an entry in it was
+   * added or removed.
+   */
   async #changedSinceSync(entries: Entries): Promise<string[]> {
     const known = await this.#context.earlier.newerIn(this.#tree, entries);
     if (known !== null) return known;
@@ -297,7 +316,8 @@ export class TreeServer {
     if (settledMs === Number.POSITIVE_INFINITY) return [];
     const isNewer = ([path, entry]: readonly [string, Entry]): boolean => {
       const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
-      // Within one tick of the disk's clock, only a file that a round has placed or read is known to be older.
+      // Within one tick of the disk's clock, only a file that a round has placed or read is known
+      // to be older.
       return (
         changedMs > settledMs ||
         (changedMs === settledMs && entry.kind === 'file' && entry.hash === null)
@@ -308,7 +328,10 @@ export class TreeServer {
     return [...new Set([...newer, ...unagreed, ...foldersAboveAll(unagreed)])];
   }
 
-  /** The files that the origin has never had, however old. Without an agreed state, it must not take them for its own. */
+  /**
+   * The files that the origin has never had, however old. Without an agreed state, it must not take
+   * them for its own.
+   */
   async #neverAgreed(entries: Entries): Promise<string[]> {
     const record = this.#agreed;
     if (record.version === null) return [];
@@ -382,8 +405,9 @@ const fits = (files: readonly File[]): boolean =>
   files.reduce((sum, { size }) => sum + size, 0) <= AHEAD_BYTES_MAX;
 
 /**
- * Answers what an origin asks after a scan that shows changed files: their contents, and whether they are open for
- * writing. Sending only some would save no round trip, so it is all of them, or else all sources, or none.
+ * Answers what an origin asks after a scan that shows changed files: their contents, and whether
+ * they are open for writing. Sending only some would save no round trip, so it is all of them, or
+ * else all sources, or none.
  */
 async function filesAhead(
   endpoint: FolderEndpoint,

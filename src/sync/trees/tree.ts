@@ -23,7 +23,10 @@ const LEASE = 'lease-';
 /** Also matches a temporary file that a crash has left. */
 const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
 
-/** Other fields are allowed: earlier releases wrote them, and `compat/origins/thread/earlier-records.ts` reads them. */
+/**
+ * Other fields are allowed: earlier releases wrote them, and
+ * `compat/origins/thread/earlier-records.ts` reads them.
+ */
 const recordSchema = z.looseObject({
   /** The name of the tree's folder. */
   folder: z.string().min(1),
@@ -31,19 +34,28 @@ const recordSchema = z.looseObject({
   /** The tree's size at `measuredMs`, and what was written into it since. */
   bytes: z.number(),
   measuredMs: z.number(),
-  /** An origin of protocol 3 or 4 has said that products stayed here. This only holds `settledMs` back. */
+  /**
+   * An origin of protocol 3 or 4 has said that products stayed here. This only holds `settledMs`
+   * back.
+   */
   holdsOnlyCopies: z.boolean().optional(),
   /** The tree is private, and nobody wants what its last command made, as with `--no-return`. */
   isThrowaway: z.boolean().optional(),
   /** The only copies that the last proof found, and when. */
   kept: onlyCopiesSchema.pick({ paths: true, more: true }).extend({ atMs: z.number() }).optional(),
-  /** `UID:GID` of the `exec.user` to whom the files were given. Absent: they are the daemon's, or it is unknown. */
+  /**
+   * `UID:GID` of the `exec.user` to whom the files were given. Absent: they are the daemon's, or it
+   * is unknown.
+   */
   account: z.string().optional(),
   /** The first release noted the tree's one command here. */
   lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });
 type TreeRecord = z.infer<typeof recordSchema>;
-/** The first two releases delete a tree whose record lacks these fields, even if its changes have not come home. */
+/**
+ * The first two releases delete a tree whose record lacks these fields, even if its changes have
+ * not come home.
+ */
 const NEEDED_BY_EARLIER_RELEASES = {
   manifest: null,
   lease: null,
@@ -52,7 +64,10 @@ const NEEDED_BY_EARLIER_RELEASES = {
   isGit: false,
 };
 
-/** The content of a lease file. In those of earlier releases, `wanted` is set until the files are in place. */
+/**
+ * The content of a lease file. In those of earlier releases, `wanted` is set until the files are in
+ * place.
+ */
 const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
 interface Lease {
   /** The tree was filled for the command, which may be running. */
@@ -61,14 +76,17 @@ interface Lease {
 }
 
 /**
- * One tree of another node's project, in `for/ORIGIN/PROJECT/NAME/FOLDER`. Its records lie in `NAME.slot` beside
- * `NAME`, so that a job that looks at `..` finds none of them.
+ * One tree of another node's project, in `for/ORIGIN/PROJECT/NAME/FOLDER`. Its records lie in
+ * `NAME.slot` beside `NAME`, so that a job that looks at `..` finds none of them.
  */
 export class Tree {
   readonly origin: NodeId;
   readonly project: string;
   readonly name: string;
-  /** `parentFolder` is the folder `NAME` around the tree's root, and `meta` the folder `NAME.slot` of its records. */
+  /**
+   * `parentFolder` is the folder `NAME` around the tree's root, and `meta` the folder `NAME.slot`
+   * of its records.
+   */
   readonly parentFolder: string;
   readonly meta: string;
   /** This thread has made the tree, and no round has scanned it since. */
@@ -147,12 +165,18 @@ export class Tree {
     return [...this.#leases].flatMap(([attempt, { hasBegun }]) => (hasBegun ? [attempt] : []));
   }
 
-  /** Keeps the tree from being removed. A lease needs no file before its command begins: it ends with the daemon. */
+  /**
+   * Keeps the tree from being removed. A lease needs no file before its command begins: it ends
+   * with the daemon.
+   */
   lease(attempt: string): void {
     this.#leases.set(attempt, { hasBegun: false, note: null });
   }
 
-  /** Notes that a command may run from now on. If it `returns` its changes, the tree is kept until they are home. */
+  /**
+   * Notes that a command may run from now on. If it `returns` its changes, the tree is kept until
+   * they are home.
+   */
   begin(attempt: string, note: string, returns: boolean): void {
     if (!this.isUnsettled) this.#touchSettled();
     if (returns && !this.isUnsettled) {
@@ -163,7 +187,10 @@ export class Tree {
     this.#leases.set(attempt, { hasBegun: true, note });
   }
 
-  /** Notes whether the changes of the command that is about to begin may be dropped. Call it for private trees only. */
+  /**
+   * Notes whether the changes of the command that is about to begin may be dropped. Call it for
+   * private trees only.
+   */
   setThrowaway(isThrowaway: boolean): void {
     if (isThrowaway === (this.#record.isThrowaway ?? false)) return;
     this.update({ isThrowaway });
@@ -186,7 +213,10 @@ export class Tree {
     return existsSync(this.#unsettled);
   }
 
-  /** No command uses the tree, and no round has changes to fetch. Before it may go, `onlyCopiesIn` must find none. */
+  /**
+   * No command uses the tree, and no round has changes to fetch. Before it may go, `onlyCopiesIn`
+   * must find none.
+   */
   get isIdle(): boolean {
     return this.#leases.size === 0 && !this.isUnsettled;
   }
@@ -197,7 +227,10 @@ export class Tree {
     rmSync(this.#unsettled, { force: true });
   }
 
-  /** When the tree was last in sync. Of the files that travel, the origin has all that have not changed since then. */
+  /**
+   * When the tree was last in sync. Of the files that travel, the origin has all that have not
+   * changed since then.
+   */
   get settledMs(): number {
     const rested = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
     return rested ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
@@ -213,12 +246,18 @@ export class Tree {
     replaceRecord(this.#noteFile(name), text);
   }
 
-  /** The path of the marker file behind `isUnsettled`. It is empty, so that it can be made even on a full disk. */
+  /**
+   * The path of the marker file behind `isUnsettled`. It is empty, so that it can be made even on a
+   * full disk.
+   */
   get #unsettled(): string {
     return join(this.meta, 'uncollected');
   }
 
-  /** Advances `settledMs`, unless the tree has files that exist nowhere else: these must keep counting as new. */
+  /**
+   * Advances `settledMs`, unless the tree has files that exist nowhere else: these must keep
+   * counting as new.
+   */
   #touchSettled(): void {
     if (this.#record.holdsOnlyCopies === true) return;
     writeFileSync(join(this.meta, 'rested'), '');
@@ -230,14 +269,20 @@ export class Tree {
   }
 }
 
-/** Replaces a file, deleting the old one first: a rename over it makes ext4 flush for milliseconds (auto_da_alloc). */
+/**
+ * Replaces a file, deleting the old one first: a rename over it makes ext4 flush for milliseconds
+ * (auto_da_alloc).
+ */
 export function replaceRecord(path: string, content: string | Uint8Array): void {
   writeTemporary(path, content);
   rmSync(path, { force: true });
   renameSync(temporaryOf(path), path);
 }
 
-/** Returns null if the record is missing or damaged. A crash in `replaceRecord` may leave only the temporary file. */
+/**
+ * Returns null if the record is missing or damaged. A crash in `replaceRecord` may leave only the
+ * temporary file.
+ */
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
   const read = (file: string): string | null =>
     ifThere(() => readFileSync(file, 'utf8'), NO_ACCESS);
@@ -245,8 +290,9 @@ export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
 }
 
 /**
- * Advances the round counter of the tree whose records lie in `meta`. If the counter differs from the origin's, one
- * node was restored from a backup, and the counter stays unchanged until the origin has noticed that and adopted it.
+ * Advances the round counter of the tree whose records lie in `meta`. If the counter differs from
+ * the origin's, one node was restored from a backup, and the counter stays unchanged until the
+ * origin has noticed that and adopted it.
  * @returns the tree's count now; null if it has none, and the disk has no room for one
  */
 export function countRound(meta: string, { last, next }: RoundCounts): string | null {

@@ -1,5 +1,6 @@
-// The dialog that shows one job: its result, output, changed files and timing, with buttons to cancel, rerun or undo.
-// `record.again` has what is needed to repeat the command. With `digest` the server checks that it runs what was shown.
+// The dialog that shows one job: its result, output, changed files and timing, with buttons to
+// cancel, rerun or undo. `record.again` has what is needed to repeat the command. With `digest` the
+// server checks that it runs what was shown.
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatDuration, formatSize, messageOf } from '../../util/index.ts';
@@ -191,7 +192,10 @@ function Changes({
   );
 }
 
-/** Polls a job's record until it has finished, and fetches its diff if the job's project is at this node. */
+/**
+ * Polls a job's record until it has finished, and fetches its diff if the job's project is at this
+ * node.
+ */
 function useJob(id: string, self: string) {
   const [info, setInfo] = useState<Requests['job'][1] | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
@@ -201,7 +205,8 @@ function useJob(id: string, self: string) {
     const answer = await callApi('job', { job: id });
     setInfo(answer);
     const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
-    // The diff costs too much to fetch at every poll. A new conflict or held change always comes with a notice.
+    // The diff costs too much to fetch at every poll. A new conflict or held change always comes
+    // with a notice.
     const reason = JSON.stringify([round, state, notices]);
     if (origin === self && node !== null && node !== self && reason !== diffReason.current) {
       setDiff(await callApi('diff', { job: id }));
@@ -212,14 +217,18 @@ function useJob(id: string, self: string) {
   return { info, diff, fault, reload: (): void => setRound(round + 1) };
 }
 
-/** Shows one job in a dialog above the page. @param self the id of this node */
+/**
+ * Shows one job in a dialog above the page.
+ * @param self the id of this node
+ */
 export function Job({ id, self }: { readonly id: string; readonly self: string }): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null);
   const { info, diff, fault, reload } = useJob(id, self);
   useLayoutEffect(() => {
     const shown = dialog.current;
     shown?.showModal();
-    // A dialog gives the focus back only if it is closed. The browser's Back button would merely remove it.
+    // A dialog gives the focus back only if it is closed. The browser's Back button would merely
+    // remove it.
     return () => shown?.close();
   }, []);
   const { record, row } = info ?? {};
@@ -270,16 +279,25 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
   );
 }
 
-/** The most conflicts that get a "Take the version that lost" button. Once one is applied, the next gets its own. */
+/**
+ * The most conflicts that get a "Take the version that lost" button. Once one is applied, the next
+ * gets its own.
+ */
 const LOSERS_SHOWN_MAX = 10;
 
-/** Ignores the second click of a double click, since another button may have replaced this one in between. */
+/**
+ * Ignores the second click of a double click, since another button may have replaced this one in
+ * between.
+ */
 const onFirstClick =
   (act: () => unknown) =>
   ({ detail: clicks }: MouseEvent): void =>
     void (clicks <= 1 && act());
 
-/** Asks to confirm "Run again". That button must not act at once, since it replaces "Cancel" when a job ends. */
+/**
+ * Asks to confirm "Run again". That button must not act at once, since it replaces "Cancel" when a
+ * job ends.
+ */
 function ConfirmRerun({
   record,
   run,

@@ -2,7 +2,10 @@ import type { Row } from '../api-types.ts';
 
 /** Lays out the jobs of one machine on the time line. Positions are in pixels from the left. */
 
-/** A track is one line of bars in a machine's lane. If more jobs than this run at once, the rest share the last. */
+/**
+ * A track is one line of bars in a machine's lane. If more jobs than this run at once, the rest
+ * share the last.
+ */
 const TRACKS_MAX = 8;
 const BAR_PX_MIN = 8;
 /** Neighbours that are narrower than this become one bar, so that a batch stays readable. */
@@ -19,7 +22,10 @@ export interface View {
 export interface Bar {
   readonly rows: Row[];
   readonly track: number;
-  /** Where the bar's waiting part begins. From there to `left`, the job waited or its files were being sent. */
+  /**
+   * Where the bar's waiting part begins. From there to `left`, the job waited or its files were
+   * being sent.
+   */
   readonly waitsFrom: number;
   readonly left: number;
   right: number;
@@ -67,7 +73,10 @@ const STEPS_S = [
 ];
 const TICK_PX_MIN = 80;
 
-/** Chooses the ticks of the time axis: round times of the local clock, far enough apart for their labels. */
+/**
+ * Chooses the ticks of the time axis: round times of the local clock, far enough apart for their
+ * labels.
+ */
 export function ticksOf({ fromMs, toMs, widthPx }: View): {
   readonly stepMs: number;
   readonly atMs: number[];

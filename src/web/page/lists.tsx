@@ -27,12 +27,17 @@ import {
 import { callApi, usePolling } from './server.tsx';
 import type { Check } from '../../protocol/doctor.ts';
 
-/** The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health. */
+/**
+ * The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health.
+ */
 
 const WAITING_SHOWN_MAX = 6;
 const BLOCKERS_SHOWN_MAX = 3;
 const TIMES_SHOWN_MAX = 30;
-/** The height of a row must match parts.css. Only the rows in sight, and a few around them, are in the document. */
+/**
+ * The height of a row must match parts.css. Only the rows in sight, and a few around them, are in
+ * the document.
+ */
 const ROW_PX = 44;
 const VISIBLE_ROWS = 10;
 const OVERSCAN_ROWS = 8;
@@ -79,7 +84,9 @@ export function Queue({
   );
 }
 
-/** Narrows the list of jobs to those that match a search, or to those of one bar of the time line. */
+/**
+ * Narrows the list of jobs to those that match a search, or to those of one bar of the time line.
+ */
 export interface Filter {
   readonly text: string;
   readonly only?: ReadonlySet<string>;
@@ -94,7 +101,10 @@ const KEY_STEPS: Readonly<Record<string, number>> = {
   Home: Number.NEGATIVE_INFINITY,
 };
 
-/** Follows which row of the list is the first in sight, and lets keys move the focus to rows that are not drawn yet. */
+/**
+ * Follows which row of the list is the first in sight, and lets keys move the focus to rows that
+ * are not drawn yet.
+ */
 function useScrolling(rows: readonly Row[]) {
   const ref = useRef<HTMLDivElement>(null);
   const [first, setFirst] = useState(0);
@@ -168,7 +178,8 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
     const rows = mesh.rows.filter(
       (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
     );
-    // A split test suite is folded into one row only in the unfiltered list. A search shows each matching job.
+    // A split test suite is folded into one row only in the unfiltered list. A search shows each
+    // matching job.
     return rows.length === mesh.rows.length ? withSplitRuns(rows, open) : rows;
   }, [mesh.rows, filter, open]);
   const toggle = (id: string): void =>
@@ -275,7 +286,10 @@ const Finding = ({
   </div>
 );
 
-/** Shows the checks of `meshwork doctor`. @param changed the checks run again whenever this text changes */
+/**
+ * Shows the checks of `meshwork doctor`.
+ * @param changed the checks run again whenever this text changes
+ */
 export function Health({ changed }: { readonly changed: string }): JSX.Element {
   const [checks, setChecks] = useState<readonly Check[] | null>(null);
   const [round, setRound] = useState(0);

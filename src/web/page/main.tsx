@@ -18,7 +18,10 @@ const BUSY_SHOWN_MAX = 3;
 const jobInAddress = (): string | undefined => /^#job=(\w+)$/.exec(location.hash)?.[1];
 
 const FAILED_SHOWN_MAX = 3;
-/** The browser keeps the ids of dismissed jobs under this name, so that a reload does not bring them back. */
+/**
+ * The browser keeps the ids of dismissed jobs under this name, so that a reload does not bring them
+ * back.
+ */
 const DISMISSED = 'dismissed';
 
 interface FailuresProps {
@@ -26,7 +29,10 @@ interface FailuresProps {
   readonly search: (text: string) => void;
 }
 
-/** The banner of recent failures. One is shown until its command succeeds, it is dismissed, or an hour has passed. */
+/**
+ * The banner of recent failures. One is shown until its command succeeds, it is dismissed, or an
+ * hour has passed.
+ */
 function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element | null {
   const [dismissed, setDismissed] = useState(
     () => new Set(localStorage.getItem(DISMISSED)?.split(' ')),

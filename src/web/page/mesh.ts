@@ -1,4 +1,5 @@
-// The page's state: it merges the server's updates into a `Mesh`, and derives from it what the lists show.
+// The page's state: it merges the server's updates into a `Mesh`, and derives from it what the
+// lists show.
 import type { MeshUpdate, Result, Row } from '../api-types.ts';
 import { append } from '../../util/index.ts';
 
@@ -49,7 +50,10 @@ export function matches(row: Row, words: readonly string[]): boolean {
   return words.every((word) => text.includes(word));
 }
 
-/** The jobs that a waiting one is behind: the one before it in its queue, or those on the nodes that could run it. */
+/**
+ * The jobs that a waiting one is behind: the one before it in its queue, or those on the nodes that
+ * could run it.
+ */
 export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): Row[] {
   if (queue === undefined) return [];
   const before = unfinished.filter(
@@ -63,10 +67,15 @@ export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): 
       );
 }
 
-/** Whether a job counts as work. An interactive shell does not, since it mostly waits for its user. */
+/**
+ * Whether a job counts as work. An interactive shell does not, since it mostly waits for its user.
+ */
 export const isWork = ({ command }: Row): boolean => command !== 'shell';
 
-/** The last failure of each command in each project, unless it has succeeded there since. The latest comes first. */
+/**
+ * The last failure of each command in each project, unless it has succeeded there since. The latest
+ * comes first.
+ */
 export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
   // A job that failed by a mistyped name, and a shell, have no `isFailure`.
   const ended = rows
@@ -92,7 +101,10 @@ interface OffloadedTime {
   readonly ms: number;
 }
 
-/** How long ended commands ran on other machines than their own, by day and project. The newest day comes first. */
+/**
+ * How long ended commands ran on other machines than their own, by day and project. The newest day
+ * comes first.
+ */
 export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
   const gains = new Map<string, OffloadedTime & { readonly dayMs: number }>();
   for (const { node, origin, startMs, endMs, project } of rows.filter(isWork)) {
@@ -116,12 +128,17 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
   return [...gains.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
 }
 
-/** A split test suite gets the first of these results that any of its jobs has, and otherwise `ok`. */
+/**
+ * A split test suite gets the first of these results that any of its jobs has, and otherwise `ok`.
+ */
 const RESULTS: readonly Result[] = ['running', 'waiting', 'failed', 'cancelled'];
 
 export type ListedRow = Row & { readonly mark?: string; readonly isOpen?: boolean };
 
-/** Folds the jobs of each split test suite into one row. For suites in `open`, the jobs' rows follow that row. */
+/**
+ * Folds the jobs of each split test suite into one row. For suites in `open`, the jobs' rows follow
+ * that row.
+ */
 export function withSplitRuns(rows: readonly Row[], open: ReadonlySet<string>): ListedRow[] {
   const runs = new Map<string, Row[]>();
   for (const row of rows) if (row.split !== undefined) append(runs, row.split.run, row);

@@ -18,8 +18,9 @@ const slotsTaken = ({ jobs_running: all, jobs_slotless: beside }: Machine): numb
   (all ?? 0) - (beside ?? 0);
 
 /**
- * Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its samples.
- * A sample has the seconds since 1970, then the fields: percent of the processor and of the memory, and slots in use.
+ * Builds the SVG path of a load curve, POINTS wide and 100 high. Each point is the highest of its
+ * samples. A sample has the seconds since 1970, then the fields: percent of the processor and of
+ * the memory, and slots in use.
  */
 function outlineOf(samples: readonly LoadSample[], field: 1 | 2 | 3, most: number): string {
   const points = new Map<number, number>();
@@ -60,7 +61,10 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
   );
 }
 
-/** The CSS class and text of a machine's badge. @param shells how many of its jobs are interactive shells */
+/**
+ * The CSS class and text of a machine's badge.
+ * @param shells how many of its jobs are interactive shells
+ */
 export function stateOf(
   machine: Machine,
   nowMs: number,

@@ -11,18 +11,27 @@ const FOLLOWS_PX = 40;
 
 /* oxlint-disable no-control-regex -- Escape sequences begin with a control character. */
 
-/** Matches all escape sequences but colours: window titles, hyperlinks, cursor movements and mode changes. */
+/**
+ * Matches all escape sequences but colours: window titles, hyperlinks, cursor movements and mode
+ * changes.
+ */
 const NOT_COLOUR =
   /\x1b[\]P^_X][^\x07\x1b\n]*(?:\x07|\x1b\\)?|\x1b\[(?![\d;]*m)[0-?]*[ -/]*[@-~]|\x1b[ -/]*[0-Z\\^-~]/g;
 
-/** Strips all escape sequences but colours. Of a line that was redrawn after a CR, only the last version is kept. */
+/**
+ * Strips all escape sequences but colours. Of a line that was redrawn after a CR, only the last
+ * version is kept.
+ */
 function withColoursAlone(output: string): string {
   const lines = output.replaceAll(NOT_COLOUR, '').split('\n');
   const lastDrawn = lines.map((line) => line.split('\r').findLast((part) => part !== '') ?? '');
   return escapeControls(lastDrawn.join('\n'), '\n\t\x1b');
 }
 
-/** Terminal colours are meant for a black or white background, so they are mixed to be readable on this one. */
+/**
+ * Terminal colours are meant for a black or white background, so they are mixed to be readable on
+ * this one.
+ */
 const styleOf = ({ fg, bg, decorations }: Anser.AnserJsonEntry): Record<string, string> => ({
   color: fg ? `color-mix(in srgb, rgb(${fg}) 60%, white)` : '',
   background: bg ? `color-mix(in srgb, rgb(${bg}) 35%, black)` : '',

@@ -85,7 +85,10 @@ export const Message = ({ text }: { readonly text: string }): JSX.Element => (
   </>
 );
 
-/** A message as a paragraph. @param kind its CSS class */
+/**
+ * A message as a paragraph.
+ * @param kind its CSS class
+ */
 export const Paragraph = ({
   kind,
   text,

@@ -4,21 +4,27 @@ import type { Requests } from '../api-types.ts';
 
 /** How the page sends requests to its server, once or repeatedly. */
 
-/** The pause between polls. With the server's own delay, a change still reaches the page within a second. */
+/**
+ * The pause between polls. With the server's own delay, a change still reaches the page within a
+ * second.
+ */
 export const POLL_MS = 400;
 const KEY = 'key';
 const SERVER_GONE =
   '`meshwork ui` has ended, so this page is not kept up to date. Run it again for a new one.';
 
-// Each API request needs a key, which only the first HTML response contains. So it is stored for reloads and other
-// tabs. The one-time token is removed from the URL.
+// Each API request needs a key, which only the first HTML response contains. So it is stored for
+// reloads and other tabs. The one-time token is removed from the URL.
 const given = document.querySelector<HTMLMetaElement>('meta[name=key]')?.content ?? '';
 if (given !== '') {
   localStorage.setItem(KEY, given);
   history.replaceState(null, '', `/${location.hash}`);
 }
 
-/** Sends a request to the server of `meshwork ui`. @throws Error with a message that can be shown to the user */
+/**
+ * Sends a request to the server of `meshwork ui`.
+ * @throws Error with a message that can be shown to the user
+ */
 export async function callApi<Name extends keyof Requests>(
   name: Name,
   question: Requests[Name][0],
@@ -33,7 +39,8 @@ export async function callApi<Name extends keyof Requests>(
 }
 
 /**
- * Repeats `step` while the component is mounted, and restarts when a value of `again` changes. A hidden tab pauses.
+ * Repeats `step` while the component is mounted, and restarts when a value of `again` changes. A
+ * hidden tab pauses.
  * @param step resolves with the pause before the next one, or with null if there is none
  * @returns why the last step has failed; null if it has not
  */

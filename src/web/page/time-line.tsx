@@ -1,4 +1,5 @@
-// The page's time line: a lane for each node and a bar for each job, which can be zoomed and dragged.
+// The page's time line: a lane for each node and a bar for each job, which can be zoomed and
+// dragged.
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { DAY_MS } from '../../util/index.ts';
@@ -19,7 +20,10 @@ import {
 
 const SPAN_MS_MIN = 500;
 const SPAN_MS_MAX = 14 * DAY_MS;
-/** Until the user zooms, the time line shows the shortest of these spans that covers all jobs of the last 6 hours. */
+/**
+ * Until the user zooms, the time line shows the shortest of these spans that covers all jobs of the
+ * last 6 hours.
+ */
 const AUTO_SPANS_MS = [1, 2, 5, 10, 20, 30, 60, 120, 180, 360].map((minutes) => minutes * 60_000);
 const TRACK_PX = 24;
 const LABEL_PX_MIN = 44;
@@ -208,7 +212,9 @@ function Lanes({
   }, [rows, names, view.fromMs, view.toMs, view.widthPx, view.nowMs]);
 }
 
-/** The Tab key skips the bars, since there may be a thousand. The up and down keys go through them. */
+/**
+ * The Tab key skips the bars, since there may be a thousand. The up and down keys go through them.
+ */
 function focusNextBar(event: KeyboardEvent, step: 1 | -1): void {
   const bars = [
     ...(event.currentTarget as HTMLElement).querySelectorAll<HTMLElement>('a.bar, button.bar'),
@@ -229,7 +235,10 @@ function usePanZoom(
   );
   const { fromMs, toMs, widthPx, nowMs } = view;
   const spanMs = toMs - fromMs;
-  /** Scales the visible span. @param at the point that stays fixed: 0 is the left edge, 1 the right one */
+  /**
+   * Scales the visible span.
+   * @param at the point that stays fixed: 0 is the left edge, 1 the right one
+   */
   const zoom = (factor: number, at = toMs >= nowMs ? 1 : 0.5): void => {
     const { ms } = spanOf(spanMs * factor, toMs, nowMs);
     setSpan(spanOf(ms, toMs + (ms - spanMs) * (1 - at), nowMs));
@@ -313,7 +322,8 @@ export function TimeLine({ mesh, list }: TimeLineProps): JSX.Element {
   const widthPx = useWidth(axis);
   const { rows, machines } = mesh;
   const ms = chosen?.ms ?? autoSpanMs(mesh);
-  // The present time is rounded to whole pixels, so that the lanes are laid out again only when that is visible.
+  // The present time is rounded to whole pixels, so that the lanes are laid out again only when
+  // that is visible.
   const pixelMs = ms / Math.max(1, widthPx);
   const nowMs = Math.ceil(mesh.nowMs / pixelMs) * pixelMs;
   const toMs = chosen?.toMs ?? nowMs;

@@ -16,7 +16,10 @@ const folder = temporaryFolders();
 const isRewritten = (line: string): boolean =>
   rewriteLine(line, '/', () => ({ isZsh: false, defines: () => false })) !== null;
 
-/** Gives each line to the filter, as Codex does. @returns those for which it starts Node.js */
+/**
+ * Gives each line to the filter, as Codex does.
+ * @returns those for which it starts Node.js
+ */
 function asked(
   lines: readonly string[],
   [shell = 'sh', ...flags]: readonly string[] = [],

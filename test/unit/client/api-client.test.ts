@@ -258,7 +258,10 @@ describe('a job under way when its daemon is restarted', () => {
 });
 
 describe('a job that is submitted while its daemon is restarted', () => {
-  /** Ends the job that the present daemon is given next. @returns its stdin */
+  /**
+   * Ends the job that the present daemon is given next.
+   * @returns its stdin
+   */
   async function served(): Promise<string> {
     const { submit } = daemon.handlers;
     let input = '';

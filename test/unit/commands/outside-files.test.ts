@@ -52,7 +52,9 @@ async function reasonFor(root: string, line: string, cwd = root): Promise<string
   );
 }
 
-/** Lines of every day that name nothing outside of their project, whatever their words look like. */
+/**
+ * Lines of every day that name nothing outside of their project, whatever their words look like.
+ */
 const EVERYDAY: Readonly<Record<string, readonly string[]>> = {
   node: [
     'npm ci && npm test',

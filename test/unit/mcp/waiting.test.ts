@@ -8,7 +8,9 @@ import type { JobSpec, RunObject } from '../../../src/client/types.ts';
 import type { JobIo } from '../../../src/client/job-session.ts';
 import { ENDED, FakeDaemon, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
 
-/** A daemon whose jobs run until they are detached; durable ones are answered at once, unfinished. */
+/**
+ * A daemon whose jobs run until they are detached; durable ones are answered at once, unfinished.
+ */
 function slowDaemon(onStart: (spec: JobSpec, io: JobIo) => void = () => undefined): FakeDaemon {
   let jobs = 0;
   const daemon: FakeDaemon = new FakeDaemon(

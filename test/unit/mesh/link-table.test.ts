@@ -19,7 +19,9 @@ const C = 'c'.repeat(52) as NodeId;
 const AT_B: Address = { host: '10.9.9.2', port: 2 };
 const AT_B_TOO: Address = { host: '10.9.9.3', port: 2 };
 
-/** One end of a link that exists in memory only; what it does reaches the other end in a later turn. */
+/**
+ * One end of a link that exists in memory only; what it does reaches the other end in a later turn.
+ */
 class FakeLink implements PeerLink {
   readonly peerSpki = new Uint8Array(44);
   readonly peerName = 'fake';

@@ -3,7 +3,8 @@ import { waitUpTo } from '../../../src/platform/pause.ts';
 
 it('does not give up because this process stood still for longer than the limit', async () => {
   let isAnswered = false;
-  // The answer needs another turn of the event loop after the stall, as one that waits in a socket does.
+  // The answer needs another turn of the event loop after the stall, as one that waits in a socket
+  // does.
   const answer = new Promise((resolve) => setTimeout(() => setImmediate(resolve), 1)).then(
     () => (isAnswered = true),
   );

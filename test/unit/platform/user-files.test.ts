@@ -17,7 +17,10 @@ describe('work that hangs while a folder does not answer', () => {
     vi.restoreAllMocks();
   });
 
-  /** @param touched null for work that is slow for another reason @returns what it is told */
+  /**
+   * @param touched null for work that is slow for another reason
+   * @returns what it is told
+   */
   function begin(folder: string, touched: string | null): string[] {
     const told: string[] = [];
     const work = () => (touched === null ? answered : userFiles.access(touched));

@@ -20,7 +20,10 @@ export class JoinedMuxes {
     );
   }
 
-  /** Delivers one frame to that side. @returns false where none is under way */
+  /**
+   * Delivers one frame to that side.
+   * @returns false where none is under way
+   */
   deliver(to: 'first' | 'second'): boolean {
     const frame = (to === 'first' ? this.#toFirst : this.#toSecond).shift();
     if (frame === undefined) return false;

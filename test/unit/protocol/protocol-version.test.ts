@@ -16,7 +16,10 @@ import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.t
 import { trustMessageSchema } from '../../../src/protocol/trust.ts';
 import { treeMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
 
-/** What nodes of the first release say and understand, and what fronts, daemon and runner of that release do. */
+/**
+ * What nodes of the first release say and understand, and what fronts, daemon and runner of that
+ * release do.
+ */
 const FIRST_RELEASE = {
   hello: '1bf89f53d301a68c',
   pair: '074d0310cd12ead4',
@@ -24,13 +27,17 @@ const FIRST_RELEASE = {
   member: '549e9fa1a0239e15',
   query: 'd39915058a1da88b',
   job: '2333545e07198667',
-  // Unlike the first release, `runner.run` allows `log_bytes_max: 0`. Earlier runners must refuse that, and do.
+  // Unlike the first release, `runner.run` allows `log_bytes_max: 0`. Earlier runners must refuse
+  // that, and do.
   runner: '3098c27a9e63e403',
   api: 'e52bc789dc56fe7b',
   ws: '33a80d4814b57c9f',
 };
 
-/** Later fields between fronts, daemon and runner, each optional: `message:way.to.the.field`, or `method:…`. */
+/**
+ * Later fields between fronts, daemon and runner, each optional: `message:way.to.the.field`, or
+ * `method:…`.
+ */
 const LATER_HERE: readonly string[] = [
   'request:params.stdin_stream',
   'request:params.force',
@@ -92,7 +99,9 @@ const LATER_METHODS = new Set<unknown>([
   'steer',
   'watch',
 ]);
-/** Later questions between nodes, and their answers: nodes of the first release are not asked them. */
+/**
+ * Later questions between nodes, and their answers: nodes of the first release are not asked them.
+ */
 const LATER_QUESTIONS = new Set<unknown>([
   'forget',
   'only_copies',
@@ -134,8 +143,8 @@ const FAMILIES: Record<keyof typeof FIRST_RELEASE, readonly z.ZodType[]> = {
 };
 
 /**
- * Hash of what is accepted, as JSON Schema, but for fields that came later; refinements (hashes, counts of keys) have no
- * place in it.
+ * Hash of what is accepted, as JSON Schema, but for fields that came later; refinements (hashes,
+ * counts of keys) have no place in it.
  */
 function shapeOf(schemas: readonly z.ZodType[]): string {
   const shapes = schemas.map((schema) =>
@@ -186,7 +195,10 @@ const LATER = new Set([
   ),
 ]);
 
-/** In which order a schema names its keys, and what it says for TypeScript alone, changes no message. */
+/**
+ * In which order a schema names its keys, and what it says for TypeScript alone, changes no
+ * message.
+ */
 function inOrder(key: string, value: unknown): unknown {
   if (key === 'required' && Array.isArray(value)) return value.toSorted();
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;

@@ -7,7 +7,10 @@ import { PIECE_BYTES } from '../../../src/protocol/sync/tree-calls.ts';
 const FILE_BYTES = 64 * MIB + 5;
 const ZEROS = new Uint8Array(PIECE_BYTES);
 
-/** Copies a file over links that break after `linkBytes` each. @returns the sizes of the pieces that each has carried */
+/**
+ * Copies a file over links that break after `linkBytes` each.
+ * @returns the sizes of the pieces that each has carried
+ */
 async function copiedOver(linkBytes: number): Promise<number[][]> {
   const links: number[][] = [];
   let staged = 0;

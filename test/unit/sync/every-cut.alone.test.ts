@@ -1,8 +1,8 @@
 /**
- * Fails each call of a round in turn, as SQLite's tests do. Then both sides edit, rounds go on, and no line may be lost,
- * doubled, torn or stale. A usual run draws some calls of each round, and the ways to go on take turns; under --soak
- * each way follows each failure. MESHWORK_CUT='kill here' runs all such failures, and 'kill here 12' only that one, with
- * all ways to go on.
+ * Fails each call of a round in turn, as SQLite's tests do. Then both sides edit, rounds go on, and
+ * no line may be lost, doubled, torn or stale. A usual run draws some calls of each round, and the
+ * ways to go on take turns; under --soak each way follows each failure. MESHWORK_CUT='kill here'
+ * runs all such failures, and 'kill here 12' only that one, with all ways to go on.
  */
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,10 @@ const FAILURES: readonly Failure[] = [
 ];
 const ONLY = process.env['MESHWORK_CUT'] ?? '';
 const IS_ONE = /\d$/.test(ONLY);
-/** Files that no round under test changes. They also keep its deletions from being most of the project. */
+/**
+ * Files that no round under test changes. They also keep its deletions from being most of the
+ * project.
+ */
 const BYSTANDERS = ['x-here', 'x-there'];
 /** Rounds wait for the disk's clock and for git, and others can go on meanwhile. */
 const AT_ONCE = 4;
@@ -75,7 +78,10 @@ async function editBothSides(project: CutProject, edit: Edit | null): Promise<vo
   editAll(project.there, false);
 }
 
-/** All that must come out the same with a failure as without one, if only other files are edited afterwards. */
+/**
+ * All that must come out the same with a failure as without one, if only other files are edited
+ * afterwards.
+ */
 function outcomeOf(project: CutProject): Record<string, unknown> {
   const files = contentsOf(project.here.root);
   const names = (path: string): number => lstatSync(join(project.here.root, path)).nlink;
@@ -115,7 +121,8 @@ function tryCut(
   return withProject(round, async (project) => {
     const goOn = async (): Promise<string[]> => {
       await project.cut(point, () => round.round(project));
-      // A daemon that lives on remembers what its disk lacks, and one that starts anew knows nothing else.
+      // A daemon that lives on remembers what its disk lacks, and one that starts anew knows
+      // nothing else.
       if (turn % 2 === 1) for (const side of ['here', 'there'] as const) project.restart(side);
       if (round.isRepeated === true) await round.round(project);
       await editBothSides(project, edit);

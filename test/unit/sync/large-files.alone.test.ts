@@ -1,4 +1,5 @@
-// A large file that changes a little is read once at each endpoint, whatever became of the kept list of its chunks.
+// A large file that changes a little is read once at each endpoint, whatever became of the kept
+// list of its chunks.
 import { createCipheriv } from 'node:crypto';
 import type * as Fs from 'node:fs';
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -27,7 +28,10 @@ const OLD = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).up
 );
 const NEW = Buffer.concat([OLD.subarray(0, 4 * MIB), Buffer.from('x'), OLD.subarray(4 * MIB)]);
 
-/** Sends OLD, restarts both nodes, and saves `edited`. `send` starts the next job, and checks the file in its tree. */
+/**
+ * Sends OLD, restarts both nodes, and saves `edited`. `send` starts the next job, and checks the
+ * file in its tree.
+ */
 async function afterEdit(edited: Buffer) {
   const folder = temporaryFolder();
   const root = join(folder, 'project');

@@ -398,13 +398,15 @@ const NINJA_USUALLY = new Set<string>([
 ]);
 
 /**
- * One step too many, by case. Ninja's log has a touched file's time to the nanosecond, and times travel as whole microseconds:
- * a step that leaves its output as it was (`restat`) runs once more on the other side. So does a `build.rs` that names no files:
- * cargo compares the time of the latest one.
+ * One step too many, by case. Ninja's log has a touched file's time to the nanosecond, and times
+ * travel as whole microseconds: a step that leaves its output as it was (`restat`) runs once more
+ * on the other side. So does a `build.rs` that names no files: cargo compares the time of the
+ * latest one.
  */
 const SPARE: Readonly<Record<string, readonly string[]>> = {
   'ninja: touch on either side': ['ninja; cat app: more work: GEN g.c'],
-  // When a command ends, sources that arrived while it ran are raised above the newest product there.
+  // When a command ends, sources that arrived while it ran are raised above the newest product
+  // there.
   'make: an older build is put back while a command runs there': [
     'make -s; cat build/p: more work: CC p',
   ],
@@ -503,7 +505,8 @@ describe('a project in several folders is as one folder', () => {
       });
       expect(world.held).toEqual(['a.c']);
       const app = 'a1\nh1\nb1\nh1\n';
-      // A source that is withdrawn gets a new time, and newer ones, here the header, move along with it.
+      // A source that is withdrawn gets a new time, and newer ones, here the header, move along
+      // with it.
       expect(world.said.slice(1).map(({ text }) => text)).toEqual([
         app,
         `CC a\nCC b\nLINK\n${app}`,

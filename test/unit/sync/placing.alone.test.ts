@@ -10,7 +10,10 @@ import type { Placing } from '../../../src/protocol/sync/tree-calls.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
-/** Is called before each call that changes the file with this inode. A write that it fails is half done. */
+/**
+ * Is called before each call that changes the file with this inode. A write that it fails is half
+ * done.
+ */
 const disk = vi.hoisted(() => ({ ino: 0, onChange: (): void => undefined, isDead: false }));
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof Fs>();
@@ -100,7 +103,10 @@ describe('a write in place', () => {
     'is rewritten and shrinks': LONG.toUpperCase().slice(0, 300_000),
   };
 
-  /** Fails the nth change of the file. @returns null if there are fewer */
+  /**
+   * Fails the nth change of the file.
+   * @returns null if there are fewer
+   */
   async function cutOff(text: string, nth: number, how: 'error' | 'kill') {
     const { root, side, start, placingOf } = folderWith({ f: LONG });
     const file = join(root, 'f');

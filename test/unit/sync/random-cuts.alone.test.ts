@@ -1,6 +1,7 @@
 /**
- * Random edits, renames, failures and restored backups, against the model of `WrittenLines`. MESHWORK_SEED=N repeats one
- * sequence; MESHWORK_FIRST_SEED=N with MESHWORK_SEEDS=COUNT runs COUNT from N on. Under --soak there are 500.
+ * Random edits, renames, failures and restored backups, against the model of `WrittenLines`.
+ * MESHWORK_SEED=N repeats one sequence; MESHWORK_FIRST_SEED=N with MESHWORK_SEEDS=COUNT runs COUNT
+ * from N on. Under --soak there are 500.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -45,8 +46,8 @@ class Sequence {
     for (let count = 0; count < 6; count++) project.here.create(this.#newPath());
     await this.#cut();
     for (let step = 0; step < STEPS; step++) await this.#step();
-    // On another disk, temporary files lie in the project. A restore or a rename after a cut loses the note of one, and
-    // then it stays: nothing proves that it is not somebody's only copy.
+    // On another disk, temporary files lie in the project. A restore or a rename after a cut loses
+    // the note of one, and then it stays: nothing proves that it is not somebody's only copy.
     const faults = [...(await project.faults()), ...(await project.unexplained())];
     return faults.filter((fault) => !(project.isOnOtherDisk && fault.includes('.meshwork-tmp-')));
   }

@@ -1,4 +1,6 @@
-/** Rounds after a lost answer: by the tree's receipt, or without one, as from a node of protocol 3. */
+/**
+ * Rounds after a lost answer: by the tree's receipt, or without one, as from a node of protocol 3.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

@@ -6,7 +6,10 @@ import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
-/** What a node may not do to this machine, whether its jobs try it or its answers are wrong; and links that are cut. */
+/**
+ * What a node may not do to this machine, whether its jobs try it or its answers are wrong; and
+ * links that are cut.
+ */
 const temporaryFolder = temporaryFolders();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP =
@@ -371,7 +374,10 @@ describe('what changes under a round', () => {
 });
 
 describe.runIf(thorough)('a link that is cut in the middle of a large file', () => {
-  /** Cuts the link after every few calls. @returns the bytes that have crossed it */
+  /**
+   * Cuts the link after every few calls.
+   * @returns the bytes that have crossed it
+   */
   function cutOften(mesh: RoundTrips): () => number {
     let calls = 0;
     let bytes = 0;

@@ -5,7 +5,10 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 const temporaryFolder = temporaryFolders();
 const CALLS_MAX = 20;
 
-/** Runs a line on two nodes, and ends the job on the first. @returns the job on the second, which has yet to end */
+/**
+ * Runs a line on two nodes, and ends the job on the first.
+ * @returns the job on the second, which has yet to end
+ */
 async function onTwoNodes(line: string) {
   const root = temporaryFolder();
   sh(root, 'touch .meshwork.toml; echo start > results.txt');

@@ -4,7 +4,10 @@ import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
-/** Files that a command moves there, most of them with their folder, which leaves their own times as they were. */
+/**
+ * Files that a command moves there, most of them with their folder, which leaves their own times as
+ * they were.
+ */
 const temporaryFolder = temporaryFolders();
 const IGNORED = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP = [
@@ -13,7 +16,10 @@ const SET_UP = [
   'echo o > build/x.o; ln -s x.o build/link; echo d > dist/d; git add .',
 ].join('\n');
 
-/** A project for each line, whose files have been at the node for a while: new ones would come back anyway. */
+/**
+ * A project for each line, whose files have been at the node for a while: new ones would come back
+ * anyway.
+ */
 async function projectsThere(
   lines: readonly string[],
 ): Promise<{ mesh: RoundTrips; roots: Map<string, string> }> {

@@ -3,7 +3,10 @@ import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
-/** Commands that put a file in the place of a folder, or the other way round, while others run in the same tree. */
+/**
+ * Commands that put a file in the place of a folder, or the other way round, while others run in
+ * the same tree.
+ */
 const temporaryFolder = temporaryFolders();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };
 

@@ -157,7 +157,8 @@ describe('a command that ran there', () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     await diskClockMovedOn(temporaryFolder());
-    // One right after the other: what one brought is not taken for what somebody changed since the next one's scan.
+    // One right after the other: what one brought is not taken for what somebody changed since the
+    // next one's scan.
     for (const round of ['1', '2', '3', '4', '5']) {
       const trip = await mesh.run(root, `mkdir -p build; echo ${round} > build/old.bin`, {
         outputs: ['build/**'],
@@ -275,7 +276,10 @@ describe('a command that ran there', () => {
   });
 });
 
-/** What a job, or somebody at the keyboard, does to a tree; paths are few, so that kinds change into each other. */
+/**
+ * What a job, or somebody at the keyboard, does to a tree; paths are few, so that kinds change into
+ * each other.
+ */
 const PATHS = ['a', 'b', 'd/a', 'd/b', 'd/e/f', 'b/x', 'a/y/z', 'l', 'n\nl', 'ü'];
 const anyPath = fc.constantFrom(...PATHS);
 const quoted = (text: string): string => `'${text}'`;

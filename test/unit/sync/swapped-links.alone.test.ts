@@ -4,7 +4,10 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
-/** What outlived its job, or runs beside it, puts a link in the place of a file just after somebody looked at that. */
+/**
+ * What outlived its job, or runs beside it, puts a link in the place of a file just after somebody
+ * looked at that.
+ */
 const swap = vi.hoisted(() => ({
   /** Ends of paths. */
   ends: null as string | null,

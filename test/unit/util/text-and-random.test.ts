@@ -31,8 +31,8 @@ describe('escapeControls', () => {
     fc.assert(
       fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
-        // oxlint-disable-next-line no-control-regex -- they are what is looked for
         expect(shown).not.toMatch(
+          // oxlint-disable-next-line no-control-regex -- they are what is looked for
           /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/,
         );
         expect(escapeControls(shown)).toBe(shown);

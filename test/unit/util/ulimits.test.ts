@@ -54,7 +54,8 @@ test("a limit above the node's hard one is lowered to that, and is named", () =>
   expect(unmet).toEqual([expect.stringMatching(/`ulimit -s unlimited`.*65520/)]);
 });
 
-// Outside of its POSIX mode, every bash counts file sizes as bash 3.2, the sh of macOS, always does.
+// Outside of its POSIX mode, every bash counts file sizes as bash 3.2, the sh of macOS, always
+// does.
 const SHELLS = [
   ['sh'],
   ['bash', '--posix'],

@@ -1,5 +1,6 @@
-// NODE_OPTIONS loads this file into every Node.js process of a split run. It acts only in the main process of a test
-// runner, whose call it hands to meshwork. It finds the run by the PATH, since tools such as turbo drop other variables.
+// NODE_OPTIONS loads this file into every Node.js process of a split run. It acts only in the main
+// process of a test runner, whose call it hands to meshwork. It finds the run by the PATH, since
+// tools such as turbo drop other variables.
 'use strict';
 const { existsSync, readFileSync, realpathSync, statSync } = require('node:fs');
 const { basename, delimiter, dirname, isAbsolute, join } = require('node:path');
@@ -15,7 +16,8 @@ const SIGNAL_BASE = 128;
 /** @returns {string | undefined} the name of the test runner that this process is */
 function runnerOf(script = '') {
   if (process.execArgv.includes('--test')) return 'node';
-  // Node.js makes the path of a script absolute, though not an argument of `node -e`. The path may lack its ending.
+  // Node.js makes the path of a script absolute, though not an argument of `node -e`. The path may
+  // lack its ending.
   const file = isAbsolute(script)
     ? [script, `${script}.js`].find((path) => existsSync(path))
     : undefined;
@@ -25,8 +27,8 @@ function runnerOf(script = '') {
 }
 
 /**
- * Whether the lines of the project's [split] stand for this process. Package managers put node_modules/.bin first in the
- * PATH, so catch-own-runner.sh never sees a runner from there.
+ * Whether the lines of the project's [split] stand for this process. Package managers put
+ * node_modules/.bin first in the PATH, so catch-own-runner.sh never sees a runner from there.
  */
 function isOwnRunner(session, [script = '', ...args]) {
   const file = join(session, 'own-calls.json');
@@ -47,7 +49,10 @@ function handOver(call, runner) {
   process.exit(status ?? SIGNAL_BASE + require('node:os').constants.signals[signal]);
 }
 
-/** The script `node` of this folder has left the PATH. Children need it again if they replace NODE_OPTIONS. */
+/**
+ * The script `node` of this folder has left the PATH. Children need it again if they replace
+ * NODE_OPTIONS.
+ */
 function restoreNodeCatcher(folders) {
   const catcher = join(__dirname, 'node');
   if (!folders.includes(catcher)) process.env.PATH = [catcher, ...folders].join(delimiter);
@@ -57,7 +62,8 @@ function restoreNodeCatcher(folders) {
 function isBoundToProcess() {
   // A parent that has opened a channel to this process wants to talk to the runner itself.
   if (process.send !== undefined) return true;
-  // Without isolation, `node --test` loads this file only after its global setup has run and its reports have begun.
+  // Without isolation, `node --test` loads this file only after its global setup has run and its
+  // reports have begun.
   return process.execArgv.includes('--test') && process.listenerCount('beforeExit') > 0;
 }
 

@@ -1,5 +1,6 @@
-// Splits a call of jest by test files. Parts record their results and print nothing. Here, jest then gets the call once
-// more and is fed those results, so that its reporters, coverage and exit code are those of a whole run.
+// Splits a call of jest by test files. Parts record their results and print nothing. Here, jest
+// then gets the call once more and is fed those results, so that its reporters, coverage and exit
+// code are those of a whole run.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { z } from 'zod';
@@ -91,7 +92,8 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
       name: "jest's coverage or reporters",
       run(parts, partsExitCode) {
         const hasFailed = partsExitCode !== 0;
-        // The hooks of one part may have reset or stopped something that the tests of another still used.
+        // The hooks of one part may have reset or stopped something that the tests of another still
+        // used.
         if (hasFailed && settings.hasGlobalHooks)
           throw new CannotSplit(
             'a test failed, which may be because each part ran globalSetup and globalTeardown',

@@ -1,10 +1,11 @@
-// Given to mocha by `--require`, so mocha itself has read its settings and collected its files when this program acts.
-// Its orders have one of these modes:
+// Given to mocha by `--require`, so mocha itself has read its settings and collected its files when
+// this program acts. Its orders have one of these modes:
 //   list     loads the files, runs nothing, and reports the tests and the resolved settings
 //   part     runs the tests of the given files, and reports them
 //   observe  changes nothing, and reports the tests
-// A part loads all files, as the plain run does. So `.only`, and the hooks and globals that one file sets up for the
-// others, hold in every part. Under `--parallel` files share nothing, and only those of the part are loaded.
+// A part loads all files, as the plain run does. So `.only`, and the hooks and globals that one
+// file sets up for the others, hold in every part. Under `--parallel` files share nothing, and only
+// those of the part are loaded.
 'use strict';
 const { openSync, readFileSync, writeFileSync } = require('node:fs');
 const { join, relative } = require('node:path');
@@ -31,7 +32,10 @@ function unitOf(runnable) {
 
 function SilentReporter() {}
 
-/** Calls `prepare(runner)` when a runner is made, and `begin(runner)` once `.only` and `--delay` have had their effect. */
+/**
+ * Calls `prepare(runner)` when a runner is made, and `begin(runner)` once `.only` and `--delay`
+ * have had their effect.
+ */
 function extendRunner(mocha, { prepare, begin }) {
   mocha['_runnerClass'] = class extends mocha['_runnerClass'] {
     constructor(...given) {
@@ -63,7 +67,8 @@ function testsOf(runner) {
 function settingsOf(mocha) {
   const { options } = mocha;
   const isChosen = ([, reporter]) => reporter === mocha['_reporter'];
-  // Mocha's own reporters are listed under two names each. It adds any other under the name that the user gave.
+  // Mocha's own reporters are listed under two names each. It adds any other under the name that
+  // the user gave.
   const names = Object.entries(Mocha.reporters)
     .filter(isChosen)
     .map(([name]) => name);
@@ -109,7 +114,10 @@ function caseOf(runnable, status, error) {
   };
 }
 
-/** Reports a runner's tests when the process ends. @param units these count as run even without a test */
+/**
+ * Reports a runner's tests when the process ends.
+ * @param units these count as run even without a test
+ */
 function reportTests(runner, units) {
   const report = openReport();
   const cases = [];
@@ -119,7 +127,8 @@ function reportTests(runner, units) {
   let lastMs = now();
   const note = (test) => {
     cases.push(test);
-    // Hooks take time, too. Workers send their results in batches, so only the tests' own durations are known of them.
+    // Hooks take time, too. Workers send their results in batches, so only the tests' own durations
+    // are known of them.
     ran.set(
       test.unit,
       (ran.get(test.unit) ?? 0) + (runner.isParallelMode() ? test.ms : now() - lastMs),

@@ -1,5 +1,5 @@
-// mocha. Every process gets the call's own arguments, and mocha.program.cjs asks the running mocha for its settings and
-// tests. Each part prints its own report, since mocha can't replay results.
+// mocha. Every process gets the call's own arguments, and mocha.program.cjs asks the running mocha
+// for its settings and tests. Each part prints its own report, since mocha can't replay results.
 import { relative } from 'node:path';
 import { z } from 'zod';
 import { isAtOrBelow } from '../../../util/index.ts';
@@ -34,7 +34,10 @@ const EXIT_CODE_MAX = 255;
 const NO_PLAIN_RUN =
   /^(?:-[hVw]|--(?:help|version|watch|list-\w+)|(?:--)?inspect(?:-brk)?(?:=.*)?)$/;
 const NAME_FILTERS = /^(?:-[gf]|--f?grep)$/;
-/** These of mocha's own reporters only print for people, who can read the reports of several parts in a row. */
+/**
+ * These of mocha's own reporters only print for people, who can read the reports of several parts
+ * in a row.
+ */
 const FOR_PEOPLE = new Set(['spec', 'dot', 'list', 'min', 'progress', 'landing', 'nyan']);
 
 const listingSchema = z.object({
@@ -78,7 +81,10 @@ function isInstalledInProject({ program, cwd }: RunnerCall): boolean {
   return at >= 0 && isAtOrBelow(script.slice(0, at) || '/', cwd);
 }
 
-/** The call's program, as another node can start it, which may have the project and its tools at other paths. */
+/**
+ * The call's program, as another node can start it, which may have the project and its tools at
+ * other paths.
+ */
 function portableProgramOf(call: RunnerCall): readonly string[] {
   const { program, cwd, env } = call;
   const script = program.at(-1) ?? '';
@@ -91,7 +97,10 @@ const hasNodeOptions = ({ program }: RunnerCall): boolean => program.length > 2;
 const typedProgramOf = (call: RunnerCall): readonly string[] =>
   isInstalledInProject(call) && !hasNodeOptions(call) ? ['npx', 'mocha'] : portableProgramOf(call);
 
-/** The operands stay, since a test may need the hooks and globals of other files. A hook runs with its suite. */
+/**
+ * The operands stay, since a test may need the hooks and globals of other files. A hook runs with
+ * its suite.
+ */
 function wordsToRunAlone(call: RunnerCall, { name, selector: [suite] = [] }: TestCase): string[] {
   const args = withoutOptions(call.args, NAME_FILTERS).filter(
     (word) => word !== '-i' && word !== '--invert',
@@ -140,7 +149,10 @@ async function resolve(call: RunnerCall, here: ThisMachine): Promise<Suite> {
   };
 }
 
-/** @throws if something has gone wrong that would have touched the files of other parts in the plain run */
+/**
+ * @throws if something has gone wrong that would have touched the files of other parts in the plain
+ *   run
+ */
 function readPart(text: string, { bails }: Listing): Report {
   const { ran, cases, isCutShort, failureOfAll } = reportSchema.parse(JSON.parse(text));
   if (failureOfAll !== null) throw new Error(`${failureOfAll} failed, which belongs to all files`);

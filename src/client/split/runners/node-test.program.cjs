@@ -1,10 +1,11 @@
-// Preloaded into the main process of `node --test`, which starts one process for each test file and reports what those
-// send. This program stands between the two. Its orders have one of these modes:
+// Preloaded into the main process of `node --test`, which starts one process for each test file and
+// reports what those send. This program stands between the two. Its orders have one of these modes:
 //   list    starts no process, and reports the files and the resolved settings
 //   record  runs the given files, and reports their tests and all that their processes sent
 //   replay  starts no process, and gives the runner the recordings, so that reporters and thresholds see the whole suite
 //   observe changes nothing, and reports the tests
-// Node.js has no public way to its resolved settings, so the process is started with --expose-internals.
+// Node.js has no public way to its resolved settings, so the process is started with
+// --expose-internals.
 'use strict';
 const { ChildProcess } = require('node:child_process');
 const { mkdtempSync, readdirSync, readFileSync, writeFileSync } = require('node:fs');
@@ -13,7 +14,9 @@ const { Readable } = require('node:stream');
 const { finished } = require('node:stream/promises');
 const { isMainThread } = require('node:worker_threads');
 
-/** `--expose-internals` and the `--require` of this file come first among the options of Node.js. */
+/**
+ * `--expose-internals` and the `--require` of this file come first among the options of Node.js.
+ */
 const OWN_OPTIONS = 2;
 const FIRST_VERSION_WITH_GLOBS = 21;
 const STDERR_CHARS_MAX = 4000;
@@ -31,8 +34,9 @@ function reportAtExit(makeReport) {
 }
 
 /**
- * Has `handle(child, unit, start)` decide about each process that the runner starts for a test file.
- * `start(variables)` starts it as it would be without this program, with further variables as `NAME=value`.
+ * Has `handle(child, unit, start)` decide about each process that the runner starts for a test
+ * file. `start(variables)` starts it as it would be without this program, with further variables as
+ * `NAME=value`.
  */
 function onTestProcess(handle) {
   const { spawn } = ChildProcess.prototype;
@@ -93,7 +97,9 @@ class FileResults {
     if (type === 'test:pass' || type === 'test:fail') this.#takeEnd(data, type === 'test:fail');
   }
 
-  /** As for Node.js, a file is a test itself if it has none, or if it fails for a reason of its own. */
+  /**
+   * As for Node.js, a file is a test itself if it has none, or if it fails for a reason of its own.
+   */
   end(hasPassed, error) {
     const message = this.#stderr || messageOf(error);
     const whole = { unit: this.unit, name: '', ms: 0 };
@@ -127,7 +133,10 @@ class FileResults {
     this.cases.push(test);
   }
 
-  /** A suite counts only for what none of its tests shows: that it was skipped, or that a hook of its own failed. */
+  /**
+   * A suite counts only for what none of its tests shows: that it was skipped, or that a hook of
+   * its own failed.
+   */
   #takeSuite(suite, inner) {
     const failed = inner.filter(({ status }) => status === 'failed');
     if (suite.status === 'failed' && !suite.isCancelled) {

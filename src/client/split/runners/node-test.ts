@@ -1,6 +1,7 @@
-// `node --test`. Parts record what the processes of their files send to the runner. The call itself then runs here on
-// those recordings, so its output, report files, coverage and exit code are the runner's own. See node-test.program.cjs.
-// The catcher passes the options of Node.js as the call's program, and only the operands as its arguments.
+// `node --test`. Parts record what the processes of their files send to the runner. The call itself
+// then runs here on those recordings, so its output, report files, coverage and exit code are the
+// runner's own. See node-test.program.cjs. The catcher passes the options of Node.js as the call's
+// program, and only the operands as its arguments.
 import { z } from 'zod';
 import {
   CannotSplit,
@@ -28,7 +29,10 @@ import {
 
 /** With these, the runner waits for a person. */
 const INTERACTIVE = /^--(?:watch|inspect(?:-brk|-wait)?)(?:=|$)/;
-/** These would select other tests than the one that is to run alone, or judge and report it as if it were the suite. */
+/**
+ * These would select other tests than the one that is to run alone, or judge and report it as if it
+ * were the suite.
+ */
 const FOR_WHOLE_SUITE =
   /^--test-(?:name-pattern|reporter|reporter-destination|shard|coverage-[a-z]+)$/;
 const GLOB_CHARACTER = /[[*?({]/;
@@ -60,7 +64,8 @@ function wordsToRunAlone({ program }: RunnerCall, { unit, selector = [] }: TestC
     (word) => word !== '--experimental-test-coverage',
   );
   const filter = selector.map((name) => `--test-name-pattern=^${literalPattern(name)}$`);
-  // Only some versions take the operands of --test for globs. Without that option, all of them run the file as it is named.
+  // Only some versions take the operands of --test for globs. Without that option, all of them run
+  // the file as it is named.
   const words = GLOB_CHARACTER.test(unit) ? options.filter((word) => word !== '--test') : options;
   return [...words, ...filter, unit.startsWith('-') ? `./${unit}` : unit];
 }

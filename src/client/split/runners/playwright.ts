@@ -1,6 +1,7 @@
-// Splits a call of Playwright Test by test files. Each part writes a blob report and has an output folder of its own.
-// A browser shows a page differently on each machine, and tests often use a server that runs only here, so only this
-// machine decides that a test has failed, and only it writes snapshots.
+// Splits a call of Playwright Test by test files. Each part writes a blob report and has an output
+// folder of its own. A browser shows a page differently on each machine, and tests often use a
+// server that runs only here, so only this machine decides that a test has failed, and only it
+// writes snapshots.
 import { relative, resolve as resolvePath } from 'node:path';
 import { quoteWord } from '../../../util/index.ts';
 import {
@@ -35,7 +36,10 @@ import {
 /** From this version on, a line of `--test-list` may name a whole file. */
 const OLDEST_VERSION = '1.58';
 const RUNS_NO_TEST: ReadonlySet<string> = new Set(['--list', '--help', '-h']);
-/** These options need the user's screen, or are ones that parts need for themselves. Reporters are not told of them. */
+/**
+ * These options need the user's screen, or are ones that parts need for themselves. Reporters are
+ * not told of them.
+ */
 const NEEDS_WHOLE_RUN = /^--(?:ui|debug|headed|test-list(?!-)|last-failed|add-reporter)/;
 const VARIABLES_OF_WHOLE_RUN = [
   'PWDEBUG',
@@ -47,7 +51,8 @@ const VARIABLES_OF_WHOLE_RUN = [
 export const playwright: Runner = {
   runsTests: ({ args }) => args[0] === 'test' && !args.some((word) => RUNS_NO_TEST.has(word)),
   typedAs: (call) => [...typedScriptOf(call, 'playwright'), ...call.args],
-  // `playwright test` stays here since another node may lack the browser. A part finds that out for itself.
+  // `playwright test` stays here since another node may lack the browser. A part finds that out for
+  // itself.
   lineForRouting: 'npx playwright',
   wordsToRunAlone,
   resolve,
@@ -152,7 +157,10 @@ function whyWhole(settings: Settings, { tests }: PlaywrightReport): string | nul
     : `${declared.file} takes tests from another file, so it can't be chosen alone`;
 }
 
-/** The line of another node first finds out whether the project's web servers can have their ports there. */
+/**
+ * The line of another node first finds out whether the project's web servers can have their ports
+ * there.
+ */
 function lineElsewhere(
   call: RunnerCall,
   here: ThisMachine,

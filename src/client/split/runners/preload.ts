@@ -1,5 +1,6 @@
-// What the adapters of `node --test` and mocha share. Neither runner can list its files or run only some of them, so each
-// gets a small program to preload. That program finds its orders in `orders.json` beside it, and answers in `out/report`.
+// What the adapters of `node --test` and mocha share. Neither runner can list its files or run only
+// some of them, so each gets a small program to preload. That program finds its orders in
+// `orders.json` beside it, and answers in `out/report`.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -49,7 +50,10 @@ export function preloadHere(here: ThisMachine, program: string, orders: object):
 export const preloadInPart = (program: string, orders: object): string =>
   line(writeFile(PROGRAM, program), writeFile(ORDERS, JSON.stringify(orders)));
 
-/** Runs a runner whose preload only lists. @throws CannotSplit */
+/**
+ * Runs a runner whose preload only lists.
+ * @throws CannotSplit
+ */
 export async function askPreload(
   here: ThisMachine,
   preload: Preload,
@@ -63,13 +67,19 @@ export async function askPreload(
   return JSON.parse(report);
 }
 
-/** Leaves out options, each with its value. @param names matches the name of an option that takes a value */
+/**
+ * Leaves out options, each with its value.
+ * @param names matches the name of an option that takes a value
+ */
 export function withoutOptions(words: readonly string[], names: RegExp): string[] {
   return words.filter(
     (word, at) => !names.test(word.replace(/=.*/s, '')) && !names.test(words[at - 1] ?? ''),
   );
 }
 
-/** Whether some word has an absolute path or a file's URL in it, which another node may know by another name. */
+/**
+ * Whether some word has an absolute path or a file's URL in it, which another node may know by
+ * another name.
+ */
 export const namesAbsolutePath = (words: readonly string[]): boolean =>
   words.some((word) => /(?:^|=)(?:file:)?\//.test(word));

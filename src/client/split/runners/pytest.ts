@@ -1,5 +1,6 @@
-// The adapter for pytest. Plugins of meshwork's own, in `pytest/`, list a call's files, limit a part to some of them, and
-// replay the results here. So pytest resolves all its settings itself, and the call's arguments are never taken apart.
+// The adapter for pytest. Plugins of meshwork's own, in `pytest/`, list a call's files, limit a
+// part to some of them, and replay the results here. So pytest resolves all its settings itself,
+// and the call's arguments are never taken apart.
 import { join } from 'node:path';
 import {
   CannotSplit,
@@ -12,7 +13,10 @@ import { makeupOf, type NoteOf, notesIn, notesOf, partReportOf, reportOf } from 
 import { COVERAGE_DATA, partLineOf, prepareRun, programOf } from './pytest/plugins.ts';
 import { replayOf } from './pytest/replay.ts';
 
-/** With these, pytest only tells something. The listing finds any other such call, which then gets a notice. */
+/**
+ * With these, pytest only tells something. The listing finds any other such call, which then gets a
+ * notice.
+ */
 const TELLING_OPTIONS: ReadonlySet<string> = new Set([
   '-h',
   '--help',
@@ -58,7 +62,8 @@ async function listingOf(call: RunnerCall, here: ThisMachine): Promise<NoteOf<'l
 
 function suiteOf(call: RunnerCall, here: ThisMachine, listing: NoteOf<'listed'>): Suite {
   const { units, plugins, has_coverage: hasCoverage } = listing;
-  // The whole run imports the files without selected tests, too, which counts for coverage. So one part does.
+  // The whole run imports the files without selected tests, too, which counts for coverage. So one
+  // part does.
   const filesOf = (ids: readonly string[]): readonly string[] =>
     ids.includes(units[0]?.id ?? '') ? [...ids, ...listing.files_without_tests] : ids;
   return {

@@ -1,4 +1,5 @@
-// Splits a call of vitest by its test files. Parts write blob reports, which vitest replays here as if it had run them.
+// Splits a call of vitest by its test files. Parts write blob reports, which vitest replays here as
+// if it had run them.
 import { dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
 import { isAtOrBelow } from '../../../util/index.ts';

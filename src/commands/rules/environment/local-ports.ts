@@ -2,22 +2,34 @@
 import type { ClientEnvironment } from '../../../protocol/job-spec.ts';
 import { describesMachine } from './variable-tables.ts';
 
-/** A port of this machine that a command names. On another node something else listens there, or nothing. */
+/**
+ * A port of this machine that a command names. On another node something else listens there, or
+ * nothing.
+ */
 export interface NamedPort {
   /** The variable, program or file that names it. */
   readonly by: string;
   readonly port: number;
-  /** False for an address such as 127.0.0.2, at which a port that is opened on localhost can't be reached. */
+  /**
+   * False for an address such as 127.0.0.2, at which a port that is opened on localhost can't be
+   * reached.
+   */
   readonly isUsual: boolean;
 }
 
 const FOUND_MAX = 64;
 const LOCALHOST = String.raw`(?:localhost|127(?:\.\d{1,3}){3}|0\.0\.0\.0|\[::1?\])`;
-/** As in `localhost:80`, `localhost 80`, `-h localhost -p 80`, `host=localhost port=80`, `"localhost", "port": 80`. */
+/**
+ * As in `localhost:80`, `localhost 80`, `-h localhost -p 80`, `host=localhost port=80`,
+ * `"localhost", "port": 80`.
+ */
 const BEFORE_PORT = String.raw`(?::| (?:-p ?)?|["',; -]{1,4}port["' =:]{1,4})`;
 const WITH_PORT = new RegExp(String.raw`(?<![\w-])${LOCALHOST}${BEFORE_PORT}(\d{1,5})(?!\d)`, 'gi');
 const MENTION = new RegExp(`${LOCALHOST}|::1`, 'i');
-/** Each part of this pattern has a length limit, because matching a long value would otherwise take quadratic time. */
+/**
+ * Each part of this pattern has a length limit, because matching a long value would otherwise take
+ * quadratic time.
+ */
 const WITH_SCHEME = new RegExp(
   String.raw`(?<![a-z0-9])([a-z][a-z0-9]{0,15})(?:\+[a-z0-9]{1,15})?:\/\/(?:[^\s/@]{0,256}@)?${LOCALHOST}(?![\w.:-])`,
   'gi',
@@ -25,7 +37,10 @@ const WITH_SCHEME = new RegExp(
 const OTHER_LOOPBACK = /\b127\.(?!0\.0\.1\b)\d+\.\d+\.\d/;
 const ONLY_HOST = new RegExp(String.raw`^(?:${LOCALHOST}|::1)$`, 'i');
 
-/** Default ports of services, by URL scheme or by the beginning of a variable's name such as `PGHOST`. */
+/**
+ * Default ports of services, by URL scheme or by the beginning of a variable's name such as
+ * `PGHOST`.
+ */
 const DEFAULT_PORTS: readonly (readonly [RegExp, number])[] = [
   [/^(?:pg|postgres|postgresql)/i, 5432],
   [/^(?:mysql|mariadb)/i, 3306],
@@ -41,11 +56,17 @@ const DEFAULT_PORTS: readonly (readonly [RegExp, number])[] = [
 
 export const isProxy = (name: string): boolean => /^(?:https?|ftp|all)_proxy$/i.test(name);
 
-/** Whether a variable names a proxy on localhost. That is useless to another node, which has its own network access. */
+/**
+ * Whether a variable names a proxy on localhost. That is useless to another node, which has its own
+ * network access.
+ */
 export const isProxyOnThisMachine = (name: string, value: string): boolean =>
   isProxy(name) && localPortsIn(value).length > 0;
 
-/** Ports of this machine in variables such as `PGHOST=localhost`, where a service may listen that the job needs. */
+/**
+ * Ports of this machine in variables such as `PGHOST=localhost`, where a service may listen that
+ * the job needs.
+ */
 export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
   const found = Object.entries(variables).flatMap(([name, value]) => {
     if (describesMachine(name) || isProxy(name) || /^no_proxy$/i.test(name)) return [];
@@ -61,7 +82,10 @@ export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
 /** Matches arguments that give the address on which the program itself listens. */
 const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
 
-/** Finds local ports in a program's arguments. @param serves only URLs count: a server listens on bare addresses */
+/**
+ * Finds local ports in a program's arguments.
+ * @param serves only URLs count: a server listens on bare addresses
+ */
 export function localPortsInWords(
   program: string,
   words: readonly string[],
@@ -77,7 +101,10 @@ export function localPortsInWords(
 /** `NAME=value`, `name: value` and `"name": "value",`. */
 const SETTING = /^\s*(?:export |- )?["']?([\w.-]+)["']?\s*[=:]\s*["']?([^\s"',]*)/;
 
-/** Finds local ports in a file, whose lines count as variables. A host pairs with the port that is set next to it. */
+/**
+ * Finds local ports in a file, whose lines count as variables. A host pairs with the port that is
+ * set next to it.
+ */
 export function localPortsInFile(file: string, text: string): NamedPort[] {
   const lines = MENTION.test(text)
     ? text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line))
@@ -110,7 +137,10 @@ function localPortsIn(value: string): number[] {
   return [...given, ...usual];
 }
 
-/** For `DB_HOST=localhost`, returns `DB_PORT` or else the service's default port. Empty for names without HOST. */
+/**
+ * For `DB_HOST=localhost`, returns `DB_PORT` or else the service's default port. Empty for names
+ * without HOST.
+ */
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
   const given =

@@ -9,12 +9,16 @@ const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
 
 export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(name);
 
-/** Spells a locale as `locale -a` of glibc does (`en_US.utf8`). glibc accepts any spelling of the character set. */
+/**
+ * Spells a locale as `locale -a` of glibc does (`en_US.utf8`). glibc accepts any spelling of the
+ * character set.
+ */
 const asGlibcLists = (locale: string): string =>
   locale.replace(/\.[^@]*/, (set) => set.toLowerCase().replaceAll('-', ''));
 
 /**
- * Returns `wanted` if the machine has that locale. Otherwise returns an installed one, with UTF-8 if `wanted` has it.
+ * Returns `wanted` if the machine has that locale. Otherwise returns an installed one, with UTF-8
+ * if `wanted` has it.
  * @param present what `locale -a` lists there; empty if that is not known
  */
 export function usableLocale(wanted: string, present: readonly string[]): string {
@@ -26,7 +30,9 @@ export function usableLocale(wanted: string, present: readonly string[]): string
   return [respelled, ...USUAL_UTF8].find(has) ?? present.find((locale) => UTF8.test(locale)) ?? 'C';
 }
 
-/** Replaces the locales that the machine lacks, except in the variables that are named in `kept`. */
+/**
+ * Replaces the locales that the machine lacks, except in the variables that are named in `kept`.
+ */
 export function withUsableLocales(
   env: Variables,
   present: readonly string[],

@@ -1,7 +1,11 @@
-// Finds paths in the values of environment variables, and translates those in the project for another node.
+// Finds paths in the values of environment variables, and translates those in the project for
+// another node.
 import { isSystemPath } from '../system-paths.ts';
 
-/** Finds paths in values: `/x`, `a=/x`, `-I/x`, `file:///x`, `/x:/y`, but not `https://host/x` and `host:/x`. */
+/**
+ * Finds paths in values: `/x`, `a=/x`, `-I/x`, `file:///x`, `/x:/y`, but not `https://host/x` and
+ * `host:/x`.
+ */
 const PATH_BEGINS = String.raw`(?<=^|^:|[\s"'=,;(<>|&]|(?:^|\s)-[A-Za-z]|file:\/\/|\/[^\s:]*:)`;
 const PATH_ENDS = String.raw`(?=$|[\s"':;,()<>|&=/])`;
 const ENDS_PATH = /^[\s"':;,()<>|&=/]?$/;
@@ -19,11 +23,15 @@ export interface OutsidePath {
   readonly isInProject: boolean;
 }
 
-/** Finds the first path outside the project and system folders. `isInProject`: an earlier path lies in the project. */
+/**
+ * Finds the first path outside the project and system folders. `isInProject`: an earlier path lies
+ * in the project.
+ */
 export function findOutsidePath(value: string, { roots, topNames }: PathContext): OutsidePath {
   let isInProject = false;
   for (const { 0: path, index } of value.matchAll(PATH)) {
-    // The root may hold characters that end a path elsewhere, such as a space, so it is compared as a whole.
+    // The root may hold characters that end a path elsewhere, such as a space, so it is compared as
+    // a whole.
     const isAtRoot = (root: string): boolean =>
       value.startsWith(root, index) && ENDS_PATH.test(value.charAt(index + root.length));
     if (!hasDotDot(path) && roots.some(isAtRoot)) isInProject = true;

@@ -1,4 +1,5 @@
-// Decides which of the submitter's environment variables are sent to another node, and explains what was left out.
+// Decides which of the submitter's environment variables are sent to another node, and explains
+// what was left out.
 import { namesOf, cliCommand } from '../../../util/index.ts';
 import { functionIn } from '../../../protocol/inherited-variables.ts';
 import { withoutServers } from './server-tools.ts';
@@ -35,7 +36,10 @@ export const PASSED_CHARS_MAX = 256 * 1024;
 
 export interface Submitter extends PathContext {
   readonly variables: ClientEnvironment;
-  /** What a login shell sets at the submitter's node. The executor has its own values for these variables. */
+  /**
+   * What a login shell sets at the submitter's node. The executor has its own values for these
+   * variables.
+   */
   readonly login: Readonly<Record<string, string>>;
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Readonly<Record<string, string>>;
@@ -50,20 +54,29 @@ export interface PassedOn {
   readonly everywhere: Readonly<Record<string, string>>;
   /** Values that name places in the project, with their paths at this node. */
   readonly inProject: Readonly<Record<string, string>>;
-  /** Entries to put before the executor's PATH: the project's, then system folders that a login shell lacks. */
+  /**
+   * Entries to put before the executor's PATH: the project's, then system folders that a login
+   * shell lacks.
+   */
   readonly path: readonly string[];
   /** Not sent, or without some entries, because they name a path outside the project. */
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
   readonly tooMuch: readonly string[];
-  /** Not sent, because each node has its own, although the user seems to have set them for this command. */
+  /**
+   * Not sent, because each node has its own, although the user seems to have set them for this
+   * command.
+   */
   readonly ofMachine: readonly string[];
   /** Not sent, because they are right only for the submitter's platform. */
   readonly ofPlatform: readonly string[];
 }
 
-/** Chooses which variables of a submitter go to another node (docs/cli.md, "Environment of a command"). */
+/**
+ * Chooses which variables of a submitter go to another node (docs/cli.md, "Environment of a
+ * command").
+ */
 export function filterEnv(submitter: Submitter): PassedOn {
   const { login, named, decisions, roots } = submitter;
   const variables = withoutServers(submitter.variables);
@@ -121,7 +134,10 @@ export function filterEnv(submitter: Submitter): PassedOn {
 
 type SentValue = OutsidePath & { readonly value: string | null };
 
-/** Removes entries outside project and system folders from a path list. Other values are sent whole or not at all. */
+/**
+ * Removes entries outside project and system folders from a path list. Other values are sent whole
+ * or not at all.
+ */
 function withoutOutsidePaths(name: string, value: string, context: PathContext): SentValue {
   const whole = findOutsidePath(value, context);
   if (!isPathList(name, value)) return { value: whole.outside === null ? value : null, ...whole };
@@ -142,7 +158,10 @@ function isPathList(name: string, value: string): boolean {
   return entries.length > 1 && entries.every((entry) => entry === '' || entry.startsWith('/'));
 }
 
-/** Entries to prepend to the executor's PATH: the project's, and on the same platform non-login system folders. */
+/**
+ * Entries to prepend to the executor's PATH: the project's, and on the same platform non-login
+ * system folders.
+ */
 function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter): string[] {
   const usual = new Set((login['PATH'] ?? '').split(':'));
   const entries = [...new Set((variables['PATH'] ?? '').split(':'))].filter(
@@ -160,7 +179,10 @@ function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter):
   return [...ofProject, ...ofSystem].slice(0, PATH_FIRST_MAX);
 }
 
-/** The command's variables at its executor. `tree`: the project's root there; null leaves paths as they are here. */
+/**
+ * The command's variables at its executor. `tree`: the project's root there; null leaves paths as
+ * they are here.
+ */
 export function variablesThere(
   { roots, everywhere, inProject, path }: PassedOn,
   tree: string | null,
@@ -194,7 +216,8 @@ export const withheldNames = (
   ].flat();
 
 /**
- * Notices about variables that were not sent, or not whole: some for every result, others only if the command fails.
+ * Notices about variables that were not sent, or not whole: some for every result, others only if
+ * the command fails.
  * @param isMentioned chooses which of the unsent variables the notices may name
  */
 export function noticesOf(
@@ -239,7 +262,8 @@ export function noticesOf(
       ...(placesOf(true).length === 0 ? [] : [shortened]),
       ...notSent('they are too long or too many', tooMuch, ''),
       ...notSent('each node has its own', ofMachine.filter(mayBeUserSet)),
-      // A test may skip itself without its key, so a pass is no proof that the command did not need it.
+      // A test may skip itself without its key, so a pass is no proof that the command did not need
+      // it.
       ...notSent('they are named like secrets', secrets, plain.length === 0 ? undefined : consent),
     ],
     onFailure: [

@@ -1,29 +1,46 @@
-// Build tools such as Gradle, Bazel and sccache leave servers running, which must not be shared between views.
-// A command sees its project at the origin's path in a view. A server that was started outside, or in another view,
-// finds other files at that path. This table says for each tool how its commands are kept from such a server.
-/** Every command in a view has this variable. It names a folder with a short path that only this view has. */
+// Build tools such as Gradle, Bazel and sccache leave servers running, which must not be shared
+// between views. A command sees its project at the origin's path in a view. A server that was
+// started outside, or in another view, finds other files at that path. This table says for each
+// tool how its commands are kept from such a server.
+/**
+ * Every command in a view has this variable. It names a folder with a short path that only this
+ * view has.
+ */
 export const VIEW_VARIABLE = 'MW_VIEW';
-/** Placeholders in the table: the view's private folder, a persistent folder beside the tree, and a port. */
+/**
+ * Placeholders in the table: the view's private folder, a persistent folder beside the tree, and a
+ * port.
+ */
 const OWN = '<own>';
 const KEPT = '<kept>';
 const PORT = '<port>';
 
 interface ServerTool {
-  /** These variables override those of the node's account. A submitter's different value is sent only with `--env`. */
+  /**
+   * These variables override those of the node's account. A submitter's different value is sent
+   * only with `--env`.
+   */
   readonly variables?: Readonly<Record<string, string>>;
   readonly appended?: Readonly<Record<string, string>>;
-  /** For programs that no variable controls: the shell line that runs instead. `$mw_program` is the real program. */
+  /**
+   * For programs that no variable controls: the shell line that runs instead. `$mw_program` is the
+   * real program.
+   */
   readonly wrapper?: { readonly programs: string; readonly line: string };
   /** A shell line that runs before each command. `$mw_root` is the project's path. */
   readonly before?: string;
-  /** A server whose command line or environment has this text lives on between commands, until its view ends. */
+  /**
+   * A server whose command line or environment has this text lives on between commands, until its
+   * view ends.
+   */
   readonly sign?: string;
 }
 
 const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   sccache: {
-    // The socket is abstract (it has no file), since under `make -j` each compiler would replace a socket file with
-    // that of its own server. Old versions of sccache know only the port. Two servers must not share a cache folder.
+    // The socket is abstract (it has no file), since under `make -j` each compiler would replace a
+    // socket file with that of its own server. Old versions of sccache know only the port. Two
+    // servers must not share a cache folder.
     variables: {
       SCCACHE_SERVER_UDS: String.raw`\x00${OWN}/sccache-${PORT}`,
       SCCACHE_SERVER_PORT: PORT,
@@ -101,7 +118,10 @@ export interface ServerPlaces {
 export const withPlaces = (text: string, places: ServerPlaces): string =>
   text.replaceAll(/<(own|kept|port)>/g, (_, name: keyof ServerPlaces) => places[name]);
 
-/** Removes the variables that point to the submitter's own build servers, which a command elsewhere can't use. */
+/**
+ * Removes the variables that point to the submitter's own build servers, which a command elsewhere
+ * can't use.
+ */
 export function withoutServers(
   variables: Readonly<Record<string, string>>,
 ): Record<string, string> {
@@ -119,5 +139,8 @@ export function withoutServers(
 
 /** These programs pass mount paths to a daemon, which runs outside of every view. */
 export const CONTAINER_CLIENTS = 'docker docker-compose nerdctl podman podman-compose'.split(' ');
-/** These programs switch to other user ids, but a view that a non-root account made maps only that account's id. */
+/**
+ * These programs switch to other user ids, but a view that a non-root account made maps only that
+ * account's id.
+ */
 export const USER_SWITCHERS = 'sudo doas su pkexec podman podman-compose buildah'.split(' ');

@@ -16,15 +16,20 @@ export function namedFunctions(command: Command, functions: Functions): Function
       texts.push(body);
     }
   }
-  // A function comes after the functions that it calls, so that `walkCommand` knows them when it reads the calls.
+  // A function comes after the functions that it calls, so that `walkCommand` knows them when it
+  // reads the calls.
   return Object.fromEntries([...named].toReversed());
 }
 
-/** Prepends the definitions of the functions that a command names, so that their bodies are analysed, too. */
+/**
+ * Prepends the definitions of the functions that a command names, so that their bodies are
+ * analysed, too.
+ */
 export function withDefinitions(command: Command, variables: ClientEnvironment | null): Command {
   const named = Object.entries(namedFunctions(command, exportedFunctions(variables ?? {})));
   if (named.length === 0) return command;
-  // An argv always starts a program, never a function. But that program may be a shell that calls functions.
+  // An argv always starts a program, never a function. But that program may be a shell that calls
+  // functions.
   const line = command.kind === 'line' ? command.line : `env ${command.argv.map(quoted).join(' ')}`;
   const definitions = named.map(([name, body]) => `${name} ${body}\nexport -f ${name}`);
   return { kind: 'line', line: [...definitions, line].join('\n') };

@@ -20,16 +20,23 @@ const MACHINE_OR_SESSION = [
   'GIT_COMMON_DIR GIT_QUARANTINE_PATH',
 ].join(' ');
 
-/** Folders of version managers and package managers. Another node has its own, so no notice mentions them. */
+/**
+ * Folders of version managers and package managers. Another node has its own, so no notice mentions
+ * them.
+ */
 const TOOL_PLACES = [
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
   'CARGO_HOME RUSTUP_HOME GOPATH GOROOT GOBIN PNPM_HOME BUN_INSTALL DENO_INSTALL CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
   'NODE npm_execpath npm_node_execpath npm_config_* MANPATH INFOPATH BROWSER',
-  // A job that calls meshwork may have got these from its node. The git identity in them is sent separately.
+  // A job that calls meshwork may have got these from its node. The git identity in them is sent
+  // separately.
   'GIT_CONFIG_SYSTEM GIT_CONFIG_GLOBAL',
 ].join(' ');
 
-/** These choose compilers, their flags, their targets and their libraries, which are right for one platform only. */
+/**
+ * These choose compilers, their flags, their targets and their libraries, which are right for one
+ * platform only.
+ */
 const TOOLCHAIN = [
   'CC CXX CPP CXXCPP OBJC OBJCXX FC F77 F90 AS AR LD NM RANLIB STRIP OBJCOPY OBJDUMP LIBTOOL LDSHARED CC_* CXX_* AR_*',
   'HOST_CC HOST_CXX TARGET_CC TARGET_CXX *CFLAGS *CXXFLAGS *CPPFLAGS *LDFLAGS CFLAGS_* CXXFLAGS_* LDFLAGS_* FFLAGS FCFLAGS',
@@ -40,11 +47,17 @@ const TOOLCHAIN = [
   'CARGO_TARGET_*_RUSTFLAGS BINDGEN_EXTRA_CLANG_ARGS LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR JAVA_HOME GOROOT NIX_CC',
   'NIX_CFLAGS_* npm_config_arch npm_config_target_arch npm_config_platform',
 ].join(' ');
-/** Folders of installed programs, which other platforms have elsewhere or lack, and flags of Apple's compilers. */
+/**
+ * Folders of installed programs, which other platforms have elsewhere or lack, and flags of Apple's
+ * compilers.
+ */
 const OF_ONE_PLATFORM =
   /(?:^|[\s"'=:,;]|(?:^|\s)-[A-Za-z])\/(?:opt\/(?:homebrew|local)|usr\/local\/(?:Cellar|opt)|home\/linuxbrew|Applications|Library|System|nix\/store|snap|usr\/lib(?:64|\/\w+-linux-\w+))(?![\w.-])|(?:^|[\s"'=])-(?:arch|isysroot|framework) /;
 
-/** Names of secrets, in any case. They are sent after `meshwork secrets send NAME`, or with `--env NAME`. */
+/**
+ * Names of secrets, in any case. They are sent after `meshwork secrets send NAME`, or with
+ * `--env NAME`.
+ */
 const SECRET = [
   '*TOKEN *TOKENS *_TOKEN_* *SECRET* *PASSWORD* *PASSWD* *PASSPHRASE* *_PASS *_PWD *CREDENTIAL*',
   'KEY *_KEY *_KEYS *APIKEY *API_KEY* *ACCESS_KEY* *PRIVATE_KEY* *_PAT *_AUTH *_COOKIE',
@@ -63,13 +76,19 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 };
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
-/** Machine-specific variables that a user may set for one command. A value inside the project suggests that. */
+/**
+ * Machine-specific variables that a user may set for one command. A value inside the project
+ * suggests that.
+ */
 export const mayBeUserSet = matcherOf(
   '*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME',
 );
 export const namesToolFolder = matcherOf(TOOL_PLACES);
 
-/** Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build for itself. */
+/**
+ * Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build
+ * for itself.
+ */
 const NO_PLATFORM = /^(?:wasm\d+[\w-]*|[\w.-]+-none(?:-\w+)?)$/;
 
 const isOfToolchain = matcherOf(TOOLCHAIN);
@@ -82,7 +101,10 @@ const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
 const isOfAgent = matcherOf(OF_AGENTS, 'i');
 
-/** Whether an agent may log in with this variable. Notices omit these, or the agent might obey one and send its key. */
+/**
+ * Whether an agent may log in with this variable. Notices omit these, or the agent might obey one
+ * and send its key.
+ */
 export const isAgentCredential = (name: string, env: Readonly<Record<string, string>>): boolean =>
   (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) ||
   (name.startsWith('AWS_') && isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env) ||

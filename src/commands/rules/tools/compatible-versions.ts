@@ -1,9 +1,13 @@
-// Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
+// Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`,
+// `17.0.9+9`, `1.8.0_392`.
 import { familyOfPlugin } from '../../../util/index.ts';
 import { lookupTable } from '../../../settings/rules/command-pattern.ts';
 import { byNames } from '../word-lists.ts';
 
-/** Only the major versions of these are compared, because their minor releases promise to be compatible. */
+/**
+ * Only the major versions of these are compared, because their minor releases promise to be
+ * compatible.
+ */
 const MAJOR_ONLY = new Set(['node', 'nodejs', 'npm', 'npx', 'corepack', 'java', 'javac', 'jar']);
 const JAVA = new Set(['java', 'javac', 'jar']);
 
@@ -15,7 +19,10 @@ function versionNumbers(tool: string, version: string): readonly number[] | null
   return JAVA.has(tool) && numbers[0] === 1 && numbers.length > 1 ? numbers.slice(1) : numbers;
 }
 
-/** Whether a command should behave the same with both versions of a tool. '' is unknown, and fits any. */
+/**
+ * Whether a command should behave the same with both versions of a tool. '' is unknown, and fits
+ * any.
+ */
 export function compatible(tool: string, here: string, there: string): boolean {
   const a = versionNumbers(tool, here);
   const b = versionNumbers(tool, there);
@@ -34,7 +41,9 @@ type Pin = readonly [tool: string, version: string | null];
 
 const CHANNEL = /^\s*channel\s*=\s*["']([^"']*)["']/m;
 
-/** The files that `projectPins` reads. Among those of one folder, the first that pins a tool wins. */
+/**
+ * The files that `projectPins` reads. Among those of one folder, the first that pins a tool wins.
+ */
 const PIN_READERS = byNames<(text: string) => Pin[]>({
   '.nvmrc .node-version': (text) => pinsOf('node', firstLine(text)),
   'rust-toolchain.toml': (text) => pinsOf('rustc', CHANNEL.exec(text)?.[1] ?? ''),
@@ -55,9 +64,10 @@ const PINS_MAX = 64;
 const ALSO_PINNED = lookupTable({ rustc: 'cargo', python: 'python3' });
 
 /**
- * The versions a project pins, as prefixes by tool: `{node: '20.11', rustc: '1.79.0', cargo: '1.79.0'}`. `lts/iron`
- * means Node.js 20; `system`, `stable` and `nightly` pin nothing. `engines` of package.json is not read, because it
- * says what the package supports, not what the project is built with.
+ * The versions a project pins, as prefixes by tool:
+ * `{node: '20.11', rustc: '1.79.0', cargo: '1.79.0'}`. `lts/iron` means Node.js 20; `system`,
+ * `stable` and `nightly` pin nothing. `engines` of package.json is not read, because it says what
+ * the package supports, not what the project is built with.
  */
 export function projectPins(files: readonly PinFile[]): Record<string, string> {
   const pins = new Map<string, string>();
@@ -75,7 +85,10 @@ function pinsOf(tool: string, version: string): Pin[] {
   return [tool, ALSO_PINNED.get(tool) ?? []].flat().map((name) => [name, pinned]);
 }
 
-/** In the section `[tools]`, a version may be `"22"`, the first of `["22", "20"]`, or `{ version = "22" }`. */
+/**
+ * In the section `[tools]`, a version may be `"22"`, the first of `["22", "20"]`, or
+ * `{ version = "22" }`.
+ */
 function misePins(text: string): Pin[] {
   const section = /^\[tools\][^]*?(?=^\[|(?![^]))/m.exec(text)?.[0] ?? '';
   const tools = section.matchAll(
@@ -114,7 +127,10 @@ const NODE_LTS: ReadonlyMap<string, string> = lookupTable({
   lithium: '26',
 });
 
-/** `22`, `v22.1.0`, `22.x`, `node@22`, `latest:22`, `^22.1`: the forms that nvm, fnm, mise and asdf accept. */
+/**
+ * `22`, `v22.1.0`, `22.x`, `node@22`, `latest:22`, `^22.1`: the forms that nvm, fnm, mise and asdf
+ * accept.
+ */
 const NODE_VERSION =
   /^(?:node[/@-]|latest:|prefix:)?([~^]?)=?v?(\d+)((?:\.\d+)*)(?:\.[x*])*(?:[-+]\S*)?$/;
 
@@ -132,7 +148,10 @@ function nodePrefix(version: string): string | null {
 const javaPrefix = (version: string): string | null =>
   versionNumbers('java', version.replace(/^[a-z][a-z-]*-(?=\d)/i, ''))?.join('.') ?? null;
 
-/** Whether a version begins with the numbers of a pin: `20` allows 20.11.1. '' is unknown, and allowed. */
+/**
+ * Whether a version begins with the numbers of a pin: `20` allows 20.11.1. '' is unknown, and
+ * allowed.
+ */
 export function pinSatisfied(pin: string, version: string, tool = ''): boolean {
   const wanted = versionNumbers(tool, pin);
   const found = versionNumbers(tool, version);

@@ -23,12 +23,18 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   uvx: ['uv'],
 });
 
-/** Tools that never come from node_modules or a virtualenv, so PATH must have them for package scripts, too. */
+/**
+ * Tools that never come from node_modules or a virtualenv, so PATH must have them for package
+ * scripts, too.
+ */
 const NEVER_PRIVATE =
   wordSet(`make cmake ninja cargo rustc go gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
   ffmpeg ruby php node npm npx yarn pnpm`);
 
-/** The executables that PATH must have, in order. With `privatePath`, one may come from node_modules or the like. */
+/**
+ * The executables that PATH must have, in order. With `privatePath`, one may come from node_modules
+ * or the like.
+ */
 export function toolsOf(invocations: readonly Invocation[]): string[] {
   const tools = new Set<string>();
   for (const { name, onPath, privatePath } of invocations) {

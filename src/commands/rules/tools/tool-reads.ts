@@ -1,4 +1,5 @@
-// A table of the config files, output folders and compilers that each tool uses without its arguments naming them.
+// A table of the config files, output folders and compilers that each tool uses without its
+// arguments naming them.
 import {
   CARGO_SETTINGS,
   GO_SETTINGS,
@@ -10,39 +11,60 @@ import {
 } from './tool-settings.ts';
 import { wordsIn } from '../word-lists.ts';
 
-/** What a tool reads, writes and runs beyond its arguments (docs/placement.md, "What tools read besides"). */
+/**
+ * What a tool reads, writes and runs beyond its arguments (docs/placement.md, "What tools read
+ * besides").
+ */
 export interface ToolReads {
-  /** The programs that this entry is for, by canonical name. `cargo:fmt` is cargo with that first operand. */
+  /**
+   * The programs that this entry is for, by canonical name. `cargo:fmt` is cargo with that first
+   * operand.
+   */
   readonly readBy: string;
   readonly above?: readonly Search[];
-  /** The tool's manifest files, by path relative to its directory or to a folder of the project above that. */
+  /**
+   * The tool's manifest files, by path relative to its directory or to a folder of the project
+   * above that.
+   */
   readonly manifests?: Readonly<Record<string, Manifest>>;
   readonly settings?: readonly UserSettings[];
-  /** Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`. */
+  /**
+   * Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`.
+   */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
   readonly outputs?: readonly ToolOption[];
   /** The compilers and wrappers of compilers that the tool runs. */
   readonly programs?: readonly ToolOption[];
 }
 
-/** A "choice": a value from an option, else a variable, else the nearest settings file, else the user's file. */
+/**
+ * A "choice": a value from an option, else a variable, else the nearest settings file, else the
+ * user's file.
+ */
 export interface ToolOption {
   /** The choice counts only if the words of the call, joined by spaces, match. */
   readonly when?: RegExp;
-  /** The choice counts only if the project has one of these files, in the tool's folder or above. */
+  /**
+   * The choice counts only if the project has one of these files, in the tool's folder or above.
+   */
   readonly needs?: Files;
-  /** Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks its value. */
+  /**
+   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks
+   * its value.
+   */
   readonly option?: RegExp;
   readonly variables?: string;
   /**
-   * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file begin at that same
-   * folder. Files that are joined by `+` are read as one text.
+   * Settings files, relative to the tool's folder or a folder above it. Relative paths in a file
+   * begin at that same folder. Files that are joined by `+` are read as one text.
    */
   readonly files?: string;
   /** Finds an option that names the file, or its folder, in the first group. */
   readonly fileOption?: RegExp;
   readonly user?: UserSettings;
-  /** Finds the values in a file without its comments. For these patterns see `paths` of Manifest. */
+  /**
+   * Finds the values in a file without its comments. For these patterns see `paths` of Manifest.
+   */
   readonly finds?: RegExp | ((text: string, words: string) => readonly string[]);
   /** Finds the files whose value counts if this file has none. A later file wins. */
   readonly inherits?: RegExp;
@@ -57,9 +79,14 @@ export type Files = Readonly<Record<string, RegExp>>;
 /** The tool looks for files in its directory, and then in each folder above. */
 export interface Search {
   readonly finds: Files;
-  /** The search ends in a folder that has one of these files. By default it ends at the first match. */
+  /**
+   * The search ends in a folder that has one of these files. By default it ends at the first match.
+   */
   readonly until?: Files;
-  /** The files have the form of these settings, and count only if they set something that changes a result. */
+  /**
+   * The files have the form of these settings, and count only if they set something that changes a
+   * result.
+   */
   readonly like?: UserSettings;
   /** The tool does not search if this variable is set. */
   readonly unless?: string;
@@ -68,11 +95,15 @@ export interface Search {
 /** A file of the project that names what else the tool needs. */
 export interface Manifest {
   /**
-   * Patterns with the flag `g`, whose first group is a path relative to the file's folder, or a list of quoted paths.
-   * If a path stays within the project, the manifest of the same name at that path is read next.
+   * Patterns with the flag `g`, whose first group is a path relative to the file's folder, or a
+   * list of quoted paths. If a path stays within the project, the manifest of the same name at that
+   * path is read next.
    */
   readonly paths?: readonly RegExp[];
-  /** The name of the manifest to read at such a path, if it differs from this one's (`go.work` leads to `go.mod`). */
+  /**
+   * The name of the manifest to read at such a path, if it differs from this one's (`go.work` leads
+   * to `go.mod`).
+   */
   readonly leadsTo?: string;
   /** A path that is found may name the next manifest itself, rather than its folder. */
   readonly namesFiles?: true;
@@ -104,7 +135,8 @@ const CARGO_CONFIG: Manifest = {
   ],
 };
 const MAKEFILE: Manifest = {
-  // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before `../name` or `$`.
+  // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before
+  // `../name` or `$`.
   paths: [/(?:^[-s]?include[ \t]+|[ \t=]-[CIL][ \t]*(?=\.\.\/\w|\$))([^\s#]+)/gm],
   namesFiles: true,
 };
@@ -125,7 +157,10 @@ const PYTEST_INI: Files = {
   'tox.ini': /^\[pytest\]/m,
   'setup.cfg': /^\[tool:pytest\]/m,
 };
-/** The search of clang's tools, which goes on to the parent folders if a file sets `InheritParentConfig`. */
+/**
+ * The search of clang's tools, which goes on to the parent folders if a file sets
+ * `InheritParentConfig`.
+ */
 const ofClang = (names: string): Search => ({
   finds: named(names),
   until: Object.fromEntries(
@@ -133,7 +168,10 @@ const ofClang = (names: string): Search => ({
   ),
 });
 
-/** Finds `key = "value"` and `"key": "value"`, as TOML, JSON and scripts have it, also after `resolve(__dirname,`. */
+/**
+ * Finds `key = "value"` and `"key": "value"`, as TOML, JSON and scripts have it, also after
+ * `resolve(__dirname,`.
+ */
 const quoted = (key: string): RegExp =>
   new RegExp(
     String.raw`(?<![\w-])${key}["']?\s*[=:]\s*(?:[\w.]+\((?:__dirname|import\.meta\.dirname),\s*)?["'\x60]([^"'\x60\n]+)`,
@@ -191,7 +229,10 @@ const CARGO_PROGRAMS: readonly ToolOption[] = [
   }),
 ];
 
-/** Finds `binaryDir` of the CMake preset that the words name, or else of the first preset that it refers to. */
+/**
+ * Finds `binaryDir` of the CMake preset that the words name, or else of the first preset that it
+ * refers to.
+ */
 function presetFolder(text: string, words: string): string[] {
   const parts = text.match(/"(?:[^"\\\n]|\\.)*"|[^"\s]/g) ?? [];
   const presets: string[] = [];
@@ -346,7 +387,8 @@ export const TOOL_READS: readonly ToolReads[] = [
         option: /--outDir\b/,
         files: `${endings('vite.config', SCRIPTS)} ${endings('astro.config', SCRIPTS)}`,
         fileOption: /(?:^| )(?:-c|--config)[ =](\S+)/,
-        // A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file.
+        // A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the
+        // file.
         finds: (text) => {
           const [root = '.'] = valuesIn([quoted('root')], text);
           return valuesIn([/\boutDir\s*:\s*["'`]([^"'`\n]+)/g], text)
@@ -556,7 +598,9 @@ for (const reads of TOOL_READS) {
     BY_PROGRAM.set(program, [...(BY_PROGRAM.get(program) ?? []), reads]);
 }
 
-/** The entries for a program with this first operand. `clang-format-18` counts as `clang-format`. */
+/**
+ * The entries for a program with this first operand. `clang-format-18` counts as `clang-format`.
+ */
 export function readsOf(program: string, operand = ''): readonly ToolReads[] {
   const name = program.replace(/-\d+$/, '');
   return [...(BY_PROGRAM.get(name) ?? []), ...(BY_PROGRAM.get(`${name}:${operand}`) ?? [])];
@@ -566,7 +610,10 @@ export function readsOf(program: string, operand = ''): readonly ToolReads[] {
 export const OWN_FOLDER =
   /^(?:\$[({]?(?:CMAKE_(?:CURRENT_)?SOURCE_DIR|CURDIR|sourceDir|(?:project\.|rootProject\.)?(?:basedir|rootDir|projectDir))\b[)}]?|\$\(MSBuildThisFileDirectory\)|\{workspace-root\})\/?/;
 
-/** Returns what the first groups of these patterns capture. A list of quoted strings is split into its items. */
+/**
+ * Returns what the first groups of these patterns capture. A list of quoted strings is split into
+ * its items.
+ */
 export function valuesIn(patterns: readonly RegExp[], text: string): string[] {
   const groups = patterns.flatMap((pattern) =>
     [...text.matchAll(pattern)].map(([, group = '']) => group),

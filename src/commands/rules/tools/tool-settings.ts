@@ -1,7 +1,13 @@
-// The settings that tools have in a user's home. A setting counts unless it is known to change no result.
-/** A tool's config file in the user's home. Every node has its own copy, so the copies are compared. */
+// The settings that tools have in a user's home. A setting counts unless it is known to change no
+// result.
+/**
+ * A tool's config file in the user's home. Every node has its own copy, so the copies are compared.
+ */
 export interface UserSettings {
-  /** Its possible paths. The first names it in messages and to other nodes. A path whose variable is set wins. */
+  /**
+   * Its possible paths. The first names it in messages and to other nodes. A path whose variable is
+   * set wins.
+   */
   readonly places: readonly [string, ...string[]];
   /** `toml`, or a function that extracts the keys and values from the file's text. */
   readonly form: 'toml' | ((text: string) => (readonly [string, string])[]);
@@ -31,7 +37,10 @@ const sections: UserSettings['form'] = (text) =>
   });
 export const withoutComments = (xml: string): string => xml.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
 
-/** Words that mark a setting as irrelevant to results: mirrors, network, logins, caches, local folders, verbosity. */
+/**
+ * Words that mark a setting as irrelevant to results: mirrors, network, logins, caches, local
+ * folders, verbosity.
+ */
 const NO_RESULT = new RegExp(
   `(?:^|[^a-z])(?:${`registry registries mirror proxy noproxy timeout retry retries maxsockets concurrency concurrent jobs
     ssl tls ca cafile cert certfile keyfile keyring trusted auth username login email author cache store

@@ -42,8 +42,8 @@ type Enqueue = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) 
 export type MirrorFiles = Pick<MirrorOperations, keyof MirrorOperations>;
 
 /**
- * The sync thread's work for old executors, which have no rounds. A mirror, which is a tree on this machine, stands in
- * for such an executor in rounds. Calls about one mirror must not overlap.
+ * The sync thread's work for old executors, which have no rounds. A mirror, which is a tree on this
+ * machine, stands in for such an executor in rounds. Calls about one mirror must not overlap.
  */
 export class MirrorOperations {
   readonly #settings: MirrorSettings;
@@ -71,7 +71,10 @@ export class MirrorOperations {
     });
   }
 
-  /** Packs the file contents that the executor has asked for in `want`, and passes each pack to `onPack`. */
+  /**
+   * Packs the file contents that the executor has asked for in `want`, and passes each pack to
+   * `onPack`.
+   */
   async sendMirror(
     key: MirrorKey,
     hash: ManifestHash,
@@ -84,11 +87,14 @@ export class MirrorOperations {
     for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want)) await onPack(pack);
   }
 
-  /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
+  /**
+   * Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted.
+   */
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome> {
     return this.#withMirror(request, async (parts) => {
       const { store, mirror } = parts;
-      // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
+      // Without a manifest every file counts as new on both sides, so that nothing here is
+      // replaced.
       const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? {
         entries: [],
       };
@@ -99,7 +105,8 @@ export class MirrorOperations {
         const first = await roundOf(parts, { jobs: [] });
         if (first.fault !== null) return first;
       }
-      // The job's base commits may no longer be on any branch here, and then no round copies them to the mirror.
+      // The job's base commits may no longer be on any branch here, and then no round copies them
+      // to the mirror.
       if (!mirror.hasObjectsOf(base)) await mirror.copyObjects(store.git, store.repositories ?? []);
       const notices = await unpack(parts, pack, base);
       const outcome = await roundOf(parts, {});
@@ -107,7 +114,10 @@ export class MirrorOperations {
     });
   }
 
-  /** Deletes mirrors unused since `mirrorsMs`, and spare mirrors and stored manifests unused since `sentMs`. */
+  /**
+   * Deletes mirrors unused since `mirrorsMs`, and spare mirrors and stored manifests unused since
+   * `sentMs`.
+   */
   async sweepMirrors({
     mirrorsMs,
     sentMs,

@@ -36,7 +36,10 @@ import { ifThere } from '../../../platform/if-there.ts';
 import { replaceFile } from '../../../platform/replace-file.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 
-/** If a node damages `.git`, git must not take the project's files for a bare repository and obey their `config`. */
+/**
+ * If a node damages `.git`, git must not take the project's files for a bare repository and obey
+ * their `config`.
+ */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
 
 export const GIT_FILE_MODE = 0o644;
@@ -47,7 +50,10 @@ export interface MirrorSettings {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** A tree on this machine that stands in for an old executor's tree in rounds. No command ever runs in it. */
+/**
+ * A tree on this machine that stands in for an old executor's tree in rounds. No command ever runs
+ * in it.
+ */
 export class Mirror {
   /** The mirror's folder: `root` as text, and `top` with one character per byte. */
   readonly root: string;
@@ -65,11 +71,13 @@ export class Mirror {
     mkdirSync(tree.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
     utimesSync(folder, new Date(), new Date());
     trees.makeRoot(tree);
-    // Hide the user's git config: it may define filter programs, which a node could invoke through `.gitattributes`.
+    // Hide the user's git config: it may define filter programs, which a node could invoke through
+    // `.gitattributes`.
     writeFileSync(join(tree.meta, '.gitconfig'), GIT_SETTINGS);
     const env = { ...settings.env, HOME: tree.meta, XDG_CONFIG_HOME: tree.meta };
     [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
-    // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a round has applied it.
+    // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a
+    // round has applied it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
     const spare = new SpareTrees(trees, { env, contentsOfOldOrigin: () => null });
     const room = new TreeQuota(trees, spare, Number.POSITIVE_INFINITY);
@@ -96,7 +104,10 @@ export class Mirror {
     );
   }
 
-  /** Copies all git objects of these repositories into the mirror. If git fails, the next round reports that. */
+  /**
+   * Copies all git objects of these repositories into the mirror. If git fails, the next round
+   * reports that.
+   */
   async copyObjects({ repositories }: GitEndpoint, folders: readonly string[]): Promise<void> {
     const link = new GitLink(
       (args, body = NO_BYTES) => this.git.serve(args, body),
@@ -117,7 +128,8 @@ export class Mirror {
     const { value, body } = decodeCallFrame(frame);
     const { call } = value as { readonly call: TreeCall };
     const served = await this.served
-      // Refreshing an index would read the files through the system's filters, and no command here gains by it.
+      // Refreshing an index would read the files through the system's filters, and no command here
+      // gains by it.
       .serve(call.op === 'finish' ? { ...call, repositories: [] } : call, body)
       .catch((error: unknown) => err<TreeFault>({ code: 'io', message: messageOf(error) }));
     if (served.ok)
@@ -137,7 +149,10 @@ export class Mirror {
     });
   }
 
-  /** Reads a state file of `.git` as it is sent (index normalised, config sanitised); null if it is missing. */
+  /**
+   * Reads a state file of `.git` as it is sent (index normalised, config sanitised); null if it is
+   * missing.
+   */
   gitState(path: string): Uint8Array | null {
     const content = readBytes(`${this.top}/${path}`, GIT_INDEX_BYTES_MAX);
     const inside = splitAtGit(path)?.inside;
@@ -160,8 +175,8 @@ export const isGitState = (path: string): boolean =>
   splitAtGit(path)?.inside.startsWith('objects/') === false;
 
 /**
- * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with git's state in
- * `workspaces/sent-content`. Earlier releases filled both folders in the same way.
+ * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with
+ * git's state in `workspaces/sent-content`. Earlier releases filled both folders in the same way.
  */
 export class SentStore {
   readonly folder: string;
@@ -170,7 +185,10 @@ export class SentStore {
     this.folder = join(workspaces, name);
   }
 
-  /** Stores the content, or renews its modification time if it is stored already. @returns its hash */
+  /**
+   * Stores the content, or renews its modification time if it is stored already.
+   * @returns its hash
+   */
   keep(content: Uint8Array): string {
     const hash = hashOf(content);
     const path = join(this.folder, hash);

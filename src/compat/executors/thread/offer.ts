@@ -50,9 +50,10 @@ import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror
 import type { Offer } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
 
-// Describes a mirror (a local stand-in for an old executor's tree) as such a node expects a project: as a manifest that
-// has `.git` as files, and ignore rules. Only an ignored entry has a `top`: the topmost ignored path at or above it.
-// Without a `budget`, no ignored file is sent. The executor keeps its own versions of the paths in `apart`.
+// Describes a mirror (a local stand-in for an old executor's tree) as such a node expects a
+// project: as a manifest that has `.git` as files, and ignore rules. Only an ignored entry has a
+// `top`: the topmost ignored path at or above it. Without a `budget`, no ignored file is sent. The
+// executor keeps its own versions of the paths in `apart`.
 
 /** The folders of git that a manifest names even if they are empty. */
 const GIT_FOLDER =
@@ -110,7 +111,10 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   };
 }
 
-/** The ignored paths that the round did not copy to the mirror: they are too large, or work only at their own path. */
+/**
+ * The ignored paths that the round did not copy to the mirror: they are too large, or work only at
+ * their own path.
+ */
 function unsentOf(
   { newerThere, budget }: RoundRequest,
   agreed: Entries,
@@ -124,7 +128,8 @@ function unsentOf(
       const theirs = there.entries.get(path);
       // Rounds do not copy the modes of folders to a mirror, so two folders always count as alike.
       if (mine?.kind === 'folder' && theirs?.kind === 'folder') continue;
-      // A file that has only been modified since the round, such as a log, is sent in the mirror's version.
+      // A file that has only been modified since the round, such as a log, is sent in the mirror's
+      // version.
       const isAlike =
         seemsTheSame(mine, theirs) ||
         (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
@@ -134,7 +139,10 @@ function unsentOf(
   return apart;
 }
 
-/** Rules beyond the limits are dropped. The executor then sends more files back, which stay in the mirror. */
+/**
+ * Rules beyond the limits are dropped. The executor then sends more files back, which stay in the
+ * mirror.
+ */
 function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({
     folder,
@@ -229,7 +237,10 @@ class ManifestBuilder {
     }
   }
 
-  /** Returns the sorted entries without the folders that have content, since a manifest lists only empty folders. */
+  /**
+   * Returns the sorted entries without the folders that have content, since a manifest lists only
+   * empty folders.
+   */
   finish(): ManifestEntry[] {
     const filled = new Set(this.entries.flatMap(({ path }) => foldersAbove(path)));
     return sortEntries(this.entries.filter(({ path }) => !filled.has(path)));

@@ -62,7 +62,10 @@ import {
 import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';
 import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 
-/** How many decoded blocks stay in memory, up to 2 MiB each. One block holds the contents of many small files. */
+/**
+ * How many decoded blocks stay in memory, up to 2 MiB each. One block holds the contents of many
+ * small files.
+ */
 const BLOCKS_KEPT_MAX = 12;
 
 export class MalformedPack extends MeshError {
@@ -84,7 +87,11 @@ export class ChangePackFile {
     this.list = list;
   }
 
-  /** Validates a pack. @param bytesMax limits the unpacked size, as files may share objects @throws MalformedPack */
+  /**
+   * Validates a pack.
+   * @param bytesMax limits the unpacked size, as files may share objects
+   * @throws MalformedPack
+   */
   static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
     const turn = new TimeSlice();
     if ((await turn.runInSlices(hashSteps(fd))).hash !== sha256)
@@ -153,7 +160,10 @@ function valueOf<T>(result: Result<T, string>): T {
   return result.value;
 }
 
-/** Accepted upper-case names in `.git`. Any other could be `config` or `commondir` on a disk that ignores case. */
+/**
+ * Accepted upper-case names in `.git`. Any other could be `config` or `commondir` on a disk that
+ * ignores case.
+ */
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
 /** Files of `.git` that are dropped without a notice. */
 const GIT_NOISE =
@@ -162,11 +172,12 @@ const OWNER_READS = 0o400;
 const STASH_REF = 'refs/stash';
 
 /**
- * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job got its files. So the
- * agreed state of each path in the pack is first reset to what the job started with. The next round then sees edits
- * made in the project meanwhile as changes, and merges or keeps them. The mirror is a tree on this machine that stands
- * in for the old executor. `base` lists the files that the job was sent. The pack's `earlier` paths were made by
- * earlier jobs. `isInOrder` says that no pack of a later job has come yet.
+ * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job
+ * got its files. So the agreed state of each path in the pack is first reset to what the job
+ * started with. The next round then sees edits made in the project meanwhile as changes, and merges
+ * or keeps them. The mirror is a tree on this machine that stands in for the old executor. `base`
+ * lists the files that the job was sent. The pack's `earlier` paths were made by earlier jobs.
+ * `isInOrder` says that no pack of a later job has come yet.
  */
 export class PackApplier {
   readonly #notices: string[] = [];
@@ -176,7 +187,10 @@ export class PackApplier {
   readonly #base: ReadonlyMap<string, ManifestEntry>;
   readonly #baseFolders: ReadonlySet<string>;
   readonly #pair: Pair;
-  /** The paths that earlier packs wrote, each with its hash if it came from the shared tree, or else ''. */
+  /**
+   * The paths that earlier packs wrote, each with its hash if it came from the shared tree, or else
+   * ''.
+   */
   readonly #reported: StoredMap<string>;
   readonly #folders: TreeFolders;
   readonly #slice = new TimeSlice();
@@ -210,8 +224,8 @@ export class PackApplier {
   }
 
   /**
-   * Removes the outputs (`--out`) of earlier jobs that this job asks for, too. Outputs never enter the agreed state, so
-   * they are still in the mirror, although the executor may have deleted them.
+   * Removes the outputs (`--out`) of earlier jobs that this job asks for, too. Outputs never enter
+   * the agreed state, so they are still in the mirror, although the executor may have deleted them.
    */
   #removeOldOutputs(): void {
     const globs = new OutputGlobs(this.#parts.request.jobs.flatMap(({ outputs }) => outputs));
@@ -235,13 +249,15 @@ export class PackApplier {
     const inTheWay = [...agreed.all].flatMap(([path, { kind }]) =>
       isWithin(path, replacing) || (above.has(path) && kind !== 'folder') ? [path] : [],
     );
-    // The agreed state is stored before the files are written. Otherwise a crash could make an edit here look agreed.
+    // The agreed state is stored before the files are written. Otherwise a crash could make an edit
+    // here look agreed.
     for (const path of new Set([...paths, ...inTheWay]))
       if (!following.has(path)) this.#resetAgreed(path);
     agreed.flush();
     for (const path of inTheWay) if (above.has(path)) this.#remove(path);
     for (const path of deleted) this.#remove(path);
-    // Folders that are now empty can be removed: the pack lists the empty folders that the job left in place.
+    // Folders that are now empty can be removed: the pack lists the empty folders that the job left
+    // in place.
     for (const path of deleted.flatMap(foldersAbove).sort().toReversed()) this.#removeIfEmpty(path);
     const earlier = new Set(this.#pack.list.earlier);
     for (const entry of changed) {
@@ -283,8 +299,9 @@ export class PackApplier {
   }
 
   /**
-   * The agreed version of a file, if another job in the shared tree sent it and this job's manifest lacks it. This job
-   * may or may not have seen that version: the executor reverts it when it places an older manifest.
+   * The agreed version of a file, if another job in the shared tree sent it and this job's manifest
+   * lacks it. This job may or may not have seen that version: the executor reverts it when it
+   * places an older manifest.
    */
   #reportedAt(path: string): AgreedFile | null {
     const now = fileOf(this.#pair.agreed.get(path));
@@ -294,7 +311,9 @@ export class PackApplier {
     return isReported && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
   }
 
-  /** Whether the file begins with what another job has sent. A merge would duplicate those lines. */
+  /**
+   * Whether the file begins with what another job has sent. A merge would duplicate those lines.
+   */
   #continuesReported(entry: ManifestEntry): boolean {
     const reported = this.#reportedAt(entry.path);
     if (reported === null || entry.kind !== 'file' || entry.size < reported.size) return false;
@@ -307,7 +326,10 @@ export class PackApplier {
     return hash.digest('hex') === reported.hash;
   }
 
-  /** Whether the file is a prefix of what another job has sent, as when a later job's pack came first. */
+  /**
+   * Whether the file is a prefix of what another job has sent, as when a later job's pack came
+   * first.
+   */
   #isBeginningOfReported(entry: ManifestEntry): boolean {
     const reported = this.#reportedAt(entry.path);
     if (
@@ -322,7 +344,10 @@ export class PackApplier {
     return content !== null && hashOf(content.subarray(0, entry.size)) === entry.hash;
   }
 
-  /** Applies changes to `.git`. Git runs in the mirror, so only refs, objects, index and harmless settings pass. */
+  /**
+   * Applies changes to `.git`. Git runs in the mirror, so only refs, objects, index and harmless
+   * settings pass.
+   */
   async #applyGit(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const isNews = (entry: ManifestEntry): boolean => {
       const sent = this.#base.get(entry.path);
@@ -339,7 +364,8 @@ export class PackApplier {
       this.#notices.push(
         `${rule}, so this did not: ${namesOfPaths(refused.map(({ path }) => path))}`,
       );
-    // Git objects are never deleted or replaced: other jobs may need them, and the round verifies those it copies.
+    // Git objects are never deleted or replaced: other jobs may need them, and the round verifies
+    // those it copies.
     const gone = deleted.filter((path) => isAccepted(path) && isGitState(path));
     for (const file of files.filter(
       ({ path }) => !isGitState(path) && this.#statAt(path) === undefined,
@@ -371,7 +397,8 @@ export class PackApplier {
 
   /**
    * Resets git's state files in the mirror, and their agreed state, to what the job was sent.
-   * @returns the paths that can't be reset, so that the job's change to them can't be told from one made here
+   * @returns the paths that can't be reset, so that the job's change to them can't be told from one
+   *   made here
    */
   async #resetGitState(repository: string, paths: readonly string[]): Promise<ReadonlySet<string>> {
     const { mirror, gitStates } = this.#parts;
@@ -383,7 +410,8 @@ export class PackApplier {
       const sentHash = sent?.kind === 'file' ? sent.hash : null;
       if (hash === sentHash) return [];
       const content = sentHash === null ? null : gitStates.read(sentHash);
-      // A ref without an agreed state counts as created on both sides, so both sides keep their commits.
+      // A ref without an agreed state counts as created on both sides, so both sides keep their
+      // commits.
       const inside = insideOf(path);
       if (content !== null || !['HEAD', 'index', 'config', STASH_REF].includes(inside))
         return [{ path, content }];
@@ -409,7 +437,10 @@ export class PackApplier {
     return unknown;
   }
 
-  /** Null if git can't read the repository. The round then reports that, and syncs nothing of the repository. */
+  /**
+   * Null if git can't read the repository. The round then reports that, and syncs nothing of the
+   * repository.
+   */
   async #gitStateOf(repository: string): Promise<GitState | null> {
     const read = await this.#parts.mirror.git.repositories
       .find(repository)
@@ -458,7 +489,10 @@ export class PackApplier {
     return where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
   }
 
-  /** Removes a path. A folder is removed only if it is empty, since it may hold files that the job never saw. */
+  /**
+   * Removes a path. A folder is removed only if it is empty, since it may hold files that the job
+   * never saw.
+   */
   #remove(path: string): void {
     if (this.#statAt(path)?.isDirectory() === true) this.#removeIfEmpty(path);
     else this.#clearPath(path, 'if there');
@@ -474,7 +508,10 @@ export class PackApplier {
     return this.#folders.make(path, (prefix, name) => rmSync(pathIn(prefix, name)));
   }
 
-  /** Removes whatever is at the path, following no symbolic link. @returns the path to use for file system calls */
+  /**
+   * Removes whatever is at the path, following no symbolic link.
+   * @returns the path to use for file system calls
+   */
   #clearPath(path: string, how: 'making folders' | 'if there' = 'making folders'): Buffer {
     const prefix =
       how === 'if there' ? this.#folders.enter(folderOf(path)) : this.#makeFolder(folderOf(path));
@@ -483,7 +520,10 @@ export class PackApplier {
     return where;
   }
 
-  /** Replaces a file. The default mode is that of files in `.git`. @param mtimeMs null means now */
+  /**
+   * Replaces a file. The default mode is that of files in `.git`.
+   * @param mtimeMs null means now
+   */
   #write(
     path: string,
     parts: Iterable<Uint8Array>,

@@ -10,7 +10,10 @@ import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { fitsStamp, FOLDER, DELETED, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { type Found, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
-/** Files of `.git` that are not sent: temporary files, reflogs (except the stash's), and `info/refs` of `git gc`. */
+/**
+ * Files of `.git` that are not sent: temporary files, reflogs (except the stash's), and `info/refs`
+ * of `git gc`.
+ */
 const GIT_NOISE =
   /(?:^|\/)(?:[^/]*\.lock|gc\.(?:log|pid)|tmp_obj_[^/]*|\.tmp-[^/]*)$|^info\/refs$|^logs\/(?!refs\/stash$)|^fsmonitor--daemon/;
 
@@ -21,10 +24,11 @@ const isGitObject = (path: string): boolean =>
 const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
 
 /**
- * Finds what has changed in a tree compared with its old origin, and chooses which changes to send back. The ledger
- * (tree-state.ts) says which version of each path that origin has. A row's `stamp` is the file's size, mtime, ctime and
- * inode then. `sinceMs` is when the idle tree was last filled. `job.bring` is the budget for ignored files; with null,
- * only outputs and files that the origin has go home. The `top` of a lone ignored file is ''.
+ * Finds what has changed in a tree compared with its old origin, and chooses which changes to send
+ * back. The ledger (tree-state.ts) says which version of each path that origin has. A row's `stamp`
+ * is the file's size, mtime, ctime and inode then. `sinceMs` is when the idle tree was last filled.
+ * `job.bring` is the budget for ignored files; with null, only outputs and files that the origin
+ * has go home. The `top` of a lone ignored file is ''.
  */
 export class TreeChanges {
   changed: Found[] = [];
@@ -99,7 +103,10 @@ export class TreeChanges {
     });
   }
 
-  /** Whether this attempt wrote the ledger row. Such rows are ignored when it is collected again after a restart. */
+  /**
+   * Whether this attempt wrote the ledger row. Such rows are ignored when it is collected again
+   * after a restart.
+   */
   #isOwn(row: Row): boolean {
     return row.by === this.#attempt;
   }
@@ -142,7 +149,10 @@ export class TreeChanges {
     return false;
   }
 
-  /** Whether a path is an ignored dependency or tool cache. These are neither sent back nor reported as left behind. */
+  /**
+   * Whether a path is an ignored dependency or tool cache. These are neither sent back nor reported
+   * as left behind.
+   */
   #isNeverSent(path: string, isFolder: boolean): boolean {
     return (
       this.#reader.ignoredRootOf(path, isFolder) !== null &&
@@ -150,7 +160,10 @@ export class TreeChanges {
     );
   }
 
-  /** Adds a changed path to `changed`, or to `products` (by `ignoredRootOf`) if it is ignored and needs budget. */
+  /**
+   * Adds a changed path to `changed`, or to `products` (by `ignoredRootOf`) if it is ignored and
+   * needs budget.
+   */
   #classify(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
     const { path, stat, isEmpty } = one;
     const top = this.#reader.ignoredRootOf(path, isEmpty);
@@ -166,7 +179,10 @@ export class TreeChanges {
     }
   }
 
-  /** Spends the budget for ignored files: each folder is sent whole or not at all, fewest changed bytes first. */
+  /**
+   * Spends the budget for ignored files: each folder is sent whole or not at all, fewest changed
+   * bytes first.
+   */
   #spendBudget(products: ReadonlyMap<string, readonly Found[]>): void {
     const { bring } = this.#job;
     const budget = { files: bring?.filesMax ?? -1, bytes: bring?.bytesMax ?? -1 };
@@ -198,12 +214,16 @@ export class TreeChanges {
     }
   }
 
-  /** Drops git's housekeeping: deleted objects, emptied folders, and new objects if nothing else in `.git` changed. */
+  /**
+   * Drops git's housekeeping: deleted objects, emptied folders, and new objects if nothing else in
+   * `.git` changed.
+   */
   #dropHousekeeping(): void {
     const made = new Set(
       this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])),
     );
-    // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a new one.
+    // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a
+    // new one.
     const news = this.changed.filter(
       ({ path, isEmpty }) => !isEmpty || !isInGit(path) || made.has(`${repositoryOf(path)}HEAD`),
     );

@@ -1,6 +1,7 @@
-// The ledger has a row for each path: the version that the old origin has, or gets `by` an attempt's change pack. Its
-// facts say if the tree may have changes that no pack has (`isBusy`), whose packs the origin may lack (`awaited`), and
-// the newest mtime of unsent products (`leftMs`). `job.bring` is the budget for ignored files, or null.
+// The ledger has a row for each path: the version that the old origin has, or gets `by` an
+// attempt's change pack. Its facts say if the tree may have changes that no pack has (`isBusy`),
+// whose packs the origin may lack (`awaited`), and the newest mtime of unsent products (`leftMs`).
+// `job.bring` is the budget for ignored files, or null.
 import {
   type Stats,
   closeSync,
@@ -52,7 +53,10 @@ import { encodeBlock } from '../../packs/object-pack.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 
-/** How many earlier versions of a file a ledger row keeps. By the time one is dropped, the origin has a later one. */
+/**
+ * How many earlier versions of a file a ledger row keeps. By the time one is dropped, the origin
+ * has a later one.
+ */
 const EARLIER_MAX = 16;
 const PROBLEMS_SHOWN_MAX = 5;
 
@@ -65,7 +69,10 @@ interface CollectRequest {
   readonly pack: string;
 }
 
-/** Writes a tree's changes into a change pack, and records them in the ledger so that no other job resends them. */
+/**
+ * Writes a tree's changes into a change pack, and records them in the ledger so that no other job
+ * resends them.
+ */
 export const collectTree = (collecting: CollectRequest): Promise<ChangePack> =>
   closingAsync(new TreeReader(collecting.ledger.tree.root, collecting.job), (reader) =>
     closingAsync(new PackWriter(collecting.pack), (writer) =>
@@ -107,7 +114,8 @@ class Collector {
     const earlier = changed.map(({ path }) => path).filter((path) => changes.earlier.has(path));
     const list = { changed, deleted, earlier, ignored: this.#ignoredTops(deleted), touched };
     const written = changed.length + deleted.length === 0 ? {} : await this.#writer.finish(list);
-    // In a shared tree it is unknown which job changed what. So the jobs that still run send the changed sources.
+    // In a shared tree it is unknown which job changed what. So the jobs that still run send the
+    // changed sources.
     const othersBring = isCut && this.#isShared;
     for (const path of deleted) this.#reported.set(path, { content: DELETED });
     for (const [path, row] of this.#reported) {
@@ -134,7 +142,10 @@ class Collector {
     };
   }
 
-  /** Leaves out files that another job in the tree has open for writing. They are sent when that job ends. */
+  /**
+   * Leaves out files that another job in the tree has open for writing. They are sent when that job
+   * ends.
+   */
   #withoutOpenFiles(changed: readonly Found[]): readonly Found[] {
     if (!this.#isShared) return changed;
     const root = bytesOfText(this.#collecting.ledger.tree.root);
@@ -179,7 +190,8 @@ class Collector {
     }
     this.#entries.push(entry);
     const row = rowOf(entry, stat);
-    // Another change within the same tick of the disk's clock would not show, so such a file is read again.
+    // Another change within the same tick of the disk's clock would not show, so such a file is
+    // read again.
     const isRacy = row.stamp !== undefined && !isSettled(stat, startedMs);
     this.#reported.set(
       path,
@@ -188,8 +200,8 @@ class Collector {
   }
 
   /**
-   * Adds unchanged sources that are newer than a build product in this tree, but not at the origin. Without their
-   * modification times, the origin would take the stale product for up to date.
+   * Adds unchanged sources that are newer than a build product in this tree, but not at the origin.
+   * Without their modification times, the origin would take the stale product for up to date.
    */
   async #addRaisedSources(): Promise<TreePath[]> {
     const { ledger, job } = this.#collecting;
@@ -215,7 +227,10 @@ class Collector {
     return touched;
   }
 
-  /** The topmost ignored paths with changes; all of them if sources were deleted, so the origin can count sources. */
+  /**
+   * The topmost ignored paths with changes; all of them if sources were deleted, so the origin can
+   * count sources.
+   */
   #ignoredTops(deleted: readonly string[]): TreePath[] {
     const { ledger, job } = this.#collecting;
     if (job.bring === null) return [];
@@ -271,7 +286,10 @@ function fitting<T>(items: readonly T[], textOf: (item: T) => string): T[] {
 /** Larger files stay in the tree. A job can make a sparse file of any size in an instant. */
 const FILE_BYTES_MAX = 16 * GIB;
 
-/** Writes a change pack. It begins with a list of all hashes, so contents are buffered in an unlinked file first. */
+/**
+ * Writes a change pack. It begins with a list of all hashes, so contents are buffered in an
+ * unlinked file first.
+ */
 class PackWriter {
   readonly #file: string;
   readonly #objects: number;
@@ -285,7 +303,10 @@ class PackWriter {
     rmSync(`${file}.tmp`);
   }
 
-  /** Adds a file's content. If the file differs from `stat` while it is read, adds nothing and returns null. */
+  /**
+   * Adds a file's content. If the file differs from `stat` while it is read, adds nothing and
+   * returns null.
+   */
   async add(reader: TreeReader, path: TreePath, stat: Stats): Promise<FileEntry | null> {
     const index = reader.indexAt(path, stat);
     const where = reader.folders.find(path);
@@ -353,7 +374,10 @@ class PackWriter {
     closeSync(this.#objects);
   }
 
-  /** Each object is a block of its own. @returns false if the pack has it already */
+  /**
+   * Each object is a block of its own.
+   * @returns false if the pack has it already
+   */
   #addObject(hash: ObjectHash, bytes: Uint8Array): boolean {
     if (this.#written.has(hash)) return false;
     const block = encodeBlock([{ hash, bytes }]);

@@ -15,10 +15,16 @@ import {
   type Stamp,
 } from './tree-state.ts';
 
-/** Reads the record files that an executor of the first or second release left beside a tree before its upgrade. */
+/**
+ * Reads the record files that an executor of the first or second release left beside a tree before
+ * its upgrade.
+ */
 
 const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp)?$/;
-/** The file `state` has a header, then a row for each manifest entry: size, mtime, ctime, inode, mode, as doubles. */
+/**
+ * The file `state` has a header, then a row for each manifest entry: size, mtime, ctime, inode,
+ * mode, as doubles.
+ */
 const STATE = {
   headBytes: 64,
   hashAt: 8,
@@ -55,7 +61,10 @@ const sessionSchema = z.object({
 
 export const hasEarlierRecords = (tree: Tree): boolean => slotSchema.safeParse(tree.record).success;
 
-/** Builds the note that this release would have stored for the tree's last job; null if the old records lack it. */
+/**
+ * Builds the note that this release would have stored for the tree's last job; null if the old
+ * records lack it.
+ */
 export function earlierNoteOf(
   tree: Tree,
 ): { readonly asked: unknown; readonly old: OldJob } | null {
@@ -105,7 +114,10 @@ function stateOf({ meta }: Tree, { hash, entries }: HashedManifest): Buffer | nu
   return isWhole && state.toString('hex', STATE.hashAt, STATE.hashEnd) === hash ? state : null;
 }
 
-/** Reads the stamp in one row of `state`. A row that was never written has zeros, and gives undefined. */
+/**
+ * Reads the stamp in one row of `state`. A row that was never written has zeros, and gives
+ * undefined.
+ */
 function stampIn(state: Buffer | null, row: number): Stamp | undefined {
   const field = (at: number): number =>
     state?.readDoubleLE(STATE.headBytes + row * STATE.rowBytes + at * STATE.fieldBytes) ?? 0;

@@ -1,6 +1,7 @@
-// Fills a tree for an old origin (protocol 1 or 2): gets its manifest, asks for missing contents, and places the files.
-// The ledger records what that origin has. A tree `isBusy` if jobs may have changes in it that no change pack has yet.
-// `soleUser` is the attempt for which an idle tree was filled: if that never starts, the tree is idle again.
+// Fills a tree for an old origin (protocol 1 or 2): gets its manifest, asks for missing contents,
+// and places the files. The ledger records what that origin has. A tree `isBusy` if jobs may have
+// changes in it that no change pack has yet. `soleUser` is the attempt for which an idle tree was
+// filled: if that never starts, the tree is idle again.
 import { join } from 'node:path';
 import { attemptName, err, KIB, ok, type Result } from '../../../util/index.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
@@ -37,7 +38,10 @@ const refused = (why: string): FillResult<never> =>
 const writtenBy = ({ steps }: Plan): FileEntry[] =>
   steps.flatMap(({ entry, isWritten }) => (isWritten && entry.kind === 'file' ? [entry] : []));
 
-/** Updates a tree to the files of the manifest that `ws.open` names. Two calls for one tree must not overlap. */
+/**
+ * Updates a tree to the files of the manifest that `ws.open` names. Two calls for one tree must not
+ * overlap.
+ */
 export async function fillTree(filling: FillContext): Promise<FillResult<null>> {
   const { open, talk, inTurn, room } = filling;
   const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));

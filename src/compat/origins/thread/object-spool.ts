@@ -11,7 +11,10 @@ import { readAt, writeWhole } from '../../../platform/descriptors.ts';
 import type { HashedManifest } from './tree-state.ts';
 import { tryDecode } from '../../packs/byte-codec.ts';
 
-/** Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file contents. */
+/**
+ * Checks what an old origin (protocol 1 or 2) sends: a manifest, and packs with the requested file
+ * contents.
+ */
 
 /** @param frame the whole manifest, compressed */
 export function receivedManifest(
@@ -26,13 +29,18 @@ export function receivedManifest(
   return manifest.ok ? ok({ ...manifest.value, hash, bytes: bytes.value }) : manifest;
 }
 
-/** The first pair is one file if the file system ignores case, the second if it normalises Unicode. */
+/**
+ * The first pair is one file if the file system ignores case, the second if it normalises Unicode.
+ */
 const SPELLINGS = [
   ['.probe-Case', '.probe-cASE'],
   ['.probe-\u00e9', '.probe-e\u0301'],
 ] as const;
 
-/** Whether the file system takes names like `a` and `A` for one file. @param folder used by this process alone */
+/**
+ * Whether the file system takes names like `a` and `A` for one file.
+ * @param folder used by this process alone
+ */
 export function foldsNames(folder: string): boolean {
   return SPELLINGS.some(([made, asked]) => {
     writeFileSync(join(folder, made), '');
@@ -42,7 +50,10 @@ export function foldsNames(folder: string): boolean {
   });
 }
 
-/** Names, for a message, two paths that differ only in case or Unicode normalisation. Null if there are none. */
+/**
+ * Names, for a message, two paths that differ only in case or Unicode normalisation. Null if there
+ * are none.
+ */
 export function collisionIn(entries: readonly ManifestEntry[]): string | null {
   const names = new Map<string, string>();
   for (const entry of entries) {
@@ -56,7 +67,10 @@ export function collisionIn(entries: readonly ManifestEntry[]): string | null {
   return null;
 }
 
-/** Buffers the file contents (objects) of one transfer until they are placed, in an unlinked temporary file. */
+/**
+ * Buffers the file contents (objects) of one transfer until they are placed, in an unlinked
+ * temporary file.
+ */
 export class Spool {
   readonly #fd: number;
   /** The sizes of the objects that have not come yet, by their hashes. */

@@ -53,17 +53,21 @@ import { closingAsync } from '../../../platform/descriptors.ts';
 export type OldOriginFiles = Pick<AllExecutorOperations, 'fillOld' | 'settleOld'>;
 
 /**
- * Adds to an executor's operations those for old origins (protocols 1 and 2), and for trees that an earlier release
- * left here. An old origin runs no rounds: it sends a manifest, and later fetches a pack of the job's changes. The
- * facts of a tree's ledger say if it may have changes that no pack has (`isBusy`), and whose packs the origin may lack
- * (`awaited`). With neither, the tree is "settled" and may be removed.
+ * Adds to an executor's operations those for old origins (protocols 1 and 2), and for trees that an
+ * earlier release left here. An old origin runs no rounds: it sends a manifest, and later fetches a
+ * pack of the job's changes. The facts of a tree's ledger say if it may have changes that no pack
+ * has (`isBusy`), and whose packs the origin may lack (`awaited`). With neither, the tree is
+ * "settled" and may be removed.
  */
 export class AllExecutorOperations extends ExecutorOperations implements ExecutorFiles {
   protected override readonly earlier: LegacyState = {
     newerIn: (tree, all) => this.#newerIn(tree, all),
     forget,
   };
-  /** Fills of one tree run one after the other: they mostly bring the same files, which are then sent only once. */
+  /**
+   * Fills of one tree run one after the other: they mostly bring the same files, which are then
+   * sent only once.
+   */
   readonly #fills = new KeyedQueue();
 
   /** Gives the tree the files of an old origin's manifest. */
@@ -107,20 +111,26 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     await this.#settleFetched(this.trees.all([origin]));
   }
 
-  /** Marks the tree as busy first: if its origin has been upgraded to rounds, no pack will hold this job's changes. */
+  /**
+   * Marks the tree as busy first: if its origin has been upgraded to rounds, no pack will hold this
+   * job's changes.
+   */
   override async begin(id: string, note: string, returns: boolean): Promise<void> {
     await this.queue.run(this.treeOf(id).id, async () => {
       const tree = this.treeOf(id);
       const facts = readFacts(tree);
       if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
-      // For an old origin's private tree `returns` is false even if changes are wanted, since no round fetches them.
+      // For an old origin's private tree `returns` is false even if changes are wanted, since no
+      // round fetches them.
       const isWanted = returns || (JSON.parse(note) as SessionNote).old?.returns === true;
       if (tree.name !== SHARED_TREE) tree.setThrowaway(!isWanted);
       tree.begin(attemptOf(id), note, returns);
     });
   }
 
-  /** A tree is idle again if it was filled for one command alone, and that command never started. */
+  /**
+   * A tree is idle again if it was filled for one command alone, and that command never started.
+   */
   override async close(id: string, isUnused = false): Promise<void> {
     const tree = this.trees.find(id);
     await super.close(id, isUnused);
@@ -133,7 +143,10 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     });
   }
 
-  /** An attempt that an earlier release started first gets the note that this release would have written. */
+  /**
+   * An attempt that an earlier release started first gets the note that this release would have
+   * written.
+   */
   override async reopen(key: AttemptKey): ReturnType<ExecutorFiles['reopen']> {
     const attempt = attemptName(key);
     const tree = this.trees.all().find(({ leases }) => leases.get(attempt)?.note === null);
@@ -160,7 +173,10 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     return new Map(fetched.map(([path, { content }]) => [path, content]));
   }
 
-  /** Lets trees be removed again once their origin has fetched all the change packs that waited for it. */
+  /**
+   * Lets trees be removed again once their origin has fetched all the change packs that waited for
+   * it.
+   */
   async #settleFetched(trees: readonly Tree[]): Promise<void> {
     for (const tree of trees.filter(({ isUnsettled }) => isUnsettled)) {
       await this.queue.run(tree.id, async () => {
@@ -170,7 +186,8 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
   }
 
   async #newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
-    // An executor of an earlier release packed all changes of ended jobs, so the origin can lack only those packs.
+    // An executor of an earlier release packed all changes of ended jobs, so the origin can lack
+    // only those packs.
     const hasPacks = (): boolean =>
       (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
     if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks())))
@@ -202,7 +219,10 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     });
   }
 
-  /** Marks an idle tree as settled if its origin has all awaited packs. @param ending counts as no longer running */
+  /**
+   * Marks an idle tree as settled if its origin has all awaited packs.
+   * @param ending counts as no longer running
+   */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
     if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending))

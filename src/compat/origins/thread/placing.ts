@@ -1,6 +1,7 @@
-// Makes a tree match an old origin's file list (manifest); the ledger's `rows` note each placed version. If the tree
-// `isBusy`, jobs may have changes in it that the origin lacks, and a step that `isDisputed` would overwrite one. The
-// tree keeps its own versions of the ignored paths in `apart`.
+// Makes a tree match an old origin's file list (manifest); the ledger's `rows` note each placed
+// version. If the tree `isBusy`, jobs may have changes in it that the origin lacks, and a step that
+// `isDisputed` would overwrite one. The tree keeps its own versions of the ignored paths in
+// `apart`.
 import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAboveAll } from '../../../sync/rules/round/path-states.ts';
@@ -25,10 +26,16 @@ import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 const US_PER_MS = 1000;
 const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
-/** The reason for removing a file: an old origin dictates the tree's content. Jobs' changes are moved aside first. */
+/**
+ * The reason for removing a file: an old origin dictates the tree's content. Jobs' changes are
+ * moved aside first.
+ */
 const byOrigin: WhyExpendable = () => 'unwanted';
 
-/** Writes and deletes the files of a `Plan` (see plan.ts) in a tree, through `FolderEndpoint`, as a round does. */
+/**
+ * Writes and deletes the files of a `Plan` (see plan.ts) in a tree, through `FolderEndpoint`, as a
+ * round does.
+ */
 export class PlanPlacer {
   readonly #planning: PlanContext;
   readonly #spool: Spool;
@@ -54,7 +61,10 @@ export class PlanPlacer {
     });
   }
 
-  /** @param onPlaced gets the number of files so far @throws MeshError `io` if a path can't be placed */
+  /**
+   * @param onPlaced gets the number of files so far
+   * @throws MeshError `io` if a path can't be placed
+   */
   async place(
     { steps, deletions, rows }: Plan,
     onPlaced: (files: number) => Promise<unknown>,
@@ -83,7 +93,8 @@ export class PlanPlacer {
     }
     if (!isBusy) await this.#removeExtras(folders);
     await this.#endpoint.finish();
-    // Wait until the file system's clock has advanced, so that any later write changes a file's timestamps.
+    // Wait until the file system's clock has advanced, so that any later write changes a file's
+    // timestamps.
     await waitForDiskClock(Date.now(), join(ledgerFolderOf(ledger.tree), 'clock'));
   }
 
@@ -107,7 +118,10 @@ export class PlanPlacer {
     }
   }
 
-  /** Frees a path. A file or ref that a job changed is kept under another name, unless a tool can make it again. */
+  /**
+   * Frees a path. A file or ref that a job changed is kept under another name, unless a tool can
+   * make it again.
+   */
   async #clearWay(path: string, isDisputed: boolean): Promise<void> {
     const { reader } = this.#planning;
     const top = reader.ignoredRootOf(path, false);
@@ -186,7 +200,10 @@ export class PlanPlacer {
     return name;
   }
 
-  /** Deletes files not in the manifest. A shared tree keeps products, a private one dependencies, `--clean` nothing. */
+  /**
+   * Deletes files not in the manifest. A shared tree keeps products, a private one dependencies,
+   * `--clean` nothing.
+   */
   async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
     // A new reader is needed, since placing may have changed the .gitignore files.
@@ -207,7 +224,8 @@ export class PlanPlacer {
         const spelled = new Set([...wanted].map(foldedPath));
         const isWanted = (path: string, { ino }: Stats): boolean => {
           if (wanted.has(path) || folders.has(path)) return true;
-          // If the file system ignores case, an existing folder may be spelled differently than in the manifest.
+          // If the file system ignores case, an existing folder may be spelled differently than in
+          // the manifest.
           const isSpelling = (one: string): boolean =>
             folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
           const other = spelled.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;

@@ -14,13 +14,18 @@ import {
 import { isInGit, type TreeReader } from './tree-reader.ts';
 import { type FileEntry, isSameContent, type ManifestEntry } from '../../packs/manifest-codec.ts';
 
-// Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is made equal to it. In
-// a tree that jobs use, only what the origin has changed is placed, and nothing that jobs have changed is lost. A
-// ledger row has the version of a path that the origin has, or gets `by` an attempt's change pack, and the `earlier`
-// ones. A pack is pending until it is fetched. `open.ignored` is absent if the origin sends no ignored files, and the
-// tree keeps its own versions of those in `apart`. `leftMs` is the newest mtime of the products that never went home.
+// Plans what to write and delete so that a tree matches an old origin's manifest. An idle tree is
+// made equal to it. In a tree that jobs use, only what the origin has changed is placed, and
+// nothing that jobs have changed is lost. A ledger row has the version of a path that the origin
+// has, or gets `by` an attempt's change pack, and the `earlier` ones. A pack is pending until it is
+// fetched. `open.ignored` is absent if the origin sends no ignored files, and the tree keeps its
+// own versions of those in `apart`. `leftMs` is the newest mtime of the products that never went
+// home.
 
-/** New mtimes (see `timesOf`) lie 1 ms apart, or less to fit in this span, since the command waits for the last one. */
+/**
+ * New mtimes (see `timesOf`) lie 1 ms apart, or less to fit in this span, since the command waits
+ * for the last one.
+ */
 const SPREAD_MS_MAX = 200;
 
 export interface Step {
@@ -95,7 +100,10 @@ export async function planOf(planning: PlanContext): Promise<Plan> {
   return { steps, deletions, rows };
 }
 
-/** Whether the file can keep its time. Origins of protocol 1 give returned files a new time, which is no change. */
+/**
+ * Whether the file can keep its time. Origins of protocol 1 give returned files a new time, which
+ * is no change.
+ */
 function canKeepTime(
   { path, hash, mtimeMs }: FileEntry,
   stat: Stats | undefined,
@@ -108,7 +116,10 @@ function canKeepTime(
   return was?.kind === 'file' && was.hash === hash && was.mtimeMs === mtimeMs;
 }
 
-/** Finds the paths that the origin has deleted. @param rows gets a null for each path that leaves the ledger */
+/**
+ * Finds the paths that the origin has deleted.
+ * @param rows gets a null for each path that leaves the ledger
+ */
 async function deletionsOf(
   planning: PlanContext,
   rows: Map<string, Row | null>,
@@ -119,7 +130,8 @@ async function deletionsOf(
   const deletions: string[] = [];
   for (const [path, row] of ledger.rows.all) {
     if (wanted.has(path)) continue;
-    // The origin lacks such a path only because its change pack is not fetched yet, or waits there for `apply`.
+    // The origin lacks such a path only because its change pack is not fetched yet, or waits there
+    // for `apply`.
     const isAhead =
       ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
     if (isBusy && isAhead) continue;
@@ -136,9 +148,10 @@ async function deletionsOf(
 }
 
 /**
- * Chooses the mtimes of placed files. Files keep the origin's, so that build tools on both nodes agree. But a source
- * must be newer than every product that was built here without it. Such a source is "raised" to the present time, and
- * so are all newer sources, in order. `reader` may know the manifest's .gitignore files or the earlier ones.
+ * Chooses the mtimes of placed files. Files keep the origin's, so that build tools on both nodes
+ * agree. But a source must be newer than every product that was built here without it. Such a
+ * source is "raised" to the present time, and so are all newer sources, in order. `reader` may know
+ * the manifest's .gitignore files or the earlier ones.
  */
 export function timesOf(
   steps: readonly Step[],

@@ -1,5 +1,6 @@
-// Origins of protocols 1 and 2 expect a list of what a job changed. So a `Row` records what each path held before
-// the job: its content's hash, and a `stamp` of its metadata, which shows without reading whether the hash still holds.
+// Origins of protocols 1 and 2 expect a list of what a job changed. So a `Row` records what each
+// path held before the job: its content's hash, and a `stamp` of its metadata, which shows without
+// reading whether the hash still holds.
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
 import { MIB, systemCodeOf } from '../../../util/index.ts';
 import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';
@@ -22,12 +23,18 @@ import { patternLines, Patterns } from '../../../sync/patterns/ignore-matcher.ts
 import { fitsStamp, FOLDER, DELETED, type Row } from './tree-state.ts';
 import type { IgnoreRules } from '../../../protocol/sync/tree-session.ts';
 
-/** All .gitignore files are read into memory. Once their total size exceeds this, further ones are not applied. */
+/**
+ * All .gitignore files are read into memory. Once their total size exceeds this, further ones are
+ * not applied.
+ */
 const IGNORE_FILES_BYTES_MAX = 4 * MIB;
 /** Stands for the content of a file that was not read, because its size shows that it differs. */
 const OTHER = 'other';
 
-/** @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git` folders */
+/**
+ * @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git`
+ *   folders
+ */
 export function gitPartAt(path: string): number {
   const start = `/${path}/`.indexOf('/.git/');
   return start < 0 ? -1 : Math.min(start + '.git/'.length, path.length);
@@ -45,7 +52,10 @@ export interface Found {
   readonly isEmpty: boolean;
 }
 
-/** Reads a tree, `.git` included, as old origins see projects. It follows no link, and must be closed. */
+/**
+ * Reads a tree, `.git` included, as old origins see projects. It follows no link, and must be
+ * closed.
+ */
 export class TreeReader {
   readonly folders: TreeFolders;
   readonly timeSlice = new TimeSlice();
@@ -65,8 +75,9 @@ export class TreeReader {
   }
 
   /**
-   * The hash of a file, or a marker for anything else. A file is read only if its metadata has changed since `row` was
-   * made, and its size is the recorded one or `size`; any other size shows by itself that it differs.
+   * The hash of a file, or a marker for anything else. A file is read only if its metadata has
+   * changed since `row` was made, and its size is the recorded one or `size`; any other size shows
+   * by itself that it differs.
    */
   async contentAt(
     path: string,
@@ -89,7 +100,10 @@ export class TreeReader {
       : OTHER;
   }
 
-  /** Reads a git index in the form in which it is sent, without inode numbers and times. Null for other files. */
+  /**
+   * Reads a git index in the form in which it is sent, without inode numbers and times. Null for
+   * other files.
+   */
   indexAt(path: string, { mode }: Stats): Uint8Array | null {
     const where = isGitFile(path, 'index') ? this.folders.find(path) : null;
     const bytes =
@@ -99,14 +113,20 @@ export class TreeReader {
     return bytes === null ? null : normalisedIndex(bytes);
   }
 
-  /** The topmost ignored folder at or above a path, '' for an ignored file in no such folder, null for a source. */
+  /**
+   * The topmost ignored folder at or above a path, '' for an ignored file in no such folder, null
+   * for a source.
+   */
   ignoredRootOf(path: string, isFolder: boolean): string | null {
     if (isInGit(path)) return null;
     if (isFolder) return this.#topOfFolder(path);
     return this.#topOfFolder(folderOf(path)) ?? (this.matcher.isIgnored(path, false) ? '' : null);
   }
 
-  /** Lists all below `top`, each folder that it `enters` before its content. @param onFault gets unreadable paths */
+  /**
+   * Lists all below `top`, each folder that it `enters` before its content.
+   * @param onFault gets unreadable paths
+   */
   async walk(
     top: string,
     enters: (folder: string) => boolean,
@@ -147,9 +167,13 @@ export class TreeReader {
     return found;
   }
 
-  /** Gives the owner full access to folders. Old origins send no folder modes, so a job's `chmod` would last. */
+  /**
+   * Gives the owner full access to folders. Old origins send no folder modes, so a job's `chmod`
+   * would last.
+   */
   async unlockForGood(folders: Iterable<string>): Promise<void> {
-    // Going back to the root restores the modes of the folders that were unlocked only to be entered.
+    // Going back to the root restores the modes of the folders that were unlocked only to be
+    // entered.
     this.folders.enter('');
     for (const path of [...folders].toSorted()) {
       const stat = this.statAt(path);
@@ -170,7 +194,8 @@ export class TreeReader {
     if (top === null && folder !== '' && this.matcher.isIgnored(folder, true)) top = folder;
     const text = top === null ? this.#gitignoreIn(folder) : '';
     if (text !== '') this.matcher.learnGitignore(folder, text);
-    // A folder that a tool made for itself, such as a virtual environment, ignores all that is in it.
+    // A folder that a tool made for itself, such as a virtual environment, ignores all that is in
+    // it.
     const lines = patternLines(text);
     if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!')))
       top = folder;
@@ -187,13 +212,22 @@ export class TreeReader {
   }
 }
 
-/** Decides which paths of a tree are ignored, by the rules that an old origin sent and the tree's .gitignore files. */
+/**
+ * Decides which paths of a tree are ignored, by the rules that an old origin sent and the tree's
+ * .gitignore files.
+ */
 export class IgnoreMatcher {
   readonly #project = new Patterns();
-  /** By their top folders, the deepest first. A repository within another follows only its own rules. */
+  /**
+   * By their top folders, the deepest first. A repository within another follows only its own
+   * rules.
+   */
   readonly #repositories: readonly (readonly [top: string, rules: Patterns])[];
 
-  /** @param isGit true if .gitignore files count @param rules what counts besides those files */
+  /**
+   * @param isGit true if .gitignore files count
+   * @param rules what counts besides those files
+   */
   constructor(isGit: boolean, rules: IgnoreRules) {
     const repositories = new Map(isGit ? [['', new Patterns()]] : []);
     for (const { folder, text, source } of rules) {
@@ -203,7 +237,10 @@ export class IgnoreMatcher {
     this.#repositories = [...repositories].toSorted(([one], [other]) => other.length - one.length);
   }
 
-  /** Adds a .gitignore file that was found on the way. Call it before asking about anything in that folder. */
+  /**
+   * Adds a .gitignore file that was found on the way. Call it before asking about anything in that
+   * folder.
+   */
   learnGitignore(folder: string, text: string): void {
     this.#repositoryOf(`${folder}/`)?.add(folder, text);
   }

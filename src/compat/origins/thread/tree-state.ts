@@ -13,7 +13,10 @@ import {
   type Tree,
 } from '../../../sync/trees/tree.ts';
 
-/** A file's metadata. If all four values are unchanged, nobody has written to the file since they were read. */
+/**
+ * A file's metadata. If all four values are unchanged, nobody has written to the file since they
+ * were read.
+ */
 export type Stamp = readonly [size: number, mtimeMs: number, ctimeMs: number, inode: number];
 export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [
   size,
@@ -47,11 +50,20 @@ export interface Row {
 const factsSchema = z.object({
   /** The manifest that was last placed completely. */
   manifest: manifestHashSchema.nullable(),
-  /** Jobs may have made changes that no pack has yet, so only what the origin has changed may be placed. */
+  /**
+   * Jobs may have made changes that no pack has yet, so only what the origin has changed may be
+   * placed.
+   */
   isBusy: z.boolean(),
-  /** The attempt for which the idle tree was filled. It is cleared once the tree is filled for another attempt. */
+  /**
+   * The attempt for which the idle tree was filled. It is cleared once the tree is filled for
+   * another attempt.
+   */
   soleUser: z.string().optional(),
-  /** When the tree was last filled while idle. All jobs that have shared the tree since then began after that time. */
+  /**
+   * When the tree was last filled while idle. All jobs that have shared the tree since then began
+   * after that time.
+   */
   sinceMs: z.number(),
   /** The newest mtime among the products that were not sent to the origin. */
   leftMs: z.number(),
@@ -82,7 +94,10 @@ export function readManifest(file: string, hash: ManifestHash | null): HashedMan
   return manifest.ok ? { ...manifest.value, hash, bytes } : null;
 }
 
-/** Records which version of each path an old origin has. Such an origin keeps no agreed state, so its executor must. */
+/**
+ * Records which version of each path an old origin has. Such an origin keeps no agreed state, so
+ * its executor must.
+ */
 export class Ledger {
   readonly tree: Tree;
   readonly rows: StoredMap<Row>;
@@ -90,7 +105,10 @@ export class Ledger {
   readonly #packs: string;
   readonly #isPending = new Map<string, boolean>();
 
-  /** A ledger is valid only within one task of the tree's queue. @param packs the folder of the origin's packs */
+  /**
+   * A ledger is valid only within one task of the tree's queue.
+   * @param packs the folder of the origin's packs
+   */
   constructor(tree: Tree, packs: string) {
     this.tree = tree;
     this.#packs = packs;
@@ -99,7 +117,10 @@ export class Ledger {
     this.facts = readFacts(tree) ?? { manifest: null, isBusy, sinceMs: 0, leftMs: 0, awaited: [] };
   }
 
-  /** Whether this attempt's change pack is still here. A pack is deleted once the origin has fetched it. */
+  /**
+   * Whether this attempt's change pack is still here. A pack is deleted once the origin has fetched
+   * it.
+   */
   isPending(attempt: string | undefined): boolean {
     if (attempt === undefined) return false;
     const isPending = this.#isPending.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));

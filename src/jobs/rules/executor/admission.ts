@@ -13,9 +13,15 @@ export interface AdmissionOptions {
   readonly self: () => NodeId;
   readonly facts: () => Facts;
   readonly load: () => Load;
-  /** How this node shares itself with others (`share.*` in config.toml). These limits never apply to its own jobs. */
+  /**
+   * How this node shares itself with others (`share.*` in config.toml). These limits never apply to
+   * its own jobs.
+   */
   readonly share: { readonly onBattery: boolean; readonly yieldToOwner: boolean };
-  /** Bytes of memory that an attempt's processes use now; 0 if unknown. Without this function, 0 is assumed. */
+  /**
+   * Bytes of memory that an attempt's processes use now; 0 if unknown. Without this function, 0 is
+   * assumed.
+   */
   readonly memoryOf?: (attempt: AttemptKey) => number;
 }
 
@@ -33,15 +39,24 @@ const refuseAsFull = (text: string, waitsFor: WaitsFor): Admitted => ({
 export const RUNNER_SILENT =
   'does not answer where it runs commands: that process is stopped, or waits for a disk';
 
-/** Decides which jobs get a slot of this machine. Other nodes get only what the machine's owner leaves them. */
+/**
+ * Decides which jobs get a slot of this machine. Other nodes get only what the machine's owner
+ * leaves them.
+ */
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #reservations: Reservations;
   readonly #owner = new OwnerShare();
-  /** When each origin's last unused leases expired. A broken or hostile origin must not block all slots with leases. */
+  /**
+   * When each origin's last unused leases expired. A broken or hostile origin must not block all
+   * slots with leases.
+   */
   readonly #wastedAtMs = new RecentMap<NodeId, readonly number[]>(WASTERS_MAX);
   slots: number;
-  /** While the runner does not answer, no slot is free: it might accept a command and run it much later. */
+  /**
+   * While the runner does not answer, no slot is free: it might accept a command and run it much
+   * later.
+   */
   runnerAnswers = true;
 
   constructor(options: AdmissionOptions, table: AttemptTable, slots: number) {
@@ -89,13 +104,19 @@ export class Admission {
     return this.#slotsForOthers(nowMs) < this.slots;
   }
 
-  /** Notes an attempt's end. The measured load includes it a moment longer. A borrower of its slot keeps the slot. */
+  /**
+   * Notes an attempt's end. The measured load includes it a moment longer. A borrower of its slot
+   * keeps the slot.
+   */
   ended(grant: Grant, key: AttemptKey, nowMs: number): void {
     if (ownsSlot(grant)) this.#owner.ended(Math.max(1, grant.cpus), nowMs);
     this.#reservations.onLenderEnded(key);
   }
 
-  /** Decides whether a job gets a slot now, without taking it. `keptForOthers`: slots promised to other origins. */
+  /**
+   * Decides whether a job gets a slot now, without taking it. `keptForOthers`: slots promised to
+   * other origins.
+   */
   decide(
     { from, reserve }: AttemptOf<'checking'>,
     verdict: Verdict,
@@ -141,7 +162,10 @@ export class Admission {
     return refuseAsFull(this.#whyNoSlot(from, nowMs), lender ?? 'slot');
   }
 
-  /** Whether the job may run without a slot: not if it reserves cpus or memory, nor on a node with 0 slots. */
+  /**
+   * Whether the job may run without a slot: not if it reserves cpus or memory, nor on a node with 0
+   * slots.
+   */
   #canRunSlotless({ slotless, requires }: JobMessageOf<'job.reserve'>): boolean {
     if (slotless !== true || requires.cpus !== null || requires.memory_bytes !== null) return false;
     return this.slots > 0 && this.#reservations.slotlessTaken < SLOTLESS_MAX;
@@ -163,8 +187,9 @@ export class Admission {
   }
 
   /**
-   * Lists the job's unmet requirements. Memory that other jobs have reserved counts as available, since the job can
-   * wait for it. Missing tools are left out if `verdict` is a refusal, which names them already.
+   * Lists the job's unmet requirements. Memory that other jobs have reserved counts as available,
+   * since the job can wait for it. Missing tools are left out if `verdict` is a refusal, which
+   * names them already.
    */
   #requirementReasons(
     reserve: JobMessageOf<'job.reserve'>,
@@ -183,7 +208,10 @@ export class Admission {
     );
   }
 
-  /** Returns why the job must wait for memory. Null for a nested job, whose parent may be using that memory. */
+  /**
+   * Returns why the job must wait for memory. Null for a nested job, whose parent may be using that
+   * memory.
+   */
   #memoryShortage({
     memory_peak_bytes: peakBytes,
     parent,
@@ -217,26 +245,40 @@ export class Admission {
   }
 }
 
-/** Once an origin has let this many leases expire unused within WASTED_FOR_MS, it gets only one lease at a time. */
+/**
+ * Once an origin has let this many leases expire unused within WASTED_FOR_MS, it gets only one
+ * lease at a time.
+ */
 export const WASTED_LEASES_MAX = 3;
 export const WASTED_FOR_MS = 60_000;
 const WASTERS_MAX = 1024;
 
-/** Below this CPU pressure (Linux PSI `some avg10`, percent) there is enough CPU for the owner and for other nodes. */
+/**
+ * Below this CPU pressure (Linux PSI `some avg10`, percent) there is enough CPU for the owner and
+ * for other nodes.
+ */
 const OWNER_PSI_PERCENT_MIN = 10;
-/** How long a job that has ended still shows in the measured load: one sample, and the time until the next. */
+/**
+ * How long a job that has ended still shows in the measured load: one sample, and the time until
+ * the next.
+ */
 export const ENDED_SHOWS_MS = 2500;
-/** A busy owner still lends one slot, so that a job need not wait for ever where every owner is busy. */
+/**
+ * A busy owner still lends one slot, so that a job need not wait for ever where every owner is
+ * busy.
+ */
 const OTHERS_SLOTS_MIN = 1;
 const ENDS_MAX = 1024;
 
 /**
- * How many slots other nodes may have while the owner of this machine works on it (`share.yield_to_owner`).
+ * How many slots other nodes may have while the owner of this machine works on it
+ * (`share.yield_to_owner`).
  *
- * Other nodes may have all slots if hardly anything waits for the CPU (PSI, on Linux). Otherwise the owner keeps a
- * share: the busy cores, less one core (or what was reserved) for each job that runs here or has just ended. Busy cores
- * are the lesser of the last second's and the one-minute load, so that no short peak counts. A job that uses more cores
- * than it reserved looks like a busy owner, which does no harm: the machine is busy then, too.
+ * Other nodes may have all slots if hardly anything waits for the CPU (PSI, on Linux). Otherwise
+ * the owner keeps a share: the busy cores, less one core (or what was reserved) for each job that
+ * runs here or has just ended. Busy cores are the lesser of the last second's and the one-minute
+ * load, so that no short peak counts. A job that uses more cores than it reserved looks like a busy
+ * owner, which does no harm: the machine is busy then, too.
  */
 export class OwnerShare {
   #ends: { readonly atMs: number; readonly cores: number }[] = [];

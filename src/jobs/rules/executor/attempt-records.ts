@@ -14,7 +14,10 @@ import type { AttemptResult, GivenAttempt, RestoredAttempt, RunState } from './e
 export const DROPPED_MAX = 10_000;
 
 export interface AttemptFacts extends GivenAttempt {
-  /** The mesh in which the job was submitted. The first release stored none; see `assignMissingMesh`. */
+  /**
+   * The mesh in which the job was submitted. The first release stored none; see
+   * `assignMissingMesh`.
+   */
   readonly mesh?: MeshId | undefined;
   readonly cwd: string;
   readonly command: string;
@@ -39,14 +42,20 @@ export interface RetentionLimits {
   readonly logBytesMax: number;
 }
 
-/** An attempt that the runner kept while no daemon ran: the KeptAttempt of src/processes/runner-client.ts. */
+/**
+ * An attempt that the runner kept while no daemon ran: the KeptAttempt of
+ * src/processes/runner-client.ts.
+ */
 export type KeptAttempt = AttemptKey & RunState;
 
 export interface Restored {
   readonly attempts: readonly RestoredAttempt[];
   /** Attempts that were handed to a runner and are over. They must never start again. */
   readonly given: readonly AttemptKey[];
-  /** Attempts that still run, although the journal has lost them. The caller ends them, and reports each end. */
+  /**
+   * Attempts that still run, although the journal has lost them. The caller ends them, and reports
+   * each end.
+   */
   readonly unjournaled: readonly AttemptKey[];
   /** False if the journal may lack some attempts that were handed to a runner. */
   readonly isWhole: boolean;
@@ -55,8 +64,9 @@ export interface Restored {
 }
 
 /**
- * The executor's in-memory copy of its journal: all running attempts, and ended ones within `RetentionLimits`. Attempts
- * beyond these limits are "dropped": only their ids are kept, so that they never start again.
+ * The executor's in-memory copy of its journal: all running attempts, and ended ones within
+ * `RetentionLimits`. Attempts beyond these limits are "dropped": only their ids are kept, so that
+ * they never start again.
  */
 export class AttemptRecords {
   readonly #bounds: RetentionLimits;
@@ -78,7 +88,10 @@ export class AttemptRecords {
     return [...this.#running.values()];
   }
 
-  /** Applies a journal entry in memory only. An end is ignored if the attempt's start is unknown (a damaged entry). */
+  /**
+   * Applies a journal entry in memory only. An end is ignored if the attempt's start is unknown (a
+   * damaged entry).
+   */
   apply(entry: AttemptEntry): void {
     const name = attemptName(entry);
     const known = this.get(entry);
@@ -162,7 +175,10 @@ export class AttemptRecords {
     return droppedAt(this.#dropped, prefix, only);
   }
 
-  /** Records ends that came while no daemon ran, `unknown` if the runner lost one. The caller journals `entries`. */
+  /**
+   * Records ends that came while no daemon ran, `unknown` if the runner lost one. The caller
+   * journals `entries`.
+   */
   restore(runner: readonly KeptAttempt[], nowWallMs: number): Restored {
     const has = new Map(runner.map((attempt) => [attemptName(attempt), attempt]));
     const message = 'the runner that ran it is gone';
@@ -193,7 +209,10 @@ export class AttemptRecords {
     };
   }
 
-  /** All attempts of dropped jobs, which must never start again. Entries name only the last attempt of each job. */
+  /**
+   * All attempts of dropped jobs, which must never start again. Entries name only the last attempt
+   * of each job.
+   */
   #droppedAttempts(): AttemptKey[] {
     return [...this.#dropped].flatMap(([job, { attempt: last }]) =>
       Array.from({ length: last }, (_, index) => ({ job, attempt: index + 1 })),
@@ -211,7 +230,10 @@ export class AttemptRecords {
   }
 }
 
-/** When a job of this mesh (null: of any), whose id begins with `prefix`, was dropped: ms since 1970, or null. */
+/**
+ * When a job of this mesh (null: of any), whose id begins with `prefix`, was dropped: ms since
+ * 1970, or null.
+ */
 export function droppedAt(
   dropped: ReadonlyMap<JobId, { readonly at_ms: number; readonly mesh?: MeshId | undefined }>,
   prefix: string,

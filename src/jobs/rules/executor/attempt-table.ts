@@ -1,5 +1,6 @@
-// An attempt must never run twice, so the executor also remembers attempts that are over: as "given" if a runner got
-// the command, or as "unused" if none did. It may tell the origin that nothing ran only if the attempt is unused.
+// An attempt must never run twice, so the executor also remembers attempts that are over: as
+// "given" if a runner got the command, or as "unused" if none did. It may tell the origin that
+// nothing ran only if the attempt is unused.
 import {
   type AttemptKey,
   attemptName,
@@ -17,9 +18,14 @@ import type {
 } from './executor-state.ts';
 import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 
-/** Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are dropped. */
+/**
+ * Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are
+ * dropped.
+ */
 export const ENDED_ATTEMPTS_MAX = 4096;
-/** Attempts that are remembered by their name alone, so that a duplicate `start` never runs twice. */
+/**
+ * Attempts that are remembered by their name alone, so that a duplicate `start` never runs twice.
+ */
 export const REMEMBERED_ATTEMPTS_MAX = 16_384;
 
 type OriginLink =
@@ -42,7 +48,10 @@ export type Attempt =
       readonly expiresAtMs: number;
       /** The project's files are in place, or none are sent. */
       readonly isReady: boolean;
-      /** The lease was prolonged while files were sent. If it expires, that does not count against the origin. */
+      /**
+       * The lease was prolonged while files were sent. If it expires, that does not count against
+       * the origin.
+       */
       readonly isRenewed: boolean;
       readonly grant: Grant;
     })
@@ -63,7 +72,10 @@ export type AttemptOf<K extends Attempt['kind']> = Extract<Attempt, { kind: K }>
 export type GrantHolder = AttemptOf<'leased' | 'running'>;
 type Live = Exclude<Attempt, { kind: 'ended' }>;
 
-/** The state of every attempt at this executor, from any origin. Slots and the _MAX constants bound its size. */
+/**
+ * The state of every attempt at this executor, from any origin. Slots and the _MAX constants bound
+ * its size.
+ */
 export class AttemptTable {
   readonly #live = new Map<string, Live>();
   readonly #ended = new Map<string, AttemptOf<'ended'>>();
@@ -100,7 +112,10 @@ export class AttemptTable {
     );
   }
 
-  /** Removes an attempt that was not started, and remembers that no runner got it. Only a new lease can start it. */
+  /**
+   * Removes an attempt that was not started, and remembers that no runner got it. Only a new lease
+   * can start it.
+   */
   forgetUnused(key: AttemptKey): void {
     this.#live.delete(attemptName(key));
     this.#unused.set(attemptName(key), true);
@@ -122,7 +137,9 @@ export class AttemptTable {
     this.#given.set(name, true);
   }
 
-  /** Call this if the journal may have lost attempts. From then on, an unknown attempt may have run. */
+  /**
+   * Call this if the journal may have lost attempts. From then on, an unknown attempt may have run.
+   */
   markIncomplete(): void {
     this.#knowsAll = false;
   }
@@ -131,7 +148,9 @@ export class AttemptTable {
     return this.#ended.has(attemptName(key)) || this.#given.has(attemptName(key));
   }
 
-  /** Whether it is certain that no runner got this attempt. If so, records the attempt as unused. */
+  /**
+   * Whether it is certain that no runner got this attempt. If so, records the attempt as unused.
+   */
   isProvablyUnused(key: AttemptKey): boolean {
     if (this.wasGiven(key)) return false;
     if (!this.#knowsAll && !this.#unused.has(attemptName(key))) return false;
@@ -159,13 +178,19 @@ export class AttemptTable {
     );
   }
 
-  /** The leased and running attempts. Each has its own slot, borrows another job's slot, or needs none (`slotless`). */
+  /**
+   * The leased and running attempts. Each has its own slot, borrows another job's slot, or needs
+   * none (`slotless`).
+   */
   grantHolders(): GrantHolder[] {
     return [...this.#live.values()].filter((attempt) => attempt.kind !== 'checking');
   }
 }
 
-/** When a lease expires, or a foreground attempt is ended because its origin stays away; infinite if never. */
+/**
+ * When a lease expires, or a foreground attempt is ended because its origin stays away; infinite if
+ * never.
+ */
 export function dueMs(attempt: GrantHolder, reconnectMs: number): number {
   if (attempt.kind === 'leased') return attempt.expiresAtMs;
   const { link, durable, killed } = attempt;

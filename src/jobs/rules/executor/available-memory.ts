@@ -3,14 +3,23 @@ import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 
 export interface MemoryUse {
   readonly nowBytes: number;
-  /** Bytes that the command uses at its peak, according to its submitter or earlier runs; 0 if unknown. */
+  /**
+   * Bytes that the command uses at its peak, according to its submitter or earlier runs; 0 if
+   * unknown.
+   */
   readonly peakBytes: number;
 }
 
-/** Running commands are ignored if together they need less than this share of free memory, as a dev server may. */
+/**
+ * Running commands are ignored if together they need less than this share of free memory, as a dev
+ * server may.
+ */
 const NOTED_SHARE = 1 / 8;
 
-/** Free memory minus what running commands are still expected to take. Null if they need too little to matter. */
+/**
+ * Free memory minus what running commands are still expected to take. Null if they need too little
+ * to matter.
+ */
 export function usableMemory(availableBytes: number, others: readonly MemoryUse[]): number | null {
   const most = others.map(({ nowBytes, peakBytes }) => Math.max(nowBytes, peakBytes));
   const all = most.reduce((sum, bytes) => sum + bytes, 0);

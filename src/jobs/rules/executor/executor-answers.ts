@@ -7,8 +7,9 @@ import { LEASE_TTL_MS } from './leases.ts';
 import type { ExecutorEffect, Place } from './executor-state.ts';
 
 /**
- * Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands them out. `instance`
- * is the id of the runner's process: if it changes, an origin knows that its attempt was lost with the old runner.
+ * Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands
+ * them out. `instance` is the id of the runner's process: if it changes, an origin knows that its
+ * attempt was lost with the old runner.
  */
 export class ExecutorAnswers {
   readonly #instance: () => string;
@@ -36,7 +37,10 @@ export class ExecutorAnswers {
     this.send(to, { t: 'job.slot_free', load: this.#loadFor(to, nowMs) });
   }
 
-  /** Tells the origin that it has got a slot. In a dry run nothing is reserved, and `offer.lease` is null. */
+  /**
+   * Tells the origin that it has got a slot. In a dry run nothing is reserved, and `offer.lease` is
+   * null.
+   */
   reserved(
     offer: AttemptKey & { from: NodeId; lease: LeaseId | null; place: Place },
     nowMs: number,
@@ -55,12 +59,18 @@ export class ExecutorAnswers {
     });
   }
 
-  /** Emits `lease_ended` if project files are sent for this lease, so that their transfer is ended too. */
+  /**
+   * Emits `lease_ended` if project files are sent for this lease, so that their transfer is ended
+   * too.
+   */
   leaseEnded({ reserve, lease, ...leased }: AttemptOf<'leased'>): void {
     if (reserve.workspace) this.push({ kind: 'lease_ended', ...attemptKey(leased), lease });
   }
 
-  /** @param full the refusal is temporary: this node may have a slot later, and then sends `job.slot_free` */
+  /**
+   * @param full the refusal is temporary: this node may have a slot later, and then sends
+   *   `job.slot_free`
+   */
   refused(
     to: NodeId,
     key: AttemptKey,

@@ -19,18 +19,27 @@ export type AttemptResult = RunResult & {
   readonly memory_peak_bytes?: number | undefined;
 };
 
-/** What the executor has granted to an attempt: a slot (its own, a borrowed one or none), cpus, memory and locks. */
+/**
+ * What the executor has granted to an attempt: a slot (its own, a borrowed one or none), cpus,
+ * memory and locks.
+ */
 export interface Grant {
   /** Reserved until the attempt ends; 0 if nothing was asked for. */
   readonly cpus: number;
   readonly memoryBytes: number;
-  /** The most memory that earlier runs took. It is not reserved. Absent if unknown, or after a restart. */
+  /**
+   * The most memory that earlier runs took. It is not reserved. Absent if unknown, or after a
+   * restart.
+   */
   readonly memoryPeakBytes?: number | undefined;
   readonly parent: JobId | null;
   /** The jobs in which `parent` is nested. */
   readonly ancestors?: JobId[] | undefined;
   readonly locks?: string[] | undefined;
-  /** For a nested job, the attempt whose slot, cpus and memory it borrows; null if it borrows nothing. */
+  /**
+   * For a nested job, the attempt whose slot, cpus and memory it borrows; null if it borrows
+   * nothing.
+   */
   readonly lender: AttemptKey | null;
   /** The attempt takes no slot, as with a shell, so it has none to lend. */
   readonly slotless?: true | undefined;
@@ -41,7 +50,10 @@ export interface GivenAttempt extends AttemptKey {
   readonly from: NodeId;
   /** The attempt goes on without its client and its origin (`--background`). */
   readonly durable: boolean;
-  /** How long the attempt survives a lost link, if its origin asked for another time than the executor's setting. */
+  /**
+   * How long the attempt survives a lost link, if its origin asked for another time than the
+   * executor's setting.
+   */
   readonly reconnectMs?: number | undefined;
   readonly nesting: number;
   readonly grant: Grant;
@@ -62,7 +74,10 @@ export interface Place {
 }
 
 export type Verdict =
-  /** `toolsFound`: required tools that this node's facts do not list, but that were found on the PATH of jobs. */
+  /**
+   * `toolsFound`: required tools that this node's facts do not list, but that were found on the
+   * PATH of jobs.
+   */
   | (Place & { readonly ok: true; readonly toolsFound: readonly string[] })
   | { readonly ok: false; readonly reasons: readonly Reason[] };
 
@@ -82,7 +97,10 @@ export type ExecutorInput =
       readonly attempt: number;
       readonly reason: Reason;
     }
-  /** Answers an `attach` effect: the streams are connected. `stdinOffset`: bytes of stdin that had arrived. */
+  /**
+   * Answers an `attach` effect: the streams are connected. `stdinOffset`: bytes of stdin that had
+   * arrived.
+   */
   | {
       readonly kind: 'attach_ready';
       readonly job: JobId;
@@ -95,7 +113,10 @@ export type ExecutorInput =
   | { readonly kind: 'runner_answers'; readonly answers: boolean }
   /** The runner's process is gone and its commands were killed, so their outcomes are unknown. */
   | { readonly kind: 'runner_lost'; readonly message: string }
-  /** Comes once, before any other input. `isWhole` is false if attempts that are not listed may have run, too. */
+  /**
+   * Comes once, before any other input. `isWhole` is false if attempts that are not listed may have
+   * run, too.
+   */
   | {
       readonly kind: 'restored';
       readonly attempts: readonly RestoredAttempt[];
@@ -104,7 +125,10 @@ export type ExecutorInput =
       readonly isWhole: boolean;
     }
   | LeaseInput
-  /** Ends the job, whichever origin submitted it. The caller has checked that the requester may do so. */
+  /**
+   * Ends the job, whichever origin submitted it. The caller has checked that the requester may do
+   * so.
+   */
   | { readonly kind: 'cancel'; readonly job: JobId }
   /** The stored result of an ended attempt was deleted to free space. */
   | { readonly kind: 'dropped'; readonly job: JobId; readonly attempt: number }
@@ -124,7 +148,10 @@ export type ExecutorEffect =
       readonly grant: Grant;
       readonly isShipped: boolean;
     }
-  /** Connect the attempt with the streams that the message names, instead of earlier ones; answer `attach_ready`. */
+  /**
+   * Connect the attempt with the streams that the message names, instead of earlier ones; answer
+   * `attach_ready`.
+   */
   | {
       readonly kind: 'attach';
       readonly from: NodeId;
@@ -140,11 +167,17 @@ export type ExecutorEffect =
       readonly attempt: number;
       readonly size: TerminalSize;
     }
-  /** A lease for which files are sent ended without a start. End the session that sends them, if there is one. */
+  /**
+   * A lease for which files are sent ended without a start. End the session that sends them, if
+   * there is one.
+   */
   | (LeaseKey & { readonly kind: 'lease_ended' })
   /** The origin has the outcome on its disk. */
   | { readonly kind: 'acked'; readonly job: JobId; readonly attempt: number }
-  /** End the whole process tree, then answer `ended`. `awayMs` is set if the reason is that its origin stays away. */
+  /**
+   * End the whole process tree, then answer `ended`. `awayMs` is set if the reason is that its
+   * origin stays away.
+   */
   | (AttemptKey & {
       readonly kind: 'kill';
       readonly signal: StopSignal;

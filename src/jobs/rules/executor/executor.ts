@@ -32,27 +32,33 @@ import {
 } from '../../../protocol/jobs.ts';
 import type { Load } from '../../../protocol/facts.ts';
 
-/** How often free slots are recounted while the machine's owner is busy, since no event reports the end of that. */
+/**
+ * How often free slots are recounted while the machine's owner is busy, since no event reports the
+ * end of that.
+ */
 const OWNER_CHECK_MS = 1000;
 
 /**
- * Gives slots of this node to origins, itself included, and follows each attempt to its acknowledged end.
+ * Gives slots of this node to origins, itself included, and follows each attempt to its
+ * acknowledged end.
  *
  * ```
  * (reserve) → checking → leased → running → ended → (acknowledged)
  *                 ↘ refused  ↘ expired, released
  * ```
- * E1 No grant makes leases and running attempts exceed the slots, nor reservations the cpus and memory.
- *    What a nested job borrows from its parent is counted once. At most SLOTLESS_MAX attempts run without a slot.
- * E2 The runner gets an attempt at most once: `start` uses up its lease, and ended attempts are remembered. After
- *    `not_started` only a new lease can start an attempt.
- * E3 Only what was checked runs. A `start` is refused if its command is not the reserved one, or if files that have to
- *    be sent are missing.
- * E4 A job runs here for one origin at a time, because its processes are found and ended by the job's id.
- * E5 No slot leaks. A lease ends when it expires, at the latest. A running attempt ends by `ended`. If its origin is
- *    gone for too long and it is not durable, it is killed.
- * E6 An origin that attaches gets the result again, until it acknowledges it. If too many results wait for that, the
- *    oldest are dropped.
+ * E1 No grant makes leases and running attempts exceed the slots, nor reservations the cpus and
+ *    memory. What a nested job borrows from its parent is counted once. At most SLOTLESS_MAX
+ *    attempts run without a slot.
+ * E2 The runner gets an attempt at most once: `start` uses up its lease, and ended attempts are
+ *    remembered. After `not_started` only a new lease can start an attempt.
+ * E3 Only what was checked runs. A `start` is refused if its command is not the reserved one, or if
+ *    files that have to be sent are missing.
+ * E4 A job runs here for one origin at a time, because its processes are found and ended by the
+ *    job's id.
+ * E5 No slot leaks. A lease ends when it expires, at the latest. A running attempt ends by `ended`.
+ *    If its origin is gone for too long and it is not durable, it is killed.
+ * E6 An origin that attaches gets the result again, until it acknowledges it. If too many results
+ *    wait for that, the oldest are dropped.
  * E7 Of two attempts that hold the same lock, one is nested in the other.
  */
 export class Executor {
@@ -60,7 +66,9 @@ export class Executor {
   readonly #attempts = new AttemptTable();
   readonly #waiters = new WaitingOrigins();
   readonly #locks = new Locks(this.#attempts);
-  /** The attempts that a damaged journal has lost, until they have ended. They may hold any lock. */
+  /**
+   * The attempts that a damaged journal has lost, until they have ended. They may hold any lock.
+   */
   readonly #unjournaled = new Set<string>();
   readonly #admission: Admission;
   readonly #answers: ExecutorAnswers;
@@ -126,7 +134,10 @@ export class Executor {
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
   }
 
-  /** Takes in one event, then tells waiting origins of free slots. @returns what the caller has to carry out */
+  /**
+   * Takes in one event, then tells waiting origins of free slots.
+   * @returns what the caller has to carry out
+   */
   step(input: ExecutorInput, nowMs: number): ExecutorEffect[] {
     this.#handle(input, nowMs);
     this.#notifyWaiters(nowMs);
@@ -163,7 +174,8 @@ export class Executor {
         }
         return;
       case 'restored':
-        // `given` attempts are over and must never start again. Unless the journal `isWhole`, others may have run, too.
+        // `given` attempts are over and must never start again. Unless the journal `isWhole`,
+        // others may have run, too.
         for (const key of input.given) this.#attempts.remember(key);
         for (const key of input.unjournaled) this.#unjournaled.add(attemptName(key));
         if (!input.isWhole) this.#attempts.markIncomplete();
@@ -188,7 +200,9 @@ export class Executor {
     }
   }
 
-  /** Messages come from origins, including this node. No origin can change another origin's attempt. */
+  /**
+   * Messages come from origins, including this node. No origin can change another origin's attempt.
+   */
   #onMessage(from: NodeId, message: JobMessage, nowMs: number): void {
     if (message.t === 'job.reserve') return this.#onReserve(from, message, nowMs);
     if (message.t === 'job.start') return this.#onStart(from, message, nowMs);
@@ -197,7 +211,10 @@ export class Executor {
     if (attempt?.from === from) this.#onNotice(attempt, message, nowMs);
   }
 
-  /** Handles a message from the attempt's origin that needs no answer. Ignores it if it does not fit the state. */
+  /**
+   * Handles a message from the attempt's origin that needs no answer. Ignores it if it does not fit
+   * the state.
+   */
   #onNotice(attempt: Attempt, message: JobMessage, nowMs: number): void {
     const key = attemptKey(attempt);
     switch (message.t) {
@@ -223,8 +240,8 @@ export class Executor {
   }
 
   /**
-   * Starts the check of a slot request. Refuses the request if too many are being checked, or if another attempt of
-   * the job still runs here. An earlier attempt is then killed.
+   * Starts the check of a slot request. Refuses the request if too many are being checked, or if
+   * another attempt of the job still runs here. An earlier attempt is then killed.
    */
   #onReserve(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): void {
     const known = this.#attempts.get(reserve);
@@ -275,7 +292,10 @@ export class Executor {
     this.#answers.push({ kind: 'check', from, reserve });
   }
 
-  /** Leases a slot for a checked request, or refuses it and notes what its origin waits for. Dry runs get no lease. */
+  /**
+   * Leases a slot for a checked request, or refuses it and notes what its origin waits for. Dry
+   * runs get no lease.
+   */
   #onChecked(input: Extract<ExecutorInput, { kind: 'checked' }>, nowMs: number): void {
     const { from, verdict } = input;
     const checking = this.#attempts.get(input);
@@ -289,7 +309,8 @@ export class Executor {
       nowMs,
     );
     if (!reserve.dry_run) this.#waiters.onDecided(from);
-    // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack of a slot.
+    // Which refusal is reported: a permanent reason first, then a lock that is taken, then the lack
+    // of a slot.
     const isPossible = admitted.ok || admitted.waitsFor !== null;
     const locked = isPossible ? this.#whyLocked(from, reserve, admitted.ok, nowMs) : null;
     if (locked !== null)
@@ -329,7 +350,10 @@ export class Executor {
     return this.#locks.obstacle(from, reserve, hasRoom, nowMs);
   }
 
-  /** Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are ignored. */
+  /**
+   * Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are
+   * ignored.
+   */
   #onStart(from: NodeId, start: JobMessageOf<'job.start'>, nowMs: number): void {
     const known = this.#attempts.get(start);
     if (known?.from === from && (known.kind === 'running' || known.kind === 'ended')) return;
@@ -369,7 +393,10 @@ export class Executor {
     });
   }
 
-  /** Connects an origin with its attempt again, or says what is known of it. If it was not started, its lease ends. */
+  /**
+   * Connects an origin with its attempt again, or says what is known of it. If it was not started,
+   * its lease ends.
+   */
   #onAttach(from: NodeId, attach: JobMessageOf<'job.attach'>, nowMs: number): void {
     const known = this.#attempts.get(attach);
     if (known !== undefined && known.from !== from)
@@ -412,7 +439,10 @@ export class Executor {
     if (!running) this.#answers.ended(attempt);
   }
 
-  /** The command was spawned. Tells the origin if its link is up; otherwise the origin learns it when it attaches. */
+  /**
+   * The command was spawned. Tells the origin if its link is up; otherwise the origin learns it
+   * when it attaches.
+   */
   #onStarted(key: AttemptKey): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running' || attempt.isStarted) return;
@@ -421,7 +451,10 @@ export class Executor {
       this.#answers.send(attempt.from, { t: 'job.started', ...attemptKey(attempt) });
   }
 
-  /** Frees the slot, and sends the result if the origin's link is up. Keeps the result until it is acknowledged. */
+  /**
+   * Frees the slot, and sends the result if the origin's link is up. Keeps the result until it is
+   * acknowledged.
+   */
   #onEnded(key: AttemptKey, result: AttemptResult, nowMs: number): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
@@ -451,9 +484,13 @@ export class Executor {
       this.#answers.gone(attempt.from, attempt, 'not_started', reason.text);
   }
 
-  /** Leases end with their link. A foreground attempt waits for its origin for a while, a durable one goes on. */
+  /**
+   * Leases end with their link. A foreground attempt waits for its origin for a while, a durable
+   * one goes on.
+   */
   #onLinkDown(peer: NodeId, heardAtMs: number, nowMs: number): void {
-    // The origin counts from the start of the silence and has shown its user that deadline, so count the same way.
+    // The origin counts from the start of the silence and has shown its user that deadline, so
+    // count the same way.
     const wasSilent = nowMs - heardAtMs >= MEMBER_SILENCE_MS;
     this.#waiters.drop(peer);
     for (const attempt of this.#attempts.from(peer)) {
@@ -470,7 +507,10 @@ export class Executor {
     }
   }
 
-  /** Extends a lease while its project files are being sent, or ends it (`unlease`) if they will not arrive. */
+  /**
+   * Extends a lease while its project files are being sent, or ends it (`unlease`) if they will not
+   * arrive.
+   */
   #onLeaseInput(input: LeaseInput, nowMs: number): void {
     const leased = this.#shippedLease(input, nowMs);
     if (leased === null) return;
@@ -495,7 +535,10 @@ export class Executor {
     this.#end(attempt, nowMs, 'SIGTERM', awayMs);
   }
 
-  /** Frees an attempt's lease, or kills its command if it runs. In that case the slot is free once the command ends. */
+  /**
+   * Frees an attempt's lease, or kills its command if it runs. In that case the slot is free once
+   * the command ends.
+   */
   #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM', awayMs?: number): void {
     if (attempt.kind === 'checking') this.#attempts.forgetUnused(attempt);
     else if (attempt.kind === 'leased') {
@@ -508,7 +551,10 @@ export class Executor {
     }
   }
 
-  /** An attempt has given up its slot. Notifies the origins that wait for its locks, or for a slot that it borrowed. */
+  /**
+   * An attempt has given up its slot. Notifies the origins that wait for its locks, or for a slot
+   * that it borrowed.
+   */
   #onSlotFreed(attempt: GrantHolder, nowMs: number): void {
     const { grant } = attempt;
     if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
@@ -519,7 +565,10 @@ export class Executor {
     for (const origin of this.#waiters.onReturned()) this.#answers.slotFree(origin, nowMs);
   }
 
-  /** Notifies waiting origins of free slots. If only the owner's load keeps slots from them, checks again soon. */
+  /**
+   * Notifies waiting origins of free slots. If only the owner's load keeps slots from them, checks
+   * again soon.
+   */
   #notifyWaiters(nowMs: number): void {
     this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
     if (this.#waiters.isEmpty) return;
@@ -531,7 +580,10 @@ export class Executor {
     if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }
 
-  /** This node's load as reported to one origin: `slots_free` counts only the slots that this origin may have. */
+  /**
+   * This node's load as reported to one origin: `slots_free` counts only the slots that this origin
+   * may have.
+   */
   #loadFor(origin: NodeId, nowMs: number): Load {
     const jobs = { jobs_running: this.jobsRunning, jobs_slotless: this.jobsSlotless };
     const slotsFree = this.slotsFreeFor(origin, nowMs);
@@ -540,15 +592,23 @@ export class Executor {
 }
 
 export const CHECKS_MAX = 256;
-/** The limit for one origin, so that its flood of requests can't delay the checks for other origins. */
+/**
+ * The limit for one origin, so that its flood of requests can't delay the checks for other origins.
+ */
 export const CHECKS_PER_ORIGIN_MAX = 64;
 
-/** The executor replaces `jobs_running`, `jobs_slotless` and `slots_free` of the load by its own counts. */
+/**
+ * The executor replaces `jobs_running`, `jobs_slotless` and `slots_free` of the load by its own
+ * counts.
+ */
 export interface ExecutorOptions extends AdmissionOptions {
   readonly slots: number;
   /** Returns the id of the current runner process. */
   readonly instance: () => string;
-  /** Returns an unguessable id. The caller supplies this function, because rules may not use randomness. */
+  /**
+   * Returns an unguessable id. The caller supplies this function, because rules may not use
+   * randomness.
+   */
   readonly newLeaseId: () => LeaseId;
   readonly reconnectMs?: number;
 }

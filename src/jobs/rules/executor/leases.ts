@@ -1,5 +1,6 @@
-// A lease begins with `job.reserve`, and is used up by `job.start`. If the project's files are sent first (the request
-// has `workspace`, and the job is "shipped"), the lease is renewed meanwhile, and is `ready` once they are in place.
+// A lease begins with `job.reserve`, and is used up by `job.start`. If the project's files are sent
+// first (the request has `workspace`, and the job is "shipped"), the lease is renewed meanwhile,
+// and is `ready` once they are in place.
 import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
@@ -9,7 +10,10 @@ export const LEASE_TTL_MS = 10_000;
 
 type Leased = AttemptOf<'leased'>;
 
-/** Leases a slot for LEASE_TTL_MS, and for the checked command only. `Admission.decide` must have found one free. */
+/**
+ * Leases a slot for LEASE_TTL_MS, and for the checked command only. `Admission.decide` must have
+ * found one free.
+ */
 export function newLease(
   checked: AttemptOf<'checking'>,
   offer: Pick<Leased, 'lease' | 'place' | 'grant'>,
@@ -26,7 +30,10 @@ export function newLease(
   };
 }
 
-/** Extends a lease while files are sent. If a renewed lease expires, that does not count against the origin. */
+/**
+ * Extends a lease while files are sent. If a renewed lease expires, that does not count against the
+ * origin.
+ */
 export function renewedLease(
   leased: Leased,
   input: Extract<LeaseInput, { ttlMs: number }>,

@@ -1,20 +1,29 @@
 // Named locks, each held by one job at a time, and the order in which waiting jobs get them.
 //
-// A job gets all its locks at once, and holds none while it waits. Jobs wait in one queue, and none gets a lock for
-// which an earlier one waits, even while that lock is free. So a job with two locks is not passed by jobs with one.
-// That order alone could deadlock, since a running job waits for the jobs that it submits. `#waiterBefore` says when
-// such a nested job may pass.
+// A job gets all its locks at once, and holds none while it waits. Jobs wait in one queue, and none
+// gets a lock for which an earlier one waits, even while that lock is free. So a job with two locks
+// is not passed by jobs with one. That order alone could deadlock, since a running job waits for
+// the jobs that it submits. `#waiterBefore` says when such a nested job may pass.
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { JobMessageOf } from '../../../protocol/jobs.ts';
 import type { AttemptTable, GrantHolder } from './attempt-table.ts';
 
-/** Origins don't say when a job stops waiting, but ask about once a second. Its locks are kept this long each time. */
+/**
+ * Origins don't say when a job stops waiting, but ask about once a second. Its locks are kept this
+ * long each time.
+ */
 const KEPT_AFTER_ASKING_MS = 3000;
-/** How long locks are kept for a job whose origin is first told that they are free: a few round trips of a LAN. */
+/**
+ * How long locks are kept for a job whose origin is first told that they are free: a few round
+ * trips of a LAN.
+ */
 const KEPT_AFTER_CALL_MS = 500;
 /** A job that asks again within this time has its old place in the queue. */
 const PLACE_KEPT_MS = 30_000;
-/** A nested job waits at least this long behind another job, unless that one is known to wait for it. */
+/**
+ * A nested job waits at least this long behind another job, unless that one is known to wait for
+ * it.
+ */
 const NESTED_YIELDS_MS_MIN = 10_000;
 /** Further jobs get no place, and ask again. */
 const WAITERS_MAX = 256;
@@ -24,7 +33,10 @@ type Request = Pick<
   'job' | 'locks' | 'parent' | 'ancestors' | 'dry_run'
 >;
 
-/** A place in the queue. An origin's jobs with the same locks and parent share one: the origin decides their order. */
+/**
+ * A place in the queue. An origin's jobs with the same locks and parent share one: the origin
+ * decides their order.
+ */
 interface Waiter {
   readonly origin: NodeId;
   readonly request: Request;
@@ -32,7 +44,10 @@ interface Waiter {
   readonly askedAtMs: number;
   /** Until when later jobs have to wait behind it. */
   readonly keptUntilMs: number;
-  /** Its origin has been told before that the locks are free. If it is still here, it may just be slow to answer. */
+  /**
+   * Its origin has been told before that the locks are free. If it is still here, it may just be
+   * slow to answer.
+   */
   readonly wasCalled: boolean;
   /** At its last request it could have had its locks, but no slot, cpus or memory. */
   readonly lacksOnlyRoom: boolean;
@@ -45,7 +60,10 @@ const placeOf = (origin: NodeId, { locks = [], parent }: Request): string =>
 const isAncestor = (job: JobId, { parent, ancestors = [] }: Request): boolean =>
   job === parent || ancestors.includes(job);
 
-/** A lock is a part of an attempt's grant and is stored nowhere else, so it lasts as long as the lease and the run. */
+/**
+ * A lock is a part of an attempt's grant and is stored nowhere else, so it lasts as long as the
+ * lease and the run.
+ */
 export class Locks {
   readonly #attempts: AttemptTable;
   /** The earliest first. */
@@ -56,7 +74,8 @@ export class Locks {
   }
 
   /**
-   * Returns why a job can't have all its locks now, and queues it. Returns null if the job can have them.
+   * Returns why a job can't have all its locks now, and queues it. Returns null if the job can have
+   * them.
    * @param hasRoom whether the job gets its lease if it can have the locks
    */
   obstacle(origin: NodeId, request: Request, hasRoom: boolean, nowMs: number): string | null {
@@ -82,7 +101,10 @@ export class Locks {
     return obstacle;
   }
 
-  /** An attempt has given up these locks. @returns the origins whose turn it is */
+  /**
+   * An attempt has given up these locks.
+   * @returns the origins whose turn it is
+   */
   release(names: readonly string[], nowMs: number): NodeId[] {
     const called = new Set<NodeId>();
     for (const [place, waiter] of this.#queue) {
@@ -113,8 +135,9 @@ export class Locks {
 
   /**
    * The first job in the queue behind which the asker has to wait, with a lock that both want.
-   * @param ancestors those of the asker that run here. They don't end before the asker has run, so it passes each job
-   * that may wait for one of them: for its lock, for its slot, or behind another such job
+   * @param ancestors those of the asker that run here. They don't end before the asker has run, so
+   *   it passes each job that may wait for one of them: for its lock, for its slot, or behind
+   *   another such job
    */
   #waiterBefore(
     asker: Waiter,
@@ -140,9 +163,9 @@ export class Locks {
 }
 
 /**
- * A job may also wait for a nested one by way of other nodes, which this node can't see. So a nested job yields only for
- * as long as the other had waited before it came. That time doubles with each job that passes, so the other job still
- * gets its turn.
+ * A job may also wait for a nested one by way of other nodes, which this node can't see. So a
+ * nested job yields only for as long as the other had waited before it came. That time doubles with
+ * each job that passes, so the other job still gets its turn.
  */
 function hasYieldedEnough(asker: Waiter, before: Waiter, nowMs: number): boolean {
   if (asker.request.parent === null) return false;

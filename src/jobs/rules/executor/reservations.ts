@@ -1,6 +1,6 @@
-// A "nested" job is submitted by another job, its parent, which waits for it. If both needed a slot, a full node would
-// deadlock. So the parent (the `lender`) lends its slot, cpus and memory to one nested job at a time (the borrower). A
-// `slotless` job, such as a shell, takes no slot.
+// A "nested" job is submitted by another job, its parent, which waits for it. If both needed a
+// slot, a full node would deadlock. So the parent (the `lender`) lends its slot, cpus and memory to
+// one nested job at a time (the borrower). A `slotless` job, such as a shell, takes no slot.
 import {
   type AttemptKey,
   attemptKey,
@@ -28,7 +28,10 @@ const NOTHING: Resources = { cpus: 0, memoryBytes: 0 };
 export const ownsSlot = ({ lender, slotless }: Grant): boolean =>
   lender === null && slotless !== true;
 
-/** Counts taken slots, cpus and memory. A nested job counts only with what it needs beyond its parent's reservation. */
+/**
+ * Counts taken slots, cpus and memory. A nested job counts only with what it needs beyond its
+ * parent's reservation.
+ */
 export class Reservations {
   readonly #table: AttemptTable;
 
@@ -55,7 +58,10 @@ export class Reservations {
     return inSlots.reduce((cores, { grant }) => cores + Math.max(1, grant.cpus), 0);
   }
 
-  /** The cpus and memory that all attempts reserve. What a nested job borrows from its lender is counted once. */
+  /**
+   * The cpus and memory that all attempts reserve. What a nested job borrows from its lender is
+   * counted once.
+   */
   get reserved(): Resources {
     const total = { cpus: 0, memoryBytes: 0 };
     for (const { grant } of this.#table.grantHolders()) {
@@ -74,8 +80,9 @@ export class Reservations {
   }
 
   /**
-   * The parent's attempt, if it runs here and may lend its slot to the job. It lends to one job at a time: `lent` means
-   * that it has lent its slot already, and gets it back when the borrower ends.
+   * The parent's attempt, if it runs here and may lend its slot to the job. It lends to one job at
+   * a time: `lent` means that it has lent its slot already, and gets it back when the borrower
+   * ends.
    */
   lenderFor({ parent }: Reserve, from: NodeId, self: NodeId): AttemptKey | 'lent' | null {
     const lender = parent === null ? undefined : this.#parentOf(parent, from, self);
@@ -84,7 +91,10 @@ export class Reservations {
     return this.#lendersAbove(lender) >= NESTING_MAX ? null : attemptKey(lender);
   }
 
-  /** Describes which cpus or memory are missing, beyond what the job can borrow from `lender`; null if none are. */
+  /**
+   * Describes which cpus or memory are missing, beyond what the job can borrow from `lender`; null
+   * if none are.
+   */
   shortage(reserve: Reserve, lender: AttemptKey | null, facts: Facts): string | null {
     const { cpus, memory_bytes: memoryBytes } = reserve.requires;
     const { reserved } = this;
@@ -114,8 +124,9 @@ export class Reservations {
   }
 
   /**
-   * The parent's running attempt, if the parent is of the same origin or this node itself asks. If the parent has no
-   * slot, its nearest ancestor with a slot takes its place, since that ancestor waits for both jobs.
+   * The parent's running attempt, if the parent is of the same origin or this node itself asks. If
+   * the parent has no slot, its nearest ancestor with a slot takes its place, since that ancestor
+   * waits for both jobs.
    */
   #parentOf(
     parent: JobId,
@@ -140,7 +151,10 @@ export class Reservations {
       .find(({ grant }) => grant.lender !== null && attemptName(grant.lender) === name);
   }
 
-  /** Counts the lenders above the attempt, up to NESTING_MAX. The depth that an origin claims is not trusted. */
+  /**
+   * Counts the lenders above the attempt, up to NESTING_MAX. The depth that an origin claims is not
+   * trusted.
+   */
   #lendersAbove(attempt: GrantHolder): number {
     let count = 0;
     for (let { lender } = attempt.grant; lender !== null && count < NESTING_MAX; count++) {
@@ -150,7 +164,9 @@ export class Reservations {
     return count;
   }
 
-  /** What a borrower need not reserve again, because its lender has it, or the lender's own lender. */
+  /**
+   * What a borrower need not reserve again, because its lender has it, or the lender's own lender.
+   */
   #borrowableFrom(lender: AttemptKey | null): Resources {
     const attempt = lender === null ? undefined : this.#table.get(lender);
     if (attempt?.kind !== 'running') return NOTHING;

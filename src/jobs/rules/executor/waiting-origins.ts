@@ -1,21 +1,37 @@
 import type { NodeId } from '../../../util/index.ts';
 
-/** Limit of origins that wait to be told of a free slot. Any further origin has to ask again by its own timer. */
+/**
+ * Limit of origins that wait to be told of a free slot. Any further origin has to ask again by its
+ * own timer.
+ */
 export const WAITERS_MAX = 1024;
-/** How long a free slot is kept for the origin that was notified of it: a few round trips of a LAN. */
+/**
+ * How long a free slot is kept for the origin that was notified of it: a few round trips of a LAN.
+ */
 export const HINT_HOLD_MS = 250;
 /** How long the slot is kept once that origin has asked for it, while the request is checked. */
 const DECISION_HOLD_MS = 2000;
 
-/** What a refused origin waits for: a slot, cpus or memory, or the return of the slot that its job's parent lent. */
+/**
+ * What a refused origin waits for: a slot, cpus or memory, or the return of the slot that its job's
+ * parent lent.
+ */
 export type WaitsFor = 'slot' | 'resources' | 'lent';
 
-/** Notifies one waiting origin of each free slot, and reserves the slot for that origin for a moment. */
+/**
+ * Notifies one waiting origin of each free slot, and reserves the slot for that origin for a
+ * moment.
+ */
 export class WaitingOrigins {
   readonly #waiting = new Set<NodeId>();
-  /** Origins that wait for reserved cpus or memory, so that a free slot alone does not help them. */
+  /**
+   * Origins that wait for reserved cpus or memory, so that a free slot alone does not help them.
+   */
   readonly #stalled = new Set<NodeId>();
-  /** Origins of nested jobs whose parents have lent their slots. `#waiting` has them, too: a free slot also helps. */
+  /**
+   * Origins of nested jobs whose parents have lent their slots. `#waiting` has them, too: a free
+   * slot also helps.
+   */
   readonly #lent = new Set<NodeId>();
   /** Until when a free slot is kept for each origin that was notified. */
   readonly #notifiedUntilMs = new Map<NodeId, number>();
@@ -32,13 +48,19 @@ export class WaitingOrigins {
     if (waitsFor === 'lent') this.#lent.add(origin);
   }
 
-  /** Reserved cpus or memory are free again, so `takeToNotify` may now choose the origins that waited for them. */
+  /**
+   * Reserved cpus or memory are free again, so `takeToNotify` may now choose the origins that
+   * waited for them.
+   */
   onReleased(): void {
     for (const origin of this.#stalled) this.#waiting.add(origin);
     this.#stalled.clear();
   }
 
-  /** A lent slot is back with its lender and can be lent again. @returns the origins to notify; they leave the queue */
+  /**
+   * A lent slot is back with its lender and can be lent again.
+   * @returns the origins to notify; they leave the queue
+   */
   onReturned(): NodeId[] {
     const notified = [...this.#lent];
     for (const origin of notified) this.#waiting.delete(origin);
@@ -68,7 +90,10 @@ export class WaitingOrigins {
     ).length;
   }
 
-  /** Takes the origins to notify out of the queue: at most one for each free slot that is not kept for another. */
+  /**
+   * Takes the origins to notify out of the queue: at most one for each free slot that is not kept
+   * for another.
+   */
   takeToNotify(slotsFreeFor: (origin: NodeId) => number, nowMs: number): NodeId[] {
     for (const [origin, untilMs] of this.#notifiedUntilMs) {
       if (untilMs <= nowMs) this.#notifiedUntilMs.delete(origin);

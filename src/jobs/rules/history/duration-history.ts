@@ -12,7 +12,10 @@ export interface ProjectLocation {
 export interface CommandKey {
   /** Hash of the command without parts that are new in every run: temporary files, digests. */
   readonly exact: string;
-  /** The same hash with numbers left out as well, so that `shard 3 of 8` and `shard 4 of 8` are alike. */
+  /**
+   * The same hash with numbers left out as well, so that `shard 3 of 8` and `shard 4 of 8` are
+   * alike.
+   */
   readonly general: string;
 }
 
@@ -48,7 +51,10 @@ function normalised(command: Command, root: string): string {
     .trim();
 }
 
-/** Makes 64 bits in hexadecimal from two FNV-1a hashes (draft-eastlake-fnv), the second one mixed with the first. */
+/**
+ * Makes 64 bits in hexadecimal from two FNV-1a hashes (draft-eastlake-fnv), the second one mixed
+ * with the first.
+ */
 function fingerprint(text: string): string {
   let a = 0x811c9dc5;
   let b = 0x2f0b4c47;
@@ -60,18 +66,29 @@ function fingerprint(text: string): string {
   return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
-/** How many of a command's newest runs are kept. Old runs say little, because the project changes. */
+/**
+ * How many of a command's newest runs are kept. Old runs say little, because the project changes.
+ */
 export const SAMPLES_MAX = 9;
-/** Limit of stored keys, exact and general: about 0.5 MB on the disk. The least recently used are deleted first. */
+/**
+ * Limit of stored keys, exact and general: about 0.5 MB on the disk. The least recently used are
+ * deleted first.
+ */
 export const KEYS_MAX = 6000;
 export const NODES_MAX = 256;
 export const COMPARISONS_MAX = 31;
 const COMPARISONS_MIN = 3;
 /** Shorter runs are mostly start-up, which does not show how fast a node is. */
 const COMPARED_S_MIN = 0.1;
-/** A larger speed ratio between two nodes is taken for a measuring error, and is clamped to this value. */
+/**
+ * A larger speed ratio between two nodes is taken for a measuring error, and is clamped to this
+ * value.
+ */
 const SLOWNESS_MAX = 50;
-/** Commands that differ only in numbers give an estimate only with at least this many runs, and at most this spread. */
+/**
+ * Commands that differ only in numbers give an estimate only with at least this many runs, and at
+ * most this spread.
+ */
 const GENERAL_SAMPLES_MIN = 3;
 export const GENERAL_SPREAD_MAX = 2;
 /** Fewer runs than this don't show how long a command may take. */
@@ -85,11 +102,16 @@ export interface Sample {
 export interface HistorySnapshot {
   /** The least recently used key first. */
   readonly runs: readonly { readonly key: string; readonly samples: readonly Sample[] }[];
-  /** For each comparison, the base-2 logarithm of a run's time there divided by the time elsewhere. */
+  /**
+   * For each comparison, the base-2 logarithm of a run's time there divided by the time elsewhere.
+   */
   readonly nodes: readonly { readonly node: NodeId; readonly comparisons: readonly number[] }[];
 }
 
-/** Remembers how long commands take, and how slow nodes are: 2 for one that takes twice as long as an ordinary node. */
+/**
+ * Remembers how long commands take, and how slow nodes are: 2 for one that takes twice as long as
+ * an ordinary node.
+ */
 export class DurationHistory {
   readonly #runs = new Map<string, readonly Sample[]>();
   readonly #comparisons = new Map<NodeId, readonly number[]>();
@@ -147,7 +169,10 @@ export class DurationHistory {
     return seconds / (this.#slowness.get(node) ?? 1);
   }
 
-  /** Notes how this run compares with those on other nodes, of this command or of ones that differ only in numbers. */
+  /**
+   * Notes how this run compares with those on other nodes, of this command or of ones that differ
+   * only in numbers.
+   */
   #compare(key: CommandKey, node: NodeId, seconds: number): void {
     const elsewhere = (name: string): Sample[] =>
       (this.#runs.get(name) ?? []).filter((sample) => sample.node !== node);
@@ -168,7 +193,9 @@ export class DurationHistory {
     this.#setComparisons(node, [...(this.#comparisons.get(node) ?? []), comparison]);
   }
 
-  /** Keeps the newest comparisons, and derives the node's slowness from them once there are enough. */
+  /**
+   * Keeps the newest comparisons, and derives the node's slowness from them once there are enough.
+   */
   #setComparisons(node: NodeId, comparisons: readonly number[]): void {
     const kept = comparisons.slice(-COMPARISONS_MAX);
     this.#comparisons.delete(node);

@@ -8,13 +8,19 @@ import {
 } from './duration-history.ts';
 
 export const PEAKS_MAX = 5;
-/** Commands that always use less memory than this are not remembered: no job needs to wait for so little. */
+/**
+ * Commands that always use less memory than this are not remembered: no job needs to wait for so
+ * little.
+ */
 export const MEMORY_NOTED_BYTES_MIN = 256 * MIB;
 
 /** The stored form of the history, the least recently used key first. */
 export type MemorySnapshot = readonly { readonly key: string; readonly peaks: readonly number[] }[];
 
-/** Remembers how many bytes of memory commands take at their peak. Commands that always take little are not kept. */
+/**
+ * Remembers how many bytes of memory commands take at their peak. Commands that always take little
+ * are not kept.
+ */
 export class MemoryHistory {
   readonly #peaks = new Map<string, readonly number[]>();
 
@@ -23,7 +29,10 @@ export class MemoryHistory {
       this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
   }
 
-  /** Adds a run's peak. A failed run may have ended early, so its peak counts only if it is the highest. */
+  /**
+   * Adds a run's peak. A failed run may have ended early, so its peak counts only if it is the
+   * highest.
+   */
   record(key: CommandKey, bytes: number, hasSucceeded: boolean): void {
     for (const name of [key.exact, key.general]) {
       const known = this.#peaks.get(name) ?? [];
@@ -35,7 +44,10 @@ export class MemoryHistory {
     dropOldest(this.#peaks, KEYS_MAX);
   }
 
-  /** The highest of a command's last peaks, or of commands that differ only in numbers. Null if little or unknown. */
+  /**
+   * The highest of a command's last peaks, or of commands that differ only in numbers. Null if
+   * little or unknown.
+   */
   estimate(key: CommandKey): number | null {
     const peaks = this.#peaks.get(key.exact) ?? this.#similarPeaks(key.general);
     return peaks === undefined ? null : Math.max(...peaks);

@@ -1,5 +1,6 @@
-// `place` is an attempt's node, and its `instance` the runner process there. A detached job is `asked` once
-// `job.attach` was sent. An `unwanted` attempt is cancelled when its node is back, since nobody needs its result.
+// `place` is an attempt's node, and its `instance` the runner process there. A detached job is
+// `asked` once `job.attach` was sent. An `unwanted` attempt is cancelled when its node is back,
+// since nobody needs its result.
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
@@ -27,25 +28,33 @@ interface SentOriginJob {
 }
 
 /**
- * Follows a job from `job.start` until its outcome is known, even if links are lost in between. An attempt with an
- * unknown end is `unresolved` once its job stops waiting. If its node later reports it running, it is `resumed`: the
- * job's outcome is no longer reported as unknown, until it ends or its node is lost again.
+ * Follows a job from `job.start` until its outcome is known, even if links are lost in between. An
+ * attempt with an unknown end is `unresolved` once its job stops waiting. If its node later reports
+ * it running, it is `resumed`: the job's outcome is no longer reported as unknown, until it ends or
+ * its node is lost again.
  *
- * O1 A command never runs twice unasked. It is started again only if `job.start` was never written to the link, if its
- * node says that it did not start it (over the link that carried `job.start`, or from the same runner instance), or if
- * the submitter allowed a re-run and either nobody knows how it ended or its node ended it by going down.
- * O5 After a lost link, `job.ended` counts only once `job.attached` has come. The lost link has closed the streams of
- * the output that was sent before.
+ * O1 A command never runs twice unasked. It is started again only if `job.start` was never written
+ *    to the link, if its node says that it did not start it (over the link that carried
+ *    `job.start`, or from the same runner instance), or if the submitter allowed a re-run and
+ *    either nobody knows how it ended or its node ended it by going down.
+ * O5 After a lost link, `job.ended` counts only once `job.attached` has come. The lost link has
+ *    closed the streams of the output that was sent before.
  */
 export class AttemptWatch {
   readonly #shared: OriginState;
   readonly #search: SlotSearch;
   readonly #unresolved = new UnresolvedAttempts();
-  /** Nodes with a link. Some are not in `nodes()` yet, and restored jobs must not treat them as unreachable. */
+  /**
+   * Nodes with a link. Some are not in `nodes()` yet, and restored jobs must not treat them as
+   * unreachable.
+   */
   readonly #linked = new Set<NodeId>();
   readonly #silentSinceMs: (node: NodeId) => number | null;
 
-  /** @param silentSinceMs when the last byte came from a node that answers no probes; null for other nodes */
+  /**
+   * @param silentSinceMs when the last byte came from a node that answers no probes; null for other
+   *   nodes
+   */
   constructor(
     shared: OriginState,
     search: SlotSearch,
@@ -56,7 +65,10 @@ export class AttemptWatch {
     this.#search = search;
   }
 
-  /** Queues a job from before a restart. If an attempt was under way, asks its node instead, once that is in reach. */
+  /**
+   * Queues a job from before a restart. If an attempt was under way, asks its node instead, once
+   * that is in reach.
+   */
   onRestore(restored: RestoredJob, nowMs: number): void {
     const { submission, attempt, reruns, avoided, lostAt, place } = restored;
     const submittedAtMs = nowMs - restored.queueMs;
@@ -83,7 +95,10 @@ export class AttemptWatch {
     if (this.#isInReach(unresolved.place.node)) this.#reattachUnresolved(unresolved);
   }
 
-  /** The node has started the command. A cancelling or detached job keeps its state; only the start time is noted. */
+  /**
+   * The node has started the command. A cancelling or detached job keeps its state; only the start
+   * time is noted.
+   */
   onStarted(from: NodeId, message: AttemptKey, nowMs: number): void {
     const sent = this.#findSent(from, message);
     if (sent?.state.kind === 'starting') {
@@ -98,7 +113,10 @@ export class AttemptWatch {
     }
   }
 
-  /** Queues the job again, unless it was cancelled. Ignored if the node has said that the command runs. */
+  /**
+   * Queues the job again, unless it was cancelled. Ignored if the node has said that the command
+   * runs.
+   */
   onNotStarted(from: NodeId, message: JobMessageOf<'job.not_started'>, nowMs: number): void {
     const sent = this.#findSent(from, message);
     if (sent === null || sent.state.kind === 'running') return;
@@ -112,7 +130,10 @@ export class AttemptWatch {
     this.#requeueUnstarted({ job, state: job.state }, { code: 'unreachable', text }, nowMs);
   }
 
-  /** Finishes the job, or retries it if the attempt was lost and a retry is allowed. A late end is only reported. */
+  /**
+   * Finishes the job, or retries it if the attempt was lost and a retry is allowed. A late end is
+   * only reported.
+   */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
@@ -125,7 +146,10 @@ export class AttemptWatch {
     this.#shared.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
   }
 
-  /** The node still has the attempt, so a detached job counts as running again, or as being cancelled. */
+  /**
+   * The node still has the attempt, so a detached job counts as running again, or as being
+   * cancelled.
+   */
   onAttached(from: NodeId, message: JobMessageOf<'job.attached'>, nowMs: number): void {
     if (message.running && this.#unresolved.resume(message, from)) return;
     const sent = this.#findSent(from, message);
@@ -143,7 +167,10 @@ export class AttemptWatch {
     this.#awaitCancel(sent.job, at, startedAtMs, nowMs);
   }
 
-  /** The node does not know the attempt. Queues the job again if certainly nothing ran, else gives the attempt up. */
+  /**
+   * The node does not know the attempt. Queues the job again if certainly nothing ran, else gives
+   * the attempt up.
+   */
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(message, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'given_up', unresolved });
@@ -177,7 +204,10 @@ export class AttemptWatch {
     }
   }
 
-  /** Nobody knows now whether the job runs, so it is `detached`, or given up at once if its node left the mesh. */
+  /**
+   * Nobody knows now whether the job runs, so it is `detached`, or given up at once if its node
+   * left the mesh.
+   */
   onLinkDown(job: OriginJob, state: SentState, nowMs: number): void {
     const startedAtMs = state.kind === 'starting' ? null : state.startedAtMs;
     this.#detach(
@@ -196,7 +226,10 @@ export class AttemptWatch {
     this.checkResumed(nowMs);
   }
 
-  /** What becomes of a sent job if its node stays out of reach; null if it is in reach, or is being asked again. */
+  /**
+   * What becomes of a sent job if its node stays out of reach; null if it is in reach, or is being
+   * asked again.
+   */
   forecastOf(job: OriginJob): AwayForecast | null {
     const { state } = job;
     if (!wasSent(state) || (state.kind === 'detached' && state.asked)) return null;
@@ -218,7 +251,10 @@ export class AttemptWatch {
     };
   }
 
-  /** When a detached job is given up early, as it was cancelled or its node refuses connections; else infinity. */
+  /**
+   * When a detached job is given up early, as it was cancelled or its node refuses connections;
+   * else infinity.
+   */
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
     const refusedSinceMs = this.#nodeView(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
     const downMs = Math.max(
@@ -228,7 +264,10 @@ export class AttemptWatch {
     return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
 
-  /** When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at `closedMs`. */
+  /**
+   * When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at
+   * `closedMs`.
+   */
   #endsAtMs(
     job: OriginJob,
     startedAtMs: number,
@@ -252,7 +291,10 @@ export class AttemptWatch {
     );
   }
 
-  /** Reports resumed attempts whose nodes are lost again. They stay unresolved, so their outcome may still arrive. */
+  /**
+   * Reports resumed attempts whose nodes are lost again. They stay unresolved, so their outcome may
+   * still arrive.
+   */
   checkResumed(nowMs: number): void {
     for (const resumed of this.#unresolved.resumed) {
       const { unresolved, away } = resumed;
@@ -283,7 +325,10 @@ export class AttemptWatch {
     this.#sendCancel(resumed.unresolved, resumed.unresolved.place.node);
   }
 
-  /** Tells the node to end the command, at once or when it is back, and waits some time for its answer. */
+  /**
+   * Tells the node to end the command, at once or when it is back, and waits some time for its
+   * answer.
+   */
   onCancel(job: OriginJob, state: SentState, nowMs: number): void {
     const { job: id } = job.submission;
     const { place: at } = state;
@@ -312,12 +357,16 @@ export class AttemptWatch {
     );
   }
 
-  /** If `job.start` got no answer, asks the node about the attempt. Gives up an overdue cancelled or detached job. */
+  /**
+   * If `job.start` got no answer, asks the node about the attempt. Gives up an overdue cancelled or
+   * detached job.
+   */
   onDeadline(job: OriginJob, state: SentState, nowMs: number): void {
     const { place: at } = state;
     switch (state.kind) {
       case 'starting':
-        // The node is silent, although its link is up. A restart of its daemon may have lost the answer.
+        // The node is silent, although its link is up. A restart of its daemon may have lost the
+        // answer.
         this.#detach(job, at, { startedAtMs: null, cancelDeadlineMs: null }, nowMs);
         return this.#reattach(job.submission.job, nowMs);
       case 'detached':
@@ -376,13 +425,17 @@ export class AttemptWatch {
     );
   }
 
-  /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */
+  /**
+   * Asks a detached job's node what became of it, once for each link. If the job is cancelled, has
+   * the node end it.
+   */
   #reattach(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'detached' || job.state.asked) return;
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
-    // The node may be a laptop that goes to sleep again before it answers, so a job with a long wait keeps that wait.
+    // The node may be a laptop that goes to sleep again before it answers, so a job with a long
+    // wait keeps that wait.
     const longMs =
       state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
     const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
@@ -454,7 +507,10 @@ export class AttemptWatch {
     return `${at.name} has stayed unreachable: the command ${what}; ${then}`;
   }
 
-  /** Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many attempts. */
+  /**
+   * Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many
+   * attempts.
+   */
   #requeueUnstarted({ job, state }: SentOriginJob, reason: Reason, nowMs: number): void {
     const { place: at } = state;
     if (cancelDeadlineOf(state) !== null)
@@ -472,7 +528,10 @@ export class AttemptWatch {
     this.#shared.move({ ...updated, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
   }
 
-  /** Runs the job again if that is allowed, else finishes it with an unknown outcome. The attempt may still run. */
+  /**
+   * Runs the job again if that is allowed, else finishes it with an unknown outcome. The attempt
+   * may still run.
+   */
   #giveUp(sent: SentOriginJob, message: string, nowMs: number): void {
     const { job, state } = sent;
     const { job: id } = job.submission;
@@ -484,7 +543,10 @@ export class AttemptWatch {
     this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, unwanted });
   }
 
-  /** Queues a retry, on another node if possible. `over`: the attempt has ended. @returns false if none is possible */
+  /**
+   * Queues a retry, on another node if possible. `over`: the attempt has ended.
+   * @returns false if none is possible
+   */
   #runAgain({ job, state }: SentOriginJob, message: string, over: boolean, nowMs: number): boolean {
     const { place: at } = state;
     const { job: id } = job.submission;
@@ -518,11 +580,15 @@ export class AttemptWatch {
   }
 }
 
-/** How an attempt was lost through a fault of its node; null if it ended by itself or on somebody's request. */
+/**
+ * How an attempt was lost through a fault of its node; null if it ended by itself or on somebody's
+ * request.
+ */
 function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): string | null {
   if (state.kind === 'cancelling') return null;
   if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
-  // While a link is up, every cancel passes through the origin. So any other cancel means that the node shut down.
+  // While a link is up, every cancel passes through the origin. So any other cancel means that the
+  // node shut down.
   const isAsked =
     outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
   return isAsked ? null : `${state.place.name} ended the command as it went down`;

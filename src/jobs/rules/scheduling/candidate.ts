@@ -1,4 +1,5 @@
-// What placement knows about each node that is a candidate for a job, and how many of its slots are free.
+// What placement knows about each node that is a candidate for a job, and how many of its slots are
+// free.
 import type { NodeId } from '../../../util/index.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
 import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
@@ -17,13 +18,19 @@ export interface NodeView extends LinkSpeed {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** Whether a link is up; always true for this node itself. */
   readonly reachable: boolean;
-  /** Since when all its known addresses have refused connections, which means that its daemon is down. Else absent. */
+  /**
+   * Since when all its known addresses have refused connections, which means that its daemon is
+   * down. Else absent.
+   */
   readonly refusedSinceMs?: number;
   /** The node's daemon closed the last link because it was told to stop. */
   readonly stopped?: true;
   /** The node's daemon closed the last link to make way for another, which is not overdue yet. */
   readonly restarting?: true;
-  /** Set if the node shares no protocol version with this one: the reason, as a phrase to follow its name. */
+  /**
+   * Set if the node shares no protocol version with this one: the reason, as a phrase to follow its
+   * name.
+   */
   readonly mismatch?: string;
   /** Whether commands on that node see a project at the same path as on this node. */
   readonly ownPaths: boolean;
@@ -32,7 +39,10 @@ export interface NodeView extends LinkSpeed {
   readonly mayUndrain?: true;
 }
 
-/** A member of which this node has no record: it has been silent since this node started, or its record has expired. */
+/**
+ * A member of which this node has no record: it has been silent since this node started, or its
+ * record has expired.
+ */
 export interface UnseenMember {
   readonly id: NodeId;
   readonly name: string;
@@ -40,7 +50,10 @@ export interface UnseenMember {
 }
 
 export interface Candidate extends NodeView {
-  /** How many slot requests of this origin to the node are unanswered. The node's load can't show them yet. */
+  /**
+   * How many slot requests of this origin to the node are unanswered. The node's load can't show
+   * them yet.
+   */
   readonly inFlight: number;
 }
 
@@ -50,9 +63,14 @@ export interface Rejection {
   readonly reasons: readonly Reason[];
   /** Whether `--os any` alone would make the node a candidate. */
   readonly relaxable: boolean;
-  /** Whether the rejection is temporary: the node is only silent, out of reach or short of memory. */
+  /**
+   * Whether the rejection is temporary: the node is only silent, out of reach or short of memory.
+   */
   readonly isTemporary: boolean;
-  /** Present if `drain` is the only lasting obstacle, so that the node may take the job after `undrain`. */
+  /**
+   * Present if `drain` is the only lasting obstacle, so that the node may take the job after
+   * `undrain`.
+   */
   readonly drained?: true;
 }
 
@@ -70,7 +88,10 @@ export function committedSlots(node: Candidate): number {
 export const hasSlotlessCapacity = ({ load, inFlight }: Candidate): boolean =>
   load?.jobs_slotless !== undefined && load.jobs_slotless + inFlight < SLOTLESS_MAX;
 
-/** The memory that the node has left for another command, if less than `neededBytes`; null if enough or unknown. */
+/**
+ * The memory that the node has left for another command, if less than `neededBytes`; null if enough
+ * or unknown.
+ */
 export function usableMemoryIfShort({ load }: Candidate, neededBytes = 0): number | null {
   const usableBytes = load?.memory_room_bytes;
   return usableBytes === undefined || usableBytes >= neededBytes ? null : usableBytes;

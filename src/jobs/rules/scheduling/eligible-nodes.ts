@@ -1,7 +1,8 @@
-// One step of placement: of the nodes that could run a job, picks those that automatic routing considers. The target
-// `any` takes the best node; `bash` also keeps light and short commands here. `hard` and `tools` are a node's reasons
-// against the job, and `ground` becomes the explanation for the user. `mustLeave` says why this machine can't run it: it
-// lacks the tool for `containers`, or it fails a `requirement`, which counts as the user's choice (`isUserPlaced`).
+// One step of placement: of the nodes that could run a job, picks those that automatic routing
+// considers. The target `any` takes the best node; `bash` also keeps light and short commands here.
+// `hard` and `tools` are a node's reasons against the job, and `ground` becomes the explanation for
+// the user. `mustLeave` says why this machine can't run it: it lacks the tool for `containers`, or
+// it fails a `requirement`, which counts as the user's choice (`isUserPlaced`).
 import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
@@ -16,7 +17,10 @@ import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { objectionText, relativeObjectionText, staysText } from './route-text.ts';
 import type { Expectation } from './score.ts';
 
-/** On what ground nodes were chosen. A `note` is empty, or says that the project's products are elsewhere. */
+/**
+ * On what ground nodes were chosen. A `note` is empty, or says that the project's products are
+ * elsewhere.
+ */
 export type Ground =
   /** A rule has decided, and `why` says all that there is to say. */
   | { readonly kind: 'rule'; readonly why: string }
@@ -34,7 +38,10 @@ export interface Choice {
 
 const byRule = (why: string): Ground => ({ kind: 'rule', why });
 
-/** Chooses the nodes that may get the job, by its class, the project's products and the time that it took before. */
+/**
+ * Chooses the nodes that may get the job, by its class, the project's products and the time that it
+ * took before.
+ */
 export function chooseNodes(
   assessed: readonly Assessment[],
   self: Candidate,
@@ -84,7 +91,10 @@ export function chooseNodes(
   return { ...chooseCapable(assessed, self, request, note), othersStayOut: null };
 }
 
-/** Always picks the same node (most cores), so that a project's first container commands share it even if they race. */
+/**
+ * Always picks the same node (most cores), so that a project's first container commands share it
+ * even if they race.
+ */
 function chooseForContainers(
   assessed: readonly Assessment[],
   self: Candidate,
@@ -102,7 +112,10 @@ function chooseForContainers(
   return { nodes: [largest], ground: byRule(why), othersStayOut: reasonOf('other', text) };
 }
 
-/** Chooses all capable nodes, or else this one if it lacks only programs: its shell then reports which are missing. */
+/**
+ * Chooses all capable nodes, or else this one if it lacks only programs: its shell then reports
+ * which are missing.
+ */
 function chooseCapable(
   assessed: readonly Assessment[],
   self: Candidate,
@@ -116,7 +129,8 @@ function chooseCapable(
   if (capable.length > 0)
     return { nodes: capable, ground: staying(note) ?? { kind: 'capable', note } };
   const here = assessed.find((item) => item.node.isSelf);
-  // A container command is not run here: "command not found" would hide why it can't go to the node with its tool.
+  // A container command is not run here: "command not found" would hide why it can't go to the node
+  // with its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
     return { nodes: [], ground: { kind: 'capable', note } };
   const lack = objectionText('this node', here.tools);
@@ -126,7 +140,10 @@ function chooseCapable(
   };
 }
 
-/** Chooses the other node with the newest products. If it can't run the job, `note` says where they are. */
+/**
+ * Chooses the other node with the newest products. If it can't run the job, `note` says where they
+ * are.
+ */
 function followProducts(
   assessed: readonly Assessment[],
   { jobClass, classReason, workspace }: PlacementRequest,

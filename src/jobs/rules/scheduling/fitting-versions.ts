@@ -9,7 +9,10 @@ import {
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { versionHere, versionOf } from './requirements.ts';
 
-/** What a command finds on a node, once the node's version managers have given it the versions that fit best. */
+/**
+ * What a command finds on a node, once the node's version managers have given it the versions that
+ * fit best.
+ */
 export interface FittedVersions {
   readonly facts: Facts;
   /** The versions that the managers are to provide, named as in the node's facts: `node@22.1.0`. */
@@ -21,7 +24,10 @@ export interface FittedVersions {
 /** A version gets points for fitting the project's pin, and fewer for fitting the version here. */
 const POINTS = { pin: 2, here: 1, both: 3 };
 
-/** Picks the best of the tool versions that a node's managers (nvm, pyenv, …) have. The PATH's version wins ties. */
+/**
+ * Picks the best of the tool versions that a node's managers (nvm, pyenv, …) have. The PATH's
+ * version wins ties.
+ */
 export function fitVersions(
   request: PlacementRequest,
   here: Facts,
@@ -57,7 +63,8 @@ export function fitVersions(
     if (best !== undefined) {
       installed.push(installedName(family, best));
       const same = (MANAGED_TOOLS.get(family) ?? [tool]).map((name) => [name, best]);
-      // The version of the npm that comes with the chosen Node.js is unknown, so it is assumed to fit.
+      // The version of the npm that comes with the chosen Node.js is unknown, so it is assumed to
+      // fit.
       const beside = companionsOf(family).map((name) => [name, versionHere(request, here, name)]);
       tools = { ...tools, ...Object.fromEntries([...same, ...beside]) };
     }

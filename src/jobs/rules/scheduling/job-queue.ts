@@ -1,10 +1,16 @@
 import { assert, type JobId, RecentMap } from '../../../util/index.ts';
 
-/** Each time a job has waited this long, its priority rises by 1, up to the highest priority in the queue. */
+/**
+ * Each time a job has waited this long, its priority rises by 1, up to the highest priority in the
+ * queue.
+ */
 export const AGING_MS = 10_000;
 
 const SUBMITTERS_KNOWN_MAX = 1024;
-/** A new submitter counts as having waited this many turns. If it always went first, new shells could starve others. */
+/**
+ * A new submitter counts as having waited this many turns. If it always went first, new shells
+ * could starve others.
+ */
 export const NEWCOMER_TURNS = 32;
 
 export interface QueueEntry {
@@ -34,12 +40,16 @@ interface Head {
 }
 
 /**
- * Orders waiting jobs: the highest priority first, then the submitter whose last turn is longest ago, then the job that
- * came first. Waiting raises a job's priority, at most to the highest in the queue, so that no job waits for ever.
+ * Orders waiting jobs: the highest priority first, then the submitter whose last turn is longest
+ * ago, then the job that came first. Waiting raises a job's priority, at most to the highest in the
+ * queue, so that no job waits for ever.
  */
 export class JobQueue {
   readonly #lines = new Map<string, SubmitterLine>();
-  /** The last turn of each submitter, also of those without waiting jobs, whose commands may still run. */
+  /**
+   * The last turn of each submitter, also of those without waiting jobs, whose commands may still
+   * run.
+   */
   readonly #turns = new RecentMap<string, number>(SUBMITTERS_KNOWN_MAX);
   /** Jobs that were taken and may come back, with the turn that their submitter had before. */
   readonly #taken = new Map<JobId, number>();
@@ -90,7 +100,10 @@ export class JobQueue {
     if (line.lanes.size === 0) this.#lines.delete(waiting.submitter);
   }
 
-  /** Removes a job and uses up its submitter's turn. Call `settled` once the job can no longer return to the queue. */
+  /**
+   * Removes a job and uses up its submitter's turn. Call `settled` once the job can no longer
+   * return to the queue.
+   */
   take(waiting: QueueEntry): void {
     const line = this.#lines.get(waiting.submitter);
     assert(line !== undefined, 'a job was taken that is not in the queue');

@@ -16,26 +16,46 @@ export interface OriginJob {
   /** Equal for jobs that placement treats alike, so that one placement can serve all of them. */
   readonly signature: string;
   readonly state: OriginJobState;
-  /** Number of the attempt, from 1. Rises when an executor says that it did not start, and with each re-run. */
+  /**
+   * Number of the attempt, from 1. Rises when an executor says that it did not start, and with each
+   * re-run.
+   */
   readonly attempt: number;
   /** Refusals that are final for this job, by node. */
   readonly refusals: ReadonlyMap<NodeId, readonly Reason[]>;
-  /** By node, how often sending the job's files has failed. Too many failures count as a final refusal. */
+  /**
+   * By node, how often sending the job's files has failed. Too many failures count as a final
+   * refusal.
+   */
   readonly syncFailures: ReadonlyMap<NodeId, number>;
   /** Nodes where an attempt was lost. They are not asked while another node could take the job. */
   readonly avoided: readonly NodeId[];
-  /** A text for each attempt that was lost and followed by another. Their number counts against the retries. */
+  /**
+   * A text for each attempt that was lost and followed by another. Their number counts against the
+   * retries.
+   */
   readonly reruns: readonly string[];
-  /** Where the last lost attempt ran, or null. If no node can take the job again, the job's outcome is unknown. */
+  /**
+   * Where the last lost attempt ran, or null. If no node can take the job again, the job's outcome
+   * is unknown.
+   */
   readonly lostAt: AttemptPlace | null;
-  /** Until this time the job waits even if no node can take it. Set after a restart, or a link lost during a sync. */
+  /**
+   * Until this time the job waits even if no node can take it. Set after a restart, or a link lost
+   * during a sync.
+   */
   readonly patientUntilMs: number;
   /** Since when no node could take the job; null while a node can, or could after `undrain`. */
   readonly impossibleSinceMs: number | null;
   readonly wasPlaceable: boolean;
-  /** Since when the job has waited for a faster node although a slow one is free; null if it has not. */
+  /**
+   * Since when the job has waited for a faster node although a slow one is free; null if it has
+   * not.
+   */
   readonly passedOverSinceMs: number | null;
-  /** When the job first had to wait for memory although a slot was free; null if it never had to. */
+  /**
+   * When the job first had to wait for memory although a slot was free; null if it never had to.
+   */
   readonly lowMemorySinceMs: number | null;
   readonly route: string;
 }
@@ -67,7 +87,10 @@ export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
 
 export const termsOf = (job: OriginJob) => job.submission.terms ?? PLAIN_TERMS;
 
-/** The origin's unfinished jobs. Only `put` and `remove` change them, so queue, counts and deadlines fit the states. */
+/**
+ * The origin's unfinished jobs. Only `put` and `remove` change them, so queue, counts and deadlines
+ * fit the states.
+ */
 export class JobTable {
   readonly #jobs = new Map<JobId, OriginJob>();
   readonly #queue = new JobQueue();
@@ -129,7 +152,10 @@ export class JobTable {
     return this.#queue.inOrder(nowMs, countMax).flatMap(({ job }) => this.#jobs.get(job) ?? []);
   }
 
-  /** The job's position in the queue, from 1; null if that is beyond `countMax`, or if the job is not queued. */
+  /**
+   * The job's position in the queue, from 1; null if that is beyond `countMax`, or if the job is
+   * not queued.
+   */
   positionOf(job: JobId, nowMs: number, countMax: number): number | null {
     const index = this.#queue.inOrder(nowMs, countMax).findIndex((waiting) => waiting.job === job);
     return index === -1 ? null : index + 1;

@@ -1,5 +1,6 @@
-// One step of placement: collects the reasons why a node can't or shouldn't run a job. `workspace` describes the
-// project's files, if they are sent. `mustLeave` is set if this machine fails a requirement or lacks a container tool.
+// One step of placement: collects the reasons why a node can't or shouldn't run a job. `workspace`
+// describes the project's files, if they are sent. `mustLeave` is set if this machine fails a
+// requirement or lacks a container tool.
 import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
@@ -29,11 +30,20 @@ export interface PlacementContext {
 
 export interface Assessment {
   readonly node: Candidate;
-  /** Reasons that always exclude the node: state, link, roles, stated requirements, project files, earlier refusals. */
+  /**
+   * Reasons that always exclude the node: state, link, roles, stated requirements, project files,
+   * earlier refusals.
+   */
   readonly hard: readonly Reason[];
-  /** Programs of the command that the node lacks. They exclude only other nodes: here the shell itself reports them. */
+  /**
+   * Programs of the command that the node lacks. They exclude only other nodes: here the shell
+   * itself reports them.
+   */
   readonly tools: readonly Reason[];
-  /** The node has another platform, or its builds could not come home. These reasons affect only automatic routing. */
+  /**
+   * The node has another platform, or its builds could not come home. These reasons affect only
+   * automatic routing.
+   */
   readonly platform: readonly Reason[];
 }
 
@@ -62,7 +72,8 @@ export function assessNode(
   stated.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
   const spared = optionalTools(request, self.facts, node.facts);
   const tools = missingToolReasons(request, (tool) => spared.includes(tool) || hasTool(tool));
-  // An executor's refusal repeats the reasons that follow from its facts, so duplicates are dropped.
+  // An executor's refusal repeats the reasons that follow from its facts, so duplicates are
+  // dropped.
   const known = [...stated, ...tools];
   const refused = (context.refusals?.get(node.id) ?? []).filter(
     (reason) => !isKnownReason(reason, known),
@@ -75,7 +86,10 @@ export function assessNode(
   };
 }
 
-/** The reasons that `--os any` overrides: the same-platform rule, or else that a build could not come home. */
+/**
+ * The reasons that `--os any` overrides: the same-platform rule, or else that a build could not
+ * come home.
+ */
 function routingReasons(
   node: Candidate,
   self: Candidate,
@@ -95,10 +109,11 @@ function routingReasons(
 }
 
 /**
- * The reasons against sending the project's files to the node. There are none for this node, which has the files.
- * `binding` collects those that count. `refused` (the files can't be sent) always does. The others count if the job
- * `isGuarded`: the user neither named a node nor required what this machine lacks. `staysHere` also counts against a
- * named node if it has `bindsNamed`, which is set where the command would only seem to succeed there.
+ * The reasons against sending the project's files to the node. There are none for this node, which
+ * has the files. `binding` collects those that count. `refused` (the files can't be sent) always
+ * does. The others count if the job `isGuarded`: the user neither named a node nor required what
+ * this machine lacks. `staysHere` also counts against a named node if it has `bindsNamed`, which is
+ * set where the command would only seem to succeed there.
  */
 function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (node.isSelf) return [];
@@ -118,8 +133,9 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
 }
 
 /**
- * Keeps container commands on the node that has the project's images, even while that node is out of reach: other nodes
- * have no images or older ones. This does not apply if that node could never run the command.
+ * Keeps container commands on the node that has the project's images, even while that node is out
+ * of reach: other nodes have no images or older ones. This does not apply if that node could never
+ * run the command.
  */
 function imagesReasons(
   node: Candidate,
@@ -147,7 +163,10 @@ function imagesReasons(
   ];
 }
 
-/** If no node lists an uncommon tool, every other node is assumed to have it, and checks when asked for a slot. */
+/**
+ * If no node lists an uncommon tool, every other node is assumed to have it, and checks when asked
+ * for a slot.
+ */
 function toolCheck(
   node: Candidate,
   request: PlacementRequest,
@@ -170,7 +189,10 @@ export const reasonsOf = (item: Assessment): Reason[] => [
   ...item.platform,
 ];
 
-/** Whether meshwork picks the node. Unlike `any`, the target `bash` (`--auto`) keeps light and short commands here. */
+/**
+ * Whether meshwork picks the node. Unlike `any`, the target `bash` (`--auto`) keeps light and short
+ * commands here.
+ */
 export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boolean =>
   target.kind === 'bash' || target.kind === 'any';
 

@@ -4,13 +4,19 @@ import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from '.
 import type { JobTable } from './job-table.ts';
 import type { Submission } from './origin-job.ts';
 
-/** A node that refused is asked again after `job.slot_free`, or if a load report this much later shows a free slot. */
+/**
+ * A node that refused is asked again after `job.slot_free`, or if a load report this much later
+ * shows a free slot.
+ */
 const ASK_AGAIN_MS = 250;
 /** A nested job that could not borrow its parent's slot asks again after this delay. */
 const LEND_AGAIN_MS = 500;
 const LENDS_KEPT_MAX = 1024;
 
-/** Remembers what nodes said in their replies to requests for slots, which is fresher than their heartbeats. */
+/**
+ * Remembers what nodes said in their replies to requests for slots, which is fresher than their
+ * heartbeats.
+ */
 export class NodeReplies {
   readonly locks = new LockWaits();
   readonly #loads = new Map<NodeId, { readonly load: Load; readonly atMs: number }>();
@@ -18,7 +24,10 @@ export class NodeReplies {
   readonly #refusedAtMs = new Map<NodeId, number>();
   /** Each node's last reason for having no slot, as a phrase to follow its name in a message. */
   readonly #whyFull = new Map<NodeId, string>();
-  /** Nodes that refused a slotless job. Until the next retry, slotless jobs ask them only when ordinary jobs would. */
+  /**
+   * Nodes that refused a slotless job. Until the next retry, slotless jobs ask them only when
+   * ordinary jobs would.
+   */
   readonly #fullForSlotless = new Set<NodeId>();
   readonly #lendAskedAt = new RecentMap<JobId, number>(LENDS_KEPT_MAX);
 
@@ -41,7 +50,10 @@ export class NodeReplies {
     this.#loads.set(node, { load, atMs: nowMs });
   }
 
-  /** Counts the node as full, whatever its load says, until it reports a free slot or its retry is due. */
+  /**
+   * Counts the node as full, whatever its load says, until it reports a free slot or its retry is
+   * due.
+   */
   noteFull(node: NodeId, nowMs: number, why = 'is full'): void {
     this.#whyFull.set(node, why);
     const known = this.#loads.get(node);
@@ -59,7 +71,10 @@ export class NodeReplies {
     return this.#whyFull.get(node) ?? 'is full';
   }
 
-  /** The node has reported a free slot, so at least one counts as free there, whatever its load says. */
+  /**
+   * The node has reported a free slot, so at least one counts as free there, whatever its load
+   * says.
+   */
   noteSlotFree(node: NodeId, load: Load, nowMs: number): void {
     this.locks.unblock(node);
     this.#loads.set(node, {
@@ -69,7 +84,10 @@ export class NodeReplies {
     this.#refusedAtMs.delete(node);
   }
 
-  /** An attempt of ours ended on the node, so what the attempt held counts as free until the node's next report. */
+  /**
+   * An attempt of ours ended on the node, so what the attempt held counts as free until the node's
+   * next report.
+   */
   noteEnded(node: NodeId, slotless = false): void {
     this.locks.unblock(node);
     this.#fullForSlotless.delete(node);
@@ -84,7 +102,10 @@ export class NodeReplies {
     this.#loads.set(node, { ...known, load: { ...load, jobs_running: running, ...freed } });
   }
 
-  /** Whether a nested job may ask for its parent's slot now: not within LEND_AGAIN_MS after `noteLendAsked`. */
+  /**
+   * Whether a nested job may ask for its parent's slot now: not within LEND_AGAIN_MS after
+   * `noteLendAsked`.
+   */
   mayAskToLend(job: JobId, nowMs: number): boolean {
     const askedAtMs = this.#lendAskedAt.get(job);
     return askedAtMs === undefined || nowMs - askedAtMs >= LEND_AGAIN_MS;
@@ -101,7 +122,10 @@ export class NodeReplies {
     this.#fullForSlotless.delete(node);
   }
 
-  /** Lets the nodes that refused longest ago be asked again, because their `job.slot_free` may have been lost. */
+  /**
+   * Lets the nodes that refused longest ago be asked again, because their `job.slot_free` may have
+   * been lost.
+   */
   expireOldestRefusals(count: number): void {
     this.#fullForSlotless.clear();
     this.locks.unblock();
@@ -110,8 +134,8 @@ export class NodeReplies {
   }
 
   /**
-   * Whether to ask the node for a slot now. A node without a known free slot gets one request at a time. After a
-   * refusal it gets none, until it reports a free slot or a retry is due.
+   * Whether to ask the node for a slot now. A node without a known free slot gets one request at a
+   * time. After a refusal it gets none, until it reports a free slot or a retry is due.
    */
   isWorthAsking(node: Candidate, slotless = false): boolean {
     if (node.facts.slots === 0 || !node.reachable || node.state !== 'alive') return false;
@@ -125,20 +149,27 @@ export class NodeReplies {
 
 const REASONS_MAX = 1024;
 
-/** Equal for jobs that compete for the same locks. It includes the parent, since a nested job may share its lock. */
+/**
+ * Equal for jobs that compete for the same locks. It includes the parent, since a nested job may
+ * share its lock.
+ */
 const keyOf = ({ placement, terms }: Submission): string =>
   `${placement.locks?.join()} ${terms?.parent}`;
 
 /**
- * Remembers at which nodes the locks of jobs are taken. Such a node is not full, so other jobs go on asking it. Of the
- * jobs that want the same locks only the first asks, and that keeps their order.
+ * Remembers at which nodes the locks of jobs are taken. Such a node is not full, so other jobs go
+ * on asking it. Of the jobs that want the same locks only the first asks, and that keeps their
+ * order.
  */
 class LockWaits {
   readonly #asked = new Map<NodeId, Set<string>>();
   readonly #lastAsker = new RecentMap<string, JobId>(REASONS_MAX);
   readonly #reasons = new RecentMap<string, string | null>(REASONS_MAX);
 
-  /** The node is not asked for these locks again until `unblock`: either this job gets them, or another has them. */
+  /**
+   * The node is not asked for these locks again until `unblock`: either this job gets them, or
+   * another has them.
+   */
   noteAsked(node: NodeId, job: Submission): void {
     const { locks } = job.placement;
     if (locks === undefined) return;
@@ -151,7 +182,10 @@ class LockWaits {
     );
   }
 
-  /** @param text follows the node's name; null if the node refused the job for another reason than a lock */
+  /**
+   * @param text follows the node's name; null if the node refused the job for another reason than a
+   *   lock
+   */
   noteReason(node: NodeId, job: Submission, text: string | null): void {
     if (job.placement.locks !== undefined) this.#reasons.set(`${node} ${keyOf(job)}`, text);
   }
@@ -160,7 +194,10 @@ class LockWaits {
     return this.#reasons.get(`${node} ${keyOf(job)}`) ?? null;
   }
 
-  /** Whether the node must not be asked for the job's locks now; also while a request is open, so none overtakes it. */
+  /**
+   * Whether the node must not be asked for the job's locks now; also while a request is open, so
+   * none overtakes it.
+   */
   isBlocked(node: NodeId, job: Submission, table: JobTable): boolean {
     if (job.placement.locks === undefined) return false;
     const asker = this.#lastAsker.get(`${node} ${keyOf(job)}`);
@@ -168,7 +205,10 @@ class LockWaits {
     return isAsking || this.#asked.get(node)?.has(keyOf(job)) === true;
   }
 
-  /** Allows asking for locks again, as one may have become free: at this node or, without `node`, at all nodes. */
+  /**
+   * Allows asking for locks again, as one may have become free: at this node or, without `node`, at
+   * all nodes.
+   */
   unblock(node?: NodeId): void {
     if (node === undefined) this.#asked.clear();
     else this.#asked.delete(node);

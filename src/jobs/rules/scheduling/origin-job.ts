@@ -1,5 +1,6 @@
-// The states of a job at its origin, and the inputs and effects of the `Origin` state machine. A `route` tells the user
-// why a node was chosen. A job `isShipped` if its project's files are sent; a `durable` one runs in the background.
+// The states of a job at its origin, and the inputs and effects of the `Origin` state machine. A
+// `route` tells the user why a node was chosen. A job `isShipped` if its project's files are sent;
+// a `durable` one runs in the background.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { NodeAway } from '../../../protocol/job-record.ts';
@@ -16,7 +17,10 @@ export interface JobTerms {
   /** The job that submitted this one. The parent runs on this node and may lend its slot. */
   readonly parent: JobId | null;
   readonly timeoutMs?: number | null;
-  /** The job is an item of a batch, so it waits for a node that restarts instead of being refused at once. */
+  /**
+   * The job is an item of a batch, so it waits for a node that restarts instead of being refused at
+   * once.
+   */
   readonly isOfBatch?: boolean;
 }
 
@@ -39,20 +43,31 @@ export interface AttemptPlace {
   readonly node: NodeId;
   readonly name: string;
   readonly lease: LeaseId;
-  /** The id of the node's runner process. If it has changed, the attempt was lost with the old runner. */
+  /**
+   * The id of the node's runner process. If it has changed, the attempt was lost with the old
+   * runner.
+   */
   readonly instance: string;
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the job's directory here. */
   readonly isOtherDirectory?: boolean;
-  /** The node's settings and versions that differ from those here, as phrases to follow its name in a message. */
+  /**
+   * The node's settings and versions that differ from those here, as phrases to follow its name in
+   * a message.
+   */
   readonly differs?: readonly string[];
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
-  /** How many times longer the node's load was expected to make the job. Absent after a restart of this daemon. */
+  /**
+   * How many times longer the node's load was expected to make the job. Absent after a restart of
+   * this daemon.
+   */
   readonly loadFactor?: number | undefined;
   /** When the slot was asked for. */
   readonly reservedAtMs: number;
-  /** How long it took to send the project's files and to prepare dependencies; 0 if none were sent. */
+  /**
+   * How long it took to send the project's files and to prepare dependencies; 0 if none were sent.
+   */
   readonly syncMs: number;
 }
 
@@ -82,7 +97,10 @@ export type OriginJobState =
     }
   /** At `deadlineMs` a silent executor is asked what became of the attempt. */
   | { readonly kind: 'starting'; readonly place: AttemptPlace; readonly deadlineMs: number }
-  /** `hasEndedAway`: the command ended while its node was unreachable, so a person there may have cancelled it. */
+  /**
+   * `hasEndedAway`: the command ended while its node was unreachable, so a person there may have
+   * cancelled it.
+   */
   | {
       readonly kind: 'running';
       readonly place: AttemptPlace;
@@ -115,7 +133,10 @@ export interface DetachedState {
   readonly endsAtMs: number;
   /** `job.attach` was sent over the present link. */
   readonly asked: boolean;
-  /** Set once the job is cancelled: at this time the client is told that nobody knows whether the command has ended. */
+  /**
+   * Set once the job is cancelled: at this time the client is told that nobody knows whether the
+   * command has ended.
+   */
   readonly cancelDeadlineMs: number | null;
   readonly deadlineMs: number;
 }
@@ -123,7 +144,9 @@ export interface DetachedState {
 /** An attempt whose outcome is unknown, and for which its job no longer waits. */
 export interface UnresolvedAttempt extends AttemptKey {
   readonly place: AttemptPlace;
-  /** The attempt is ended when its node is back, because its job runs elsewhere or was cancelled. */
+  /**
+   * The attempt is ended when its node is back, because its job runs elsewhere or was cancelled.
+   */
   readonly unwanted: boolean;
 }
 
@@ -181,7 +204,10 @@ export type JobResult = JobEnd & {
   readonly attempts: number;
   /** From submission until the job's slot was asked for, or until the end if it got none. */
   readonly queueMs: number;
-  /** From the slot request until the command was spawned, without `syncMs`; 0 if it was never spawned. */
+  /**
+   * From the slot request until the command was spawned, without `syncMs`; 0 if it was never
+   * spawned.
+   */
   readonly dispatchMs: number;
   readonly syncMs: number;
   readonly route: string;
@@ -196,7 +222,10 @@ export type OriginEffect =
       readonly to: NodeId;
       readonly message: JobMessageOf<'job.reserve' | 'job.release' | 'job.cancel'>;
     }
-  /** Send the project's files to the node, then answer `synced` or `sync_failed`. `place.cwd` is not valid yet. */
+  /**
+   * Send the project's files to the node, then answer `synced` or `sync_failed`. `place.cwd` is not
+   * valid yet.
+   */
   | {
       readonly kind: 'sync';
       readonly job: JobId;
@@ -211,7 +240,10 @@ export type OriginEffect =
       readonly attempt: number;
       readonly place: AttemptPlace;
     }
-  /** Send `job.attach`: with streams if a client reads the job, without them for an unresolved or durable one. */
+  /**
+   * Send `job.attach`: with streams if a client reads the job, without them for an unresolved or
+   * durable one.
+   */
   | (AttemptKey & {
       readonly kind: 'attach';
       readonly place: AttemptPlace;
@@ -234,7 +266,10 @@ export type OriginEffect =
   | {
       readonly kind: 'rerun';
       readonly unresolved: UnresolvedAttempt;
-      /** The executor itself reported the unknown outcome, so the attempt is over and must be acknowledged. */
+      /**
+       * The executor itself reported the unknown outcome, so the attempt is over and must be
+       * acknowledged.
+       */
       readonly over: boolean;
       readonly text: string;
     }

@@ -30,7 +30,10 @@ const POSITION_UPDATES_MAX = 64;
 export interface OriginOptions {
   readonly nodes: () => readonly NodeView[];
   readonly unseen?: () => readonly UnseenMember[];
-  /** The time by which a starting node should have its first links. Until then, a job that no node can take waits. */
+  /**
+   * The time by which a starting node should have its first links. Until then, a job that no node
+   * can take waits.
+   */
   readonly settledAtMs?: () => number;
   readonly rules: ToolRules;
   readonly timings?: Timings;
@@ -39,15 +42,30 @@ export interface OriginOptions {
   /** The jobs in which a job that runs at this node is nested. */
   readonly ancestorsOf?: (job: JobId) => readonly JobId[];
   readonly historyOf?: (submission: Submission) => JobHistory;
-  /** Why a job can't run again, for instance because its stdin is used up; null if it can. Default: null. */
+  /**
+   * Why a job can't run again, for instance because its stdin is used up; null if it can. Default:
+   * null.
+   */
   readonly rerunObstacle?: (job: JobId) => string | null;
-  /** True for a foreground job: after its client got an unknown outcome, a command that still runs is unwanted. */
+  /**
+   * True for a foreground job: after its client got an unknown outcome, a command that still runs
+   * is unwanted.
+   */
   readonly endsWithClient?: (job: JobId) => boolean;
-  /** How long a job's executor waits for this node, if that is not `timings.reconnectMs`. This node waits as long. */
+  /**
+   * How long a job's executor waits for this node, if that is not `timings.reconnectMs`. This node
+   * waits as long.
+   */
   readonly longWaitMs?: (job: JobId) => number | undefined;
-  /** When the last byte came over the node's link; null if there is no link. If absent, no node is probed. */
+  /**
+   * When the last byte came over the node's link; null if there is no link. If absent, no node is
+   * probed.
+   */
   readonly heardAtMs?: (node: NodeId) => number | null;
-  /** Jobs that the origin's state machine has finished, and whose changes are still being brought back. */
+  /**
+   * Jobs that the origin's state machine has finished, and whose changes are still being brought
+   * back.
+   */
   readonly returningJobs?: () => readonly WatchedJob[];
 }
 
@@ -58,7 +76,10 @@ export interface WaitReason {
 
 const WAIT_REASONS_MAX = 256;
 
-/** What the parts of the origin share: the jobs, what is known of nodes, and the effects of the step under way. */
+/**
+ * What the parts of the origin share: the jobs, what is known of nodes, and the effects of the step
+ * under way.
+ */
 export class OriginState {
   readonly options: OriginOptions;
   readonly timings: Timings;
@@ -115,7 +136,9 @@ export class OriginState {
     this.emit({ kind: 'state', job, state, detail });
   }
 
-  /** If the job is queued, tells the user its position and why it waits, unless that is unchanged. */
+  /**
+   * If the job is queued, tells the user its position and why it waits, unless that is unchanged.
+   */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
     if (job?.state.kind === 'queued')
@@ -132,7 +155,10 @@ export class OriginState {
     this.#waitReasons.set(job.signature, why);
   }
 
-  /** Finishes a job that no node takes. If an earlier attempt was lost, it may have run, so the outcome is unknown. */
+  /**
+   * Finishes a job that no node takes. If an earlier attempt was lost, it may have run, so the
+   * outcome is unknown.
+   */
   refuse(
     job: OriginJob,
     code: ErrorCode,

@@ -11,17 +11,19 @@ import { SlotSearch, type Impossible } from './slot-search.ts';
 import { SyncWatch } from './sync-watch.ts';
 
 /**
- * The origin's side of all its jobs. It asks nodes for slots, has jobs wait, and follows each job to its outcome.
+ * The origin's side of all its jobs. It asks nodes for slots, has jobs wait, and follows each job
+ * to its outcome.
  *
- * A job is `queued`, `reserving` a slot, `syncing` its files if it has any, `starting`, and `running`. It is queued
- * again if a node refuses it or says that it did not start it, or for a re-run that the submitter has allowed. It is
- * `detached` while the link to its executor is lost, and `cancelling` until the executor has ended it.
+ * A job is `queued`, `reserving` a slot, `syncing` its files if it has any, `starting`, and
+ * `running`. It is queued again if a node refuses it or says that it did not start it, or for a
+ * re-run that the submitter has allowed. It is `detached` while the link to its executor is lost,
+ * and `cancelling` until the executor has ended it.
  *
- * The rules O1 to O7 hold for every job. Each is stated in the file that enforces it: O1 and O5 (no command runs twice)
- * in `attempt-watch.ts`, O3 and O4 (leases and the queue) in `slot-search.ts`, O6 (file transfers) in `sync-watch.ts`,
- * and O7 (silent nodes) in `reach-watch.ts`.
- * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its outcome was unknown
- *    then, and the executor reports it afterwards, one `late` effect follows.
+ * The rules O1 to O7 hold for every job. Each is stated in the file that enforces it: O1 and O5 (no
+ * command runs twice) in `attempt-watch.ts`, O3 and O4 (leases and the queue) in `slot-search.ts`,
+ * O6 (file transfers) in `sync-watch.ts`, and O7 (silent nodes) in `reach-watch.ts`.
+ * O2 Every submitted job gets exactly one `finish` effect (JobTable.remove asserts this). If its
+ *    outcome was unknown then, and the executor reports it afterwards, one `late` effect follows.
  */
 export class Origin {
   readonly #shared: OriginState;
@@ -84,7 +86,9 @@ export class Origin {
     return state !== undefined && 'place' in state ? state.place.name : null;
   }
 
-  /** Finished jobs with an unknown outcome whose commands still run, as their nodes have said since. */
+  /**
+   * Finished jobs with an unknown outcome whose commands still run, as their nodes have said since.
+   */
   get resumedJobs(): readonly JobId[] {
     return this.#attempts.resumed;
   }
@@ -100,7 +104,10 @@ export class Origin {
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
   }
 
-  /** Handles one event, then asks nodes for the slots that waiting jobs need. The caller carries out the effects. */
+  /**
+   * Handles one event, then asks nodes for the slots that waiting jobs need. The caller carries out
+   * the effects.
+   */
   step(input: OriginInput, nowMs: number): OriginEffect[] {
     this.#handle(input, nowMs);
     this.#search.dispatch(nowMs);
@@ -112,8 +119,9 @@ export class Origin {
   }
 
   /**
-   * What will happen to a job if its node stays silent, and when at the latest. A job that has left the table has
-   * ended, and only waits for its changes. A file transfer fails as soon as the link is closed.
+   * What will happen to a job if its node stays silent, and when at the latest. A job that has left
+   * the table has ended, and only waits for its changes. A file transfer fails as soon as the link
+   * is closed.
    */
   #forecastOf(id: JobId, silentSinceMs: number): AwayForecast | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
@@ -196,7 +204,10 @@ export class Origin {
     }
   }
 
-  /** Jobs not yet started on the node are placed again. Jobs that may run there become `detached`, or are given up. */
+  /**
+   * Jobs not yet started on the node are placed again. Jobs that may run there become `detached`,
+   * or are given up.
+   */
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#shared.replies.forget(node);
     this.#search.noteLinkLost(node, nowMs);
@@ -209,7 +220,10 @@ export class Origin {
     }
   }
 
-  /** Cancels a job: at once if it has not started, else by asking its node, and waiting a while for the answer. */
+  /**
+   * Cancels a job: at once if it has not started, else by asking its node, and waiting a while for
+   * the answer.
+   */
   #onCancel(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job === undefined) return this.#attempts.onCancelResumed(id);

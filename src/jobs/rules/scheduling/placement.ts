@@ -1,7 +1,8 @@
-// Picks the nodes to ask for a slot. It collects each node's reasons against the job (`node-objections.ts`), narrows
-// the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
-// is the sentence that tells the user why a node was chosen (`routes.ts`). `hard` reasons always exclude a node, `tools`
-// are programs that it lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
+// Picks the nodes to ask for a slot. It collects each node's reasons against the job
+// (`node-objections.ts`), narrows the rest by the command's class (`eligible-nodes.ts`), and orders
+// them by estimated finish (`ranking.ts`). A `route` is the sentence that tells the user why a node
+// was chosen (`routes.ts`). `hard` reasons always exclude a node, `tools` are programs that it
+// lacks, and `platform` reasons yield to `--os any`: a node with only those is `relaxable`.
 import {
   type ErrorCode,
   type NodeId,
@@ -39,10 +40,16 @@ export interface RankedCandidate {
   readonly score: ScoreTerms;
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
-  /** The tool versions that its version managers are to provide, and those that still differ. Absent for this node. */
+  /**
+   * The tool versions that its version managers are to provide, and those that still differ. Absent
+   * for this node.
+   */
   readonly installed?: readonly string[];
   readonly differs?: readonly string[];
-  /** Tools that the node need not have, since only this platform's variables name them. Absent if there are none. */
+  /**
+   * Tools that the node need not have, since only this platform's variables name them. Absent if
+   * there are none.
+   */
   readonly spared?: readonly string[];
 }
 
@@ -63,7 +70,10 @@ export type Placement =
       readonly rejected: readonly Rejection[];
     };
 
-/** Decides where a job may run (docs/placement.md). It is called again, with fresh nodes, for each placement try. */
+/**
+ * Decides where a job may run (docs/placement.md). It is called again, with fresh nodes, for each
+ * placement try.
+ */
 export function place(request: PlacementRequest, context: PlacementContext): Placement {
   const self = context.nodes.find((node) => node.isSelf);
   assert(self !== undefined, 'this node is not among its own nodes');
@@ -74,7 +84,10 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   return placeAutomatically(self, request, context);
 }
 
-/** Places the job on the node that the user named, or says why not. A member without a record here takes no job. */
+/**
+ * Places the job on the node that the user named, or says why not. A member without a record here
+ * takes no job.
+ */
 function placeOnNamed(
   typed: string,
   self: Candidate,
@@ -148,7 +161,8 @@ function placeAutomatically(
   context: PlacementContext,
 ): Placement {
   const strict = context.nodes.map((node) => assessNode(node, self, request, context));
-  // A job that can't run here (`mustLeave`) may go to another platform, but only if no node of this one can run it.
+  // A job that can't run here (`mustLeave`) may go to another platform, but only if no node of this
+  // one can run it.
   const isAnyPlatform =
     request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
   const assessed = isAnyPlatform
@@ -229,7 +243,10 @@ function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection
   };
 }
 
-/** Says why a node was not chosen. `othersStayOut`: why not even capable nodes were considered; null if they were. */
+/**
+ * Says why a node was not chosen. `othersStayOut`: why not even capable nodes were considered; null
+ * if they were.
+ */
 function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   const reasons = reasonsOf(item);
   const relaxable =
@@ -244,7 +261,10 @@ function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   };
 }
 
-/** Whether the node may take the job later. A drained node counts even if dead, as nodes are drained for restarts. */
+/**
+ * Whether the node may take the job later. A drained node counts even if dead, as nodes are drained
+ * for restarts.
+ */
 function retryFlagsOf(
   node: Candidate,
   reasons: readonly Reason[],

@@ -8,15 +8,19 @@ export interface Scored {
   readonly score: ScoreTerms;
 }
 
-/** Scores that differ less than this from the best count as equal, because estimates are not more exact. */
+/**
+ * Scores that differ less than this from the best count as equal, because estimates are not more
+ * exact.
+ */
 const TIE_SHARE = 0.1;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
 /**
- * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just before them come
- * nodes that are overloaded, or have less free memory than earlier runs took. Within a tier the estimated finish time
- * decides. Near ties go to the lowest share of taken slots, then to the fewest bytes to send, then to chance.
+ * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just
+ * before them come nodes that are overloaded, or have less free memory than earlier runs took.
+ * Within a tier the estimated finish time decides. Near ties go to the lowest share of taken slots,
+ * then to the fewest bytes to send, then to chance.
  */
 export function rank(
   jobClass: JobClass,
@@ -29,14 +33,19 @@ export function rank(
   return tiers.flatMap((items) => order(items, random));
 }
 
-/** A node's tier in `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot. */
+/**
+ * A node's tier in `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot.
+ */
 export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
   if (score.slots <= 0) return 2;
   const isShort = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
   return isShort || node.load?.overloaded === true ? 1 : 0;
 }
 
-/** What puts a node behind others whatever its estimate, as a phrase to follow its name; null if nothing does. */
+/**
+ * What puts a node behind others whatever its estimate, as a phrase to follow its name; null if
+ * nothing does.
+ */
 export function handicapOf(item: Scored, expected: Expectation): string | null {
   const tier = tierOf(item, expected);
   if (tier === 0) return null;
@@ -86,9 +95,10 @@ export interface PassedOver {
 }
 
 /**
- * Finds slow nodes whose free slots should stay unused, because the job is estimated to end sooner if it waits for a
- * faster node, which is full. Otherwise a whole batch might wait for its last job on a slow node. This needs earlier
- * runs on both nodes. The job waits no longer than the time that the wait should save.
+ * Finds slow nodes whose free slots should stay unused, because the job is estimated to end sooner
+ * if it waits for a faster node, which is full. Otherwise a whole batch might wait for its last job
+ * on a slow node. This needs earlier runs on both nodes. The job waits no longer than the time that
+ * the wait should save.
  */
 export function findPassedOver(scored: readonly Scored[], backlog: Backlog): PassedOver[] {
   const measured = scored.filter(({ score }) => score.slownessSource === 'history');

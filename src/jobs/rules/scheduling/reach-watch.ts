@@ -4,17 +4,29 @@ import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 
-/** How often the link to a node with jobs of this origin is checked. If nothing has arrived, the node is probed. */
+/**
+ * How often the link to a node with jobs of this origin is checked. If nothing has arrived, the
+ * node is probed.
+ */
 export const CHECK_MS = 500;
-/** A node is silent once so many probes in a row have had no answer: two seconds after the last byte. */
+/**
+ * A node is silent once so many probes in a row have had no answer: two seconds after the last
+ * byte.
+ */
 const PROBES_MAX = 3;
-/** The daemon of a heavily loaded ("crowded") machine may stall for two seconds, so such a node gets five seconds. */
+/**
+ * The daemon of a heavily loaded ("crowded") machine may stall for two seconds, so such a node gets
+ * five seconds.
+ */
 const CROWDED_PROBES_MAX = 9;
 /** A machine is crowded if its one-minute load average per core is above this. */
 const CROWDED_LOAD_PER_CORE = 3;
 /** If a check comes this late, this process has stalled, and answers may be waiting unread. */
 const LATE_MS = CHECK_MS / 2;
-/** A node without a link is dialled once in this many checks, even if failed dials have made the pauses longer. */
+/**
+ * A node without a link is dialled once in this many checks, even if failed dials have made the
+ * pauses longer.
+ */
 const CHECKS_PER_DIAL = 8;
 /** A client is told a job's deadline again if the deadline moves by more than this. */
 const MOVED_MS_MIN = MS_PER_SECOND;
@@ -34,7 +46,10 @@ interface Reported extends WatchedJob, AwayForecast {
 }
 
 interface Contact {
-  /** The latest of: the node's last byte, the start of this watch, and the last stall of this process. */
+  /**
+   * The latest of: the node's last byte, the start of this watch, and the last stall of this
+   * process.
+   */
   sinceMs: number;
   heardAtMs: number | null;
   probes: number;
@@ -42,10 +57,11 @@ interface Contact {
 }
 
 /**
- * Notices that a node with jobs of this origin is out of reach, usually in two seconds, long before its link is closed.
+ * Notices that a node with jobs of this origin is out of reach, usually in two seconds, long before
+ * its link is closed.
  *
- * O7 A node counts as silent only after probes that this process has sent and waited for without stalling itself. The
- * deadline that a client is told is the deadline that `AttemptWatch` keeps.
+ * O7 A node counts as silent only after probes that this process has sent and waited for without
+ *    stalling itself. The deadline that a client is told is the deadline that `AttemptWatch` keeps.
  */
 export class ReachWatch {
   readonly #shared: OriginState;
@@ -63,7 +79,9 @@ export class ReachWatch {
     return this.#checkAtMs;
   }
 
-  /** Call this when a job may have come to depend on another node. The checks stop once no job does. */
+  /**
+   * Call this when a job may have come to depend on another node. The checks stop once no job does.
+   */
   begin(nowMs: number): void {
     if (this.#shared.options.heardAtMs !== undefined)
       this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
@@ -92,7 +110,10 @@ export class ReachWatch {
     return nodes;
   }
 
-  /** Tells clients at once that the node is back, since a job that ends meanwhile is gone by the next check. */
+  /**
+   * Tells clients at once that the node is back, since a job that ends meanwhile is gone by the
+   * next check.
+   */
   onReceived(node: NodeId): void {
     if (this.silentSinceMs(node) === null) return;
     this.#contacts.delete(node);

@@ -1,4 +1,5 @@
-// Compares a job's requirements (system, tools, versions, labels, memory) with a node, and lists what is unmet.
+// Compares a job's requirements (system, tools, versions, labels, memory) with a node, and lists
+// what is unmet.
 import { formatSize, splitAtEquals } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
@@ -6,7 +7,10 @@ import type { Facts, Load } from '../../../protocol/facts.ts';
 import type { Requirements } from '../../../protocol/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 
-/** Lists unmet requirements. A null OS or architecture is left to `platformReasons`; free memory needs a `load`. */
+/**
+ * Lists unmet requirements. A null OS or architecture is left to `platformReasons`; free memory
+ * needs a `load`.
+ */
 export function requirementReasons(
   requires: Requirements,
   facts: Omit<Facts, 'name' | 'slots' | 'version'>,
@@ -44,7 +48,10 @@ export function requirementReasons(
   return reasons;
 }
 
-/** Checks a capability (`tool:NAME`, `gpu`, `label:K=V`, `label:K`). Returns a text on what is missing, or null. */
+/**
+ * Checks a capability (`tool:NAME`, `gpu`, `label:K=V`, `label:K`). Returns a text on what is
+ * missing, or null.
+ */
 function capabilityMissing(
   capability: string,
   facts: Pick<Facts, 'gpus' | 'labels'>,
@@ -78,11 +85,17 @@ export function versionHere(
   return Object.hasOwn(versionsHere, tool) ? (versionsHere[tool] ?? '') : versionOf(here, tool);
 }
 
-/** Whether the user named an OS (or `any`) or an architecture. The same-platform rule is then switched off. */
+/**
+ * Whether the user named an OS (or `any`) or an architecture. The same-platform rule is then
+ * switched off.
+ */
 const isRelaxed = ({ os, arch }: Requirements): boolean =>
   os !== null || (arch !== null && arch !== 'any');
 
-/** Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if it is relaxed. */
+/**
+ * Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if it is
+ * relaxed.
+ */
 export function platformReasons(
   request: PlacementRequest,
   here: Facts,
@@ -112,7 +125,10 @@ export function platformReasons(
   return reasons;
 }
 
-/** A reason for each program that the command runs and the node lacks, unless `requirementReasons` names it already. */
+/**
+ * A reason for each program that the command runs and the node lacks, unless `requirementReasons`
+ * names it already.
+ */
 export function missingToolReasons(
   request: PlacementRequest,
   hasTool: (tool: string) => boolean,
@@ -122,7 +138,10 @@ export function missingToolReasons(
     .map((tool) => reasonOf('tool_missing', `has no ${tool}, which the command runs`));
 }
 
-/** The command's tools that have other versions there than here, to be shown. '' is an unknown version. */
+/**
+ * The command's tools that have other versions there than here, to be shown. '' is an unknown
+ * version.
+ */
 export function toolDifferences(
   request: Pick<PlacementRequest, 'tools' | 'versionsHere'>,
   here: Facts,

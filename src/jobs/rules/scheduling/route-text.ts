@@ -1,17 +1,23 @@
-// Words a job's `route`: the one sentence that tells the user why it runs where it does. It names the cause against
-// each node that is left out. `explain` lists all their other reasons.
+// Words a job's `route`: the one sentence that tells the user why it runs where it does. It names
+// the cause against each node that is left out. `explain` lists all their other reasons.
 import type { Reason } from '../../../protocol/jobs.ts';
 import type { Rejection } from './candidate.ts';
 
 const NODES_NAMED_MAX = 3;
 const STAYS_HERE = ', but stays here because ';
 const TOOL_IS_RUN = ', which the command runs';
-/** Most reasons are phrases that follow a node's name. Those about files are clauses with a subject of their own. */
+/**
+ * Most reasons are phrases that follow a node's name. Those about files are clauses with a subject
+ * of their own.
+ */
 const FOLLOWS_NAME = /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|does|did|could) /;
 
 const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
 
-/** @param although is empty, or says what speaks against staying. It follows the cause, before any remedy */
+/**
+ * @param although is empty, or says what speaks against staying. It follows the cause, before any
+ *   remedy
+ */
 export function staysText(
   classReason: string,
   { text }: { readonly text: string },
@@ -35,7 +41,10 @@ export const calledInRoute = ({
   readonly name: string;
 }): string => (isSelf ? 'this node' : name);
 
-/** The one cause that a route gives against a node: its first reason, or all the programs that it lacks. */
+/**
+ * The one cause that a route gives against a node: its first reason, or all the programs that it
+ * lacks.
+ */
 function causeOf(reasons: readonly Reason[]): string {
   const [first] = reasons;
   if (first === undefined) return '';
@@ -67,7 +76,8 @@ export function relativeObjectionText(reasons: readonly Reason[]): string {
  * @param relaxHint what would allow the nodes that are left out only for their platform
  */
 export function leftOutText(nodes: readonly Rejection[], relaxHint: string): string {
-  // The nodes that an option would allow come first, so that its hint is never among those that are only counted.
+  // The nodes that an option would allow come first, so that its hint is never among those that are
+  // only counted.
   const named = nodes
     .toSorted((a, b) => Number(b.relaxable) - Number(a.relaxable))
     .slice(0, NODES_NAMED_MAX);

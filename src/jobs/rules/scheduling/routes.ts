@@ -1,4 +1,5 @@
-// Finds what has really decided an automatic placement, and says it in one sentence for each candidate.
+// Finds what has really decided an automatic placement, and says it in one sentence for each
+// candidate.
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { Candidate, Rejection } from './candidate.ts';
 import type { Choice } from './eligible-nodes.ts';
@@ -11,7 +12,10 @@ export interface Findings {
   readonly request: PlacementRequest;
   readonly nodes: readonly Candidate[];
   readonly choice: Choice;
-  /** The chosen nodes in the order in which they are asked, without those that are passed over as slow. */
+  /**
+   * The chosen nodes in the order in which they are asked, without those that are passed over as
+   * slow.
+   */
   readonly ranked: readonly Scored[];
   readonly rejected: readonly Rejection[];
   readonly expected: Expectation;
@@ -19,7 +23,10 @@ export interface Findings {
 
 const RIVALS_NAMED_MAX = 2;
 
-/** @returns a function that says why the job runs on one of the ranked nodes, if it comes to run there */
+/**
+ * @returns a function that says why the job runs on one of the ranked nodes, if it comes to run
+ *   there
+ */
 export function routeSentences(findings: Findings): (item: Scored) => string {
   const { request, choice } = findings;
   const { ground } = choice;
@@ -40,7 +47,10 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
   return ({ node }) => `${start} only ${calledInRoute(node)} can take it${end}`;
 }
 
-/** @param hasProductsNote whether the sentence says elsewhere what speaks against the node with the newest products */
+/**
+ * @param hasProductsNote whether the sentence says elsewhere what speaks against the node with the
+ *   newest products
+ */
 function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boolean): string {
   const toldAlready = hasProductsNote ? request.workspace?.productsAt?.node : undefined;
   const gone = new Set(nodes.filter(({ state }) => state === 'left').map(({ id }) => id));
@@ -58,13 +68,17 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
   return leftOutText(leftOut, `--os any would allow it${setting}`);
 }
 
-/** Why the job goes to this one of several capable nodes. The estimate is named only if it has decided. */
+/**
+ * Why the job goes to this one of several capable nodes. The estimate is named only if it has
+ * decided.
+ */
 function whyPreferred(item: Scored, { choice, ranked, expected }: Findings): string {
   const place = item.node.isSelf ? 'here' : 'there';
   const [best] = ranked;
   if (best !== undefined && best !== item)
     return `runs ${place} since ${calledInRoute(best.node)}, the first choice, could not start it at once`;
-  // This node is named even if its estimate is worse, since some commands leave it only because it is overloaded.
+  // This node is named even if its estimate is worse, since some commands leave it only because it
+  // is overloaded.
   const rivals = ranked.filter(
     (other) =>
       tierOf(other, expected) > tierOf(item, expected) &&

@@ -11,12 +11,18 @@ import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 /** Estimated finish time of a job on a node, and its parts. Names that end in S are seconds. */
 export interface ScoreTerms {
   readonly finishS: number;
-  /** Slots that the job could have there now; may be negative. At most 0 if the job has to wait for memory. */
+  /**
+   * Slots that the job could have there now; may be negative. At most 0 if the job has to wait for
+   * memory.
+   */
   readonly slots: number;
   readonly usableMemoryBytes: number | null;
   readonly queueWaitS: number;
   readonly runS: number;
-  /** How many times longer the job takes under the load that the node has now than on the idle node; at least 1. */
+  /**
+   * How many times longer the job takes under the load that the node has now than on the idle node;
+   * at least 1.
+   */
   readonly loadFactor: number;
   readonly syncS: number;
   readonly syncBytes: number | null;
@@ -39,7 +45,10 @@ export interface Expectation {
   readonly slotless?: true | undefined;
 }
 
-/** Assumptions about commands without earlier runs: the time on one idle core, and how many cores they can use. */
+/**
+ * Assumptions about commands without earlier runs: the time on one idle core, and how many cores
+ * they can use.
+ */
 const PROFILES = {
   heavy: { durationS: 60, coresUsed: 4, parallelShare: 0.8 },
   other: { durationS: 10, coresUsed: 1, parallelShare: 0 },
@@ -47,14 +56,25 @@ const PROFILES = {
   light: { durationS: 1, coresUsed: 1, parallelShare: 0 },
 } as const;
 
-/** From this use of its processor on, threads wait for a node's cores, and only the load average tells how many. */
+/**
+ * From this use of its processor on, threads wait for a node's cores, and only the load average
+ * tells how many.
+ */
 const SATURATED_PERCENT = 90;
-/** A load average also counts threads that wait for a disk or are niced, so it is believed only up to this. */
+/**
+ * A load average also counts threads that wait for a disk or are niced, so it is believed only up
+ * to this.
+ */
 const THREADS_PER_CORE_MAX = 4;
 
-/** How fast files are read, compressed and written. A link's measured speed is used instead if it is lower. */
+/**
+ * How fast files are read, compressed and written. A link's measured speed is used instead if it is
+ * lower.
+ */
 const SYNC_BYTES_PER_S = 25e6;
-/** The round trips of a job without files, in a project that the node has, and with files to send. */
+/**
+ * The round trips of a job without files, in a project that the node has, and with files to send.
+ */
 const ROUND_TRIPS = { noFiles: 2, unchanged: 3, edited: 4 };
 /** The time to scan an unchanged tree on the executor, before and after the command. */
 const SYNC_SCAN_S = 0.3;
@@ -73,9 +93,10 @@ export function expectationOf(
 }
 
 /**
- * Estimates when a job would end on a node: queue wait + time on the idle node × load factor + sync + round trips. The
- * node's speed comes from earlier runs, or else from its number of cores. The history divides each run's time by the
- * load factor with which it was placed, so under the same load the estimate is the time that the command took.
+ * Estimates when a job would end on a node: queue wait + time on the idle node × load factor + sync
+ * + round trips. The node's speed comes from earlier runs, or else from its number of cores. The
+ * history divides each run's time by the load factor with which it was placed, so under the same
+ * load the estimate is the time that the command took.
  */
 export function scoreOf(
   jobClass: keyof typeof PROFILES,
@@ -89,7 +110,8 @@ export function scoreOf(
   const slowness = known ?? idleShare / timeShare(expected.coresHere, 0, parallelShare);
   const busyThreads = busyThreadsOf(node);
   const loadFactor = timeShare(cores, busyThreads, parallelShare) / idleShare;
-  // Jobs that we are sending there are not in the node's load yet. They are assumed to be like this one.
+  // Jobs that we are sending there are not in the node's load yet. They are assumed to be like this
+  // one.
   const comingThreads = node.inFlight * Math.min(coresUsed, cores);
   const runS =
     (expected.hereS * slowness * timeShare(cores, busyThreads + comingThreads, parallelShare)) /
@@ -121,7 +143,10 @@ export function scoreOf(
   return { finishS, slots, usableMemoryBytes, ...terms };
 }
 
-/** How many threads want a core of the node. Its jobs are part of its measured load, so the two are not added. */
+/**
+ * How many threads want a core of the node. Its jobs are part of its measured load, so the two are
+ * not added.
+ */
 function busyThreadsOf(node: Candidate): number {
   const { cores } = node.facts;
   const { cpu_percent: cpuPercent = 0, load_1m: loadAverage = 0 } = node.load ?? {};
@@ -133,8 +158,9 @@ function busyThreadsOf(node: Candidate): number {
 }
 
 /**
- * A job's time as a share of its time on one idle core. By Amdahl's law (1967), one part of it has one thread, and the
- * parallel part one for each core. If there are more threads than cores, the system gives each the same time.
+ * A job's time as a share of its time on one idle core. By Amdahl's law (1967), one part of it has
+ * one thread, and the parallel part one for each core. If there are more threads than cores, the
+ * system gives each the same time.
  */
 function timeShare(cores: number, otherThreads: number, parallelShare: number): number {
   const timeWith = (threads: number): number =>

@@ -1,7 +1,8 @@
-// No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and after a refusal to the
-// next. A full node sends `job.slot_free` later. A refusal is temporary if waiting helps, else final. Jobs with one
-// `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's slot. A node
-// is `avoided` if an attempt of the job was lost there. A job `wasPlaceable` if some node could once take it.
+// No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and
+// after a refusal to the next. A full node sends `job.slot_free` later. A refusal is temporary if
+// waiting helps, else final. Jobs with one `signature` are placed alike. A "nested" job was
+// submitted by another job, and may borrow that parent's slot. A node is `avoided` if an attempt of
+// the job was lost there. A job `wasPlaceable` if some node could once take it.
 import {
   assert,
   formatSize,
@@ -32,18 +33,28 @@ const NODES_TRIED_MAX = 4;
 /** How many queued jobs are tried for a free slot that the first in the queue cannot use. */
 const LOOK_AHEAD_JOBS_MAX = 32;
 export const RESERVE_TIMEOUT_MS = 2000;
-/** Nodes are asked again for waiting jobs this often, ± a quarter, because `job.slot_free` may be lost. */
+/**
+ * Nodes are asked again for waiting jobs this often, ± a quarter, because `job.slot_free` may be
+ * lost.
+ */
 export const RETRY_MS = 1000;
-/** After this time a job stops waiting for memory, since the commands that use the memory may never end. */
+/**
+ * After this time a job stops waiting for memory, since the commands that use the memory may never
+ * end.
+ */
 export const MEMORY_WAIT_MS_MAX = 600_000;
-/** A group that waits longer than this may be held up by something slow, and not just by the groups before it. */
+/**
+ * A group that waits longer than this may be held up by something slow, and not just by the groups
+ * before it.
+ */
 const GROUP_WAIT_MS_MAX = 3 * GROUP_MS_MIN;
 
 export type Impossible = Extract<Placement, { kind: 'impossible' }>;
 type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
 
 /**
- * Brings jobs from the queue to a lease: decides which nodes are asked for slots, and for which jobs first.
+ * Brings jobs from the queue to a lease: decides which nodes are asked for slots, and for which
+ * jobs first.
  *
  * O3 A lease that no job needs is released (`onReserved`).
  * O4 The queue's order holds among jobs that could take the same slot (`dispatch`).
@@ -62,14 +73,20 @@ export class SlotSearch {
     return this.#retryAtMs;
   }
 
-  /** If jobs wait, sets `retryAtMs` to about RETRY_MS from now, unless it is set. Called at the end of each step. */
+  /**
+   * If jobs wait, sets `retryAtMs` to about RETRY_MS from now, unless it is set. Called at the end
+   * of each step.
+   */
   scheduleRetry(nowMs: number): void {
     const { table, options } = this.#shared;
     if (table.queuedCount === 0) this.#retryAtMs = null;
     else this.#retryAtMs ??= nowMs + RETRY_MS * (0.75 + 0.5 * options.random.next());
   }
 
-  /** Puts a job into the queue. `restored`: what an earlier daemon had noted of the job; {} for a new one. */
+  /**
+   * Puts a job into the queue. `restored`: what an earlier daemon had noted of the job; {} for a
+   * new one.
+   */
   enqueue(submission: Submission, restored: Partial<OriginJob>, nowMs: number): OriginJob {
     const job = withSignature({
       submission,
@@ -96,7 +113,10 @@ export class SlotSearch {
     return entered;
   }
 
-  /** Queues a new job. Refuses it if the queue is full, or if no node can take it and no further link is expected. */
+  /**
+   * Queues a new job. Refuses it if the queue is full, or if no node can take it and no further
+   * link is expected.
+   */
   onSubmit(submission: Submission, nowMs: number): void {
     const { table } = this.#shared;
     assert(table.get(submission.job) === undefined, 'a job id was submitted twice');
@@ -112,7 +132,10 @@ export class SlotSearch {
     this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
   }
 
-  /** Starts the job in a granted slot, or first sends its files. Releases the slot if the job no longer needs it. */
+  /**
+   * Starts the job in a granted slot, or first sends its files. Releases the slot if the job no
+   * longer needs it.
+   */
   onReserved(from: NodeId, message: JobMessageOf<'job.reserved'>, nowMs: number): void {
     const { table, replies } = this.#shared;
     replies.noteLoad(from, message.load, nowMs);
@@ -160,11 +183,13 @@ export class SlotSearch {
     this.#shared.emit({ kind: 'send', to: from, message: release });
   }
 
-  /** Remembers a final refusal. If the job waited for this answer, asks the next node for a slot. */
+  /**
+   * Remembers a final refusal. If the job waited for this answer, asks the next node for a slot.
+   */
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
     const { table, replies } = this.#shared;
-    // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports show a change. A node
-    // that shuts down also says `draining`.
+    // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports
+    // show a change. A node that shuts down also says `draining`.
     const job = table.get(message.job);
     const mayWait = message.load.draining === true || (job !== undefined && waitsForRestart(job));
     const temporary = mayWait ? ['memory', 'draining'] : ['memory'];
@@ -186,14 +211,20 @@ export class SlotSearch {
     else this.reconsider(message.job, nowMs);
   }
 
-  /** Checks a queued job again after a change. Refuses it if no node can take it any more, unless that is temporary. */
+  /**
+   * Checks a queued job again after a change. Refuses it if no node can take it any more, unless
+   * that is temporary.
+   */
   reconsider(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job?.state.kind === 'queued')
       this.#check(job, this.#placementOf(job, this.#shared.candidates(), nowMs), nowMs);
   }
 
-  /** Once `retryAtMs` has passed, checks all queued jobs again, and reports the positions of the first ones. */
+  /**
+   * Once `retryAtMs` has passed, checks all queued jobs again, and reports the positions of the
+   * first ones.
+   */
   onTimer(nowMs: number): void {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
@@ -236,12 +267,18 @@ export class SlotSearch {
     this.#askInOrder(() => table.queued(nowMs, this.#lookAhead), false, nodes, nowMs);
   }
 
-  /** How far into the queue to look. Jobs with locks extend it, or many of them would hide all jobs behind them. */
+  /**
+   * How far into the queue to look. Jobs with locks extend it, or many of them would hide all jobs
+   * behind them.
+   */
   get #lookAhead(): number {
     return LOOK_AHEAD_JOBS_MAX + this.#shared.table.lockingCount;
   }
 
-  /** Asks nodes to take one job after the other while any node is worth asking. @returns the updated nodes */
+  /**
+   * Asks nodes to take one job after the other while any node is worth asking.
+   * @returns the updated nodes
+   */
   #askInOrder(
     jobs: () => OriginJob[],
     slotless: boolean,
@@ -261,7 +298,10 @@ export class SlotSearch {
     return nodes;
   }
 
-  /** Asks the best node not tried yet. If there is none, the job waits again, or ends if no node can take it. */
+  /**
+   * Asks the best node not tried yet. If there is none, the job waits again, or ends if no node can
+   * take it.
+   */
   tryNext(job: OriginJob, state: ReservingState, nowMs: number): void {
     const tried = [...state.tried, state.node];
     const queued: OriginJob = { ...job, state: { kind: 'queued' } };
@@ -277,7 +317,10 @@ export class SlotSearch {
     this.tryNext(job, state, nowMs);
   }
 
-  /** If no slot is free anywhere, asks this node to run a nested job: its parent may lend one. False if not asked. */
+  /**
+   * If no slot is free anywhere, asks this node to run a nested job: its parent may lend one. False
+   * if not asked.
+   */
   #askParentToLend(job: OriginJob, nodes: readonly Candidate[], nowMs: number): boolean {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
@@ -317,7 +360,10 @@ export class SlotSearch {
     }).length;
   }
 
-  /** Asks the best node for a slot. @returns false if no node is worth asking, or if the job was refused */
+  /**
+   * Asks the best node for a slot.
+   * @returns false if no node is worth asking, or if the job was refused
+   */
   #ask(
     job: OriginJob,
     tried: readonly NodeId[],
@@ -333,7 +379,8 @@ export class SlotSearch {
       nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id),
     );
     const fresh = placement.ordered.filter(({ id }) => !job.avoided.includes(id));
-    // A slotless nested job stays here if it can: only here can the jobs that it submits borrow its parent's slot.
+    // A slotless nested job stays here if it can: only here can the jobs that it submits borrow its
+    // parent's slot.
     const here =
       slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
@@ -349,7 +396,10 @@ export class SlotSearch {
     return true;
   }
 
-  /** Notes that a job waits for a faster node or for memory, although a slot is free. Ends a long wait for memory. */
+  /**
+   * Notes that a job waits for a faster node or for memory, although a slot is free. Ends a long
+   * wait for memory.
+   */
   #noteWait(job: OriginJob, isPassedOver: boolean, lacksMemory: boolean, nowMs: number): void {
     const passedOverSinceMs = isPassedOver ? (job.passedOverSinceMs ?? nowMs) : null;
     const lowMemorySinceMs = job.lowMemorySinceMs ?? (lacksMemory ? nowMs : null);
@@ -426,7 +476,10 @@ export class SlotSearch {
     });
   }
 
-  /** Whether a node may still turn up that can take the job, because this node has just started and lacks links. */
+  /**
+   * Whether a node may still turn up that can take the job, because this node has just started and
+   * lacks links.
+   */
   mayChangeWithLinks({ code, rejected }: Impossible, nowMs: number): boolean {
     const { settledAtMs } = this.#shared.options;
     if (settledAtMs === undefined || nowMs >= settledAtMs()) return false;
@@ -439,7 +492,10 @@ export class SlotSearch {
     this.#linkLostAtMs.set(node, nowMs);
   }
 
-  /** Whether the job waits for a link. A node's restart is timed from its link's loss, so a batch waits only once. */
+  /**
+   * Whether the job waits for a link. A node's restart is timed from its link's loss, so a batch
+   * waits only once.
+   */
   #waitsForLinks(job: OriginJob, placement: Impossible, nowMs: number): boolean {
     const { timings, options } = this.#shared;
     const mayBeRestarting = ({ id, reasons }: Rejection): boolean => {
@@ -466,7 +522,10 @@ export class SlotSearch {
     });
   }
 
-  /** Refuses a queued job that no node can take, unless that is temporary. @returns the updated job; null if refused */
+  /**
+   * Refuses a queued job that no node can take, unless that is temporary.
+   * @returns the updated job; null if refused
+   */
   #check(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
     const { impossibleSinceMs: sinceMs } = job;
     const keep = (changed: OriginJob): OriginJob => {
@@ -478,11 +537,13 @@ export class SlotSearch {
       return sinceMs === null && job.wasPlaceable
         ? job
         : keep({ ...job, impossibleSinceMs: null, wasPlaceable: true });
-    // Only a drained node could run the job. It waits until that node is undrained, or until it is cancelled.
+    // Only a drained node could run the job. It waits until that node is undrained, or until it is
+    // cancelled.
     if (job.wasPlaceable && placement.rejected.some(({ drained }) => drained))
       return keep({ ...job, impossibleSinceMs: null });
     const isTemporary = job.wasPlaceable && placement.rejected.some((one) => one.isTemporary);
-    // After a restart or a lost link, the job waits until `patientUntilMs`, unless its named node has refused it.
+    // After a restart or a lost link, the job waits until `patientUntilMs`, unless its named node
+    // has refused it.
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
     const isPatient =
       (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
@@ -496,7 +557,10 @@ export class SlotSearch {
   }
 }
 
-/** Whether a job waits for a node that restarts. Other jobs are refused at once, so that their callers can decide. */
+/**
+ * Whether a job waits for a node that restarts. Other jobs are refused at once, so that their
+ * callers can decide.
+ */
 const waitsForRestart = (job: OriginJob): boolean =>
   termsOf(job).isOfBatch === true || job.reruns.length > 0;
 
@@ -551,7 +615,10 @@ interface ReserveOptions {
   readonly ancestors?: readonly JobId[] | undefined;
 }
 
-/** Makes the message that asks for a slot. With `dryRun`, as in `explain`, the node only says whether it has one. */
+/**
+ * Makes the message that asks for a slot. With `dryRun`, as in `explain`, the node only says
+ * whether it has one.
+ */
 export function reserveMessage(
   submission: Submission,
   { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
@@ -580,7 +647,10 @@ export function reserveMessage(
   };
 }
 
-/** The programs that the executor must have. If the user named the executor, those missing here too are left out. */
+/**
+ * The programs that the executor must have. If the user named the executor, those missing here too
+ * are left out.
+ */
 function toolsWanted(
   { placement: { target, tools, toolsHere } }: Submission,
   installed: readonly string[],
@@ -593,8 +663,9 @@ function toolsWanted(
 }
 
 /**
- * Whether a group has waited long although a node might take its items singly. If the group is refused, its batch
- * resubmits them singly. Otherwise that node would stay idle, even for ever if a running item waits for a queued one.
+ * Whether a group has waited long although a node might take its items singly. If the group is
+ * refused, its batch resubmits them singly. Otherwise that node would stay idle, even for ever if a
+ * running item waits for a queued one.
  */
 function shouldSplitGroup(
   { submission, submittedAtMs, refusals }: OriginJob,

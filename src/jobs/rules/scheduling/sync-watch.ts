@@ -8,17 +8,21 @@ import type { OriginState } from './origin-state.ts';
 import { isPermanent, reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
 
-/** A node is given up after so many failures to send a job's files, or after a `final` one. Lost links don't count. */
+/**
+ * A node is given up after so many failures to send a job's files, or after a `final` one. Lost
+ * links don't count.
+ */
 export const SYNC_FAILURES_MAX = 16;
 
 type SyncingState = Extract<OriginJobState, { kind: 'syncing' }>;
 type Progress = Extract<SyncInput, { kind: 'sync_progress' }>;
 
 /**
- * Follows a job from its lease to `job.start`, while its project's files are sent. Nothing runs yet, so after a failure
- * the job goes back to the queue with the same attempt number.
+ * Follows a job from its lease to `job.start`, while its project's files are sent. Nothing runs
+ * yet, so after a failure the job goes back to the queue with the same attempt number.
  *
- * O6 A transfer that is no longer needed is stopped (`sync_abort`), and its lease released if there is a link.
+ * O6 A transfer that is no longer needed is stopped (`sync_abort`), and its lease released if there
+ *    is a link.
  */
 export class SyncWatch {
   readonly #shared: OriginState;
@@ -29,7 +33,10 @@ export class SyncWatch {
     this.#search = search;
   }
 
-  /** Starts the job once its files are there, or queues it again if that fails. Ignored for an earlier lease. */
+  /**
+   * Starts the job once its files are there, or queues it again if that fails. Ignored for an
+   * earlier lease.
+   */
   onInput(input: SyncInput, nowMs: number): void {
     const job = this.#shared.table.get(input.job);
     if (job?.state.kind !== 'syncing' || job.state.place.lease !== input.lease) return;
@@ -63,7 +70,9 @@ export class SyncWatch {
     this.#failed(job, state, message.reason, isPermanent(message.reason), nowMs);
   }
 
-  /** Queues the job again. It may wait for the same node, which keeps the files that have arrived. */
+  /**
+   * Queues the job again. It may wait for the same node, which keeps the files that have arrived.
+   */
   onLinkDown(job: OriginJob, state: SyncingState, nowMs: number): void {
     this.#stopTransfer(job, state);
     const patientUntilMs = Math.max(job.patientUntilMs, nowMs + this.#shared.timings.reconnectMs);

@@ -5,11 +5,16 @@ const UNRESOLVED_MAX = 4096;
 
 export interface ResumedAttempt {
   readonly unresolved: UnresolvedAttempt;
-  /** When the node became unreachable again, and when to check whether it is lost; null while it has a link. */
+  /**
+   * When the node became unreachable again, and when to check whether it is lost; null while it has
+   * a link.
+   */
   readonly away: { readonly sinceMs: number; readonly deadlineMs: number } | null;
 }
 
-/** Tracks attempts with an unknown outcome, the oldest first, to ask their nodes when these return. */
+/**
+ * Tracks attempts with an unknown outcome, the oldest first, to ask their nodes when these return.
+ */
 export class UnresolvedAttempts {
   readonly #attempts = new Map<string, UnresolvedAttempt>();
   /** The unresolved attempts that their nodes have since reported as still running. */
@@ -40,7 +45,10 @@ export class UnresolvedAttempts {
     return [...this.#resumed.values()];
   }
 
-  /** Marks an attempt that its node reports running as resumed, unless it is unwanted. @returns false if not tracked */
+  /**
+   * Marks an attempt that its node reports running as resumed, unless it is unwanted.
+   * @returns false if not tracked
+   */
   resume(key: AttemptKey, from: NodeId): boolean {
     const name = attemptName(key);
     const unresolved = this.#attempts.get(name);
@@ -59,7 +67,10 @@ export class UnresolvedAttempts {
     this.#resumed.set(attemptName(unresolved), { unresolved, away: { sinceMs, deadlineMs } });
   }
 
-  /** Notes that the attempt is to be cancelled: from now on its node is told to end it whenever it reconnects. */
+  /**
+   * Notes that the attempt is to be cancelled: from now on its node is told to end it whenever it
+   * reconnects.
+   */
   markUnwanted(unresolved: UnresolvedAttempt): void {
     const name = attemptName(unresolved);
     const resumed = this.#resumed.get(name);

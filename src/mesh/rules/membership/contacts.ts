@@ -3,13 +3,21 @@ import type { Load } from '../../../protocol/facts.ts';
 import type { MemberMessageOf } from '../../../protocol/membership.ts';
 import { MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
 
-/** What a peer sent over its own link. Kept after the link closes, so that its last load stays known. */
+/**
+ * What a peer sent over its own link. Kept after the link closes, so that its last load stays
+ * known.
+ */
 interface Contact {
   link: number | null;
-  /** The incarnation with which the peer's process started. A different one means that the peer restarted. */
+  /**
+   * The incarnation with which the peer's process started. A different one means that the peer
+   * restarted.
+   */
   readonly instance: number;
   heardMs: number;
-  /** Sequence number of the newest heartbeat since the peer's process started; -1 before the first. */
+  /**
+   * Sequence number of the newest heartbeat since the peer's process started; -1 before the first.
+   */
   seq: number;
   load: Load | null;
   loadAtMs: number | null;
@@ -33,7 +41,10 @@ export class Contacts {
     return [...this.#contacts.keys()].filter((peer) => this.isLinked(peer));
   }
 
-  /** Whether the linked peer sent something within the silence limit. Claims that it is down are then ignored. */
+  /**
+   * Whether the linked peer sent something within the silence limit. Claims that it is down are
+   * then ignored.
+   */
   isRecentlySeen(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     return (
@@ -41,7 +52,10 @@ export class Contacts {
     );
   }
 
-  /** Notes a new link. If the peer has restarted, its heartbeats count from the start again; its load stays known. */
+  /**
+   * Notes a new link. If the peer has restarted, its heartbeats count from the start again; its
+   * load stays known.
+   */
   linkUp(peer: NodeId, link: number, instance: number, nowMs: number): void {
     const before = this.#contacts.get(peer);
     const { load = null, loadAtMs = null } = before ?? {};
@@ -49,7 +63,10 @@ export class Contacts {
     this.#contacts.set(peer, { link, instance, heardMs: nowMs, seq, load, loadAtMs, lastMs: {} });
   }
 
-  /** Notes that a link has closed. @returns false if that link was replaced or closed before */
+  /**
+   * Notes that a link has closed.
+   * @returns false if that link was replaced or closed before
+   */
   linkDown(peer: NodeId, link: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link !== link) return false;
@@ -57,7 +74,10 @@ export class Contacts {
     return true;
   }
 
-  /** Notes that the peer has sent a message. @returns false if the peer has no link: the message must be ignored */
+  /**
+   * Notes that the peer has sent a message.
+   * @returns false if the peer has no link: the message must be ignored
+   */
   noteReceived(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link === null) return false;
@@ -73,7 +93,10 @@ export class Contacts {
     if (msg.load !== null) [contact.load, contact.loadAtMs] = [msg.load, nowMs];
   }
 
-  /** Rate limit: true if this node last did `act` to the peer at least `everyMs` ago. The interval then restarts. */
+  /**
+   * Rate limit: true if this node last did `act` to the peer at least `everyMs` ago. The interval
+   * then restarts.
+   */
   tryAct(act: 'ask' | 'push', peer: NodeId, everyMs: number, nowMs: number): boolean {
     const lastMs = this.#contacts.get(peer)?.lastMs;
     if (lastMs === undefined || nowMs - (lastMs[act] ?? -Infinity) < everyMs) return false;
@@ -81,7 +104,10 @@ export class Contacts {
     return true;
   }
 
-  /** Forgets the peers that are not in `trusted`. @returns those that still had a link, for the caller to close */
+  /**
+   * Forgets the peers that are not in `trusted`.
+   * @returns those that still had a link, for the caller to close
+   */
   keepOnly(trusted: ReadonlySet<NodeId>): NodeId[] {
     const closed = this.linkedPeers().filter((peer) => !trusted.has(peer));
     for (const peer of this.#contacts.keys()) if (!trusted.has(peer)) this.#contacts.delete(peer);

@@ -3,7 +3,10 @@ import { MS_PER_SECOND, type NodeId, type Random } from '../../../util/index.ts'
 
 const DIAL_BACKOFF_MIN_MS = 250;
 const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
-/** Delay between dialling one address of a peer and the next. Used by the code that carries out a dial. */
+/**
+ * Delay between dialling one address of a peer and the next. Used by the code that carries out a
+ * dial.
+ */
 export const DIAL_STAGGER_MS = 250;
 export const DIAL_TARGETS_MAX = 2048;
 export const DIALS_UNDER_WAY_MAX = 32;
@@ -22,8 +25,8 @@ interface Target {
  *     want -> waiting -> (due) dialling -> linked -> (link closed) waiting, due at once
  *                ^------- failed ------'
  *
- * A key is a node id, or an address if its node is not known yet. The caller ends each dial from `takeDue` with one
- * call of `linked`, `failed` or `unwant`.
+ * A key is a node id, or an address if its node is not known yet. The caller ends each dial from
+ * `takeDue` with one call of `linked`, `failed` or `unwant`.
  */
 export class DialSchedule {
   readonly #random: Random;
@@ -33,7 +36,10 @@ export class DialSchedule {
     this.#random = random;
   }
 
-  /** Adds a node to dial, or replaces its addresses. @returns false if it is new and the schedule is full */
+  /**
+   * Adds a node to dial, or replaces its addresses.
+   * @returns false if it is new and the schedule is full
+   */
   want(key: string, addresses: readonly DialAddress[], nowMs: number): boolean {
     const target = this.#targets.get(key);
     if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return false;
@@ -60,7 +66,10 @@ export class DialSchedule {
     if (target !== undefined) this.#targets.set(key, { ...target, failures: 0, state: 'linked' });
   }
 
-  /** The link closed. The peer is dialled at once: a refused connection shows that its process is gone. */
+  /**
+   * The link closed. The peer is dialled at once: a refused connection shows that its process is
+   * gone.
+   */
   unlinked(key: string, nowMs: number): void {
     const target = this.#targets.get(key);
     if (target?.state === 'linked')
@@ -75,7 +84,10 @@ export class DialSchedule {
     this.#targets.set(key, { ...target, failures, state: 'waiting', atMs });
   }
 
-  /** Ends the back-off of all targets, as when the network changed or this machine woke, or of the `only` target. */
+  /**
+   * Ends the back-off of all targets, as when the network changed or this machine woke, or of the
+   * `only` target.
+   */
   resetBackoff(nowMs: number, only?: string): void {
     for (const [key, target] of this.#targets) {
       if (target.state !== 'waiting' || (only ?? key) !== key) continue;
@@ -83,19 +95,26 @@ export class DialSchedule {
     }
   }
 
-  /** Returns the dials that are due, the longest overdue first. They count as under way from now on. */
+  /**
+   * Returns the dials that are due, the longest overdue first. They count as under way from now on.
+   */
   takeDue(nowMs: number): { key: string; addresses: readonly DialAddress[] }[] {
     const due = this.#nextInLine().filter(([, { atMs }]) => atMs <= nowMs);
     for (const [, target] of due) target.state = 'dialling';
     return due.map(([key, { addresses }]) => ({ key, addresses }));
   }
 
-  /** When `takeDue` will next return a dial; null if none is waiting or if the maximum is under way. */
+  /**
+   * When `takeDue` will next return a dial; null if none is waiting or if the maximum is under way.
+   */
   nextDeadlineMs(): number | null {
     return this.#nextInLine()[0]?.[1].atMs ?? null;
   }
 
-  /** The targets that wait, the earliest first, and only as many as may be dialled besides those under way. */
+  /**
+   * The targets that wait, the earliest first, and only as many as may be dialled besides those
+   * under way.
+   */
   #nextInLine(): [string, Target][] {
     const all = [...this.#targets];
     const underWay = all.filter(([, { state }]) => state === 'dialling').length;
@@ -108,7 +127,10 @@ export class DialSchedule {
   }
 }
 
-/** @param jitter random number in [0, 1): the delay lies between half of the exponential step and all of it */
+/**
+ * @param jitter random number in [0, 1): the delay lies between half of the exponential step and
+ *   all of it
+ */
 export function dialBackoffMs(failures: number, jitter: number): number {
   const step = Math.min(DIAL_BACKOFF_MAX_MS, DIAL_BACKOFF_MIN_MS * 2 ** Math.min(failures - 1, 20));
   return Math.round(step * (0.5 + jitter / 2));
@@ -120,22 +142,30 @@ const sameAddresses = (a: readonly DialAddress[], b: readonly DialAddress[]): bo
 export const isSameAddress = (one: DialAddress, other: DialAddress | null | undefined): boolean =>
   one.host === other?.host && one.port === other.port && one.ssh === other.ssh;
 
-/** A link that was silent for longer than this is replaced by a new one. This must exceed the heartbeat interval. */
+/**
+ * A link that was silent for longer than this is replaced by a new one. This must exceed the
+ * heartbeat interval.
+ */
 const LINK_STALE_MS = 3 * MS_PER_SECOND;
 
 interface LinkFacts {
-  /** The incarnation with which the peer's process started, from its hello. Equal on all links to one process. */
+  /**
+   * The incarnation with which the peer's process started, from its hello. Equal on all links to
+   * one process.
+   */
   readonly peerIncarnation: number;
   readonly dialledByUs: boolean;
 }
 
 /**
- * Decides which of two links to one peer is kept. Both ends come to the same answer (docs/protocol.md).
+ * Decides which of two links to one peer is kept. Both ends come to the same answer
+ * (docs/protocol.md).
  *
  * 1. A link to a newer process of the peer wins.
  * 2. A new link replaces a silent one: the peer would not have made it if it still had the old one.
  * 3. If each side dialled one, the link dialled by the node with the smaller id is kept.
- * 4. If one side dialled both, the new one is kept: that side dials only after it has lost the old one.
+ * 4. If one side dialled both, the new one is kept: that side dials only after it has lost the old
+ *    one.
  */
 export function chooseLink(
   self: NodeId,
@@ -151,7 +181,10 @@ export function chooseLink(
   return incoming.dialledByUs === self < peer ? 'incoming' : 'existing';
 }
 
-/** Where an address was learned, most reliable first: from a packet of the peer, by an earlier link, elsewhere. */
+/**
+ * Where an address was learned, most reliable first: from a packet of the peer, by an earlier link,
+ * elsewhere.
+ */
 const ADDRESS_SOURCES = ['packet', 'known_good', 'hint'] as const;
 
 export interface AddressCandidate extends DialAddress {
@@ -163,7 +196,10 @@ export interface LocalSubnet {
   readonly prefixBits: number;
 }
 
-/** Orders addresses for dialling: most reliable first, slow ssh last. Beyond the limit, direct ones are dropped. */
+/**
+ * Orders addresses for dialling: most reliable first, slow ssh last. Beyond the limit, direct ones
+ * are dropped.
+ */
 export function orderAddresses(
   candidates: readonly AddressCandidate[],
   local: readonly LocalSubnet[],
@@ -179,14 +215,20 @@ export function orderAddresses(
   return [...kept.filter(({ ssh }) => ssh !== true), ...kept.filter(({ ssh }) => ssh === true)];
 }
 
-/** Sort key: if there are too many addresses, low ranks are kept. ssh addresses have rank 0, but are dialled last. */
+/**
+ * Sort key: if there are too many addresses, low ranks are kept. ssh addresses have rank 0, but are
+ * dialled last.
+ */
 function rankOf(candidate: AddressCandidate, local: readonly LocalSubnet[]): number {
   if (candidate.ssh === true) return 0;
   if (candidate.source !== 'hint') return ADDRESS_SOURCES.indexOf(candidate.source);
   return local.some((subnet) => inSubnet(candidate.host, subnet)) ? 2 : 3;
 }
 
-/** Whether an IPv4 address is in the subnet. False for IPv6 addresses, which therefore stay in the given order. */
+/**
+ * Whether an IPv4 address is in the subnet. False for IPv6 addresses, which therefore stay in the
+ * given order.
+ */
 function inSubnet(host: string, subnet: LocalSubnet): boolean {
   const size = 2 ** (32 - subnet.prefixBits);
   return Math.floor(ipv4Number(host) / size) === Math.floor(ipv4Number(subnet.address) / size);

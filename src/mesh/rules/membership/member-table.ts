@@ -12,33 +12,48 @@ import type { ChangeCause, Member, MembershipEffect } from './membership-types.t
 import { mergeClaim, type VersionedState } from './merge-claims.ts';
 import { ageForWire, digestEntry, isNewer, type SignedRecord } from './record.ts';
 
-/** Minimum time between two heartbeats, even if the load changes a lot. Only `drain` and `undrain` send one at once. */
+/**
+ * Minimum time between two heartbeats, even if the load changes a lot. Only `drain` and `undrain`
+ * send one at once.
+ */
 export const HEARTBEAT_MIN_MS = MS_PER_SECOND;
-/** If a timer fires later than this, the process was frozen, and silence of others during that time proves nothing. */
+/**
+ * If a timer fires later than this, the process was frozen, and silence of others during that time
+ * proves nothing.
+ */
 export const FREEZE_LATE_MS = 2 * MS_PER_SECOND;
 /** Time after a freeze to read what arrived meanwhile. Nobody is accused before it is over. */
 export const CATCH_UP_MS = 2 * MS_PER_SECOND;
-/** After sleep, nobody is accused until another node's digest has come, or until this time is over. */
+/**
+ * After sleep, nobody is accused until another node's digest has come, or until this time is over.
+ */
 export const WAKE_SYNC_MS_MAX = 10 * MS_PER_SECOND;
 
 interface MemberStatus {
   readonly state: MemberState;
   readonly sinceMs: number;
-  /** For a suspect: when another node declared it dead. This node adopts that time, so all nodes forget it together. */
+  /**
+   * For a suspect: when another node declared it dead. This node adopts that time, so all nodes
+   * forget it together.
+   */
   readonly deadSinceMs?: number;
 }
 
 interface MemberView {
   readonly signed: SignedRecord;
   readonly status: MemberStatus;
-  /** When its newest record arrived. Silence counts from here at the earliest: a new member needs time to connect. */
+  /**
+   * When its newest record arrived. Silence counts from here at the earliest: a new member needs
+   * time to connect.
+   */
   readonly learnedMs: number;
 }
 
 /**
- * All members but this node, with the deadlines that turn a silent one from alive to suspect ("accuse") to dead. Dead
- * and left ones are "tombstones" until they are forgotten. A record is what a member signs about itself, and it raises
- * its incarnation to override all earlier claims about it. A digest lists only the state and versions of each member.
+ * All members but this node, with the deadlines that turn a silent one from alive to suspect
+ * ("accuse") to dead. Dead and left ones are "tombstones" until they are forgotten. A record is
+ * what a member signs about itself, and it raises its incarnation to override all earlier claims
+ * about it. A digest lists only the state and versions of each member.
  */
 export class MemberTable {
   readonly #views = new Map<NodeId, MemberView>();
@@ -102,11 +117,15 @@ export class MemberTable {
       this.#setStatus(entry.id, view, statusFor(merged.state, entry, nowMs), 'hearsay');
   }
 
-  /** Merges a verified record, and dials the member unless it is linked or left. `isFromMember` proves it alive. */
+  /**
+   * Merges a verified record, and dials the member unless it is linked or left. `isFromMember`
+   * proves it alive.
+   */
   mergeRecord(item: RecordItem, isFromMember: boolean, nowMs: number): void {
     const { record } = item;
     const view = this.#views.get(record.id);
-    // The member was already forgotten here. Other nodes still list it for a while, and must not bring it back.
+    // The member was already forgotten here. Other nodes still list it for a while, and must not
+    // bring it back.
     if (view === undefined && item.age_ms >= TOMBSTONE_MS) return;
     const state = isFromMember ? 'alive' : item.state;
     const claim = {
@@ -134,14 +153,19 @@ export class MemberTable {
     else if (!this.#contacts.isLinked(record.id)) this.wantDial(record.id);
   }
 
-  /** The member refused the connection at its last address, so it is suspect at once, unless a link is up. */
+  /**
+   * The member refused the connection at its last address, so it is suspect at once, unless a link
+   * is up.
+   */
   refused(id: NodeId, nowMs: number): void {
     const view = this.#views.get(id);
     if (view === undefined || view.status.state !== 'alive' || this.#contacts.isLinked(id)) return;
     this.#setStatus(id, view, { state: 'suspect', sinceMs: nowMs }, 'refused');
   }
 
-  /** Reports that a link was made or lost. After a loss the member is dialled again, unless it left. */
+  /**
+   * Reports that a link was made or lost. After a loss the member is dialled again, unless it left.
+   */
   linkChanged(id: NodeId, cause: 'linked' | 'unlinked'): void {
     const view = this.#views.get(id);
     if (view === undefined) return;
@@ -161,12 +185,18 @@ export class MemberTable {
       if (!trusted.has(id)) this.#forget(id, status.state, 'untrusted');
   }
 
-  /** Counts silence from now on, because this process could receive nothing while it was frozen or asleep. */
+  /**
+   * Counts silence from now on, because this process could receive nothing while it was frozen or
+   * asleep.
+   */
   restartClocks(nowMs: number): void {
     this.#silenceStartMs = nowMs;
   }
 
-  /** Applies deadlines that have passed. `canAccuse` is false after a freeze or sleep, when nobody may be accused. */
+  /**
+   * Applies deadlines that have passed. `canAccuse` is false after a freeze or sleep, when nobody
+   * may be accused.
+   */
   applyDeadlines(nowMs: number, canAccuse: boolean): void {
     for (const [id, view] of this.#views) {
       if (this.#nextChangeMs(id, view, canAccuse) > nowMs) continue;
@@ -180,7 +210,8 @@ export class MemberTable {
           { state: 'dead', sinceMs: status.deadSinceMs ?? nowMs },
           'unrefuted',
         );
-        // The link is open but carries nothing. Closing it makes both sides dial, which shows whether the peer is back.
+        // The link is open but carries nothing. Closing it makes both sides dial, which shows
+        // whether the peer is back.
         if (this.#contacts.isLinked(id))
           this.#emit({ kind: 'close_link', peer: id, reason: 'dead: nothing heard' });
         else this.wantDial(id);
@@ -222,7 +253,10 @@ export class MemberTable {
     this.#changed(id, was, null, cause);
   }
 
-  /** If the table is full, forgets a dead or left member in favour of an alive one. @returns false if full */
+  /**
+   * If the table is full, forgets a dead or left member in favour of an alive one.
+   * @returns false if full
+   */
   #makeSpace(status: MemberStatus): boolean {
     if (this.#views.size < MEMBERS_MAX - 1) return true;
     if (status.state !== 'alive') return false;
@@ -254,14 +288,20 @@ export class MemberTable {
   }
 }
 
-/** Whether a member whose state is unchanged keeps its `sinceMs`. Unless it is alive, a new incarnation resets that. */
+/**
+ * Whether a member whose state is unchanged keeps its `sinceMs`. Unless it is alive, a new
+ * incarnation resets that.
+ */
 function keepsSinceMs(view: MemberView, incarnation: number): boolean {
   return view.status.state === 'alive' || view.signed.record.incarnation === incarnation;
 }
 
 const isTombstone = (state: MemberState): boolean => state === 'dead' || state === 'left';
 
-/** The status for a new state. It counts from now, except `left`, which is backdated by the claim's `age_ms`. */
+/**
+ * The status for a new state. It counts from now, except `left`, which is backdated by the claim's
+ * `age_ms`.
+ */
 function statusFor(
   state: MemberState,
   claim: Pick<DigestEntry, 'state' | 'age_ms'>,

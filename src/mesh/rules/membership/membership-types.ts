@@ -6,7 +6,10 @@ import type { MemberAddress, MemberMessage, MemberState } from '../../../protoco
 export interface MembershipOptions {
   readonly self: NodeId;
   readonly mesh: MeshId;
-  /** The stored incarnation plus 1, already on the disk. Every hello of this process carries this number. */
+  /**
+   * The stored incarnation plus 1, already on the disk. Every hello of this process carries this
+   * number.
+   */
   readonly incarnation: number;
   readonly random: Random;
 }
@@ -29,12 +32,18 @@ export type MembershipInput =
       readonly addresses: readonly MemberAddress[];
     }
   | { readonly kind: 'load'; readonly load: Load }
-  /** The ids whose records count; may include this node's. Other members are forgotten and their links closed. */
+  /**
+   * The ids whose records count; may include this node's. Other members are forgotten and their
+   * links closed.
+   */
   | { readonly kind: 'trust_changed'; readonly trusted: ReadonlySet<NodeId> }
   | { readonly kind: 'signed'; readonly token: number; readonly sig: string }
   | { readonly kind: 'verified'; readonly token: number; readonly ok: boolean }
   | { readonly kind: 'persisted'; readonly incarnation: number }
-  /** Storing the incarnation failed, so it is not announced. This node tries again when it is next accused. */
+  /**
+   * Storing the incarnation failed, so it is not announced. This node tries again when it is next
+   * accused.
+   */
   | { readonly kind: 'persist_failed'; readonly incarnation: number }
   /** Announces that this node leaves, for good. The effect `left_announced` follows. */
   | { readonly kind: 'leave' }
@@ -61,7 +70,9 @@ export type MembershipEffect =
   | Readonly<{ kind: 'verify'; token: number; id: NodeId; text: string; sig: string }>
   /** Store durably, then answer `persisted`. */
   | { readonly kind: 'persist_incarnation'; readonly incarnation: number }
-  /** A row of `members()` changed; null stands for no row. A change of load alone is not reported. */
+  /**
+   * A row of `members()` changed; null stands for no row. A change of load alone is not reported.
+   */
   | Readonly<{
       kind: 'changed';
       peer: NodeId;
@@ -69,7 +80,10 @@ export type MembershipEffect =
       state: MemberState | null;
       cause: ChangeCause;
     }>
-  /** Keep dialling until a link is made or `dial_unwanted` comes. A later `dial_wanted` replaces the addresses. */
+  /**
+   * Keep dialling until a link is made or `dial_unwanted` comes. A later `dial_wanted` replaces the
+   * addresses.
+   */
   | {
       readonly kind: 'dial_wanted';
       readonly peer: NodeId;
@@ -89,7 +103,10 @@ export interface Member {
   readonly addresses: readonly MemberAddress[];
   readonly load: Load | null;
   readonly loadAtMs: number | null;
-  /** When the member last sent something itself, or when its newest record arrived if that was later. */
+  /**
+   * When the member last sent something itself, or when its newest record arrived if that was
+   * later.
+   */
   readonly heardAtMs: number;
   readonly incarnation: number;
   readonly version: number;

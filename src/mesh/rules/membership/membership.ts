@@ -35,16 +35,27 @@ import { HEARTBEAT_MS } from '../../../protocol/timings.ts';
 
 /** Time between two exchanges of digests with a random linked peer, ± 10 %. */
 const SYNC_MS = 10 * MS_PER_SECOND;
-/** A heartbeat due this soon after a load sample is sent early, with the sample, so an idle node wakes only once. */
+/**
+ * A heartbeat due this soon after a load sample is sent early, with the sample, so an idle node
+ * wakes only once.
+ */
 const HEARTBEAT_EARLY_MS = 0.45 * HEARTBEAT_MS;
 const ASK_MIN_MS = MS_PER_SECOND;
-/** Shortest time between two replies with records to one peer. It limits the work that a peer's requests can cause. */
+/**
+ * Shortest time between two replies with records to one peer. It limits the work that a peer's
+ * requests can cause.
+ */
 const PUSH_MIN_MS = 500;
 /** Shortest time between two refutations: each costs a durable write and a signature. */
 const REFUTE_MIN_MS = MS_PER_SECOND;
-/** Limit for records that wait for a signature check. Further ones are dropped, and come with the next digests. */
+/**
+ * Limit for records that wait for a signature check. Further ones are dropped, and come with the
+ * next digests.
+ */
 const VERIFICATIONS_MAX = 256;
-/** The same limit for one peer, so that its invalid records can't keep out the records of others. */
+/**
+ * The same limit for one peer, so that its invalid records can't keep out the records of others.
+ */
 export const VERIFICATIONS_PER_PEER_MAX = 64;
 
 /** A time in which no member is accused, because this process was frozen or the machine slept. */
@@ -53,17 +64,21 @@ type GracePeriod =
   | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
 
 /**
- * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The daemon passes each
- * event to `step`, carries out the returned effects in order, and calls `step` with `timer` at `nextDeadlineMs()`.
- * merge-claims.ts has the states and their rules, self-record.ts this node's own record.
+ * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The
+ * daemon passes each event to `step`, carries out the returned effects in order, and calls `step`
+ * with `timer` at `nextDeadlineMs()`. merge-claims.ts has the states and their rules,
+ * self-record.ts this node's own record.
  *
- * A "record" is a member's signed description of itself, and a "digest" a short form of a node's member table. An
- * "incarnation" is a counter that a member raises to override older claims. To "accuse" is to call it suspect or dead.
+ * A "record" is a member's signed description of itself, and a "digest" a short form of a node's
+ * member table. An "incarnation" is a counter that a member raises to override older claims. To
+ * "accuse" is to call it suspect or dead.
  *
- * 1. Only records of trusted ids, verified against their member's key, make rows (`#recordVerified`).
- * 2. Silence before or during a freeze or sleep of this process counts against no member (`#afterFreeze`, `#woke`).
- * 3. A heartbeat alone does not clear a suspect. This node sends it `member.accuse`, and the member answers with a
- *    record of a higher incarnation.
+ * 1. Only records of trusted ids, verified against their member's key, make rows
+ *    (`#recordVerified`).
+ * 2. Silence before or during a freeze or sleep of this process counts against no member
+ *    (`#afterFreeze`, `#woke`).
+ * 3. A heartbeat alone does not clear a suspect. This node sends it `member.accuse`, and the member
+ *    answers with a record of a higher incarnation.
  * 4. Load is not passed on from node to node, since every node has a link to every other.
  */
 export class Membership {
@@ -117,7 +132,10 @@ export class Membership {
     );
   }
 
-  /** All members, this node first once it has announced itself. Dead and left members stay listed for 24 h at most. */
+  /**
+   * All members, this node first once it has announced itself. Dead and left members stay listed
+   * for 24 h at most.
+   */
   members(): Member[] {
     const self = this.#selfRow();
     return self === null ? this.#table.rows() : [self, ...this.#table.rows()];
@@ -181,7 +199,10 @@ export class Membership {
     this.#table.linkChanged(peer, 'linked');
   }
 
-  /** Forgets nodes that lost trust, and closes their links. A newly trusted node triggers a digest exchange. */
+  /**
+   * Forgets nodes that lost trust, and closes their links. A newly trusted node triggers a digest
+   * exchange.
+   */
   #trustChanged(trusted: ReadonlySet<NodeId>): void {
     const added = [...trusted].some((id) => !this.#trusted.has(id));
     this.#trusted = new Set(trusted);
@@ -192,7 +213,10 @@ export class Membership {
     if (added) this.#syncAtMs = this.#nowMs;
   }
 
-  /** Announces this node's new record to all linked peers. Does nothing if `token` is not of the last request. */
+  /**
+   * Announces this node's new record to all linked peers. Does nothing if `token` is not of the
+   * last request.
+   */
   #selfSigned(token: number, sig: string): void {
     const before = this.#self.announced;
     const { record: signed, effects } = this.#self.signed(token, sig);
@@ -227,7 +251,8 @@ export class Membership {
 
   /** Refutes a claim that this node is suspect or dead, by a record with a higher incarnation. */
   #onAccused(incarnation: number, state: MemberState): void {
-    // A claim about a higher incarnation counts only with our own signature; `#recordVerified` handles that.
+    // A claim about a higher incarnation counts only with our own signature; `#recordVerified`
+    // handles that.
     if (
       state === 'alive' ||
       incarnation !== this.#self.incarnation ||
@@ -239,7 +264,10 @@ export class Membership {
     this.#emit(...this.#self.raiseAbove(incarnation));
   }
 
-  /** After a freeze of this process, accuses nobody until the messages that arrived meanwhile have been read. */
+  /**
+   * After a freeze of this process, accuses nobody until the messages that arrived meanwhile have
+   * been read.
+   */
   #afterFreeze(): void {
     if (this.#grace.kind !== 'syncing') return this.#catchUp();
     this.#table.restartClocks(this.#nowMs);
@@ -255,12 +283,16 @@ export class Membership {
     this.#grace = { kind: 'catching_up', untilMs: this.#nowMs + CATCH_UP_MS };
   }
 
-  /** The machine slept. Nobody is accused until a digest has come, or WAKE_SYNC_MS_MAX is over. Renews all links. */
+  /**
+   * The machine slept. Nobody is accused until a digest has come, or WAKE_SYNC_MS_MAX is over.
+   * Renews all links.
+   */
   #woke(): void {
     this.#table.restartClocks(this.#nowMs);
     this.#grace = { kind: 'syncing', untilMs: this.#nowMs + WAKE_SYNC_MS_MAX };
     this.#emit(...this.#self.raiseAbove(this.#self.incarnation));
-    // The other side may have given up connections that still look open here. New ones are sure to work.
+    // The other side may have given up connections that still look open here. New ones are sure to
+    // work.
     for (const peer of this.#contacts.linkedPeers()) {
       this.#emit({ kind: 'close_link', peer, reason: 'this machine slept' });
     }
@@ -283,12 +315,16 @@ export class Membership {
     }
   }
 
-  /** Stores a peer's load. Asks for records if some are missing, and tells the peer if it is suspect or dead here. */
+  /**
+   * Stores a peer's load. Asks for records if some are missing, and tells the peer if it is suspect
+   * or dead here.
+   */
   #heartbeatFrom(from: NodeId, msg: MemberMessageOf<'member.heartbeat'>): void {
     this.#contacts.heartbeat(from, msg, this.#nowMs);
     const known = this.#table.versionedState(from);
     if (known === null || isNewer(msg, known) || msg.incarnation < known.incarnation) {
-      // The peer's newest record is missing here, or the peer does not know the records of its own earlier run.
+      // The peer's newest record is missing here, or the peer does not know the records of its own
+      // earlier run.
       if (this.#contacts.tryAct('ask', from, ASK_MIN_MS, this.#nowMs))
         this.#send(from, this.#digestMessage(true));
       return;
@@ -321,12 +357,16 @@ export class Membership {
     for (const page of pageRecords(items)) this.#send(to, { t: 'member.records', items: page });
   }
 
-  /** Requests a signature check if the record is newer than the known one. Else only its state counts, as hearsay. */
+  /**
+   * Requests a signature check if the record is newer than the known one. Else only its state
+   * counts, as hearsay.
+   */
   #recordFrom(from: NodeId, item: RecordItem): void {
     const { record } = item;
     if (record.mesh !== this.#options.mesh) return;
     if (record.id === this.#options.self) {
-      // A record from a run that this node forgot, as after a restored disk. If genuine, the incarnation is raised.
+      // A record from a run that this node forgot, as after a restored disk. If genuine, the
+      // incarnation is raised.
       if (record.incarnation > this.#self.incarnation) this.#askToVerify(item, from);
       else this.#onAccused(record.incarnation, item.state);
       return;
@@ -362,7 +402,10 @@ export class Membership {
     });
   }
 
-  /** Merges a record if its signature is valid. A record about this node only raises its incarnation above that one. */
+  /**
+   * Merges a record if its signature is valid. A record about this node only raises its incarnation
+   * above that one.
+   */
   #recordVerified(token: number, ok: boolean): void {
     const pending = this.#verifying.get(token);
     this.#verifying.delete(token);
@@ -398,7 +441,10 @@ export class Membership {
     return SYNC_MS * (0.9 + 0.2 * this.#options.random.next());
   }
 
-  /** Builds a heartbeat, numbered so that receivers can spot late ones. Null until this node has announced itself. */
+  /**
+   * Builds a heartbeat, numbered so that receivers can spot late ones. Null until this node has
+   * announced itself.
+   */
   #nextHeartbeat(): MemberMessage | null {
     const own = this.#self.announced;
     if (own === null) return null;
@@ -454,7 +500,9 @@ const selfItem = (own: SignedRecord): RecordItem => ({ ...own, state: stateOf(ow
 
 const LOAD_CHANGE_PERCENT = 5;
 
-/** Whether others should know the new load before the next heartbeat, because they place jobs by it. */
+/**
+ * Whether others should know the new load before the next heartbeat, because they place jobs by it.
+ */
 export function loadChangedMuch(was: Load | null, is: Load): boolean {
   return (
     was === null ||
@@ -465,7 +513,10 @@ export function loadChangedMuch(was: Load | null, is: Load): boolean {
   );
 }
 
-/** Whether a load value changed much. Values in bytes are ignored, since a percentage or a count changes with them. */
+/**
+ * Whether a load value changed much. Values in bytes are ignored, since a percentage or a count
+ * changes with them.
+ */
 function differsMuch(
   kind: (typeof LOAD_FIELDS)[keyof Load]['kind'],
   was: number,

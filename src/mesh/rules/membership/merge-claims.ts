@@ -1,8 +1,8 @@
 import type { MemberState } from '../../../protocol/membership.ts';
 
 /**
- * Rules for merging another node's claim about a member into our view of it. They follow SWIM (Das et al. 2002, §4.2),
- * with leaving added.
+ * Rules for merging another node's claim about a member into our view of it. They follow SWIM (Das
+ * et al. 2002, §4.2), with leaving added.
  *
  *            silence 5 s · link closed and redial refused · a claim of suspect or dead
  *     alive ------------------------------------------------------------------------> suspect
@@ -15,7 +15,8 @@ import type { MemberState } from '../../../protocol/membership.ts';
  * 2. Within one incarnation a state only rises: alive < suspect < dead < left (`mergeClaim`).
  * 3. A member that another node calls `dead` becomes at most `suspect` here (`hearsayState`).
  * 4. A member becomes `left` only by its own signed record (`Claim.record`).
- * 5. Claims by others don't count against a member that is linked here and was heard in the last 5 s (`firstHand`).
+ * 5. Claims by others don't count against a member that is linked here and was heard in the last 5
+ *    s (`firstHand`).
  */
 export interface VersionedState {
   readonly incarnation: number;
@@ -24,7 +25,10 @@ export interface VersionedState {
 }
 
 export interface Claim extends VersionedState {
-  /** The `state_claim` of the member's own verified record, or null if the claim came without a record. */
+  /**
+   * The `state_claim` of the member's own verified record, or null if the claim came without a
+   * record.
+   */
   readonly record: 'here' | 'left' | null;
 }
 
@@ -34,7 +38,10 @@ export interface Merged {
   readonly takesRecord: boolean;
 }
 
-/** Null if the claim changes nothing. `firstHand`: the member is linked here and was heard within the silence limit. */
+/**
+ * Null if the claim changes nothing. `firstHand`: the member is linked here and was heard within
+ * the silence limit.
+ */
 export function mergeClaim(
   view: VersionedState | null,
   claim: Claim,
@@ -50,7 +57,8 @@ export function mergeClaim(
   if (claim.incarnation < view.incarnation) return null;
   const takesRecord =
     claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
-  // A member that leaves announces it in a new version of its record, so an equal or older version is no news.
+  // A member that leaves announces it in a new version of its record, so an equal or older version
+  // is no news.
   const claimed =
     claim.record === 'left'
       ? takesRecord
@@ -61,7 +69,9 @@ export function mergeClaim(
   return takesRecord || state !== view.state ? { state, takesRecord } : null;
 }
 
-/** Merges a claim that came without a record. It counts only for the incarnation that is known here. */
+/**
+ * Merges a claim that came without a record. It counts only for the incarnation that is known here.
+ */
 function mergeHearsay(
   view: VersionedState | null,
   claim: Claim,

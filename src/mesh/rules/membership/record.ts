@@ -20,7 +20,10 @@ export interface SignedRecord {
 /** First line of the signed text, so that the signature is worthless in any other protocol. */
 const SIGNING_CONTEXT = 'meshwork member record 1\n';
 
-/** The text that a member signs: JSON with sorted keys, so that equal records give the same text on every node. */
+/**
+ * The text that a member signs: JSON with sorted keys, so that equal records give the same text on
+ * every node.
+ */
 export function recordText(record: MemberRecord): string {
   return SIGNING_CONTEXT + sortedJson(record);
 }
@@ -35,7 +38,10 @@ function sortedJson(value: unknown): string {
 /** The length of `text` in UTF-8. Pure rules have no TextEncoder. */
 export const utf8Bytes = (text: string): number => bytesOfText(text).length;
 
-/** Whether a record is small enough to be passed on. Its own node must not announce a larger one; others ignore it. */
+/**
+ * Whether a record is small enough to be passed on. Its own node must not announce a larger one;
+ * others ignore it.
+ */
 export function recordFits(record: MemberRecord): boolean {
   return utf8Bytes(recordText(record)) <= RECORD_BYTES_MAX;
 }
@@ -48,7 +54,9 @@ export function isNewer(a: RecordVersion, b: RecordVersion): boolean {
   );
 }
 
-/** How long a member has been dead or left, in whole milliseconds for the wire; 0 for other states. */
+/**
+ * How long a member has been dead or left, in whole milliseconds for the wire; 0 for other states.
+ */
 export function ageForWire(state: MemberState, sinceMs: number, nowMs: number): number {
   if (state !== 'dead' && state !== 'left') return 0;
   return Math.min(Math.max(0, Math.round(nowMs - sinceMs)), TOMBSTONE_MS);
@@ -64,11 +72,17 @@ export function digestEntry(record: MemberRecord, state: MemberState, ageMs: num
   };
 }
 
-/** Limit for the messages that answer one digest. The peer gets the remaining records after its next digest. */
+/**
+ * Limit for the messages that answer one digest. The peer gets the remaining records after its next
+ * digest.
+ */
 const RECORD_PAGES_MAX = 8;
 const ENVELOPE_BYTES = 256;
 
-/** Splits records into messages within the limits of size and count. Drops what exceeds `RECORD_PAGES_MAX` messages. */
+/**
+ * Splits records into messages within the limits of size and count. Drops what exceeds
+ * `RECORD_PAGES_MAX` messages.
+ */
 export function pageRecords(items: readonly RecordItem[]): RecordItem[][] {
   return pagesOf(items, RECORDS_PER_MESSAGE_MAX, MEMBER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES).slice(
     0,

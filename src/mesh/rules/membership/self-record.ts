@@ -10,10 +10,12 @@ import type { MembershipEffect } from './membership-types.ts';
 import { recordText, recordFits, type SignedRecord } from './record.ts';
 
 /**
- * What this node says of itself. Each change is signed, then announced. A higher incarnation overrides older claims.
+ * What this node says of itself. Each change is signed, then announced. A higher incarnation
+ * overrides older claims.
  *
  * 1. An incarnation is announced only once it is on the disk (`persisted`).
- * 2. At most one signature and one write are under way. Changes made meanwhile go into the next record.
+ * 2. At most one signature and one write are under way. Changes made meanwhile go into the next
+ *    record.
  * 3. After `leave` every record says `left`.
  */
 export class SelfRecord {
@@ -35,7 +37,10 @@ export class SelfRecord {
     this.#incarnation = incarnation;
   }
 
-  /** The newest stored incarnation. The announced record may still carry the one before while a signature is made. */
+  /**
+   * The newest stored incarnation. The announced record may still carry the one before while a
+   * signature is made.
+   */
   get incarnation(): number {
     return this.#incarnation;
   }
@@ -44,7 +49,10 @@ export class SelfRecord {
     return this.#announced;
   }
 
-  /** Announces new facts or addresses. @throws MeshError `limit`, with nothing changed, if they are too large */
+  /**
+   * Announces new facts or addresses.
+   * @throws MeshError `limit`, with nothing changed, if they are too large
+   */
   change(facts: Facts, addresses: readonly MemberAddress[]): MembershipEffect[] {
     const wanted = { facts, addresses: [...addresses] };
     if (!recordFits(this.#buildRecord(wanted))) {

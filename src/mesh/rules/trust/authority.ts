@@ -1,5 +1,6 @@
-// Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations count. A statement
-// is a grant (of roles to a node) or a revocation. The "genesis" is the first grant, which the founder gave itself.
+// Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations
+// count. A statement is a grant (of roles to a node) or a revocation. The "genesis" is the first
+// grant, which the founder gave itself.
 import { append, type MeshId, type NodeId } from '../../../util/index.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
@@ -9,7 +10,10 @@ export interface VerifiedStatement<S extends Statement = Statement> {
   readonly hash: StatementHash;
 }
 
-/** A node that is or was an admin. Where two of them revoke each other, the smaller depth wins, then the smaller id. */
+/**
+ * A node that is or was an admin. Where two of them revoke each other, the smaller depth wins, then
+ * the smaller id.
+ */
 export interface Authority {
   readonly node: NodeId;
   /** Number of grants that lead from the genesis to this node. */
@@ -27,19 +31,23 @@ export interface Rulings {
   isVoid(grant: VerifiedStatement<Grant>): boolean;
   /** The grants, indexed by the node that signed them. The genesis is not among them. */
   readonly grantsBy: ReadonlyMap<NodeId, readonly VerifiedStatement<Grant>[]>;
-  /** By signer, then by the revoked node. Of several such revocations the one with the smallest hash counts. */
+  /**
+   * By signer, then by the revoked node. Of several such revocations the one with the smallest hash
+   * counts.
+   */
   readonly revokesBy: ReadonlyMap<NodeId, ReadonlyMap<NodeId, VerifiedStatement<Revoke>>>;
 }
 
 /**
- * Decides which revocations are in force. Only the set of statements matters, not their order, number or age. Null if
- * the genesis of `meshId` is not among them.
+ * Decides which revocations are in force. Only the set of statements matters, not their order,
+ * number or age. Null if the genesis of `meshId` is not among them.
  *
  * Authorities are evaluated from the genesis outwards, by (depth, id), each once:
- * 1. A node is an authority if an authority granted it admin and no revocation judged so far voids that grant.
+ * 1. A node is an authority if an authority granted it admin and no revocation judged so far voids
+ *    that grant.
  * 2. A revocation by an authority is in force, even after that authority was revoked or left.
- * 3. But a revoked authority can't revoke its own revoker, nor anyone who outranks that revoker. So a stolen machine,
- *    once revoked, can't take over the mesh.
+ * 3. But a revoked authority can't revoke its own revoker, nor anyone who outranks that revoker. So
+ *    a stolen machine, once revoked, can't take over the mesh.
  * 4. Every member may revoke itself (`leave`).
  */
 export function evaluateStatements(
@@ -54,7 +62,10 @@ export function evaluateStatements(
 
   const authorities = new Map<NodeId, Authority>();
   const inForce = new Map<NodeId, VerifiedStatement<Revoke>[]>();
-  /** For each revoked node the highest-ranking authority that revoked it, the node itself not counted. */
+  /**
+   * For each revoked node the highest-ranking authority that revoked it, the node itself not
+   * counted.
+   */
   const revokers = new Map<NodeId, Authority>();
   const isVoid = makeIsVoid(inForce);
   for (const [signer, revokes] of revokesBy) {
@@ -69,7 +80,8 @@ export function evaluateStatements(
     for (const authority of level) {
       const revoker = revokers.get(authority.node);
       for (const [node, revoke] of revokesBy.get(authority.node) ?? []) {
-        // Rules 4 and 3: a revocation of itself is in force already, and a revoked authority can't strike back.
+        // Rules 4 and 3: a revocation of itself is in force already, and a revoked authority can't
+        // strike back.
         if (
           node === authority.node ||
           (revoker !== undefined && outranksOrIs(authorities.get(node), revoker))
@@ -91,7 +103,10 @@ const compareRank = (a: Authority, b: Authority): number =>
 const outranksOrIs = (one: Authority | undefined, other: Authority): boolean =>
   one !== undefined && compareRank(one, other) <= 0;
 
-/** The admins one grant further from the genesis. Of several grants for one node, that of smallest hash is `via`. */
+/**
+ * The admins one grant further from the genesis. Of several grants for one node, that of smallest
+ * hash is `via`.
+ */
 function nextAuthorities(
   level: readonly Authority[],
   { authorities, grantsBy, isVoid }: Pick<Rulings, 'authorities' | 'grantsBy' | 'isVoid'>,
@@ -110,7 +125,10 @@ function nextAuthorities(
   return [...next.values()];
 }
 
-/** Builds `Rulings.isVoid`. If a signer has left and was also revoked by others, only their `kept` lists count. */
+/**
+ * Builds `Rulings.isVoid`. If a signer has left and was also revoked by others, only their `kept`
+ * lists count.
+ */
 function makeIsVoid(inForce: Rulings['inForce']): Rulings['isVoid'] {
   const keptBy = new Map<StatementHash, ReadonlySet<StatementHash>>();
   return (grant) => {
@@ -163,7 +181,10 @@ function bySigner(
   return { grantsBy, revokesBy };
 }
 
-/** The statements to keep and pass on, each after the grant of its signer, so that receivers can check it at once. */
+/**
+ * The statements to keep and pass on, each after the grant of its signer, so that receivers can
+ * check it at once.
+ */
 export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
   const grants = relevantGrants(rulings);
   const ordered = new Map<StatementHash, VerifiedStatement>(
@@ -179,12 +200,18 @@ export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
   return [...ordered.values()];
 }
 
-/** The nodes that have a relevant grant. Revoking any other node has no effect, and not every node stores that. */
+/**
+ * The nodes that have a relevant grant. Revoking any other node has no effect, and not every node
+ * stores that.
+ */
 export function grantedNodes(rulings: Rulings): Set<NodeId> {
   return new Set(relevantGrants(rulings).map(({ statement }) => statement.node));
 }
 
-/** The grants worth keeping: the valid ones that authorities signed, and every grant that made a node an authority. */
+/**
+ * The grants worth keeping: the valid ones that authorities signed, and every grant that made a
+ * node an authority.
+ */
 function relevantGrants(rulings: Rulings): VerifiedStatement<Grant>[] {
   const vias = new Set<StatementHash>([...rulings.authorities.values()].map(({ via }) => via.hash));
   const byAuthorities = [...rulings.authorities.keys()].flatMap(

@@ -13,7 +13,10 @@ const INVITE_TTL_MS_MIN = 1000;
 export const INVITES_OPEN_MAX = 64;
 /** Wrong proofs that void an invitation. The next proof is refused even if it is right. */
 export const INVITE_TRIES_MAX = 5;
-/** Used and expired invitations that are kept, so that their holders learn why they fail. Oldest are dropped. */
+/**
+ * Used and expired invitations that are kept, so that their holders learn why they fail. Oldest are
+ * dropped.
+ */
 export const INVITES_CLOSED_MAX = 256;
 
 export interface NewInvite {
@@ -39,7 +42,10 @@ export interface InviteRefusal {
 export interface Redemption {
   readonly roles: readonly Role[];
   readonly termMs: number | undefined;
-  /** The grant made for this node before, whose reply was lost. If null, sign one and pass it to `granted`. */
+  /**
+   * The grant made for this node before, whose reply was lost. If null, sign one and pass it to
+   * `granted`.
+   */
   readonly grant: Grant | null;
 }
 
@@ -95,7 +101,9 @@ export class InviteTable {
     return this.#invites.get(id)?.secret ?? null;
   }
 
-  /** Answers a joiner whose proof was checked. The first right proof binds the invitation to `node`. */
+  /**
+   * Answers a joiner whose proof was checked. The first right proof binds the invitation to `node`.
+   */
   redeem(
     id: InviteId,
     node: NodeId,
@@ -122,7 +130,10 @@ export class InviteTable {
     }
   }
 
-  /** Remembers the grant made for a redemption, in case the node asks again because the reply was lost. */
+  /**
+   * Remembers the grant made for a redemption, in case the node asks again because the reply was
+   * lost.
+   */
   granted(id: InviteId, grant: Grant): void {
     const invite = this.#invites.get(id);
     if (invite?.state.kind === 'bound' && invite.state.node === grant.node)

@@ -8,29 +8,41 @@ import {
 } from './authority.ts';
 import { EXPIRY_TOLERANCE_MS } from './trust-set.ts';
 
-/** Grants and revocations have separate limits, so that a flood of grants can't keep a revocation out. */
+/**
+ * Grants and revocations have separate limits, so that a flood of grants can't keep a revocation
+ * out.
+ */
 export const GRANTS_MAX = 2048;
 export const REVOKES_MAX = 2048;
 /** Limit for one admin, so that none can fill the store. */
 export const GRANTS_PER_ISSUER_MAX = 1024;
-/** How long an expired grant is kept: clocks differ, and nodes that dropped it must not get it again from others. */
+/**
+ * How long an expired grant is kept: clocks differ, and nodes that dropped it must not get it again
+ * from others.
+ */
 const EXPIRED_KEPT_MS = 2 * EXPIRY_TOLERANCE_MS;
-/** A revocation lists in `kept` its node's grants to others that stay valid. All lists together stay below 1 MiB. */
+/**
+ * A revocation lists in `kept` its node's grants to others that stay valid. All lists together stay
+ * below 1 MiB.
+ */
 const KEPT_TOTAL_MAX = 16_384;
 
 export interface OfferResult {
   readonly stored: readonly VerifiedStatement[];
-  /** How many statements were dropped as not signed by an authority, about unknown nodes, or void. */
+  /**
+   * How many statements were dropped as not signed by an authority, about unknown nodes, or void.
+   */
   readonly irrelevant: number;
   readonly refused: number;
 }
 
 /**
- * The verified statements (grants and revocations) of one mesh. Only what an "authority", a present or former admin,
- * signed gets in, and a member's revocation of itself, so other members can't fill the store.
- * Statements stay, because a grant counts again when the revocation that voided it is overruled. There are two
- * exceptions. Of several revocations of one node by one signer, all nodes keep the one with the smallest hash. And
- * superseded grants are deleted (see `isSuperseded`), so that renewals don't fill the store.
+ * The verified statements (grants and revocations) of one mesh. Only what an "authority", a present
+ * or former admin, signed gets in, and a member's revocation of itself, so other members can't fill
+ * the store. Statements stay, because a grant counts again when the revocation that voided it is
+ * overruled. There are two exceptions. Of several revocations of one node by one signer, all nodes
+ * keep the one with the smallest hash. And superseded grants are deleted (see `isSuperseded`), so
+ * that renewals don't fill the store.
  */
 export class StatementStore {
   readonly meshId: MeshId;
@@ -38,7 +50,10 @@ export class StatementStore {
   readonly #signatures = new Set<string>();
   readonly #keys = new Map<NodeId, string>();
   readonly #grantsByIssuer = new Map<NodeId, number>();
-  /** For each node, when its last grant expires, in milliseconds since 1970; Infinity if a grant never expires. */
+  /**
+   * For each node, when its last grant expires, in milliseconds since 1970; Infinity if a grant
+   * never expires.
+   */
   readonly #lastExpiries = new Map<NodeId, number>();
   /** The hash of the stored revocation for each pair of signer and revoked node. */
   readonly #revokes = new Map<string, StatementHash>();
@@ -55,12 +70,17 @@ export class StatementStore {
     return [...this.#entries.values()];
   }
 
-  /** Who is an authority, and which revocations count. Null until the mesh's first grant is stored. */
+  /**
+   * Who is an authority, and which revocations count. Null until the mesh's first grant is stored.
+   */
   get rulings(): Rulings | null {
     return this.#rulings;
   }
 
-  /** The statements that count at present, and so are passed on. Each comes after the grant of its signer. */
+  /**
+   * The statements that count at present, and so are passed on. Each comes after the grant of its
+   * signer.
+   */
   get relevant(): readonly VerifiedStatement[] {
     return this.#relevant;
   }
@@ -73,7 +93,10 @@ export class StatementStore {
     return this.#keys.get(node);
   }
 
-  /** Whether a grant expired `EXPIRED_KEPT_MS` ago and has a successor. Admin grants stay: others depend on them. */
+  /**
+   * Whether a grant expired `EXPIRED_KEPT_MS` ago and has a successor. Admin grants stay: others
+   * depend on them.
+   */
   isSuperseded(statement: Statement, nowWallMs: number): boolean {
     if (
       statement.kind !== 'grant' ||
@@ -97,7 +120,10 @@ export class StatementStore {
     return [rulings, rulings === null ? [] : relevantStatements(rulings)];
   }
 
-  /** Stores the statements that count. They are evaluated together: one may make the signer of another an authority. */
+  /**
+   * Stores the statements that count. They are evaluated together: one may make the signer of
+   * another an authority.
+   */
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
@@ -120,7 +146,10 @@ export class StatementStore {
     return { stored, irrelevant, refused };
   }
 
-  /** A revocation replaces one of larger hash that its signer made of the same node. False if the store is full. */
+  /**
+   * A revocation replaces one of larger hash that its signer made of the same node. False if the
+   * store is full.
+   */
   #insert({ statement, hash }: VerifiedStatement): boolean {
     if (statement.kind === 'grant') {
       const issued = this.#grantsByIssuer.get(statement.by) ?? 0;

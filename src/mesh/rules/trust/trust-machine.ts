@@ -21,12 +21,21 @@ import { StatementStore } from './statement-store.ts';
 import { bytesInList, pagesOf } from '../pages.ts';
 
 export const PAGE_BYTES_MAX = 256 * KIB;
-/** The part of a page that statements may fill. The largest statement (KEPT_MAX hashes) takes less than a quarter. */
+/**
+ * The part of a page that statements may fill. The largest statement (KEPT_MAX hashes) takes less
+ * than a quarter.
+ */
 const STATEMENTS_BYTES_MAX = PAGE_BYTES_MAX - KIB;
 export const PAGE_STATEMENTS_MAX = 512;
-/** Signatures of one peer that may wait to be checked. Statements beyond that are dropped and come again later. */
+/**
+ * Signatures of one peer that may wait to be checked. Statements beyond that are dropped and come
+ * again later.
+ */
 export const VERIFYING_PER_PEER_MAX = 1024;
-/** Digests answered per peer: first a burst, then one per interval. Each answer may hold all statements. */
+/**
+ * Digests answered per peer: first a burst, then one per interval. Each answer may hold all
+ * statements.
+ */
 export const DIGEST_BURST_MAX = 4;
 export const DIGEST_INTERVAL_MS = 1000;
 const PEERS_MAX = 1024;
@@ -34,7 +43,10 @@ const PEERS_MAX = 1024;
 /** A statement whose signature the caller has to check with the key of its signer. */
 export interface VerifyItem {
   readonly statement: Statement;
-  /** base64. A sender can claim any key, so the caller must also check that its hash equals `statement.by`. */
+  /**
+   * base64. A sender can claim any key, so the caller must also check that its hash equals
+   * `statement.by`.
+   */
   readonly signerSpki: string;
 }
 
@@ -42,7 +54,10 @@ export type TrustInput =
   | { readonly kind: 'link_up'; readonly peer: NodeId }
   | { readonly kind: 'link_down'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly peer: NodeId; readonly message: TrustMessage }
-  /** Answers `verify` with the genuine statements, in the order given, and the number of forged ones. */
+  /**
+   * Answers `verify` with the genuine statements, in the order given, and the number of forged
+   * ones.
+   */
   | Readonly<{
       kind: 'verified';
       peer: NodeId;
@@ -51,9 +66,14 @@ export type TrustInput =
     }>
   | { readonly kind: 'add'; readonly entry: VerifiedStatement }
   | { readonly kind: 'sync'; readonly peer: NodeId }
-  /** Answers `persist`, even if writing failed: a revocation must spread although a disk is full. */
+  /**
+   * Answers `persist`, even if writing failed: a revocation must spread although a disk is full.
+   */
   | { readonly kind: 'persisted' }
-  /** The caller must send this when `trust.nextExpiryWallMs` is reached, so that the expired grant stops counting. */
+  /**
+   * The caller must send this when `trust.nextExpiryWallMs` is reached, so that the expired grant
+   * stops counting.
+   */
   | { readonly kind: 'tick' };
 
 export type TrustEffect =
@@ -68,7 +88,10 @@ export type TrustEffect =
 
 export interface TrustClock {
   readonly nowMs: number;
-  /** Wall-clock time in milliseconds since 1970. It is used only to decide whether grants have expired. */
+  /**
+   * Wall-clock time in milliseconds since 1970. It is used only to decide whether grants have
+   * expired.
+   */
   readonly wallMs: number;
 }
 
@@ -78,12 +101,14 @@ interface Peer {
 }
 
 /**
- * Keeps a mesh's signed grants and revocations (statements) equal at all nodes. The daemon carries out the effects.
+ * Keeps a mesh's signed grants and revocations (statements) equal at all nodes. The daemon carries
+ * out the effects.
  *
- * On a new link, and on `sync`, two nodes compare digests (lists of hashes), and each sends what the other lacks.
- * New statements go to all other peers once they are on the disk.
+ * On a new link, and on `sync`, two nodes compare digests (lists of hashes), and each sends what
+ * the other lacks. New statements go to all other peers once they are on the disk.
  * 1. Nothing is stored, passed on or counted before its signature was checked (`verify`).
- * 2. Only what a present or former admin signed is stored, and a member's own leaving (`StatementStore.offer`).
+ * 2. Only what a present or former admin signed is stored, and a member's own leaving
+ *    (`StatementStore.offer`).
  * 3. Nodes with the same statements and time derive the same `trust` (`trustSetOf`).
  */
 export class TrustMachine {
@@ -92,7 +117,10 @@ export class TrustMachine {
   readonly #peers = new Map<NodeId, Peer>();
   #trust: TrustSet;
   #persisting = false;
-  /** New statements go to peers only once saved. This list is being saved; the other waits for the next write. */
+  /**
+   * New statements go to peers only once saved. This list is being saved; the other waits for the
+   * next write.
+   */
   #unsentSaving: { entry: VerifiedStatement; from: NodeId | null }[] = [];
   #unsentNext: { entry: VerifiedStatement; from: NodeId | null }[] = [];
 
@@ -151,7 +179,10 @@ export class TrustMachine {
     return renewalsDue(this.#trust, this.#store.relevant, { self: this.#self, linked }, wallMs);
   }
 
-  /** Statements for a node that joins, above all those that prove the membership of `nodes`. Gossip brings the rest. */
+  /**
+   * Statements for a node that joins, above all those that prove the membership of `nodes`. Gossip
+   * brings the rest.
+   */
   statementsFor(nodes: readonly NodeId[]): Statement[] {
     const rulings = this.#store.rulings;
     if (rulings === null) return [];
@@ -248,7 +279,10 @@ export class TrustMachine {
     return effects;
   }
 
-  /** Stores the statements that count, and reports what that changes. `from`: the peer that sent them, if any. */
+  /**
+   * Stores the statements that count, and reports what that changes. `from`: the peer that sent
+   * them, if any.
+   */
   #accept(
     entries: readonly VerifiedStatement[],
     from: NodeId | null,
@@ -270,7 +304,10 @@ export class TrustMachine {
     return effects;
   }
 
-  /** Saves all statements if there are new ones. While one write is under way, `#persisted` starts the next. */
+  /**
+   * Saves all statements if there are new ones. While one write is under way, `#persisted` starts
+   * the next.
+   */
   #persist(): TrustEffect[] {
     if (this.#persisting || this.#unsentNext.length === 0) return [];
     this.#persisting = true;
@@ -302,7 +339,10 @@ export class TrustMachine {
     return trustSetOf(rulings, meshId, wallMs);
   }
 
-  /** `exchange`: the peer is to answer with its own digest if this one lists statements that the peer lacks. */
+  /**
+   * `exchange`: the peer is to answer with its own digest if this one lists statements that the
+   * peer lacks.
+   */
   #digest(peer: NodeId, exchange: boolean): TrustEffect {
     const have = this.#store.relevant.map(({ hash }) => hash.slice(0, DIGEST_CHARS));
     return {

@@ -1,5 +1,6 @@
-// A signed statement is a grant of roles to a node, or a revocation. `Rulings` says which of them count: `genesis` is
-// the founder's grant to itself, and `inForce` holds revocations, so `inForce.has(node)` means that `node` is revoked.
+// A signed statement is a grant of roles to a node, or a revocation. `Rulings` says which of them
+// count: `genesis` is the founder's grant to itself, and `inForce` holds revocations, so
+// `inForce.has(node)` means that `node` is revoked.
 import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
 import {
   type Grant,
@@ -29,17 +30,25 @@ export interface TrustedNode {
   readonly expiresWallMs: number | null;
 }
 
-/** The members of a mesh and their roles, derived from verified statements. Roles come from nowhere else. */
+/**
+ * The members of a mesh and their roles, derived from verified statements. Roles come from nowhere
+ * else.
+ */
 export interface TrustSet {
   readonly meshId: MeshId;
   readonly members: ReadonlyMap<NodeId, TrustedNode>;
   /** Revoked for good. Such a machine can return only with a new key. */
   readonly revoked: ReadonlySet<NodeId>;
-  /** When the next grant expires, in milliseconds since 1970, tolerance included; null if none does. */
+  /**
+   * When the next grant expires, in milliseconds since 1970, tolerance included; null if none does.
+   */
   readonly nextExpiryWallMs: number | null;
 }
 
-/** Derives the trust set. Nodes with the same statements get the same set, in whatever order the statements came. */
+/**
+ * Derives the trust set. Nodes with the same statements get the same set, in whatever order the
+ * statements came.
+ */
 export function evaluateTrust(
   statements: readonly VerifiedStatement[],
   meshId: MeshId,
@@ -66,8 +75,9 @@ export const adminsOf = ({ members }: TrustSet): NodeId[] =>
   [...members.values()].filter(({ roles }) => roles.includes('admin')).map(({ node }) => node);
 
 /**
- * The grants that count, by the node that got them: unexpired ones whose signer is an admin by such a grant (as in
- * RFC 5280 §6). Revoking a signer voids its grants (`isVoid`), except those that the revocation lists in `kept`.
+ * The grants that count, by the node that got them: unexpired ones whose signer is an admin by such
+ * a grant (as in RFC 5280 §6). Revoking a signer voids its grants (`isVoid`), except those that the
+ * revocation lists in `kept`.
  */
 function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedStatement<Grant>[]> {
   const valid = new Map<NodeId, VerifiedStatement<Grant>[]>([
@@ -100,7 +110,10 @@ function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]
   return { node, spki: newest[0]?.statement.spki ?? '', name, roles, expiresWallMs };
 }
 
-/** The grants by `node` that its revocation is to keep: those not void, to nodes not revoked. Sorted, so canonical. */
+/**
+ * The grants by `node` that its revocation is to keep: those not void, to nodes not revoked.
+ * Sorted, so canonical.
+ */
 export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
   const hashes = (rulings.grantsBy.get(node) ?? [])
     .filter((grant) => !rulings.isVoid(grant) && !rulings.inForce.has(grant.statement.node))
@@ -109,8 +122,9 @@ export function keptGrants(rulings: Rulings, node: NodeId): StatementHash[] {
 }
 
 /**
- * Returns renewed grants for the linked members whose grants are half expired, each as long as the old one. So a member
- * can be out of every admin's reach for at least half of its term. Empty if `self` is no admin.
+ * Returns renewed grants for the linked members whose grants are half expired, each as long as the
+ * old one. So a member can be out of every admin's reach for at least half of its term. Empty if
+ * `self` is no admin.
  */
 export function renewalsDue(
   { members, meshId }: TrustSet,

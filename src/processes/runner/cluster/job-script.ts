@@ -5,16 +5,22 @@ import type { RunnerRun } from '../../../protocol/runner.ts';
 import { optionLines } from '../../launch-description.ts';
 import BEGIN from './begin.sh' with { type: 'text' };
 
-/** The script makes this folder before it starts the command. `mkdir` succeeds only once, on whatever machine. */
+/**
+ * The script makes this folder before it starts the command. `mkdir` succeeds only once, on
+ * whatever machine.
+ */
 export const BEGUN = 'begun';
-/** The runner asks the script to signal the command by making a file of this prefix plus the signal's name. */
+/**
+ * The runner asks the script to signal the command by making a file of this prefix plus the
+ * signal's name.
+ */
 export const SIGNAL_PREFIX = 'signal.';
 const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE_SIGNALS };
 
 /**
- * Builds the script that a cluster's machine runs, and that ends by `exec` of the command. The script itself sets the
- * environment variables: the launcher would take some for its own options, and everybody on a login machine can read
- * the arguments of a process.
+ * Builds the script that a cluster's machine runs, and that ends by `exec` of the command. The
+ * script itself sets the environment variables: the launcher would take some for its own options,
+ * and everybody on a login machine can read the arguments of a process.
  */
 export function jobScript(
   order: RunnerRun,
@@ -22,7 +28,8 @@ export function jobScript(
 ): string {
   const env = { ...given, ...cookieOf(order) };
   const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
-  // `order.env` is the launcher's environment, which the script inherits. The command's own is `env`.
+  // `order.env` is the launcher's environment, which the script inherits. The command's own is
+  // `env`.
   const unwanted = Object.keys(order.env).filter(
     (name) => isName(name) && !(name in env) && !name.startsWith('SLURM'),
   );

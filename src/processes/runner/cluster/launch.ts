@@ -11,14 +11,19 @@ import type { RunnerRun } from '../../../protocol/runner.ts';
 import { BEGUN, jobScript, SIGNAL_PREFIX } from './job-script.ts';
 import { type LaunchedEnd, launchedEnd } from './launched-end.ts';
 
-/** How often to check whether the command has begun. The interval grows, since it may wait for days. */
+/**
+ * How often to check whether the command has begun. The interval grows, since it may wait for days.
+ */
 const POLL_MS_MIN = 20;
 const POLL_MS_MAX = 1000;
 const POLL_GROWTH = 1.2;
 
 type LaunchSpec = NonNullable<RunnerRun['launch']>;
 
-/** A command that a launcher such as `srun` runs on another machine. Runner and script talk through a shared folder. */
+/**
+ * A command that a launcher such as `srun` runs on another machine. Runner and script talk through
+ * a shared folder.
+ */
 export class Launch {
   readonly #order: RunnerRun;
   readonly #spec: LaunchSpec;
@@ -31,7 +36,10 @@ export class Launch {
     this.#log = log;
   }
 
-  /** Writes the script that the launcher is to run. @returns null, or why that failed */
+  /**
+   * Writes the script that the launcher is to run.
+   * @returns null, or why that failed
+   */
   async prepare(): Promise<string | null> {
     try {
       await rm(this.#spec.folder, { recursive: true, force: true });
@@ -61,7 +69,8 @@ export class Launch {
   }
 
   /**
-   * Asks the job's script, by a file, to send a signal to the command's process group. This never rejects.
+   * Asks the job's script, by a file, to send a signal to the command's process group. This never
+   * rejects.
    * @returns false if the command has not begun; it is then kept from ever beginning
    */
   async signal(signal: StopSignal | 'SIGPIPE'): Promise<boolean> {
@@ -81,7 +90,10 @@ export class Launch {
     await rm(this.#spec.folder, { recursive: true, force: true }).catch(this.#warn);
   }
 
-  /** Makes BEGUN, so that a script that has not begun gives up. @returns true if the script made it, or may have */
+  /**
+   * Makes BEGUN, so that a script that has not begun gives up.
+   * @returns true if the script made it, or may have
+   */
   #hasBegunElsePrevent(): Promise<boolean> {
     this.#hasBegun ??= mkdir(this.#path(BEGUN)).then(
       () => false,

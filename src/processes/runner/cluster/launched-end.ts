@@ -5,7 +5,9 @@ import type { Outcome } from '../../../protocol/jobs.ts';
 const SIGNAL_CODE_BASE = 128;
 const MESSAGE_CHARS_MAX = 500;
 const SRUN_CHARS_MAX = 250;
-/** Messages of srun about a wait or about a task's own end. They add nothing to srun's exit code. */
+/**
+ * Messages of srun about a wait or about a task's own end. They add nothing to srun's exit code.
+ */
 const ROUTINE =
   /queued and waiting|has been allocated|sleeping and retrying|step creation|Step created|task 0: (?!Out Of Memory)|Force Terminated StepId|Terminating StepId|launch\/slurm: _step_signal/;
 const MACHINE_LOST = /node fail|Timed out waiting for job step|step_launch_notify_io_failure/i;
@@ -19,7 +21,10 @@ export interface LaunchedEnd {
 interface LauncherExit {
   readonly exit: Exit;
   readonly hasBegun: boolean;
-  /** The messages of srun itself; null for another launcher, which writes its messages to the command's stderr. */
+  /**
+   * The messages of srun itself; null for another launcher, which writes its messages to the
+   * command's stderr.
+   */
   readonly said: string | null;
   /** The folders that the other machine must see, as a text for people. */
   readonly needed: string;

@@ -71,8 +71,8 @@ const isFolderOfOneSide = ({ here, there }: Difference): boolean =>
   (there?.kind === 'folder' && here === undefined);
 
 /**
- * Drops the folders that one side has only because of what lies in them. Their contents tell the reason, and stand
- * for them.
+ * Drops the folders that one side has only because of what lies in them. Their contents tell the
+ * reason, and stand for them.
  */
 export function withoutMereContainers(all: readonly JudgedDifference[]): JudgedDifference[] {
   const containers = new Set(all.flatMap(({ path }) => foldersAbove(path)));
@@ -81,7 +81,10 @@ export function withoutMereContainers(all: readonly JudgedDifference[]): JudgedD
   );
 }
 
-/** Joins the differences below a folder that have one reason, if that reason or one side covers the whole folder. */
+/**
+ * Joins the differences below a folder that have one reason, if that reason or one side covers the
+ * whole folder.
+ */
 export function summaryOf(all: readonly JudgedDifference[], filesAlike: number): TreeAudit {
   const foldersOfOneSide = new Set(all.filter(isFolderOfOneSide).map(({ path }) => path));
   const sums = new Map<string, ReportedDifference>();

@@ -1,5 +1,5 @@
-// Says why a project and a tree may differ in a path. A reason is either a rule that keeps the path from travelling, or
-// a change that the next round is going to carry. Anything else has no reason.
+// Says why a project and a tree may differ in a path. A reason is either a rule that keeps the path
+// from travelling, or a change that the next round is going to carry. Anything else has no reason.
 import type { DiskState } from '../../../protocol/sync/audit.ts';
 import type { Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
@@ -113,8 +113,9 @@ function reasonOfRepository(account: RoundsAccount, difference: Difference): Exp
 }
 
 /**
- * Whether a `.git` may be missing on the other side for good. That rounds pass a clone over is no reason in itself: git
- * in its folder would act on the repository around it. So one of the rules for clones has to apply.
+ * Whether a `.git` may be missing on the other side for good. That rounds pass a clone over is no
+ * reason in itself: git in its folder would act on the repository around it. So one of the rules
+ * for clones has to apply.
  */
 function mayStay(
   { scope, git, excludedHere, leavesOut }: RoundsAccount,

@@ -1,7 +1,8 @@
-// Decides which paths take part in a round (its `RoundScope`): all changed sources, and the products that would work at
-// the other endpoint and fit the budget. A Linux `target/`, for example, is "unportable" to a Mac. A path that one scan
-// excludes is left alone on both endpoints. An entry's `top` is its ignored root: `target` for `target/debug/app`. A
-// file `isBuilt` if it is machine code or a build tool's state. A folder `isHollow` if it holds only excluded paths.
+// Decides which paths take part in a round (its `RoundScope`): all changed sources, and the
+// products that would work at the other endpoint and fit the budget. A Linux `target/`, for
+// example, is "unportable" to a Mac. A path that one scan excludes is left alone on both endpoints.
+// An entry's `top` is its ignored root: `target` for `target/debug/app`. A file `isBuilt` if it is
+// machine code or a build tool's state. A folder `isHollow` if it holds only excluded paths.
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
@@ -37,7 +38,10 @@ interface ScannedEndpoint {
 interface ScannedProject extends ScannedEndpoint {
   ignoredRootOf(path: string, isFolder: boolean): string | null;
   leavesOut(path: string, isFolder: boolean): boolean;
-  /** Whether this ignored root holds installed dependencies. These count neither as a build nor against the budget. */
+  /**
+   * Whether this ignored root holds installed dependencies. These count neither as a build nor
+   * against the budget.
+   */
   isInstalled(top: string): boolean;
 }
 
@@ -48,13 +52,19 @@ export interface Budget {
 }
 
 interface ScopeRules {
-  /** Both sides have the same platform and see the project at the same real path, so build folders may travel. */
+  /**
+   * Both sides have the same platform and see the project at the same real path, so build folders
+   * may travel.
+   */
   readonly isSamePlace: boolean;
   /** Without a budget, no ignored file travels. */
   readonly budget: Budget | null;
 }
 
-/** Ignored files that travel all or none: a topmost ignored folder, or (name '') those that lie among the sources. */
+/**
+ * Ignored files that travel all or none: a topmost ignored folder, or (name '') those that lie
+ * among the sources.
+ */
 export interface IgnoredFileSet {
   readonly name: string;
   readonly paths: string[];
@@ -62,17 +72,32 @@ export interface IgnoredFileSet {
 }
 
 export interface RoundScope extends States {
-  /** Build folders that work only on the platform and at the path where they were made, and so do not travel. */
+  /**
+   * Build folders that work only on the platform and at the path where they were made, and so do
+   * not travel.
+   */
   readonly unportable: ReadonlySet<string>;
-  /** The `unportable` folder or file that keeps an entry from travelling; undefined if there is none. */
+  /**
+   * The `unportable` folder or file that keeps an entry from travelling; undefined if there is
+   * none.
+   */
   readonly unportableRootOf: (path: string, entry: Entry) => string | undefined;
-  /** The paths that differ from the agreed state and take no part, for any reason. New `unportable` ones are missing. */
+  /**
+   * The paths that differ from the agreed state and take no part, for any reason. New `unportable`
+   * ones are missing.
+   */
   readonly passedOver: readonly string[];
   /** Changes that do not travel since they exceed the budget. */
   readonly overBudget: readonly IgnoredFileSet[];
-  /** Paths that do not travel since the other disk ignores case or Unicode form, and has a name that would collide. */
+  /**
+   * Paths that do not travel since the other disk ignores case or Unicode form, and has a name that
+   * would collide.
+   */
   readonly folded: readonly string[];
-  /** Records in which a build tool notes what it has built. They stay behind if the products that they name do. */
+  /**
+   * Records in which a build tool notes what it has built. They stay behind if the products that
+   * they name do.
+   */
   readonly records: UnsyncedRecords;
 }
 
@@ -127,7 +152,8 @@ export function scopeOf(
   const fileSets = ignoredFileSetsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
   const overBudget = setsOverBudget(fileSets, rules.budget);
   const tooMuch = overBudget.flatMap(({ paths }) => paths);
-  // If a job moved a file into a folder that is over the budget, its old path must not be deleted here.
+  // If a job moved a file into a folder that is over the budget, its old path must not be deleted
+  // here.
   for (const path of [...tooMuch, ...deletionsByMove(states, tooMuch).keys()]) changed.delete(path);
   const folded =
     here.foldsNames === there.foldsNames
@@ -151,12 +177,18 @@ export function scopeOf(
   return { ...states, unportable, unportableRootOf, passedOver, overBudget, folded, records };
 }
 
-/** A folder left out by `.meshworkignore`, by `--exclude` or as too large may hold products that no scan lists. */
+/**
+ * A folder left out by `.meshworkignore`, by `--exclude` or as too large may hold products that no
+ * scan lists.
+ */
 const HIDES_PRODUCTS: ReadonlySet<ExclusionReason> = new Set(['ignore_file', 'option', 'too_many']);
 
 const CMAKE_CACHE = '/CMakeCache.txt';
 
-/** Finds the folders that CMake has filled there, although git does not ignore them. They would not work here. */
+/**
+ * Finds the folders that CMake has filled there, although git does not ignore them. They would not
+ * work here.
+ */
 function unignoredBuilds(agreed: Entries, there: Entries): string[] {
   const caches = pathsWhere(
     there,
@@ -167,9 +199,9 @@ function unignoredBuilds(agreed: Entries, there: Entries): string[] {
 }
 
 /**
- * Tells which paths in the folders of `unignoredBuilds` are build output. A path that was synced before is a source. So
- * is a new one here, unless CMake has worked in that folder here, too, or `--out` has fetched the file, which
- * gives it the oldest possible time.
+ * Tells which paths in the folders of `unignoredBuilds` are build output. A path that was synced
+ * before is a source. So is a new one here, unless CMake has worked in that folder here, too, or
+ * `--out` has fetched the file, which gives it the oldest possible time.
  */
 function buildOutputIn(
   folders: ReadonlySet<string>,
@@ -189,8 +221,9 @@ function buildOutputIn(
 }
 
 /**
- * The origin's rules say what is ignored. The tree's scan counts only in a folder that is missing here, such as a new
- * one with its own .gitignore, and never for a path that was last synced as a source.
+ * The origin's rules say what is ignored. The tree's scan counts only in a folder that is missing
+ * here, such as a new one with its own .gitignore, and never for a path that was last synced as a
+ * source.
  */
 function ignoredRootFinder(
   agreed: Entries,
@@ -237,7 +270,10 @@ function differingPaths(
   return paths;
 }
 
-/** Sorts the changed ignored paths into sets, each with the number of bytes that would have to be transferred. */
+/**
+ * Sorts the changed ignored paths into sets, each with the number of bytes that would have to be
+ * transferred.
+ */
 export function ignoredFileSetsOf(
   { agreed, here, there, ignoredRootOf }: Omit<States, 'builds' | 'changed'>,
   changed: Iterable<string>,
@@ -263,7 +299,10 @@ export function ignoredFileSetsOf(
   return [...fileSets.values()];
 }
 
-/** Returns the sets that exceed the budget. The smallest sets get the budget first, and deletions cost nothing. */
+/**
+ * Returns the sets that exceed the budget. The smallest sets get the budget first, and deletions
+ * cost nothing.
+ */
 export function setsOverBudget(
   fileSets: readonly IgnoredFileSet[],
   budget: Budget | null,
@@ -281,7 +320,10 @@ export function setsOverBudget(
     });
 }
 
-/** The new paths that would collide with another path on the endpoint whose disk ignores case or Unicode form. */
+/**
+ * The new paths that would collide with another path on the endpoint whose disk ignores case or
+ * Unicode form.
+ */
 function collidingPaths(states: States, folding: EndpointName): string[] {
   const [narrow, wide] =
     folding === 'here' ? [states.here, states.there] : [states.there, states.here];
@@ -294,7 +336,10 @@ function collidingPaths(states: States, folding: EndpointName): string[] {
   return added.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
-/** Finds new folders in which no file travels. Syncing them would recreate a folder that the other side deleted. */
+/**
+ * Finds new folders in which no file travels. Syncing them would recreate a folder that the other
+ * side deleted.
+ */
 function hollowFolders(
   states: States,
   staying: readonly string[],
@@ -321,7 +366,10 @@ function hollowFolders(
   return hollow;
 }
 
-/** The time of the newest product on this side that does not travel, in microseconds; 0 if there is none. */
+/**
+ * The time of the newest product on this side that does not travel, in microseconds; 0 if there is
+ * none.
+ */
 export function newestUnsyncedProduct(
   scope: RoundScope,
   side: EndpointName,
@@ -352,7 +400,10 @@ export function newestUnportable(scope: RoundScope, side: EndpointName): Map<str
   return newest;
 }
 
-/** Counts the files there that exceed the budget, by ignored root. @param isTaken says whether `--out` fetched a file */
+/**
+ * Counts the files there that exceed the budget, by ignored root.
+ * @param isTaken says whether `--out` fetched a file
+ */
 export function overBudgetThere(
   scope: RoundScope,
   isTaken: (path: string) => boolean,
@@ -373,8 +424,8 @@ export function overBudgetThere(
 }
 
 /**
- * A tool's record of what it has built, such as `.tsbuildinfo`, is synced with its products. Where it can't be, it is
- * deleted on the endpoint at which it would be wrong, so that the tool rebuilds:
+ * A tool's record of what it has built, such as `.tsbuildinfo`, is synced with its products. Where
+ * it can't be, it is deleted on the endpoint at which it would be wrong, so that the tool rebuilds:
  *
  * | the record                                                | is dropped                                     |
  * |-----------------------------------------------------------|------------------------------------------------|
@@ -384,12 +435,18 @@ export function overBudgetThere(
  */
 
 interface UnsyncedRecords {
-  /** `clashing` has the records that both sides wrote. `holds` tells whether a file of a record must stay behind. */
+  /**
+   * `clashing` has the records that both sides wrote. `holds` tells whether a file of a record must
+   * stay behind.
+   */
   readonly clashing: ReadonlySet<string>;
   readonly holds: (path: string) => boolean;
 }
 
-/** Finds the records that do not travel in this round. @param staying the ignored paths that don't travel either */
+/**
+ * Finds the records that do not travel in this round.
+ * @param staying the ignored paths that don't travel either
+ */
 function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRecords {
   const { agreed, here, there, changed, ignoredRootOf } = states;
   const written = { here: new Set<string>(), there: new Set<string>() };
@@ -418,7 +475,10 @@ function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRe
   return { clashing, holds };
 }
 
-/** Finds the build records to delete on one side, and folders that may hold some. `dependencies` are unsent ones. */
+/**
+ * Finds the build records to delete on one side, and folders that may hold some. `dependencies` are
+ * unsent ones.
+ */
 export function outdatedRecords(
   states: States & { readonly records: UnsyncedRecords },
   plan: ReadonlyMap<string, MaybeEntry>,

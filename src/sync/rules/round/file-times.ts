@@ -1,7 +1,8 @@
-// Chooses the modification times of synced files. Files keep their times, but `make` takes a product for up to date if
-// it is newer than its sources: if `a.c` is edited here at 10:00 and `a.o` is built there at 10:01 from the old text,
-// `a.o` would never be rebuilt. So such a source is "raised": it gets a time just after every product that was made
-// without it. All times are microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
+// Chooses the modification times of synced files. Files keep their times, but `make` takes a
+// product for up to date if it is newer than its sources: if `a.c` is edited here at 10:00 and
+// `a.o` is built there at 10:01 from the old text, `a.o` would never be rebuilt. So such a source
+// is "raised": it gets a time just after every product that was made without it. All times are
+// microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
 import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { append } from '../../../util/index.ts';
@@ -21,15 +22,24 @@ import {
 
 /** Build tools take a file with this time for older than all its sources. */
 export const OLDEST_US = 1_000_000;
-/** A product that is further in the future than this got its time on purpose, and no source is raised above it. */
+/**
+ * A product that is further in the future than this got its time on purpose, and no source is
+ * raised above it.
+ */
 export const AHEAD_US_MAX = 5_000_000;
 
 export interface TimeRules {
   /** The time of each side's newest product that this round does not carry; 0 if there is none. */
   readonly staying: Readonly<Record<EndpointName, number>>;
-  /** Later times are disregarded. This is now plus AHEAD_US_MAX, by the clock of the endpoint that is ahead. */
+  /**
+   * Later times are disregarded. This is now plus AHEAD_US_MAX, by the clock of the endpoint that
+   * is ahead.
+   */
   readonly limitUs: number;
-  /** Whether the file was written since the last round, and did not come with an old time from `mv` or `tar`. */
+  /**
+   * Whether the file was written since the last round, and did not come with an old time from `mv`
+   * or `tar`.
+   */
   readonly isWritten: (path: string, side: EndpointName) => boolean;
   /** Whether the file here was made by a person or a command here. */
   readonly isLocalEdit: (path: string) => boolean;
@@ -37,11 +47,17 @@ export interface TimeRules {
   readonly withdrawn: ReadonlySet<string>;
   /** Sources that an earlier round was to raise above all products, and could not. */
   readonly renewed: readonly string[];
-  /** Sources that were sent while a job ran that has now ended. The job may have built from their old contents. */
+  /**
+   * Sources that were sent while a job ran that has now ended. The job may have built from their
+   * old contents.
+   */
   readonly arrived: readonly string[];
 }
 
-/** A file that the round takes from `side` (`both` after a merge). The other endpoint has built without it. */
+/**
+ * A file that the round takes from `side` (`both` after a merge). The other endpoint has built
+ * without it.
+ */
 interface IncomingFile {
   readonly path: string;
   readonly side: EndpointName | 'both';
@@ -52,7 +68,8 @@ interface IncomingFile {
 }
 
 /**
- * Makes changed sources newer than the products built without them. Newer sources are raised too, to keep the order.
+ * Makes changed sources newer than the products built without them. Newer sources are raised too,
+ * to keep the order.
  * @returns the sources that were to be raised above all products
  */
 export function raiseSources(
@@ -73,7 +90,8 @@ export function raiseSources(
   );
   for (const path of builtThereUs === 0 ? [] : ignoredSources(states, incoming))
     raiseAlone(plan, path, builtThereUs);
-  // A source that was written since the last round is older than an agreed product only where the clocks differ.
+  // A source that was written since the last round is older than an agreed product only where the
+  // clocks differ.
   const agreedUs = incoming.some(({ isSource }) => isSource)
     ? newestProduct(states, agreed, rules.limitUs, plan)
     : 0;
@@ -89,7 +107,8 @@ export function raiseSources(
     const written = sources.filter(({ isWritten }) => isWritten);
     times.raise(pathsOf(written), topUs);
     times.raise(pathsOf(written.filter(({ isNew }) => isNew)), agreedUs);
-    // A file that git does not ignore may have been generated there from what a person has edited meanwhile.
+    // A file that git does not ignore may have been generated there from what a person has edited
+    // meanwhile.
     const generated = others.filter(({ isNew, isSource }) => isNew && isSource);
     const edits = written.filter(({ isNew, isLocalEdit }) => isNew && isLocalEdit);
     times.raise(pathsOf(edits), newestOf(generated), new Set(pathsOf(generated)));
@@ -117,8 +136,9 @@ export function raiseSources(
   return renewed;
 }
 
-// Python's `__pycache__`, and caches like it, take a source for unchanged if it has its old size and its time is in the
-// same whole second. They stay on their side, so no round replaces them. Instead, the new content gets a later second.
+// Python's `__pycache__`, and caches like it, take a source for unchanged if it has its old size
+// and its time is in the same whole second. They stay on their side, so no round replaces them.
+// Instead, the new content gets a later second.
 
 const SECOND_US = 1_000_000;
 const startOfSecond = (timeUs: number): number => Math.floor(timeUs / SECOND_US) * SECOND_US;
@@ -134,9 +154,10 @@ interface CacheRules extends Pick<TimeRules, 'limitUs' | 'withdrawn'> {
 }
 
 /**
- * Raises the sources that a cache could mistake for the version that they replace. The round then waits for that second
- * to begin, so an ordinary edit is raised only where a cache lies beside or above it. A withdrawn change always counts,
- * and with every second of its job, which may have run other versions than the last one.
+ * Raises the sources that a cache could mistake for the version that they replace. The round then
+ * waits for that second to begin, so an ordinary edit is raised only where a cache lies beside or
+ * above it. A withdrawn change always counts, and with every second of its job, which may have run
+ * other versions than the last one.
  */
 export function raisePastCaches(
   states: States,
@@ -176,7 +197,10 @@ export function raisePastCaches(
   }
 }
 
-/** Returns the time of the newest product among `entries` that is older than `limitUs`, or 0 if there is none. */
+/**
+ * Returns the time of the newest product among `entries` that is older than `limitUs`, or 0 if
+ * there is none.
+ */
 export function newestProduct(
   states: States,
   entries: Entries,
@@ -199,8 +223,9 @@ function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number):
 }
 
 /**
- * Finds ignored files written here that may really be sources, since sources beside them share their extension. If such
- * a file (`config.h`) were not raised, what a running job built from its old content would look up to date.
+ * Finds ignored files written here that may really be sources, since sources beside them share
+ * their extension. If such a file (`config.h`) were not raised, what a running job built from its
+ * old content would look up to date.
  */
 function ignoredSources(
   { here, ignoredRootOf }: States,
@@ -216,7 +241,10 @@ function ignoredSources(
 
 const pathsOf = (files: readonly IncomingFile[]): string[] => files.map(({ path }) => path);
 
-/** The sources and products that one endpoint gets from the other, except files that only got an old time. */
+/**
+ * The sources and products that one endpoint gets from the other, except files that only got an old
+ * time.
+ */
 function incomingFiles(
   states: States,
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -242,7 +270,10 @@ function incomingFiles(
   return incoming;
 }
 
-/** Reads and raises the times that sources will have after a round. It writes new times into the plan. */
+/**
+ * Reads and raises the times that sources will have after a round. It writes new times into the
+ * plan.
+ */
 export class SourceTimes {
   readonly #states: States;
   readonly #plan: Map<string, MaybeEntry>;
@@ -252,7 +283,10 @@ export class SourceTimes {
     this.#plan = plan;
   }
 
-  /** Raises these sources above `topUs`. Newer sources move along in their order, except those that `stay`. */
+  /**
+   * Raises these sources above `topUs`. Newer sources move along in their order, except those that
+   * `stay`.
+   */
   raise(paths: readonly string[], topUs: number, stay: ReadonlySet<string> = new Set()): void {
     if (topUs === 0) return;
     let oldestUs = Number.POSITIVE_INFINITY;
@@ -270,7 +304,10 @@ export class SourceTimes {
       this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
   }
 
-  /** For each deleted source, finds the newest one with the same folder and extension. Raising it forces a relink. */
+  /**
+   * For each deleted source, finds the newest one with the same folder and extension. Raising it
+   * forces a relink.
+   */
   siblings(gone: readonly string[]): string[] {
     const kinds = new Set(gone.map(siblingKey).filter((kind) => kind !== null));
     const newest = new Map<string, readonly [string, number]>();
@@ -290,7 +327,10 @@ export class SourceTimes {
     });
   }
 
-  /** A source's entry after the round. Undefined if the endpoints differ in it and the plan leaves it alone. */
+  /**
+   * A source's entry after the round. Undefined if the endpoints differ in it and the plan leaves
+   * it alone.
+   */
   #sourceAt(path: string) {
     const { agreed, here, there, ignoredRootOf } = this.#states;
     const isPlanned = this.#plan.has(path);
@@ -302,7 +342,10 @@ export class SourceTimes {
   }
 }
 
-/** Returns a key that files with the same folder and extension share, or null for a file without an extension. */
+/**
+ * Returns a key that files with the same folder and extension share, or null for a file without an
+ * extension.
+ */
 function siblingKey(path: string): string | null {
   const name = nameOf(path);
   const dot = name.lastIndexOf('.');

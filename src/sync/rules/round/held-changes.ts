@@ -1,9 +1,10 @@
-// Decides which changes of a node are held on the shelf instead of coming home. Either their cause is doubtful (no job
-// ran, the job was cut off, the agreed state is unknown), or they are dangerous: they make programs here run things,
-// let secrets be sent, or delete most sources. A "protected" path is one that tools obey, such as `.envrc`. A command
-// that names such a path consents to its change. "Link" means a symbolic link in this file. A dot file "steers" if its
-// name shows it to be a tool's settings. An entry without a `top` (ignored root) is a source. The members of one of the
-// `units`, a build folder or a database, are held together.
+// Decides which changes of a node are held on the shelf instead of coming home. Either their cause
+// is doubtful (no job ran, the job was cut off, the agreed state is unknown), or they are
+// dangerous: they make programs here run things, let secrets be sent, or delete most sources. A
+// "protected" path is one that tools obey, such as `.envrc`. A command that names such a path
+// consents to its change. "Link" means a symbolic link in this file. A dot file "steers" if its
+// name shows it to be a tool's settings. An entry without a `top` (ignored root) is a source. The
+// members of one of the `units`, a build folder or a database, are held together.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import {
   childPath,
@@ -45,13 +46,19 @@ export const needsWarning = (why: string): boolean =>
 
 type EntryAt = (path: string) => MaybeEntry;
 
-/** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
+/**
+ * A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed
+ * out or lost.
+ */
 export interface JobInTree {
   readonly stage: 'running' | 'done' | 'cut';
   readonly isLive: boolean;
 }
 
-/** Why all changes in a tree are held; null if they come home. A `--live` job is never held as cut off. */
+/**
+ * Why all changes in a tree are held; null if they come home. A `--live` job is never held as cut
+ * off.
+ */
 export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
@@ -61,7 +68,9 @@ export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | n
 export interface HoldRules {
   /** A reason that applies to the whole tree, not to single paths; null if there is none. */
   readonly verdict: ReturnType<typeof whyAllHeld> | 'rebase' | 'restored';
-  /** Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it. */
+  /**
+   * Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it.
+   */
   readonly isInDoubt?: (path: string) => boolean;
   /** The paths that an earlier round was to bring home, and had to postpone. */
   readonly pending: ReadonlySet<string>;
@@ -69,20 +78,35 @@ export interface HoldRules {
   readonly units: AtomicUnits;
   /** The project's path here, as bytes. */
   readonly root: string;
-  /** Paths that git's settings here name as hooks or as more settings, and those that protected links lead to. */
+  /**
+   * Paths that git's settings here name as hooks or as more settings, and those that protected
+   * links lead to.
+   */
   readonly pathsThatRun: ReadonlySet<string>;
-  /** `named` has the protected paths that the jobs' commands name, and `removed` the paths that they give to `rm`. */
+  /**
+   * `named` has the protected paths that the jobs' commands name, and `removed` the paths that they
+   * give to `rm`.
+   */
   readonly named: ReadonlySet<string>;
   readonly removed: ReadonlySet<string>;
   /** How many sources were deleted by earlier rounds since the oldest of the jobs began. */
   readonly deletedBefore: number;
   /** Whether the file here came from a node since the oldest of the jobs began. */
   readonly isOfJobs: (path: string) => boolean;
-  /** Paths whose version there equals that in a commit that was here before the jobs, as after a checkout. */
+  /**
+   * Paths whose version there equals that in a commit that was here before the jobs, as after a
+   * checkout.
+   */
   readonly committed?: ReadonlySet<string>;
-  /** Files of git-lfs that are gone there or have become pointers, as git leaves them when it lacks their content. */
+  /**
+   * Files of git-lfs that are gone there or have become pointers, as git leaves them when it lacks
+   * their content.
+   */
   readonly lostByLfs?: ReadonlySet<string>;
-  /** Ignore and settings files whose change would let withheld files travel: existing ones, or possibly future ones. */
+  /**
+   * Ignore and settings files whose change would let withheld files travel: existing ones, or
+   * possibly future ones.
+   */
   readonly loosened?: ReadonlyMap<string, 'exposes' | 'may expose' | null>;
   /** Sources with a dot name that only their content shows to be settings or scripts. */
   readonly readLikeSettings?: ReadonlySet<string>;
@@ -90,7 +114,9 @@ export interface HoldRules {
 
 export interface HeldChanges {
   readonly waits: ReadonlyMap<string, HoldReason>;
-  /** Deletions of sources that come home, and that count towards a mass deletion in later rounds. */
+  /**
+   * Deletions of sources that come home, and that count towards a mass deletion in later rounds.
+   */
   readonly deleted: readonly string[];
 }
 
@@ -144,7 +170,8 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
       for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
   }
   const coming = theirs.filter((path) => !waits.has(path));
-  // A change that makes programs run things is reported as such, even if it is held for another reason, too.
+  // A change that makes programs run things is reported as such, even if it is held for another
+  // reason, too.
   const running = changesThatRunThings(states, coming, rules);
   const alsoRunning = waits.size === 0 ? [] : changesThatRunThings(states, theirs, rules);
   for (const path of [...running, ...alsoRunning])
@@ -161,7 +188,9 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   return { waits, deleted: isMass ? [] : deleted };
 }
 
-/** Counts the agreed files and links here that are sources, or were sources when they were agreed. */
+/**
+ * Counts the agreed files and links here that are sources, or were sources when they were agreed.
+ */
 function countSources({ agreed, here }: States): number {
   const isSource = ({ top }: Entry, path: string): boolean =>
     top === undefined || agreed.get(path)?.top === undefined;
@@ -171,7 +200,10 @@ function countSources({ agreed, here }: States): number {
   ).length;
 }
 
-/** The deletions that count towards a mass deletion. Moves, paths given to `rm` and files the jobs made don't. */
+/**
+ * The deletions that count towards a mass deletion. Moves, paths given to `rm` and files the jobs
+ * made don't.
+ */
 function countedDeletions(
   { agreed, here, there, ignoredRootOf }: States,
   theirs: readonly string[],
@@ -212,7 +244,10 @@ function countedDeletions(
   });
 }
 
-/** Finds among the changes that would come home those that make programs here run things, and links that lead out. */
+/**
+ * Finds among the changes that would come home those that make programs here run things, and links
+ * that lead out.
+ */
 function changesThatRunThings(
   states: States,
   coming: readonly string[],
@@ -251,7 +286,10 @@ function changesThatRunThings(
   });
 }
 
-/** The targets of protected links such as `.envrc`, through other links too. Protected targets have their own rule. */
+/**
+ * The targets of protected links such as `.envrc`, through other links too. Protected targets have
+ * their own rule.
+ */
 export function targetsOfProtectedLinks(here: Entries, root: string): Set<string> {
   const isProtectedLink = (entry: MaybeEntry, path: string): boolean =>
     entry?.kind === 'link' &&
@@ -265,7 +303,10 @@ export function targetsOfProtectedLinks(here: Entries, root: string): Set<string
   return new Set(targets.filter((target) => target !== '' && !isProtected(target)));
 }
 
-/** Git takes a folder for a repository if it has HEAD, and objects and refs or a file that says where they are. */
+/**
+ * Git takes a folder for a repository if it has HEAD, and objects and refs or a file that says
+ * where they are.
+ */
 const BARE_PARTS: ReadonlySet<string> = new Set([
   'head',
   'objects',
@@ -276,7 +317,10 @@ const BARE_PARTS: ReadonlySet<string> = new Set([
 ]);
 const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
-/** The folders in which the changes touch one of BARE_PARTS, and that git would take for a repository and obey. */
+/**
+ * The folders in which the changes touch one of BARE_PARTS, and that git would take for a
+ * repository and obey.
+ */
 function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
@@ -297,7 +341,10 @@ function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<s
   return bare;
 }
 
-/** The new links through which any link of the project would lead out of it, when followed on this machine. */
+/**
+ * The new links through which any link of the project would lead out of it, when followed on this
+ * machine.
+ */
 function linksLeadingOut(
   { here, there }: States,
   coming: Set<string>,
@@ -311,7 +358,8 @@ function linksLeadingOut(
     ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link',
   );
   const links = [...fresh, ...staying];
-  // Some disks ignore case or Unicode form, so a link may be reached by another spelling of its name.
+  // Some disks ignore case or Unicode form, so a link may be reached by another spelling of its
+  // name.
   const byName = new Map(links.map((path) => [foldedPath(path), path]));
   const respell = (path: string): string =>
     (afterwards(path) === undefined ? byName.get(foldedPath(path)) : null) ?? path;
@@ -324,7 +372,10 @@ function linksLeadingOut(
 /** Linux follows at most this many links in one path. */
 const LINKS_FOLLOWED_MAX = 40;
 
-/** Resolves a link as the kernel would. `passed` lists the links followed; `end` is '' unless below the root. */
+/**
+ * Resolves a link as the kernel would. `passed` lists the links followed; `end` is '' unless below
+ * the root.
+ */
 function followLink(
   link: string,
   root: string,

@@ -1,5 +1,6 @@
-// Finds the files that jobs wrote in a tree, that its scan lists, and that a round did not bring home. Every such file
-// counts, whatever kept it there. Only caches and the dependencies that a node installs itself are passed over.
+// Finds the files that jobs wrote in a tree, that its scan lists, and that a round did not bring
+// home. Every such file counts, whatever kept it there. Only caches and the dependencies that a
+// node installs itself are passed over.
 import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { recordOf } from '../tool-caches.ts';
@@ -51,7 +52,10 @@ interface RulesHere {
 export interface JobsStart {
   /** When the first of the jobs began, by the tree's clock. */
   readonly sinceUs: number;
-  /** What the tree held then. Where that is not known it is empty, so that every file counts as written. */
+  /**
+   * What the tree held then. Where that is not known it is empty, so that every file counts as
+   * written.
+   */
   readonly entries: Entries;
 }
 
@@ -110,7 +114,10 @@ export function writtenAndPassedOver(
 const looksAlike = (one: Entry, other: Entry | undefined): boolean =>
   one.kind === 'file' ? seemsTheSame(one, other) : isEquivalent(one, other);
 
-/** A file that `mv`, `cp -p` or `tar` brought has an old time, but the tree did not have it like that. */
+/**
+ * A file that `mv`, `cp -p` or `tar` brought has an old time, but the tree did not have it like
+ * that.
+ */
 const isWritten = (path: string, entry: Entry, { sinceUs, entries }: JobsStart): boolean =>
   (entry.kind === 'file' && entry.timeUs >= sinceUs) || !looksAlike(entry, entries.get(path));
 

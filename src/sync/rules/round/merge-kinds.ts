@@ -1,10 +1,13 @@
-// Says which files may be merged when both endpoints changed them, and merges texts to which both only appended, such
-// as logs. The "base" is the agreed content from which both versions started.
+// Says which files may be merged when both endpoints changed them, and merges texts to which both
+// only appended, such as logs. The "base" is the agreed content from which both versions started.
 import { MIB, NEWLINE } from '../../../util/index.ts';
 import { fileOf, hasSameContent, roleOf, sizeOf, type States, timeOf } from './path-states.ts';
 
 export const TEXT_BYTES_MAX = MIB;
-/** Lockfiles are never merged: the result would describe an install that no package manager has made. */
+/**
+ * Lockfiles are never merged: the result would describe an install that no package manager has
+ * made.
+ */
 const LOCKFILE =
   /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
 const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
@@ -22,7 +25,10 @@ export interface Redirected {
 
 /** What is known, apart from their contents, of how the two versions of a path were made. */
 export interface Writing {
-  /** How the commands in the tree wrote the file. It is unknown if they do not name it, as when a script writes it. */
+  /**
+   * How the commands in the tree wrote the file. It is unknown if they do not name it, as when a
+   * script writes it.
+   */
   readonly there: keyof Redirected | 'unknown';
   /** The version here was brought by a round from a command on a node. */
   readonly isFromJob: boolean;
@@ -30,7 +36,10 @@ export interface Writing {
 
 export const UNKNOWN_WRITING: Writing = { there: 'unknown', isFromJob: false };
 
-/** How the two versions of a path may be merged: by `lines`, only at their `ends`, or not at all (null). */
+/**
+ * How the two versions of a path may be merged: by `lines`, only at their `ends`, or not at all
+ * (null).
+ */
 export function mergeKindOf(
   states: States,
   path: string,
@@ -44,7 +53,10 @@ export function mergeKindOf(
   return writing.there === 'appended' || MADE_OF_LINES.test(path) ? 'ends' : null;
 }
 
-/** Whether two writes have made a file longer, with the same result. One write that came by two ways has one time. */
+/**
+ * Whether two writes have made a file longer, with the same result. One write that came by two ways
+ * has one time.
+ */
 export function hasGrownAlike({ agreed, here, there }: States, path: string): boolean {
   const mine = fileOf(here.get(path));
   const theirs = there.get(path);
@@ -53,8 +65,9 @@ export function hasGrownAlike({ agreed, here, there }: States, path: string): bo
 }
 
 /**
- * Says how often the new lines count in a file that `hasGrownAlike`. The contents can't tell: two commands that append
- * `ok` leave the same files as two that generate or check out one text. The first row that fits holds:
+ * Says how often the new lines count in a file that `hasGrownAlike`. The contents can't tell: two
+ * commands that append `ok` leave the same files as two that generate or check out one text. The
+ * first row that fits holds:
  *
  * | the file                                                         | its new lines count |
  * |------------------------------------------------------------------|---------------------|
@@ -80,7 +93,10 @@ export function countOfEqualLines(
   return writing.isFromJob && roleOf(states, path) === 'source' ? 'in doubt' : 'once';
 }
 
-/** The agreed files that a side has deleted, and so may have moved to a path that is new on both sides. */
+/**
+ * The agreed files that a side has deleted, and so may have moved to a path that is new on both
+ * sides.
+ */
 export function vanishedTexts({ agreed, here, there, changed }: States): string[] {
   return [...changed].filter((path) => {
     const size = sizeOf(agreed.get(path));
@@ -101,7 +117,10 @@ function countLines(text: Uint8Array): Map<string, number> {
   return counts;
 }
 
-/** Whether a text has at least half of the lines of an earlier one, so that it may have been made from that. */
+/**
+ * Whether a text has at least half of the lines of an earlier one, so that it may have been made
+ * from that.
+ */
 export function isMadeFrom(text: Uint8Array, earlier: Uint8Array): boolean {
   const own = countLines(text);
   const lines = [...countLines(earlier).keys()];
@@ -109,8 +128,9 @@ export function isMadeFrom(text: Uint8Array, earlier: Uint8Array): boolean {
 }
 
 /**
- * Whether two texts are versions of one text rather than two lists of results: most lines of the shorter one are in the
- * other, too. A line that repeats, such as `ok`, shows nothing, and neither does a single one, such as a header.
+ * Whether two texts are versions of one text rather than two lists of results: most lines of the
+ * shorter one are in the other, too. A line that repeats, such as `ok`, shows nothing, and neither
+ * does a single one, such as a header.
  */
 export function areVersionsOfOneText(one: Uint8Array, other: Uint8Array): boolean {
   const first = countLines(one);
@@ -122,7 +142,9 @@ export function areVersionsOfOneText(one: Uint8Array, other: Uint8Array): boolea
   return shared > 1 && 2 * shared > Math.min(...lengths);
 }
 
-/** The length of the whole lines with which both texts begin. In a new file they may be a header. */
+/**
+ * The length of the whole lines with which both texts begin. In a new file they may be a header.
+ */
 export function commonLinesLength(one: Uint8Array, other: Uint8Array): number {
   let length = 0;
   for (let at = 0; at < one.length && one[at] === other[at]; at++)
@@ -142,7 +164,10 @@ export function hasLinesOf(text: Uint8Array, base: Uint8Array): boolean {
   return found === base.length;
 }
 
-/** Appends to `here` what `there` has after its base. @returns null if that would join two halves of a line */
+/**
+ * Appends to `here` what `there` has after its base.
+ * @returns null if that would join two halves of a line
+ */
 export function mergeEnds(
   baseLength: number,
   here: Uint8Array,

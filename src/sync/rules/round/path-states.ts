@@ -1,5 +1,6 @@
-// The three states that a round compares (agreed, here and there), and the helpers that all its rules use. An entry is
-// a file, folder or symbolic link as a scan lists it. A file's `twin` is another path of the same hard-linked file.
+// The three states that a round compares (agreed, here and there), and the helpers that all its
+// rules use. An entry is a file, folder or symbolic link as a scan lists it. A file's `twin` is
+// another path of the same hard-linked file.
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 
 /** What lies at a path. It is undefined if nothing does. */
@@ -13,9 +14,15 @@ export interface States {
   readonly there: Entries;
   /** The paths at which the three states differ and which this round may exchange. */
   readonly changed: ReadonlySet<string>;
-  /** Gives the topmost ignored folder above a path, or the path itself, by the rules here. A source has none. */
+  /**
+   * Gives the topmost ignored folder above a path, or the path itself, by the rules here. A source
+   * has none.
+   */
   readonly ignoredRootOf: (path: string) => string | null;
-  /** Those of the topmost ignored paths that hold machine code or a build tool's state, on either side. */
+  /**
+   * Those of the topmost ignored paths that hold machine code or a build tool's state, on either
+   * side.
+   */
   readonly builds: ReadonlySet<string>;
 }
 
@@ -29,7 +36,10 @@ export function hasSameContent(one: MaybeEntry, other: MaybeEntry): boolean {
   return one?.kind === other?.kind;
 }
 
-/** Whether two entries have the same content and permissions. Unlike in `isSame`, times and hard links don't count. */
+/**
+ * Whether two entries have the same content and permissions. Unlike in `isSame`, times and hard
+ * links don't count.
+ */
 export const isEquivalent = (one: MaybeEntry, other: MaybeEntry): boolean =>
   hasSameContent(one, other) && modeOf(one) === modeOf(other);
 
@@ -46,7 +56,10 @@ export function isSame(one: MaybeEntry, other: MaybeEntry): boolean {
   return hasSameFacts && hasSameContent(one, other);
 }
 
-/** Whether two files have the same size and time, which is all that can be compared without reading them. */
+/**
+ * Whether two files have the same size and time, which is all that can be compared without reading
+ * them.
+ */
 export const seemsTheSame = (one: MaybeEntry, other: MaybeEntry): boolean =>
   one?.kind === 'file' &&
   other?.kind === 'file' &&
@@ -62,7 +75,10 @@ export const isFileOrLink = (entry: MaybeEntry): boolean =>
 
 export const isLog = (path: string): boolean => path.endsWith('.log');
 
-/** A source is what git does not ignore, a log an ignored `*.log`, and a product any other ignored file. */
+/**
+ * A source is what git does not ignore, a log an ignored `*.log`, and a product any other ignored
+ * file.
+ */
 export function roleOf(
   { ignoredRootOf }: Pick<States, 'ignoredRootOf'>,
   path: string,
@@ -78,11 +94,17 @@ export function foldersAbove(path: string): string[] {
   return folders;
 }
 
-/** The folders above any of these paths. A path that ends with a slash is itself included, without the slash. */
+/**
+ * The folders above any of these paths. A path that ends with a slash is itself included, without
+ * the slash.
+ */
 export const foldersAboveAll = (paths: Iterable<string>): Set<string> =>
   new Set([...paths].flatMap(foldersAbove));
 
-/** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
+/**
+ * Finds the deletions there that belong to a move to one of these paths.
+ * @returns each with the move's target
+ */
 export function deletionsByMove(
   { agreed, there, changed }: States,
   paths: Iterable<string>,
@@ -108,7 +130,10 @@ export function deletionsByMove(
   return moved;
 }
 
-/** Returns the keys whose entries pass a test. It does not copy the map, which would be slow in a large project. */
+/**
+ * Returns the keys whose entries pass a test. It does not copy the map, which would be slow in a
+ * large project.
+ */
 export function pathsWhere<T>(
   map: ReadonlyMap<string, T>,
   test: (value: T, path: string) => boolean,
@@ -132,7 +157,10 @@ export function filesOf(side: ReadonlyMap<string, MaybeEntry>, paths: Iterable<s
   });
 }
 
-/** Returns the largest number, or 0. `Math.max(...numbers)` would overflow the stack in a large project. */
+/**
+ * Returns the largest number, or 0. `Math.max(...numbers)` would overflow the stack in a large
+ * project.
+ */
 export function largestOf(numbers: Iterable<number>): number {
   let largest = 0;
   for (const number of numbers) if (number > largest) largest = number;
@@ -142,7 +170,10 @@ export function largestOf(numbers: Iterable<number>): number {
 /** The endings of the files that SQLite keeps beside a database. */
 export const DATABASE_SUFFIXES = ['-wal', '-shm', '-journal'];
 
-/** A unit is a build folder, or a database with the files beside it. A mix of two versions of it would be damaged. */
+/**
+ * A unit is a build folder, or a database with the files beside it. A mix of two versions of it
+ * would be damaged.
+ */
 export interface AtomicUnit {
   readonly name: string;
   readonly kind: 'build' | 'database';

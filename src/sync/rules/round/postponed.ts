@@ -1,8 +1,9 @@
-// Decides which paths of a round's plan (what each path is to hold afterwards) must wait for a later round, mostly
-// because a program is writing to them. A "unit" is a build folder or a database, and a mix of two versions of it would
-// be damaged. So a file that waits keeps others of its unit waiting, but no more than it must: a test runner has its
-// log open in the build folder for as long as it runs. An "outward" round runs while a job does: it sends edits there,
-// and brings only logs home.
+// Decides which paths of a round's plan (what each path is to hold afterwards) must wait for a
+// later round, mostly because a program is writing to them. A "unit" is a build folder or a
+// database, and a mix of two versions of it would be damaged. So a file that waits keeps others of
+// its unit waiting, but no more than it must: a test runner has its log open in the build folder
+// for as long as it runs. An "outward" round runs while a job does: it sends edits there, and
+// brings only logs home.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import type { Reconciled } from './reconcile.ts';
@@ -22,7 +23,8 @@ import {
 type HasGrown = (path: string) => boolean;
 
 /**
- * Returns the `stuck` paths, which can't be placed now, plus what waits with them in their units, above or below.
+ * Returns the `stuck` paths, which can't be placed now, plus what waits with them in their units,
+ * above or below.
  * @param openThere the files that a program there has open for writing
  */
 export function postponedPaths(
@@ -35,7 +37,8 @@ export function postponedPaths(
   const isPlanned = (path: string): boolean => plan.has(path);
   const waiting = withWaitingMembers(states, plan, units, stuck.filter(isPlanned), openThere);
   const left = new Set(waiting.filter(isPlanned));
-  // A folder stays as long as something in it does, and nothing is placed below a file or link that stays.
+  // A folder stays as long as something in it does, and nothing is placed below a file or link that
+  // stays.
   const blocking = new Set<string>();
   for (const path of left) {
     const sides = [states.here.get(path), states.there.get(path)];
@@ -51,7 +54,8 @@ export function postponedPaths(
 }
 
 /**
- * Adds the files that wait with the stuck ones. For each stuck file of a unit, the first row that fits holds.
+ * Adds the files that wait with the stuck ones. For each stuck file of a unit, the first row that
+ * fits holds.
  *
  * | the file                                                      | with it wait                        |
  * |---------------------------------------------------------------|-------------------------------------|
@@ -112,8 +116,9 @@ function databaseFilesOf(path: string): string[] {
 }
 
 /**
- * Finds the paths that must wait since a program has them, or their database or build, in use. An open file is never
- * replaced. One that is open there comes home only if it was appended to, and is a source or a log outside of units.
+ * Finds the paths that must wait since a program has them, or their database or build, in use. An
+ * open file is never replaced. One that is open there comes home only if it was appended to, and is
+ * a source or a log outside of units.
  */
 export function blockedWhileOpen(
   states: States,
@@ -135,8 +140,8 @@ export function blockedWhileOpen(
 }
 
 /**
- * The paths that an outward round postpones: all but grown logs there, and what changed only here. Products are sent
- * only while nothing is being built there.
+ * The paths that an outward round postpones: all but grown logs there, and what changed only here.
+ * Products are sent only while nothing is being built there.
  * @param isBuilding products that stay there have changed since the last full round
  */
 export function notOutward(

@@ -19,11 +19,13 @@ import {
 } from './path-states.ts';
 
 /**
- * Decides what both sides have after a round. `scopeOf` has said before which paths take part. Afterwards
- * `postponedPaths` leaves some of them to a later round, and `raiseSources` gives some files later times.
+ * Decides what both sides have after a round. `scopeOf` has said before which paths take part.
+ * Afterwards `postponedPaths` leaves some of them to a later round, and `raiseSources` gives some
+ * files later times.
  *
- * For each path the first row that fits holds. "Changed" means that the content or the kind is not the agreed one.
- * A change "waits" if it is held. A "unit" is a build folder or a database. A file's `twin` is a hard link to it.
+ * For each path the first row that fits holds. "Changed" means that the content or the kind is not
+ * the agreed one. A change "waits" if it is held. A "unit" is a build folder or a database. A
+ * file's `twin` is a hard link to it.
  *
  * | here                | there               | both sides get                              | goes on the shelf |
  * |---------------------|---------------------|---------------------------------------------|-------------------|
@@ -37,30 +39,41 @@ import {
  * | a folder, or a file | a file, or a folder | the folder                                  | the file          |
  * | changed             | changed             | that of the side that wins                  | the other         |
  *
- * 1. Here wins if a person or a command here made the change. If another node made it, the later change wins, except
- *    that the second copy of a job beats the first. A link counts as a file that is older than all others.
- * 2. Any difference in a member touches a unit, even a new time. In a database, any two changes clash. In a build
- *    folder they do only as `buildsClash` says, since one program makes a build folder of a folder of results. A side
- *    that wrote beats one that only deleted, and if both only deleted, the other rows hold.
- * 3. If both sides have a file, its permission bits and hard links come from the side that changed them. If both did,
- *    they come with the content. A folder takes its mode from there only if the mode has not changed here.
- * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a folder, here decides:
- *    changes here keep their folder and the file there loses, while changes there lose against a file here.
+ * 1. Here wins if a person or a command here made the change. If another node made it, the later
+ *    change wins, except that the second copy of a job beats the first. A link counts as a file
+ *    that is older than all others.
+ * 2. Any difference in a member touches a unit, even a new time. In a database, any two changes
+ *    clash. In a build folder they do only as `buildsClash` says, since one program makes a build
+ *    folder of a folder of results. A side that wrote beats one that only deleted, and if both only
+ *    deleted, the other rows hold.
+ * 3. If both sides have a file, its permission bits and hard links come from the side that changed
+ *    them. If both did, they come with the content. A folder takes its mode from there only if the
+ *    mode has not changed here.
+ * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a
+ *    folder, here decides: changes here keep their folder and the file there loses, while changes
+ *    there lose against a file here.
  * 5. If both sides changed the time of one content, the later time holds.
- * 6. Two equal contents merge, too, if each side has appended the same lines: see `countOfEqualLines`.
+ * 6. Two equal contents merge, too, if each side has appended the same lines: see
+ *    `countOfEqualLines`.
  */
 
 export interface ReconcileRules {
   readonly units: AtomicUnits;
   /** The paths whose change there is held on the shelf, as `heldChanges` finds them. */
   readonly waits: Pick<ReadonlySet<string>, 'has'>;
-  /** The side that wins a conflict at this path regardless of times. With null, the later change wins. */
+  /**
+   * The side that wins a conflict at this path regardless of times. With null, the later change
+   * wins.
+   */
   readonly winnerAt: (path: string) => EndpointName | null;
   /** The results of merging the text files that both sides changed, by path. */
   readonly merged: ReadonlyMap<string, FileEntry>;
 }
 
-/** A version that lost a conflict. For a member of a unit, `entry` may be undefined: that side lacked the file. */
+/**
+ * A version that lost a conflict. For a member of a unit, `entry` may be undefined: that side
+ * lacked the file.
+ */
 export interface Loser {
   readonly path: string;
   readonly entry: MaybeEntry;
@@ -156,7 +169,10 @@ function decideContent(
   return winner === 'here' ? { entry: here, lost: 'there' } : { entry: there, lost: 'here' };
 }
 
-/** Whether the sides came to different results in one file, or in build tools' state files in one or nested folders. */
+/**
+ * Whether the sides came to different results in one file, or in build tools' state files in one or
+ * nested folders.
+ */
 function buildsClash(
   { here, there }: States,
   mine: readonly string[],
@@ -173,7 +189,10 @@ function buildsClash(
   );
 }
 
-/** The side that wins a whole unit; null unless both changed it and clash. Its paths are then decided one by one. */
+/**
+ * The side that wins a whole unit; null unless both changed it and clash. Its paths are then
+ * decided one by one.
+ */
 function winnerOfUnit(
   states: States,
   { kind, members }: AtomicUnit,
@@ -201,7 +220,10 @@ function winnerOfUnit(
     : 'there';
 }
 
-/** Gives each planned path its parent folders. If a file has replaced one, here wins: see note 4 of the table. */
+/**
+ * Gives each planned path its parent folders. If a file has replaced one, here wins: see note 4 of
+ * the table.
+ */
 function keepFoldersAbove(
   states: States,
   plan: Map<string, MaybeEntry>,
@@ -245,7 +267,10 @@ function keepFoldersAbove(
   }
 }
 
-/** Deletions are placed from the deepest up, then folders from the top down, then files, the oldest first. */
+/**
+ * Deletions are placed from the deepest up, then folders from the top down, then files, the oldest
+ * first.
+ */
 export function inPlacingOrder(
   plan: ReadonlyMap<string, MaybeEntry>,
   files: 'by time' | 'by path' = 'by time',

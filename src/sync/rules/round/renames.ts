@@ -1,6 +1,7 @@
-// Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
-// gives them new times. A rename that is missed or ambiguous is synced as a deletion and a new file. An entry names two
-// other paths: `top`, its topmost ignored folder, and `twin`, another path of the same hard-linked file.
+// Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while
+// a copy or a checkout gives them new times. A rename that is missed or ambiguous is synced as a
+// deletion and a new file. An entry names two other paths: `top`, its topmost ignored folder, and
+// `twin`, another path of the same hard-linked file.
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import {
@@ -19,7 +20,10 @@ export interface Rename {
   readonly to: string;
 }
 
-/** If more files than this share a name, size and time, as after unpacking an archive, they prove no rename. */
+/**
+ * If more files than this share a name, size and time, as after unpacking an archive, they prove no
+ * rename.
+ */
 const LOOKALIKES_MAX = 16;
 
 export const otherEndpoint = (side: EndpointName): EndpointName =>
@@ -65,7 +69,10 @@ export function afterRenames(entries: Entries, renames: readonly Rename[]): Entr
 
 export const reversed = ({ from, to }: Rename): Rename => ({ from: to, to: from });
 
-/** Turns renames that were made one after the other into renames from each folder's first path to its last one. */
+/**
+ * Turns renames that were made one after the other into renames from each folder's first path to
+ * its last one.
+ */
 export function composed(renames: readonly Rename[]): Rename[] {
   const lastPaths = new Map<string, string>();
   for (const [at, { from }] of renames.entries()) {
@@ -75,10 +82,16 @@ export function composed(renames: readonly Rename[]): Rename[] {
   return [...lastPaths].map(([from, to]) => ({ from, to })).filter(({ from, to }) => from !== to);
 }
 
-/** Whether two paths differ only in case or Unicode form, so that the disk of a Mac takes them for one. */
+/**
+ * Whether two paths differ only in case or Unicode form, so that the disk of a Mac takes them for
+ * one.
+ */
 export const isRespelling = ({ from, to }: Rename): boolean => foldedPath(from) === foldedPath(to);
 
-/** Pairs the folders that only `before` has with their other spellings that only `after` has, the topmost first. */
+/**
+ * Pairs the folders that only `before` has with their other spellings that only `after` has, the
+ * topmost first.
+ */
 export function respelledFolders(before: Entries, after: Entries): Rename[] {
   const onlyIn = (one: Entries, other: Entries): string[] =>
     pathsWhere(one, ({ kind }, path) => kind === 'folder' && !other.has(path));
@@ -103,9 +116,10 @@ export const stampOf = (entry: MaybeEntry): string =>
   `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
 
 /**
- * Finds the folders that only one side has renamed. A new folder is taken for the new name of a vanished folder if
- * the names differ only in case, or if it has half of the old folder's files, at least one of them untouched. The
- * renames don't lie within each other. @param fingerprintOf gives a fingerprint of a file that a rename keeps
+ * Finds the folders that only one side has renamed. A new folder is taken for the new name of a
+ * vanished folder if the names differ only in case, or if it has half of the old folder's files, at
+ * least one of them untouched. The renames don't lie within each other.
+ * @param fingerprintOf gives a fingerprint of a file that a rename keeps
  */
 export function renamedFolders(
   states: Omit<States, 'ignoredRootOf' | 'builds'>,
@@ -170,8 +184,9 @@ const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
   paths.filter((path) => entries.get(path)?.kind === 'file');
 
 /**
- * Finds the files that a plan deletes on one side and makes anew by another name, since the other side has renamed
- * them. A file must have its old size, time and hash, and must be unchanged on the side that is to follow.
+ * Finds the files that a plan deletes on one side and makes anew by another name, since the other
+ * side has renamed them. A file must have its old size, time and hash, and must be unchanged on the
+ * side that is to follow.
  */
 export function renamedFiles(
   states: States,

@@ -1,5 +1,5 @@
-// Finds the changes here that a round has not brought to the tree. It compares the states after the round, and knows
-// no causes, so that a new reason to leave a path out can't make it go unnamed.
+// Finds the changes here that a round has not brought to the tree. It compares the states after the
+// round, and knows no causes, so that a new reason to leave a path out can't make it go unnamed.
 import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';

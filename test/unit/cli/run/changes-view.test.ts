@@ -124,7 +124,8 @@ describe('the line while a job does not run yet', () => {
   test('is drawn over itself after a moment, and is gone before output', () => {
     const realMs = performance.now();
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-    // The screen remembers when earlier tests of this process wrote output, so the clock must not go back.
+    // The screen remembers when earlier tests of this process wrote output, so the clock must not
+    // go back.
     vi.advanceTimersByTime(realMs);
     try {
       const written: string[] = [];

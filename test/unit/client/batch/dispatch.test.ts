@@ -92,7 +92,10 @@ it('calls no item a success whose output was lost on its way', async () => {
   await stop();
 });
 
-/** Plays a batch on one node with two slots, whose jobs end in the order in which they came. @returns their sizes */
+/**
+ * Plays a batch on one node with two slots, whose jobs end in the order in which they came.
+ * @returns their sizes
+ */
 async function jobSizes(
   count: number,
   itemMs: number,
@@ -121,7 +124,8 @@ async function jobSizes(
 }
 
 describe('the jobs of a batch on two slots', () => {
-  // The trial of the first items also ends with time, which a stall of the machine must not bring about.
+  // The trial of the first items also ends with time, which a stall of the machine must not bring
+  // about.
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['performance', 'setInterval', 'clearInterval'] });
     return () => void vi.useRealTimers();

@@ -1,4 +1,7 @@
-/** The lines of `[split]`: which commands they stand for, how units reach them, and how their results are read. */
+/**
+ * The lines of `[split]`: which commands they stand for, how units reach them, and how their
+ * results are read.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, normalize } from 'node:path';

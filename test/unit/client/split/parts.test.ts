@@ -50,7 +50,10 @@ function passedRun(): RunReport {
   return { ...run, reason: 'exited', return_code: 0, duration_ms: 1000 };
 }
 
-/** Runs a suite on two nodes whose parts pass. Those of `slowNode` wait WAIT_MS for a slot, or until they are cancelled. */
+/**
+ * Runs a suite on two nodes whose parts pass. Those of `slowNode` wait WAIT_MS for a slot, or until
+ * they are cancelled.
+ */
 async function runOnTwoNodes(suite: Suite, slowNode: string | null) {
   vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] });
   const cancellers = new Map<string, () => void>();

@@ -26,7 +26,10 @@ const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({
   staysHere: false,
 });
 
-/** Plays a run on a clock of its own. @returns its time with the listing, as a share of the whole run's */
+/**
+ * Plays a run on a clock of its own.
+ * @returns its time with the listing, as a share of the whole run's
+ */
 function play(
   speeds: readonly number[],
   expected: readonly number[],

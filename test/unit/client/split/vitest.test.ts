@@ -1,4 +1,7 @@
-/** The adapter for vitest without daemons: its listing, its parts, and how it reads and replays their reports. */
+/**
+ * The adapter for vitest without daemons: its listing, its parts, and how it reads and replays
+ * their reports.
+ */
 import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';

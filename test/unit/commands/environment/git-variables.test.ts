@@ -7,7 +7,10 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
-/** @param assignments `@` stands for the folder with the repository `app`, its linked work tree `linked`, and `other` */
+/**
+ * @param assignments `@` stands for the folder with the repository `app`, its linked work tree
+ *   `linked`, and `other`
+ */
 async function decidedBy(
   cwd: string,
   assignments: string,

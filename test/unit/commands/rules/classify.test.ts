@@ -341,7 +341,8 @@ describe('any command at all', () => {
     );
   });
 
-  // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
+  // Work that grows with the square of the length takes minutes, which is more than the test's time
+  // limit.
   it.runIf(soak)('of 100 KB is read in linear time', () => {
     const units = [
       'a;',

@@ -22,7 +22,10 @@ export const TABLE_SCRIPTS: Readonly<Record<string, string>> = {
   e2e: 'playwright test',
 };
 
-/** Real command lines, one a line, by the class they must have. A line break within a command is written as ⏎. */
+/**
+ * Real command lines, one a line, by the class they must have. A line break within a command is
+ * written as ⏎.
+ */
 const BOUND = String.raw`
 git commit -m "fix build"
 git push

@@ -14,9 +14,10 @@ export const SCRIPTS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Lines of shell, each with what it does to files after `⇒`: `r` reads, `w` writes, `d` removes, `m` changes the mode,
- * `o` the owner, and `n` names a path outside of the directory to a program that may read or write it. `*` stands for
- * names that a shell or a program finds, `…` for what nobody can know before the line runs. `⏎` is a line break.
+ * Lines of shell, each with what it does to files after `⇒`: `r` reads, `w` writes, `d` removes,
+ * `m` changes the mode, `o` the owner, and `n` names a path outside of the directory to a program
+ * that may read or write it. `*` stands for names that a shell or a program finds, `…` for what
+ * nobody can know before the line runs. `⏎` is a line break.
  */
 export const LINE_TABLE = String.raw`
 cat /etc/os-release ⇒ r /etc/os-release

@@ -14,7 +14,10 @@ const LINE_CHARS = 120_000;
 /** How many substitutions the parser is given in a line of that length. */
 const SUBSTITUTIONS_MAX = 8;
 
-/** The words of a line's commands and the targets of its redirections, each with the text at its place. */
+/**
+ * The words of a line's commands and the targets of its redirections, each with the text at its
+ * place.
+ */
 function wordsWithPlaces(line: string): string[] {
   const found: string[] = [];
   const visit = (node: SyntaxNode): void => {
@@ -265,7 +268,8 @@ describe('any text at all', () => {
     expect(parseShellLine(longLine('$(a) ', SUBSTITUTIONS_MAX)) === null).toBe(false);
   });
 
-  // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
+  // Work that grows with the square of the length takes minutes, which is more than the test's time
+  // limit.
   it.runIf(thorough).each(someOf(PIECES, 2))(
     'gets a class however long it is, here %j',
     (piece) => {

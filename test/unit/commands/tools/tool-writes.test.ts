@@ -9,7 +9,10 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
-/** Files of the project, and by names in capitals the variables of the caller. The home lies beside the project. */
+/**
+ * Files of the project, and by names in capitals the variables of the caller. The home lies beside
+ * the project.
+ */
 type Given = Readonly<Record<string, string>>;
 
 async function callerOf(line: string, given: Given) {

@@ -65,7 +65,8 @@ class RawClient {
       if (wrong !== null) throw new Error(wrong);
     });
     this.#socket.on('error', () => undefined);
-    // Not `once` of node:events: what the server had not read when it closed comes as an error first.
+    // Not `once` of node:events: what the server had not read when it closed comes as an error
+    // first.
     this.closed = new Promise((resolve) => this.#socket.once('close', resolve));
   }
 

@@ -62,7 +62,10 @@ export class Front {
   }
 }
 
-/** One daemon's origin, with the executor `beta` played by the test at the other end of a link that it may cut. */
+/**
+ * One daemon's origin, with the executor `beta` played by the test at the other end of a link that
+ * it may cut.
+ */
 export class OriginRig {
   readonly service: OriginService;
   readonly origin: Origin;
@@ -166,7 +169,10 @@ export class OriginRig {
     return this.sent.filter((message) => message.t === t).length;
   }
 
-  /** The executor grants a slot and starts what is then sent. @returns its ends of the output streams */
+  /**
+   * The executor grants a slot and starts what is then sent.
+   * @returns its ends of the output streams
+   */
   async run(
     job: JobId,
   ): Promise<{ readonly stdout: OutgoingStream | null; readonly stderr: OutgoingStream | null }> {

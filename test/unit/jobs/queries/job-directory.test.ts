@@ -391,7 +391,8 @@ describe('one job', () => {
         code: 'job_ambiguous',
         message: expect.stringMatching(/and 493 more/) as string,
       });
-      // Messages need turns of the event loop, and each step gives one. The silent node would get 10 s.
+      // Messages need turns of the event loop, and each step gives one. The silent node would get
+      // 10 s.
       for (let ms = 0; ms < 5000; ms += 100) await vi.advanceTimersByTimeAsync(100);
       await refusal;
     } finally {
@@ -710,7 +711,8 @@ describe('output', () => {
     const { sink, text } = reader();
     const read = net.node('a').output.read({ ...PLAIN, follow: true }, sink, LIVE);
     await vi.waitFor(() => expect(text()).toBe('first'), { timeout: 60_000 });
-    // First its files travel: until they are there, that node has no output of it, and is not asked for any.
+    // First its files travel: until they are there, that node has no output of it, and is not asked
+    // for any.
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b'), ...runsOn('b'), state: 'syncing' })];
     net.isolate('c');
     await vi.waitFor(() => expect(b.waiting.length).toBeGreaterThan(0), { timeout: 60_000 });

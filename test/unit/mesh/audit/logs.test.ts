@@ -37,7 +37,9 @@ function linesOf(path: string, segments = SMALL.segmentsMax): string[] {
     .flatMap((one) => readFileSync(one, 'utf8').split('\n').slice(0, -1));
 }
 
-/** Index of the first line that does not continue the chain, or -1: what `audit verify` is to say. */
+/**
+ * Index of the first line that does not continue the chain, or -1: what `audit verify` is to say.
+ */
 function brokenAt(lines: readonly string[]): number {
   const hashes = lines.map((line) => createHash('sha256').update(`${line}\n`).digest('hex'));
   return lines.findIndex((line, i) => i > 0 && !line.endsWith(`"prev":"${hashes[i - 1]}"}`));

@@ -117,7 +117,8 @@ describe('Discovery', () => {
       /malformed/,
       PATIENT_MS,
     ],
-    // Node.js 24 now and then lets a thread hang that ran into its limit; on a busy machine pings find it out before that.
+    // Node.js 24 now and then lets a thread hang that ran into its limit; on a busy machine pings
+    // find it out before that.
     [
       'eats all memory',
       `const all = []; for (;;) all.push(new Array(2_000_000).fill(all.length));`,

@@ -47,7 +47,10 @@ beforeAll(async () => {
 });
 afterEach(async () => cleanup.run());
 
-/** A peer that trusts `friend` and `other`; anything that reaches its owner is an error unless a test allows it. */
+/**
+ * A peer that trusts `friend` and `other`; anything that reaches its owner is an error unless a
+ * test allows it.
+ */
 async function target(): Promise<TestPeer> {
   const peer = await startPeer(own, cleanup);
   peer.trust.set(friend.nodeId, 'trusted');

@@ -261,7 +261,8 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     // The first look has begun: what changes now must be seen by those who ask from now on.
     writeFileSync(join(repo, 'new'), '');
     const asked = Array.from({ length: 50 }, () => checkouts.inspect(repo));
-    // Each goes through the same queue as theirs, who take fewer steps to where they wait for the first.
+    // Each goes through the same queue as theirs, who take fewer steps to where they wait for the
+    // first.
     for (let step = 0; step < 200; step++) await stat(repo);
     writeFileSync(go, '');
     const later = await Promise.all(asked);

@@ -46,7 +46,8 @@ describe('the login environment', () => {
 
   it('comes from a shell that knows other words, and shows the last value alone', async () => {
     const home = folder();
-    // As Nushell does: of `a; b` only b is seen. Its quotes hold anything, and its one command is found by its path.
+    // As Nushell does: of `a; b` only b is seen. Its quotes hold anything, and its one command is
+    // found by its path.
     const shell = writeScript(
       join(home, 'nu'),
       'while [ "$1" != -c ]; do shift; done',

@@ -40,7 +40,8 @@ describe('the probe of this machine', () => {
         overridden: false,
       },
     );
-    // A busy machine takes longer to tell all versions than a start waits for, and what took too long is asked again.
+    // A busy machine takes longer to tell all versions than a start waits for, and what took too
+    // long is asked again.
     await probe.whenProbed();
     await expect.poll(() => probe.facts().tools['ninja'], { timeout: 80_000 }).toBe('1.99.0');
     const load = {

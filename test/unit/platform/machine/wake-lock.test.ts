@@ -11,7 +11,10 @@ import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folde
 const folder = temporaryFolders();
 const WAIT = { timeout: 30_000, interval: 10 };
 
-/** A wake lock on a machine with `program`, a script with these lines; every process of it writes its pid down. */
+/**
+ * A wake lock on a machine with `program`, a script with these lines; every process of it writes
+ * its pid down.
+ */
 function machine(platform: NodeJS.Platform, program: string, ...lines: readonly string[]) {
   const bin = folder();
   const started = join(bin, 'started');

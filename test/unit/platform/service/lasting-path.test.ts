@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { isVersionedPath, stablePath } from '../../../../src/platform/service/lasting-path.ts';
 
-/** Where package and version managers put Node.js and this program, and the links that they keep. */
+/**
+ * Where package and version managers put Node.js and this program, and the links that they keep.
+ */
 const PLACES: readonly (readonly [
   who: string,
   path: string,

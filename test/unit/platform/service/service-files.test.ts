@@ -51,7 +51,10 @@ function command(
   };
 }
 
-/** What systemd makes of a line: systemd.syntax(7), "Quoting", and the specifiers and variables of systemd.service(5). */
+/**
+ * What systemd makes of a line: systemd.syntax(7), "Quoting", and the specifiers and variables of
+ * systemd.service(5).
+ */
 function readBySystemd(line: string, hasVariables: boolean): string[] {
   const words = [...line.matchAll(/"((?:[^"\\]|\\.)*)"|(\S+)/g)].map(([, inner, plain]) =>
     (inner?.replaceAll(/\\(.)/g, '$1') ?? plain ?? '').replaceAll('%%', '%'),

@@ -25,7 +25,9 @@ afterAll(async () => {
   for (const each of [folder, trialHome]) rmSync(each, { recursive: true, force: true });
 });
 
-/** A process without session, parents and environment of its job, and where its pid comes to stand. */
+/**
+ * A process without session, parents and environment of its job, and where its pid comes to stand.
+ */
 function escape(): { readonly line: string; readonly file: string } {
   const file = path.join(folder, String(files++));
   const line = `(env -i setsid bash -c 'echo $$ > ${file}.new; mv ${file}.new ${file}; exec sleep 98765' >/dev/null 2>&1 &); while ! [ -e ${file} ]; do sleep 0.01; done`;

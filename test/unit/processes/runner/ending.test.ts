@@ -28,7 +28,10 @@ import {
 } from './rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
-/** A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and may stand still. */
+/**
+ * A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and
+ * may stand still.
+ */
 const GONE_MS = 30_000;
 
 const START = { logPath: '/dev/null', log: silentLogger, logBytesMax: 1024 * 1024 };

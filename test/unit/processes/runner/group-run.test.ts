@@ -41,7 +41,9 @@ describe.each([
     });
   }
 
-  /** On a busy machine a group may end early. The rest then goes into another one, as in a batch. */
+  /**
+   * On a busy machine a group may end early. The rest then goes into another one, as in a batch.
+   */
   async function all(items: readonly Item[], options: Parameters<typeof start>[1] = {}) {
     const ends: { outcome: ItemEnd['outcome']; stdout: string; stderr: string }[] = [];
     while (ends.length < items.length) {

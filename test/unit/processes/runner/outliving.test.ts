@@ -102,7 +102,8 @@ describe('a runner that outlives its daemon', () => {
       one.runner.release();
       writeFileSync(go, '');
       await until('the command has ended', () => alive(daemon.job).length === 0);
-      // On a slow machine this is another already, which has the result from the first one's journal.
+      // On a slow machine this is another already, which has the result from the first one's
+      // journal.
       const second = await one.start();
       expect((await adopted(second, kept(second))).outcome).toEqual({ kind: 'exited', code: 7 });
       second.release();

@@ -165,7 +165,10 @@ describe('reads of an output log', () => {
 });
 
 describe('a reader that loses its link', () => {
-  /** Prints the numbers from 1 to `last`, but only the first one before `open`: until a reader holds it back, the log drops. */
+  /**
+   * Prints the numbers from 1 to `last`, but only the first one before `open`: until a reader holds
+   * it back, the log drops.
+   */
   const gated = (last: number) => {
     const gate = path.join(rig.home, `gate-${last}`);
     return {
@@ -187,7 +190,8 @@ describe('a reader that loses its link', () => {
       const numbers = gated(6_000_000);
       const ran = run(rig.runner, numbers.line, { job, stdout_stream: null, stderr_stream: null });
 
-      // So little is read by then that the command, which may be 32 MiB ahead of a reader that is away, can't have ended.
+      // So little is read by then that the command, which may be 32 MiB ahead of a reader that is
+      // away, can't have ended.
       for (let round = 1; round <= 6; round++) {
         const reading = read(rig.runner, job, {
           holds: true,
@@ -357,8 +361,9 @@ describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
           truncated: false,
           stdoutSha256: hash,
         });
-        // What the node itself has to write, and what a quick command says, still finds room. Of the reserve of 192 KiB
-        // the first command may have taken 96, before the next look at the disk, and the second one 64.
+        // What the node itself has to write, and what a quick command says, still finds room. Of
+        // the reserve of 192 KiB the first command may have taken 96, before the next look at the
+        // disk, and the second one 64.
         writeFileSync(path.join(jobs, 'journal'), Buffer.alloc(16 * 1024));
         expect(await run(small.runner, 'echo all right').result).toMatchObject({
           stdout: 'all right\n',

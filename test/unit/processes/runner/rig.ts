@@ -86,7 +86,9 @@ function bundle(source: string): string {
   return outfile;
 }
 
-/** A daemon reduced to what the runner sees of one, as a process of its own that a test can kill. */
+/**
+ * A daemon reduced to what the runner sees of one, as a process of its own that a test can kill.
+ */
 export async function makeDaemon(
   line: string,
   options: { readonly graceMs?: number; readonly durable?: boolean } = {},
@@ -346,8 +348,8 @@ export function alive(job: JobId): number[] {
 }
 
 /**
- * The folder of an attempt's own control group as the runner would make it, or why there is none to be had here: whether
- * it can be is tried.
+ * The folder of an attempt's own control group as the runner would make it, or why there is none to
+ * be had here: whether it can be is tried.
  */
 export function groupOf(home: string): { readonly folder: string } | { readonly why: string } {
   const own = ownGroup();

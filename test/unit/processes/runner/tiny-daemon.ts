@@ -1,4 +1,7 @@
-/** `tiny-daemon RUNNER HOME JOB LINE GRACE_MS DURABLE`: starts a runner and one job, says the runner's pid, waits to be killed. */
+/**
+ * `tiny-daemon RUNNER HOME JOB LINE GRACE_MS DURABLE`: starts a runner and one job, says the
+ * runner's pid, waits to be killed.
+ */
 import path from 'node:path';
 import { isJobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';

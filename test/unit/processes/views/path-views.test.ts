@@ -39,7 +39,10 @@ async function madeFor(user: typeof NOBODY | null): Promise<PathViews> {
 
 const line = (text: string): Command => ({ kind: 'line', line: text });
 
-/** What a command in the view says, as the runner starts it: by a name that is looked up in the command's own PATH. */
+/**
+ * What a command in the view says, as the runner starts it: by a name that is looked up in the
+ * command's own PATH.
+ */
 function saidIn(
   view: PathView | null,
   command: Command,

@@ -130,7 +130,8 @@ test('a project is scanned only where its files may be sent', async () => {
     ),
   ).not.toBeNull();
   expect(await rig.terms({ target: { kind: 'node', node: 'there' } }, 'bound')).not.toBeNull();
-  // The name of another node may be how this one's id begins; from four characters on that means this one.
+  // The name of another node may be how this one's id begins; from four characters on that means
+  // this one.
   expect(await rig.terms({ target: { kind: 'node', node: SELF.slice(0, 1) } })).not.toBeNull();
   expect(await rig.terms({ target: { kind: 'node', node: SELF.slice(0, 4) } })).toBeNull();
 });

@@ -54,11 +54,15 @@ export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({
   changes: { ...NO_CHANGES, returned },
 });
 
-/** Puts the file's tests on a virtual clock. @returns what makes a rig; with an earlier one, its daemon after a restart */
+/**
+ * Puts the file's tests on a virtual clock.
+ * @returns what makes a rig; with an earlier one, its daemon after a restart
+ */
 export function roundsRigs(): (earlier?: RoundsRig) => RoundsRig {
   const folder = temporaryFolders();
   beforeEach(() => {
-    // The clock here is virtual, and would race ahead of calls on other threads. The rig's projects are empty anyway.
+    // The clock here is virtual, and would race ahead of calls on other threads. The rig's projects
+    // are empty anyway.
     vi.spyOn(userFiles, 'realpath').mockImplementation(async (path) => realpathSync(path) as never);
     vi.spyOn(userFiles, 'readStart').mockRejectedValue(
       Object.assign(new Error('no such file'), { code: 'ENOENT' }),
@@ -84,7 +88,10 @@ export async function awaited<T>(promise: Promise<T>): Promise<T> {
   return promise;
 }
 
-/** One project at its origin. Rounds only take time and tell what the test wants; nodes give a tree at once. */
+/**
+ * One project at its origin. Rounds only take time and tell what the test wants; nodes give a tree
+ * at once.
+ */
 export class RoundsRig {
   readonly home: string;
   readonly jobs: TreeJobs;
@@ -174,7 +181,10 @@ export class RoundsRig {
     });
   }
 
-  /** Submits a job. @returns what grants it a slot, and resolves with what the scheduler hears of its files */
+  /**
+   * Submits a job.
+   * @returns what grants it a slot, and resolves with what the scheduler hears of its files
+   */
   async submit(
     number: number,
     name = 'beta',

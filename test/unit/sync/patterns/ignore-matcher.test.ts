@@ -160,7 +160,8 @@ test('matches as git does, in trees with ignore files at any depth', () => {
       numRuns: Number(process.env['RUNS'] ?? sized(60, 20)),
       examples: [
         [['a', 'ä', 'b/a'], '***/*\n', null],
-        // Git compares the `a` on its own, so that the stars stand for any number of folders after all.
+        // Git compares the `a` on its own, so that the stars stand for any number of folders after
+        // all.
         [['a', 'ab/a.log', 'b/a'], '/ab/*\n!/a**\na**/*\n!a**/.log\n', null],
       ],
     },

@@ -28,7 +28,9 @@ interface RoundOptions {
 
 const throughJson = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
 
-/** A folder and a node's tree of it in one process. `tar` stands in for the files' part of a round. */
+/**
+ * A folder and a node's tree of it in one process. `tar` stands in for the files' part of a round.
+ */
 export class TwoFolders {
   readonly top = realpathSync(mkdtempSync(join(tmpdir(), 'git-round-')));
   readonly told: string[] = [];

@@ -114,7 +114,10 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
   return asked;
 }
 
-/** Which file of a top is marked as built may differ, and a first look can't know how a file was last written. */
+/**
+ * Which file of a top is marked as built may differ, and a first look can't know how a file was
+ * last written.
+ */
 function comparable({
   entries,
   excluded,
@@ -151,7 +154,10 @@ function expectComplete(root: string, { entries, excluded }: Scan): void {
     if (at.includes('/')) expect(entries.get(folderOf(at))?.kind).toBe('folder');
 }
 
-/** Lets a tick of the disk pass. Then looks may be told that all changes lie far back, and so trust all they can. */
+/**
+ * Lets a tick of the disk pass. Then looks may be told that all changes lie far back, and so trust
+ * all they can.
+ */
 async function tick(): Promise<void> {
   const beganMs = performance.now();
   await vi.waitUntil(() => performance.now() > beganMs + TICK_MS, { timeout: 60_000, interval: 2 });

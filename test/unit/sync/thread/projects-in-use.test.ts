@@ -7,7 +7,10 @@ import {
 
 const NOW_MS = 10 * IN_USE_MS;
 
-/** @param projects by name, how long ago each was scanned and how many paths it has; null if it was never scanned */
+/**
+ * @param projects by name, how long ago each was scanned and how many paths it has; null if it was
+ *   never scanned
+ */
 function unloadAmong(projects: Record<string, { agoMs: number; paths: number } | null>) {
   const unloaded: string[] = [];
   const loaded = Object.entries(projects).map(([name, scan]) => ({

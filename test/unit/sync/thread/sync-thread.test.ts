@@ -116,7 +116,10 @@ describe('WorkspaceThread', () => {
     },
   );
 
-  /** A thread that gives these answers to `unloadUnused`, never answers `close`, and gives its id to other calls. */
+  /**
+   * A thread that gives these answers to `unloadUnused`, never answers `close`, and gives its id to
+   * other calls.
+   */
   const threadWithProjects = (answers: readonly (number | null)[]): SyncThread =>
     threadWith(
       `globalThis.answers ??= ${JSON.stringify(answers)};
@@ -126,11 +129,13 @@ describe('WorkspaceThread', () => {
     );
 
   /**
-   * Lets time pass until the thread is asked, and waits for the timer that its answer sets: for the next question, or
-   * for its end. That timer is known by its delay, since other tests of this process may still set some.
+   * Lets time pass until the thread is asked, and waits for the timer that its answer sets: for the
+   * next question, or for its end. That timer is known by its delay, since other tests of this
+   * process may still set some.
    */
   async function idleFor(ms: number, nextDelayMs: number): Promise<void> {
-    // A spy would not do: `restoreAllMocks` of a later file in this process would bring the fake timers back.
+    // A spy would not do: `restoreAllMocks` of a later file in this process would bring the fake
+    // timers back.
     const setFakeTimeout = globalThis.setTimeout;
     await new Promise<void>((resolve) => {
       const setAndTell = (onOver: () => void, delayMs: number, ...values: []) => {

@@ -1,5 +1,5 @@
-// Takes the arguments of `cargo test` apart. Parts get all of them, so the table of options below decides only where
-// the command stands, and what the line that runs one test keeps.
+// Takes the arguments of `cargo test` apart. Parts get all of them, so the table of options below
+// decides only where the command stands, and what the line that runs one test keeps.
 import { wordSet } from '../../../../commands/rules/word-lists.ts';
 
 const OPTIONS_WITH_VALUE =
@@ -23,7 +23,10 @@ export interface CargoArguments {
   readonly forTests: readonly string[];
 }
 
-/** @param args those of the program `cargo` @returns null if its command is not `test` */
+/**
+ * @param args those of the program `cargo`
+ * @returns null if its command is not `test`
+ */
 export function cargoArgumentsOf(args: readonly string[]): CargoArguments | null {
   const toolchain = args.slice(0, args[0]?.startsWith('+') === true ? 1 : 0);
   const end = args.includes('--') ? args.indexOf('--') : args.length;

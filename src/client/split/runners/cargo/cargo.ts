@@ -1,6 +1,6 @@
-// The adapter for `cargo test`. Its units are the test programs, and the doctests of each package. Selecting them by
-// `-p` would change the features of dependencies, so each part makes the user's whole call, and stand-in.sh passes over
-// the units of other parts.
+// The adapter for `cargo test`. Its units are the test programs, and the doctests of each package.
+// Selecting them by `-p` would change the features of dependencies, so each part makes the user's
+// whole call, and stand-in.sh passes over the units of other parts.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillScript, quoteWord } from '../../../../util/index.ts';
@@ -19,7 +19,10 @@ import { outcomesIn, type Started, startedIn } from './report.ts';
 import { settingsOf } from './settings.ts';
 import STAND_IN from './stand-in.sh' with { type: 'text' };
 
-/** Ends the arguments of the tests. If cargo ever bypassed the stand-in, the harness would refuse it, and run nothing. */
+/**
+ * Ends the arguments of the tests. If cargo ever bypassed the stand-in, the harness would refuse
+ * it, and run nothing.
+ */
 const MARK = '--meshwork-end-of-arguments';
 /** This holds for every target, and is unlike any key in the user's own settings. */
 const EVERY_TARGET = 'cfg(any(all(), meshwork))';
@@ -182,7 +185,10 @@ function casesOf(
   });
 }
 
-/** Rustdoc splits a filter at its spaces, so of `FILE - ITEM (line N)` only the item can be named, or else the file. */
+/**
+ * Rustdoc splits a filter at its spaces, so of `FILE - ITEM (line N)` only the item can be named,
+ * or else the file.
+ */
 function doctestFilterOf(name: string): string {
   const [, file = name, item] = /^(\S+) - (\S+ )?\(line \d+\)$/.exec(name) ?? [];
   return item?.trim() ?? file;

@@ -57,8 +57,9 @@ function runOf(printed: string, end: string): Started['run'] {
 }
 
 /**
- * The harness's summaries decide the counts, since `--quiet` prints no names, and `--nocapture` may tear their lines.
- * Rustdoc runs the harness up to twice. @returns null if there is no summary
+ * The harness's summaries decide the counts, since `--quiet` prints no names, and `--nocapture` may
+ * tear their lines. Rustdoc runs the harness up to twice.
+ * @returns null if there is no summary
  */
 export function outcomesIn(output: string): Outcome[] | null {
   const runs: Outcome[][] = [];
@@ -78,7 +79,8 @@ function outcomesOfOneRun(
   lines: readonly string[],
   [passed = 0, failed = 0, ignored = 0]: number[],
 ): Outcome[] {
-  // The harness prints `failures:` once above the output of the failed tests, and once above their names.
+  // The harness prints `failures:` once above the output of the failed tests, and once above their
+  // names.
   const detailsAt = lines.indexOf('failures:');
   const namesAt = lines.lastIndexOf('failures:');
   const results = lines
@@ -113,7 +115,10 @@ function messagesIn(details: string): Map<string, string> {
   return messages;
 }
 
-/** People are shown the first line of a message, so it becomes the panic's own words, and not what the test printed. */
+/**
+ * People are shown the first line of a message, so it becomes the panic's own words, and not what
+ * the test printed.
+ */
 function withPanicFirst(printed: string): string {
   const [, place, words] = /^thread .* panicked at (.+):\n(.+)/m.exec(printed) ?? [];
   return place === undefined ? printed.trim() : `${place}: ${words}\n\n${printed.trim()}`;

@@ -1,4 +1,5 @@
-// Asks cargo for its version and its resolved settings, and refuses those that stand-in.sh would override.
+// Asks cargo for its version and its resolved settings, and refuses those that stand-in.sh would
+// override.
 import { z } from 'zod';
 import { CannotSplit, type RunnerCall, type ThisMachine } from '../../runner.ts';
 import { type CargoArguments, hasOption } from './arguments.ts';
@@ -29,7 +30,8 @@ export async function settingsOf(
     .flatMap(({ words }) => words);
   const [version, answer] = await Promise.all([
     here.ask([...cargo, '-vV']),
-    // `cargo config` is not stable yet. The variable unlocks it for this one question, which builds nothing.
+    // `cargo config` is not stable yet. The variable unlocks it for this one question, which builds
+    // nothing.
     here.ask([...cargo, '-Zunstable-options', 'config', 'get', '--format=json', ...overrides], {
       env: { RUSTC_BOOTSTRAP: '1' },
     }),
@@ -54,8 +56,8 @@ export async function settingsOf(
 const asInVariables = (text: string): string => text.toUpperCase().replaceAll(/[-.]/g, '_');
 
 /**
- * Whether a target that the call may build for has a runner, which cargo would prefer to the stand-in. If one under a
- * `cfg(…)` applies, cargo refuses the stand-in by itself.
+ * Whether a target that the call may build for has a runner, which cargo would prefer to the
+ * stand-in. If one under a `cfg(…)` applies, cargo refuses the stand-in by itself.
  */
 function hasOwnRunner({ args, env }: RunnerCall, config: Config, version: string): boolean {
   const inConfig = Object.keys(config.target).filter(

@@ -1,4 +1,5 @@
-// Joins the units that cargo has started in a listing with what its JSON messages say about their targets.
+// Joins the units that cargo has started in a listing with what its JSON messages say about their
+// targets.
 import { readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { z } from 'zod';
@@ -33,7 +34,10 @@ export const identityOf = (one: Started): string =>
 
 export const makeupOf = ({ tests }: Started): string | undefined => tests?.join('\n');
 
-/** @param messages what cargo has printed with `--message-format=json` @throws CannotSplit */
+/**
+ * @param messages what cargo has printed with `--message-format=json`
+ * @throws CannotSplit
+ */
 export function unitsOf(started: readonly Started[], messages: string, cwd: string): CargoUnit[] {
   const artifacts = new Map(
     artifactsIn(messages).map((artifact) => [artifact.executable, artifact]),
@@ -85,8 +89,8 @@ function programOf(
 }
 
 /**
- * Beside each program, rustc leaves rules for make, with a line `FILE:` for each file that it has read. The first is the
- * target's own file, which shows the folder that they are relative to.
+ * Beside each program, rustc leaves rules for make, with a line `FILE:` for each file that it has
+ * read. The first is the target's own file, which shows the folder that they are relative to.
  */
 function sourcesOf({ executable, target }: Artifact): string[] {
   const rules = ifThere(() => readFileSync(`${executable}.d`, 'utf8'), UNREADABLE) ?? '';

@@ -1,4 +1,5 @@
-// What meshwork has to know of ctest's options. Parts get all of them; of two equal options, ctest heeds the last.
+// What meshwork has to know of ctest's options. Parts get all of them; of two equal options, ctest
+// heeds the last.
 import type { RunnerCall } from '../../runner.ts';
 import { line, shellWords } from '../../shell-lines.ts';
 
@@ -7,7 +8,10 @@ const RUNS_NO_TESTS =
 /** In these modes ctest also builds, or runs a script, so it can be neither asked nor observed. */
 const OTHER_MODES =
   /^(?:-[DMST].*|--(?:dashboard|test-model|test-action|script.*|build-and-test)(?:=.*)?)$/;
-/** These options choose tests in a way that numbers can't narrow, or write one file for the whole run. */
+/**
+ * These options choose tests in a way that numbers can't narrow, or write one file for the whole
+ * run.
+ */
 const FOR_WHOLE_RUN =
   /^(?:-[FU]|-O.*|--(?:union|rerun-failed|tests-from-file|exclude-from-file|output-log|resource-spec-file)(?:=.*)?)$/;
 

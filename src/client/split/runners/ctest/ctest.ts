@@ -1,4 +1,5 @@
-// The adapter for ctest 3.21 or later. Parts select their tests by number, since ctest refuses a long pattern.
+// The adapter for ctest 3.21 or later. Parts select their tests by number, since ctest refuses a
+// long pattern.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { fillScript, quoted } from '../../../../util/index.ts';
@@ -66,7 +67,8 @@ async function resolveSuite(call: RunnerCall, here: ThisMachine): Promise<Suite>
         return Promise.resolve(exitCode);
       },
     },
-    // A build of CMake names its programs by absolute path, so a node with other paths has at best an older one of its own.
+    // A build of CMake names its programs by absolute path, so a node with other paths has at best
+    // an older one of its own.
     needsOwnPath: withParents(buildFolder).some((folder) =>
       existsSync(join(folder, 'CMakeCache.txt')),
     ),
@@ -82,7 +84,8 @@ function partLineOf(
   ids: readonly string[],
 ): string {
   const numbers = ids.flatMap((id) => listing.numbers.get(id) ?? []);
-  // The first three numbers are a range, which is empty. A part may have only disabled tests, which ctest counts as none.
+  // The first three numbers are a range, which is empty. A part may have only disabled tests, which
+  // ctest counts as none.
   const options = `-I 0,0,0,${numbers.join()} --no-tests=ignore ${JUNIT} ${REPORT}`;
   const build = quoted(`./${relative(cwd, listing.buildFolder)}`);
   return fillScript(KEEP_LOGS, {

@@ -1,5 +1,6 @@
-// Asks ctest which tests a call would run, where, and by which numbers it selects them. A unit is a name of a test:
-// tests of different folders may have the same, and neither ctest's report nor DEPENDS tells them apart.
+// Asks ctest which tests a call would run, where, and by which numbers it selects them. A unit is a
+// name of a test: tests of different folders may have the same, and neither ctest's report nor
+// DEPENDS tells them apart.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -20,7 +21,10 @@ export interface Listing {
   /** The absolute path of the folder in which ctest runs. */
   readonly buildFolder: string;
   readonly units: readonly Unit[];
-  /** The numbers by which `-I` selects a unit. One that ctest only adds for a fixture has none, and is added again. */
+  /**
+   * The numbers by which `-I` selects a unit. One that ctest only adds for a fixture has none, and
+   * is added again.
+   */
   readonly numbers: ReadonlyMap<string, readonly number[]>;
 }
 
@@ -48,7 +52,8 @@ export async function listTests(args: CtestArguments, here: ThisMachine): Promis
   checkCustomSteps(buildFolder);
   const tests = await testsBy();
   checkTests(tests);
-  // `-I` counts the tests that the filters on names and labels leave, before any is added for a fixture.
+  // `-I` counts the tests that the filters on names and labels leave, before any is added for a
+  // fixture.
   const numbers = numbersOf(await testsBy('-I', '1,,1', '-FA', '.*'));
   const units = unitsOf(tests);
   const partlyChosen = units.find(
@@ -87,8 +92,9 @@ const valuesOf = ({ properties }: ListedTest, property: string): unknown[] =>
   properties.filter(({ name }) => name === property).flatMap(({ value }) => value);
 
 /**
- * Ties the tests that are connected by DEPENDS, a fixture or a RESOURCE_LOCK, whose resource may be one for all machines.
- * RUN_SERIAL ties nothing: it keeps a machine free for a test, and each part's ctest still does that.
+ * Ties the tests that are connected by DEPENDS, a fixture or a RESOURCE_LOCK, whose resource may be
+ * one for all machines. RUN_SERIAL ties nothing: it keeps a machine free for a test, and each
+ * part's ctest still does that.
  */
 function unitsOf(tests: readonly ListedTest[]): Unit[] {
   const byName = numbersOf(tests);
@@ -115,7 +121,10 @@ function unitsOf(tests: readonly ListedTest[]): Unit[] {
   }));
 }
 
-/** Disjoint sets of keys. The smaller set moves into the larger, so that long chains take little time. */
+/**
+ * Disjoint sets of keys. The smaller set moves into the larger, so that long chains take little
+ * time.
+ */
 class Groups {
   readonly #members = new Map<string, string[]>();
 

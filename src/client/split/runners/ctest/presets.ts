@@ -1,5 +1,6 @@
-// A test preset may name files for ctest's JUnit report and its log. ctest tells nobody of them, and the report that
-// meshwork asks for would take the place of the user's. So this one setting is read from the presets themselves.
+// A test preset may name files for ctest's JUnit report and its log. ctest tells nobody of them,
+// and the report that meshwork asks for would take the place of the user's. So this one setting is
+// read from the presets themselves.
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { z } from 'zod';
@@ -20,7 +21,10 @@ const fileSchema = z.object({
 });
 type Preset = z.infer<typeof presetSchema>;
 
-/** Also true if the preset, or one that it inherits from, is not found, as in a file that is included by a macro. */
+/**
+ * Also true if the preset, or one that it inherits from, is not found, as in a file that is
+ * included by a macro.
+ */
 export function presetMayWriteFiles(args: CtestArguments, cwd: string): boolean {
   const chosen = args.valueOf('--preset');
   if (chosen === undefined) return false;

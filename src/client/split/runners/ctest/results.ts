@@ -14,7 +14,10 @@ export const LOG_GLOBS: readonly string[] = [
 /** @throws if the report is not well-formed */
 export const casesIn = (report: string | Buffer): TestCase[] => readJunit(report).map(caseOf);
 
-/** The report calls every test skipped that did not run, although most reasons for that fail the suite. */
+/**
+ * The report calls every test skipped that did not run, although most reasons for that fail the
+ * suite.
+ */
 function caseOf({ name, status, ms, message }: JunitCase): TestCase {
   // ctest gives every ordinary failure the message `Failed`, before the test's own output.
   const test = {
@@ -32,7 +35,9 @@ function caseOf({ name, status, ms, message }: JunitCase): TestCase {
   return { ...test, status: 'failed', name: '' };
 }
 
-/** Leaves the logs that a whole run would, so that `--rerun-failed` finds the failures of all parts. */
+/**
+ * Leaves the logs that a whole run would, so that `--rerun-failed` finds the failures of all parts.
+ */
 export function writeLogs(buildFolder: string, parts: readonly EndedPart[]): void {
   const folder = join(buildFolder, 'Testing', 'Temporary');
   mkdirSync(folder, { recursive: true });

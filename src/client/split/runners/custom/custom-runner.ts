@@ -1,5 +1,5 @@
-// The runner that a project describes under `[split]` in .meshwork.toml. Its call is the command that the lines stand for,
-// which runs as it is if the suite can't be split.
+// The runner that a project describes under `[split]` in .meshwork.toml. Its call is the command
+// that the lines stand for, which runs as it is if the suite can't be split.
 import { fillScript, quoted } from '../../../../util/index.ts';
 import { findInPath } from '../../catching.ts';
 import type { ProjectLines, SplitSettings } from '../../project-split.ts';
@@ -87,7 +87,10 @@ function byExitCodes(line: RunLine): Parts {
   };
 }
 
-/** Units run together if the line has room for several. Each has to be in a report, so none is passed over unnoticed. */
+/**
+ * Units run together if the line has room for several. Each has to be in a report, so none is
+ * passed over unnoticed.
+ */
 async function byReports(line: RunLine, pattern: ReportPattern, here: ThisMachine): Promise<Parts> {
   const forSeveral = line.forArguments();
   const script = scriptOf(forSeveral ?? line.forVariable(UNIT_VARIABLE), pattern);

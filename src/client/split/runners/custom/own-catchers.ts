@@ -1,4 +1,5 @@
-// Catches the runner of `[split]` where a script calls it alone, as `bats && lint` does, so that the rest still runs.
+// Catches the runner of `[split]` where a script calls it alone, as `bats && lint` does, so that
+// the rest still runs.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillScript, quoted } from '../../../../util/index.ts';
@@ -13,7 +14,10 @@ import { callsInScripts } from './stands-for.ts';
 /** catch-in-node.cjs reads this file of the session. */
 const CALLS_FILE = 'own-calls.json';
 
-/** Only a program that is found by its name can be caught. @returns the folders that have to come first in the PATH */
+/**
+ * Only a program that is found by its name can be caught.
+ * @returns the folders that have to come first in the PATH
+ */
 export function installOwnCatchers(
   session: string,
   { split, root }: SessionOrders,

@@ -1,5 +1,6 @@
-// The files that `junit` of `[split]` names. Parts take theirs out of the tree, since they may write the same ones. At the
-// end, the reports of all parts are put where the whole run would have left them.
+// The files that `junit` of `[split]` names. Parts take theirs out of the tree, since they may
+// write the same ones. At the end, the reports of all parts are put where the whole run would have
+// left them.
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { append, isAtOrBelow, literalGlob, quoteWord } from '../../../../util/index.ts';
@@ -36,7 +37,10 @@ export class ReportPattern {
     return `./${this.#pattern.replaceAll(/[^*]+/g, quoteWord)}`;
   }
 
-  /** Globs that keep reports from travelling. Other files that fit the pattern, such as pom.xml, have to travel. */
+  /**
+   * Globs that keep reports from travelling. Other files that fit the pattern, such as pom.xml,
+   * have to travel.
+   */
   async ownFiles(here: ThisMachine): Promise<string[]> {
     const glob = this.#pattern.replaceAll(/[^*]+/g, literalGlob);
     if (this.onlyFile !== null) return [glob];
@@ -49,7 +53,10 @@ export class ReportPattern {
     return reports.map(literalGlob);
   }
 
-  /** A file that one part wrote stays as it is. Those that several wrote are merged. @throws CannotSplit */
+  /**
+   * A file that one part wrote stays as it is. Those that several wrote are merged.
+   * @throws CannotSplit
+   */
   writeAll(files: readonly JunitFile[]): void {
     const byPath = new Map<string, JunitFile[]>();
     for (const file of files) append(byPath, file.path, file);
@@ -66,7 +73,10 @@ export class ReportPattern {
     }
   }
 
-  /** Another node has named the path, so it has to fit the pattern, stay in the project, and replace only a report. */
+  /**
+   * Another node has named the path, so it has to fit the pattern, stay in the project, and replace
+   * only a report.
+   */
   #mayWrite(path: string): boolean {
     const fitting = new RegExp(`^${this.#pattern.split('*').map(literalPattern).join('[^/]*')}$`);
     const existing = withParents(join(this.#root, path)).find((one) => existsSync(one)) ?? '/';

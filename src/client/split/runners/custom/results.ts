@@ -4,7 +4,9 @@ import { NEWLINE } from '../../../../util/index.ts';
 import { type JunitCase, readJunit } from '../../junit.ts';
 import type { ResultFiles, TestCase } from '../../runner.ts';
 
-/** A shell ends with these if it can't find or start a program, which may be so on one node only. */
+/**
+ * A shell ends with these if it can't find or start a program, which may be so on one node only.
+ */
 const NOT_STARTED: ReadonlySet<number> = new Set([126, 127]);
 
 interface WrittenFile {
@@ -33,7 +35,10 @@ export function casesByExitCode(files: ResultFiles): TestCase[] {
   });
 }
 
-/** @throws if a report can't be read, has a test of no known unit, or does not explain why its run has failed */
+/**
+ * @throws if a report can't be read, has a test of no known unit, or does not explain why its run
+ *   has failed
+ */
 export function junitFilesOf(files: ResultFiles): JunitFile[] {
   return runsIn(files).flatMap(({ ids, exitCode, written }) => {
     const unitOf = unitFinder(ids, files.relative);
@@ -92,7 +97,10 @@ const SPELLINGS: readonly ((path: string) => string)[] = [
   (path) => path,
 ];
 
-/** @returns a function that finds a test's unit by its file, class, suite or name, and throws if there is none */
+/**
+ * @returns a function that finds a test's unit by its file, class, suite or name, and throws if
+ *   there is none
+ */
 function unitFinder(
   ids: readonly string[],
   relative: ResultFiles['relative'],

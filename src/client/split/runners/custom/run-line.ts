@@ -7,11 +7,17 @@ import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
 import { CannotSplit } from '../../runner.ts';
 import { shellWords } from '../../shell-lines.ts';
 
-/** This word stands for a unit while the line is only read. No shell changes it, and no project has it. */
+/**
+ * This word stands for a unit while the line is only read. No shell changes it, and no project has
+ * it.
+ */
 export const ANY_UNIT = 'meshwork-unit';
 const AS_WHOLE_WORD = /'\{\}'|"\{\}"|\{\}/g;
 
-/** The commands of a line, also those within launchers and `bash -c`. Package scripts are not followed. */
+/**
+ * The commands of a line, also those within launchers and `bash -c`. Package scripts are not
+ * followed.
+ */
 export const commandsIn = (line: string): readonly Invocation[] =>
   walkCommand({ kind: 'line', line }, { scripts: () => null }).invocations;
 
@@ -48,7 +54,10 @@ export class RunLine {
     return this.#template.filledWith(Array.from({ length: this.#placeholders }, () => unit));
   }
 
-  /** The line for the unit that a shell variable holds. @throws CannotSplit */
+  /**
+   * The line for the unit that a shell variable holds.
+   * @throws CannotSplit
+   */
   forVariable(name: string): string {
     const line = this.#template.filledWithVariable(name);
     if (line !== null) return line;
@@ -57,7 +66,10 @@ export class RunLine {
     );
   }
 
-  /** The line for all units in "$@"; null unless each `{}` is an argument of its own, where there is room for several. */
+  /**
+   * The line for all units in "$@"; null unless each `{}` is an argument of its own, where there is
+   * room for several.
+   */
   forArguments(): string | null {
     const script = parseShellLine(this.#text);
     const wholeWords = (script === null ? [] : nodesOf(script))
@@ -71,14 +83,17 @@ export class RunLine {
   }
 
   /**
-   * Quotes protect a unit only from the shell that reads the line. An inner one, as of `bash -c 'cd {}'`, reads it again.
-   * @returns a unit with which the line would run other commands, or give them other words, than with a plain unit
+   * Quotes protect a unit only from the shell that reads the line. An inner one, as of
+   * `bash -c 'cd {}'`, reads it again.
+   * @returns a unit with which the line would run other commands, or give them other words, than
+   *   with a plain unit
    */
   findUnitThatIsReadAgain(units: readonly string[]): string | undefined {
     const expected = innermostWordsIn(this.forUnit(ANY_UNIT));
     const isChanged = (unit: string): boolean =>
       innermostWordsIn(this.forUnit(unit)) !== expected.replaceAll(ANY_UNIT, () => unit);
-    // Where a blank divides a unit, it stands without quotes, and the shell would also expand a `*` in it.
+    // Where a blank divides a unit, it stands without quotes, and the shell would also expand a `*`
+    // in it.
     const isUnquoted = isChanged('two words');
     return units.find((unit) => shellWords([unit]) !== unit && (isUnquoted || isChanged(unit)));
   }
@@ -88,7 +103,10 @@ export class RunLine {
   }
 }
 
-/** One text for the words of all commands that start no other. No word holds the character that separates them. */
+/**
+ * One text for the words of all commands that start no other. No word holds the character that
+ * separates them.
+ */
 const innermostWordsIn = (line: string): string =>
   commandsIn(line)
     .filter(({ transparent }) => !transparent)

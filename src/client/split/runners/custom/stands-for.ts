@@ -1,5 +1,5 @@
-// Decides which commands the lines of `[split]` stand for. They replace a command as a whole, so it has to be their
-// runner alone: whatever else it does would be lost.
+// Decides which commands the lines of `[split]` stand for. They replace a command as a whole, so it
+// has to be their runner alone: whatever else it does would be lost.
 import type { Invocation } from '../../../../commands/rules/command-walk.ts';
 import { isPlainCommand, parseShellLine } from '../../../../commands/rules/shell-line.ts';
 import { isBuiltin } from '../../../../commands/rules/tools/needed-tools.ts';
@@ -27,8 +27,9 @@ export function standsFor({ run, command: named }: SplitSettings, command: Comma
 }
 
 /**
- * The calls by which a script starts the runner alone, such as `bats` and `bundle exec rspec`. There are none if `run`
- * does more than that, or if its program has other tasks, as in `make test`: a build may note where it has found that.
+ * The calls by which a script starts the runner alone, such as `bats` and `bundle exec rspec`.
+ * There are none if `run` does more than that, or if its program has other tasks, as in
+ * `make test`: a build may note where it has found that.
  */
 export function callsInScripts({ run }: SplitSettings): string[][] {
   const inRun = commandsIn(withAnyUnit(run ?? ''));
@@ -41,7 +42,10 @@ export function callsInScripts({ run }: SplitSettings): string[][] {
   ]);
 }
 
-/** The command of a line that is one command without shell features, and then those that it wraps; else nothing. */
+/**
+ * The command of a line that is one command without shell features, and then those that it wraps;
+ * else nothing.
+ */
 function plainCommandIn(line: string): readonly Invocation[] {
   const script = parseShellLine(line);
   return script !== null && isPlainCommand(line, script) ? commandsIn(line) : [];
@@ -58,7 +62,10 @@ function isSameCommand(one: string, other: string): boolean {
 const hasUnit = (word: string): boolean => word.includes(ANY_UNIT);
 const isOption = (word: string): boolean => word.startsWith('-');
 
-/** The programs that get the unit as an argument. If none does, as after `cd {}`, it may be any from there on. */
+/**
+ * The programs that get the unit as an argument. If none does, as after `cd {}`, it may be any from
+ * there on.
+ */
 function runnersAmong(commands: readonly Invocation[]): Invocation[] {
   const isProgram = ({ transparent, name }: Invocation): boolean =>
     !transparent && !isBuiltin(name);
@@ -69,7 +76,10 @@ function runnersAmong(commands: readonly Invocation[]): Invocation[] {
   return commands.slice(Math.max(entered, 0)).filter(isProgram);
 }
 
-/** Whether a wrapper only finds the program, as `npx` and `bundle exec` do, and has no option of its own. */
+/**
+ * Whether a wrapper only finds the program, as `npx` and `bundle exec` do, and has no option of its
+ * own.
+ */
 function isBareLauncher({ name, args }: Invocation): boolean {
   const found = wrapperOf(name, args);
   if (found?.wrapper.privatePath !== true || found.wrapper.operands !== undefined) return false;
@@ -77,8 +87,9 @@ function isBareLauncher({ name, args }: Invocation): boolean {
 }
 
 /**
- * Whether a word of the `run` line may be missing from the typed command: an option, a unit, or the value of an option.
- * A word may be a value only before a further option or unit, so `test` in `make -s test` is none.
+ * Whether a word of the `run` line may be missing from the typed command: an option, a unit, or the
+ * value of an option. A word may be a value only before a further option or unit, so `test` in
+ * `make -s test` is none.
  */
 function mayBeMissing(words: readonly string[], at: number): boolean {
   const isOptionOrUnit = (word: string): boolean => isOption(word) || hasUnit(word);
@@ -89,7 +100,10 @@ function mayBeMissing(words: readonly string[], at: number): boolean {
 const neededWordsOf = (command: Invocation): string[] =>
   wordsOf(command).filter((_, at, words) => !mayBeMissing(words, at));
 
-/** Whether a command of the `run` line has all typed words in their order, and no other word that matters. */
+/**
+ * Whether a command of the `run` line has all typed words in their order, and no other word that
+ * matters.
+ */
 function fits(typed: Invocation, own: Invocation): boolean {
   const awaited = wordsOf(typed);
   const words = wordsOf(own);

@@ -1,5 +1,5 @@
-// Takes the arguments of `go test` apart as go does. Go can't be asked for that, but its grammar makes an unknown flag
-// harmless: it belongs to the tests, and ends the list of packages.
+// Takes the arguments of `go test` apart as go does. Go can't be asked for that, but its grammar
+// makes an unknown flag harmless: it belongs to the tests, and ends the list of packages.
 import { wordSet } from '../../../../commands/rules/word-lists.ts';
 
 const FLAGS_WITH_VALUE =
@@ -26,12 +26,17 @@ export interface GoArguments {
   readonly folderWords: readonly string[];
   /** The folder that go changes to, relative to the call's. */
   readonly folder: string;
-  /** The patterns of packages, or the files of one. Without any, go tests the package in its folder. */
+  /**
+   * The patterns of packages, or the files of one. Without any, go tests the package in its folder.
+   */
   readonly packages: readonly string[];
   readonly flags: readonly Flag[];
 }
 
-/** @param args those of the program `go` @returns null if its command is not `test` */
+/**
+ * @param args those of the program `go`
+ * @returns null if its command is not `test`
+ */
 export function goArgumentsOf(args: readonly string[]): GoArguments | null {
   const leading = flagAt(args, 0);
   const folderFirst = leading?.name === 'C' ? leading.words : [];

@@ -1,4 +1,5 @@
-// Reads the events that `go test -json` prints (`go doc test2json`), and finds the result of each test in them.
+// Reads the events that `go test -json` prints (`go doc test2json`), and finds the result of each
+// test in them.
 import { z } from 'zod';
 import { append, MS_PER_SECOND } from '../../../../util/index.ts';
 import type { TestCase } from '../../runner.ts';
@@ -35,7 +36,10 @@ export const PROGRESS_LINE = /^=== (?:RUN|PAUSE|CONT|NAME) /;
 export const RESULT_LINE = /^ *--- (PASS|FAIL|SKIP): /;
 const PACKAGE_RESULT_LINE = /^(?:PASS\n|FAIL\s|ok {2}\t)/;
 
-/** Versions before 1.24 print a line of plain text for a package that can't be built, which then has no result. */
+/**
+ * Versions before 1.24 print a line of plain text for a package that can't be built, which then has
+ * no result.
+ */
 export function eventsOf(report: string): GoEvent[] {
   const lines = linesOf(report).filter((line) => line.startsWith('{'));
   return lines.map((line) => ({ ...eventSchema.parse(JSON.parse(line)), line }));
@@ -127,7 +131,8 @@ function casesOfWholePackage(run: PackageRun, tests: readonly TestCase[]): TestC
       .filter((text) => !text.startsWith('# '));
     return [caseOf(run, '', 'failed', messageOf([...build, ...own]) || own.join(''))];
   }
-  // A `TestMain` that ends without running the tests, as when a key is missing, has skipped them all.
+  // A `TestMain` that ends without running the tests, as when a key is missing, has skipped them
+  // all.
   const hasRunNothing =
     tests.length === 0 && own.at(-1)?.startsWith('ok') === true && !own.includes('PASS\n');
   return hasRunNothing ? [caseOf(run, '', 'skipped')] : [];

@@ -1,5 +1,5 @@
-// The adapter for `go test`. Its units are the packages that `go list` names. Parts run with `-json`, and their events
-// are turned back into go's usual text.
+// The adapter for `go test`. Its units are the packages that `go list` names. Parts run with
+// `-json`, and their events are turned back into go's usual text.
 import { writeFileSync } from 'node:fs';
 import { join, posix, resolve } from 'node:path';
 import { z } from 'zod';
@@ -35,7 +35,10 @@ const FLAGS_FOR_ONE_RUN =
   );
 /** These decide which packages and files there are, so `go list` gets them, too. */
 const FLAGS_THAT_SELECT_FILES = 'asan compiler mod modfile msan overlay race tags'.split(' ');
-/** A part sets these itself. `-v` would turn off the marks by which go tells a test's output from its result. */
+/**
+ * A part sets these itself. `-v` would turn off the marks by which go tells a test's output from
+ * its result.
+ */
 const FLAGS_OF_REPORTS = ['coverprofile', 'json', 'v'];
 /** Go gives this name to a package that is named by its files. */
 const PACKAGE_OF_FILES = 'command-line-arguments';
@@ -131,7 +134,9 @@ function packagesIn(listing: string): Package[] {
 
 const testFilesOf = (one: Package): string[] => [...one.TestGoFiles, ...one.XTestGoFiles];
 
-/** Build tags and cgo decide which files a node compiles. A package without tests can't lose any. */
+/**
+ * Build tags and cgo decide which files a node compiles. A package without tests can't lose any.
+ */
 const makeupOf = (one: Package): string =>
   testFilesOf(one).length === 0
     ? ''
@@ -139,8 +144,8 @@ const makeupOf = (one: Package): string =>
 
 function suiteOf(resolved: ResolvedCall, settings: string, here: ThisMachine): Suite {
   const { flags, packages } = resolved;
-  // `-p 1` is how a project says that its packages share something, such as a database. With `-coverpkg`, the
-  // percentage of each package depends on which others are tested along with it.
+  // `-p 1` is how a project says that its packages share something, such as a database. With
+  // `-coverpkg`, the percentage of each package depends on which others are tested along with it.
   const isTied = valueOf(flags, 'p') === '1' || isOn(flags, 'coverpkg');
   return {
     noun: 'package',
@@ -204,7 +209,8 @@ function mergeOf({ call, typed, flags }: ResolvedCall, here: ThisMachine): Merge
       const counting = parts.filter(({ counted }) => counted.length > 0);
       if (profile !== '')
         writeFileSync(resolve(call.cwd, typed.folder, profile), mergedProfileOf(counting));
-      // A program such as gotestsum reads these, so they are printed once it is known which of them count.
+      // A program such as gotestsum reads these, so they are printed once it is known which of them
+      // count.
       if (printsEvents) await here.write('stdout', counting.flatMap(countedEventLinesOf).join(''));
       return exitCode;
     },

@@ -1,4 +1,5 @@
-// Turns the events of `go test -json` back into what go prints without that flag. No result depends on this text.
+// Turns the events of `go test -json` back into what go prints without that flag. No result depends
+// on this text.
 import { type GoEvent, type PackageRun, PROGRESS_LINE, RESULT_LINE } from './events.ts';
 
 /** Go indents what `t.Log` and `t.Error` write, and a subtest's lines below those of its parent. */
@@ -49,7 +50,10 @@ function textOfPackage(
   return printed.join('');
 }
 
-/** The name of a subtest may have slashes of its own, so its parent is the running test with the longest such prefix. */
+/**
+ * The name of a subtest may have slashes of its own, so its parent is the running test with the
+ * longest such prefix.
+ */
 function linesOfParent(held: ReadonlyMap<string, string[]>, name: string): string[] | undefined {
   for (let end = name.lastIndexOf('/'); end > 0; end = name.lastIndexOf('/', end - 1)) {
     const lines = held.get(name.slice(0, end));

@@ -1,12 +1,16 @@
-// Records the results of jest's test files on one node, and plays them back to jest on another. A recording has one line
-// of JSON for each result. What many results share, such as the map of a covered file, has a line of its own.
+// Records the results of jest's test files on one node, and plays them back to jest on another. A
+// recording has one line of JSON for each result. What many results share, such as the map of a
+// covered file, has a line of its own.
 'use strict';
 const { appendFileSync, existsSync, readFileSync, writeFileSync } = require('node:fs');
 const { isAbsolute, relative, resolve } = require('node:path');
 
 const NEWLINE = 0x0a;
 
-/** Errors keep their message, and a value that contains itself is cut off. Both are usual in `failureDetails`. */
+/**
+ * Errors keep their message, and a value that contains itself is cut off. Both are usual in
+ * `failureDetails`.
+ */
 function toJson(root) {
   const ancestors = [];
   return JSON.stringify(root, function (_key, value) {
@@ -48,7 +52,10 @@ class Recorder {
     });
   }
 
-  /** jest would now instrument each file of these projects that no test has loaded. The replay does that once. */
+  /**
+   * jest would now instrument each file of these projects that no test has loaded. The replay does
+   * that once.
+   */
   onRunComplete(contexts) {
     contexts.clear();
   }
@@ -150,8 +157,9 @@ function countedResults(parts, callFolder) {
 }
 
 /**
- * Makes a runner for jest that runs no test, and reports the recorded results instead.
- * `onMatch` is called if these are the results of exactly the tests that jest has found, but for those that `--bail` spared.
+ * Makes a runner for jest that runs no test, and reports the recorded results instead. `onMatch` is
+ * called if these are the results of exactly the tests that jest has found, but for those that
+ * `--bail` spared.
  */
 function replayRunnerOf({ parts, mayLackResults, configs, callFolder, onMatch }) {
   return class ReplayRunner {
@@ -168,7 +176,8 @@ function replayRunnerOf({ parts, mayLackResults, configs, callFolder, onMatch })
       const keyOf = ({ context, path }) =>
         `${configs.indexOf(context.config)} ${relative(callFolder, path)}`;
       const recorded = tests.filter((test) => results.has(keyOf(test)));
-      // An error would reach the user's reporters, and they are to see only the whole run that follows.
+      // An error would reach the user's reporters, and they are to see only the whole run that
+      // follows.
       if (recorded.length < results.size || (recorded.length < tests.length && !mayLackResults))
         process.exit(1);
       onMatch();

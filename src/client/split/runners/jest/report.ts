@@ -1,4 +1,5 @@
-// Reads the report that start.program.cjs writes: one line of JSON for each test file in each of jest's projects.
+// Reads the report that start.program.cjs writes: one line of JSON for each test file in each of
+// jest's projects.
 import { stripVTControlCharacters } from 'node:util';
 import { z } from 'zod';
 import type { Report, TestCase } from '../../runner.ts';

@@ -1,7 +1,8 @@
-// Starts jest with the arguments that the user gave it: node start.program.cjs ORDERS JEST ARGUMENT...
-// jest resolves its settings as always, and this program then changes the few that its task needs. The tasks are to
-// list the test files, to run some and record their results, to replay recordings through jest's own reporters, and to
-// observe a whole run. What it finds goes into the folder `out` beside the file ORDERS.
+// Starts jest with the arguments that the user gave it: node start.program.cjs ORDERS JEST
+// ARGUMENT... jest resolves its settings as always, and this program then changes the few that its
+// task needs. The tasks are to list the test files, to run some and record their results, to replay
+// recordings through jest's own reporters, and to observe a whole run. What it finds goes into the
+// folder `out` beside the file ORDERS.
 'use strict';
 const { appendFileSync, existsSync, readFileSync, writeFileSync } = require('node:fs');
 const Module = require('node:module');
@@ -20,7 +21,10 @@ const [, ordersFile] = process.argv.splice(1, 2);
 const orders = JSON.parse(readFileSync(ordersFile, 'utf8'));
 const outFile = (name) => join(dirname(ordersFile), 'out', name);
 const callFolder = process.cwd();
-/** jest loads reporters, runners and sequencers by their paths. These are the paths of this program's classes. */
+/**
+ * jest loads reporters, runners and sequencers by their paths. These are the paths of this
+ * program's classes.
+ */
 const ownModules = new Map();
 
 function pathOfClass(ownClass) {
@@ -50,7 +54,10 @@ function list({ globalConfig, configs }, requireFromJest) {
   return { globalConfig: { ...globalConfig, json: true, outputFile: undefined }, configs };
 }
 
-/** jest's own search finds the files, so that its settings mean what they always do. The sequencer then picks some. */
+/**
+ * jest's own search finds the files, so that its settings mean what they always do. The sequencer
+ * then picks some.
+ */
 function withOnlyUnits(globalConfig) {
   const wanted = new Set(orders.units.map((unit) => resolve(callFolder, unit)));
   class UnitSequencer extends require(globalConfig.testSequencer).default {
@@ -58,7 +65,8 @@ function withOnlyUnits(globalConfig) {
       return super.sort(tests.filter(({ path }) => wanted.has(path)));
     }
   }
-  // The listing has chosen the files that failed last time, which each node knows only of its own runs.
+  // The listing has chosen the files that failed last time, which each node knows only of its own
+  // runs.
   return {
     ...globalConfig,
     testSequencer: pathOfClass(UnitSequencer),
@@ -146,7 +154,8 @@ function withTask(jestConfig, parent) {
 function withReport(testResult) {
   function addResult(total, result) {
     if (orders.task === 'replay') total.startTime = orders.beganMs;
-    // A test may have removed the temporary folder, which must not change the outcome of a whole run.
+    // A test may have removed the temporary folder, which must not change the outcome of a whole
+    // run.
     else if (existsSync(outFile('report'))) noteResult(result);
     return testResult.addResult(total, result);
   }

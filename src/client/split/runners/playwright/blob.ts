@@ -1,5 +1,5 @@
-// Prepares the blob report of a part for `playwright merge-reports`. A blob is a zip archive with the attached files, and
-// with one line of JSON for each event of the run.
+// Prepares the blob report of a part for `playwright merge-reports`. A blob is a zip archive with
+// the attached files, and with one line of JSON for each event of the run.
 import { relative } from 'node:path';
 import { z } from 'zod';
 import { isAtOrBelow } from '../../../../util/index.ts';
@@ -34,13 +34,17 @@ export interface BlobChanges {
   readonly report: PlaywrightReport;
   /** The results of all other tests are left out. */
   readonly counted: readonly ReportedTest[];
-  /** The folder of the tests on this machine. Playwright refuses to merge blobs that name different ones. */
+  /**
+   * The folder of the tests on this machine. Playwright refuses to merge blobs that name different
+   * ones.
+   */
   readonly rootDir: string;
 }
 
 /**
- * In the new blob, an attachment that a test has left in its output folder is named relative to that folder. If the
- * blob is merged in the output folder here, reporters thus name the same files as after a whole run.
+ * In the new blob, an attachment that a test has left in its output folder is named relative to
+ * that folder. If the blob is merged in the output folder here, reporters thus name the same files
+ * as after a whole run.
  */
 export function blobForMerge(blob: Buffer, { report, counted, rootDir }: BlobChanges): Buffer {
   const files = readZip(blob);

@@ -1,4 +1,5 @@
-// What the steps of a split call of Playwright Test share: its arguments, its settings and meshwork's reporter.
+// What the steps of a split call of Playwright Test share: its arguments, its settings and
+// meshwork's reporter.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
@@ -52,7 +53,10 @@ export function placeReporter({ scratch }: ThisMachine, task: Task): PlacedRepor
   };
 }
 
-/** Playwright leaves what follows `--` to the config file. Of two equal options before it, the later one counts. */
+/**
+ * Playwright leaves what follows `--` to the config file. Of two equal options before it, the later
+ * one counts.
+ */
 export function divideArguments(args: readonly string[]): {
   own: readonly string[];
   rest: readonly string[];
@@ -61,7 +65,10 @@ export function divideArguments(args: readonly string[]): {
   return { own: args.slice(0, end), rest: args.slice(end) };
 }
 
-/** The value of an option that takes one. @param names its long name, and its letter if it has one */
+/**
+ * The value of an option that takes one.
+ * @param names its long name, and its letter if it has one
+ */
 export function valueOf(args: readonly string[], ...names: readonly string[]): string | undefined {
   const { own } = divideArguments(args);
   const values = own.flatMap((word, at) => {

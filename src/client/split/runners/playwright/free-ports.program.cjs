@@ -1,6 +1,7 @@
 // Runs on another node before a part of Playwright Test: node free-ports.program.cjs UNFIT URL...
-// Playwright may take whatever listens at the address of a `webServer` for the project's own server, and test that.
-// So if one of these addresses of this machine is in use, the reason goes to the file UNFIT, and the exit code is 1.
+// Playwright may take whatever listens at the address of a `webServer` for the project's own
+// server, and test that. So if one of these addresses of this machine is in use, the reason goes to
+// the file UNFIT, and the exit code is 1.
 'use strict';
 const { writeFileSync } = require('node:fs');
 const { connect } = require('node:net');

@@ -1,5 +1,5 @@
-// Ends a split call of Playwright Test: gathers what its parts have left in the output folder, as a whole run would
-// leave it, and has Playwright replay their blob reports to the user's reporters.
+// Ends a split call of Playwright Test: gathers what its parts have left in the output folder, as a
+// whole run would leave it, and has Playwright replay their blob reports to the user's reporters.
 import {
   existsSync,
   lstatSync,
@@ -42,7 +42,8 @@ export async function mergeParts(
 ): Promise<number> {
   const { settings, outputDir, beganMs } = inputs;
   const parts = ended.map(partOf).filter(({ counted }) => counted.length > 0);
-  // Playwright begins each run by emptying this folder. What tests have written there by its name since then stays.
+  // Playwright begins each run by emptying this folder. What tests have written there by its name
+  // since then stays.
   removeOlderThan(beganMs, outputDir);
   mkdirSync(outputDir, { recursive: true });
   for (const part of parts) await unpackOutput(inputs, part);
@@ -95,7 +96,10 @@ function fileOf(files: Part['files'], name: string): Buffer {
   return content;
 }
 
-/** A unit's second run is in a later part than its first, so it finds the folders of its tests free again. */
+/**
+ * A unit's second run is in a later part than its first, so it finds the folders of its tests free
+ * again.
+ */
 async function unpackOutput(
   { here, outputDir }: MergeInputs,
   { files, report, superseded }: Part,
@@ -112,7 +116,10 @@ async function unpackOutput(
   }
 }
 
-/** `merge-reports` exits with 0 whatever the results are, so the status comes from a reporter that follows the user's. */
+/**
+ * `merge-reports` exits with 0 whatever the results are, so the status comes from a reporter that
+ * follows the user's.
+ */
 async function replay({ call, here, settings, outputDir }: MergeInputs): Promise<string> {
   const reporter = placeReporter(here, 'merge');
   const config = settings.configFile === null ? [] : [`--config=${settings.configFile}`];
@@ -158,7 +165,10 @@ function noteLastRun(outputDir: string, status: string, parts: readonly Part[]):
   );
 }
 
-/** The user's reporters may have written into this folder, too, so only the blobs and their contents are removed. */
+/**
+ * The user's reporters may have written into this folder, too, so only the blobs and their contents
+ * are removed.
+ */
 function removeTracesOfMerge(outputDir: string, ownNames: ReadonlySet<string>): void {
   if (!existsSync(outputDir)) return;
   const isOfMerge = (name: string): boolean =>

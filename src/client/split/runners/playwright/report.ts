@@ -80,7 +80,10 @@ export function resultsOf(report: PlaywrightReport): Report {
   return { ...reportOfCases(cases), hasStoppedEarly: maxFailures > 0 && failures >= maxFailures };
 }
 
-/** In a whole run, an error outside of the tests is a failure, too. In a part, it makes the call run whole. */
+/**
+ * In a whole run, an error outside of the tests is a failure, too. In a part, it makes the call run
+ * whole.
+ */
 export function resultsOfWholeRun(report: PlaywrightReport): Report {
   const results = resultsOf(report);
   if (results.hasStoppedEarly === true) return results;

@@ -1,5 +1,6 @@
-// A reporter for Playwright Test that prints nothing. It writes the settings, tests and results of a listing, a part, a
-// merge or a whole run into the folder `out` beside it. `task.json` beside it says what else it is to do.
+// A reporter for Playwright Test that prints nothing. It writes the settings, tests and results of
+// a listing, a part, a merge or a whole run into the folder `out` beside it. `task.json` beside it
+// says what else it is to do.
 'use strict';
 const { writeFileSync } = require('node:fs');
 const { join, relative } = require('node:path');
@@ -41,7 +42,10 @@ function describeTest(test) {
   };
 }
 
-/** Reporters are not told the user's reporters if the command names others, nor a list of web servers. */
+/**
+ * Reporters are not told the user's reporters if the command names others, nor a list of web
+ * servers.
+ */
 async function loadedConfigOf(file) {
   if (!file) return {};
   const loaded = require.cache[file]?.exports ?? (await import(pathToFileURL(file).href));

@@ -1,4 +1,5 @@
-// Reads and writes the zip archives of Playwright's blob reports. They are small enough to need none of zip's extensions.
+// Reads and writes the zip archives of Playwright's blob reports. They are small enough to need
+// none of zip's extensions.
 import { crc32, inflateRawSync } from 'node:zlib';
 
 const ENTRY_SIGNATURE = 0x04_03_4b_50;
@@ -9,7 +10,10 @@ const LISTED_HEADER_BYTES = 46;
 const END_BYTES = 22;
 const STORED = 0;
 
-/** @returns the files by their names @throws if this is no plain zip archive without a comment */
+/**
+ * @returns the files by their names
+ * @throws if this is no plain zip archive without a comment
+ */
 export function readZip(zip: Buffer): Map<string, Buffer> {
   const end = zip.subarray(-END_BYTES);
   if (end.readUInt32LE(0) !== END_SIGNATURE) throw new Error('a blob report is no zip archive');

@@ -12,7 +12,10 @@ const noteSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('refused'), why: z.string() }),
   z.object({
     kind: z.literal('listed'),
-    /** `functions` has an entry for each test, and `skips` names the tests that a mark skips or expects to fail. */
+    /**
+     * `functions` has an entry for each test, and `skips` names the tests that a mark skips or
+     * expects to fail.
+     */
     units: z.array(z.object({ id: z.string(), functions: words, skips: words })),
     files_without_tests: words,
     plugins: words,
@@ -27,7 +30,10 @@ const noteSchema = z.discriminatedUnion('kind', [
     kind: z.literal('result'),
     unit: z.string(),
     name: z.string(),
-    /** Mostly `collect`, `setup`, `call`, `subtest` or `teardown`. Plugins add their own, as they add outcomes. */
+    /**
+     * Mostly `collect`, `setup`, `call`, `subtest` or `teardown`. Plugins add their own, as they
+     * add outcomes.
+     */
     phase: z.string().nullable(),
     outcome: z.string(),
     seconds: z.number(),
@@ -56,7 +62,10 @@ export function notesOf<Kind extends Note['kind']>(
 export const makeupOf = (functions: readonly string[]): string =>
   hash('sha256', functions.toSorted().join('\n'));
 
-/** A test has one report for each phase, and counts as pytest counts it. A subtest counts only if it does not pass. */
+/**
+ * A test has one report for each phase, and counts as pytest counts it. A subtest counts only if it
+ * does not pass.
+ */
 function caseOf(result: NoteOf<'result'>, options: readonly string[]): TestCase | null {
   const { unit, name, phase, outcome: status, seconds, message } = result;
   const test = { unit, file: unit, name, message, ms: seconds * MS_PER_SECOND };

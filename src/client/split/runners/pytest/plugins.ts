@@ -1,5 +1,5 @@
-// Starts pytest with meshwork's plugins, on this machine or in a part. The plugins lie in a folder of their own, find
-// their orders beside them, and leave their notes in `../out/report`.
+// Starts pytest with meshwork's plugins, on this machine or in a part. The plugins lie in a folder
+// of their own, find their orders beside them, and leave their notes in `../out/report`.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, isAbsolute, join, relative } from 'node:path';
 import type { RunnerCall, ThisMachine, Variables } from '../../runner.ts';
@@ -21,7 +21,10 @@ const PLUGINS = {
   meshwork_part: PART,
   meshwork_replay: REPLAY,
 };
-/** The name of a part's coverage data. coverage.py adds an ending for each process if its settings say so. */
+/**
+ * The name of a part's coverage data. coverage.py adds an ending for each process if its settings
+ * say so.
+ */
 export const COVERAGE_DATA = 'coverage';
 /** This file of a part names the files that the part has left. */
 export const FILE_NAMES = 'names';
@@ -39,7 +42,10 @@ export interface PreparedRun {
   readonly notes: () => Note[];
 }
 
-/** The words that start pytest. A program of the project is named by a relative path, which holds on every node. */
+/**
+ * The words that start pytest. A program of the project is named by a relative path, which holds on
+ * every node.
+ */
 export function programOf({ program: [first = '', ...rest], cwd }: RunnerCall): string[] {
   if (!isAbsolute(first)) return [first, ...rest];
   const path = relative(cwd, first);
@@ -90,7 +96,10 @@ export function prepareRun(
   };
 }
 
-/** A node on which pytest does not get as far as its session lacks something, such as a package that conftest.py needs. */
+/**
+ * A node on which pytest does not get as far as its session lacks something, such as a package that
+ * conftest.py needs.
+ */
 export function partLineOf(call: RunnerCall, orders: Orders, hasCoverage: boolean): string {
   const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part'];
   const start = line(

@@ -1,4 +1,5 @@
-// The last step of a split call of pytest: meshwork_replay.py plays the results of all parts to pytest's own reporters.
+// The last step of a split call of pytest: meshwork_replay.py plays the results of all parts to
+// pytest's own reporters.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { append, MS_PER_SECOND } from '../../../../util/index.ts';
@@ -40,7 +41,10 @@ export function replayOf(call: RunnerCall, here: ThisMachine, listing: Listing):
   };
 }
 
-/** The reports that count, in the order of the listing. @throws CannotSplit if a part has run other tests than listed */
+/**
+ * The reports that count, in the order of the listing.
+ * @throws CannotSplit if a part has run other tests than listed
+ */
 function reportsOf(
   parts: readonly EndedPart[],
   listing: Listing,

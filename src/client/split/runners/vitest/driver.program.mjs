@@ -1,6 +1,6 @@
-// Starts vitest's own command line, and steps in at `Vitest.start`, when vitest has parsed its arguments and resolved its
-// settings. It is called as `node driver.mjs ORDER ARGUMENT...`. ORDER is a JSON file (see `Order` in driver.ts), and
-// results are left in the folder `out` beside it.
+// Starts vitest's own command line, and steps in at `Vitest.start`, when vitest has parsed its
+// arguments and resolved its settings. It is called as `node driver.mjs ORDER ARGUMENT...`. ORDER
+// is a JSON file (see `Order` in driver.ts), and results are left in the folder `out` beside it.
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -48,7 +48,10 @@ function addOption(option) {
   process.argv.splice(end < 0 ? process.argv.length : end, 0, option);
 }
 
-/** The call's options that a run of one test needs, too. Vitest's parser tells which words are their values. */
+/**
+ * The call's options that a run of one test needs, too. Vitest's parser tells which words are their
+ * values.
+ */
 function optionsForOneTest({ coverage }) {
   const words = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
   const kept = words.flatMap((word, at) => {
@@ -63,7 +66,10 @@ function optionsForOneTest({ coverage }) {
   return coverage.enabled ? [...kept, '--coverage.enabled=false'] : kept;
 }
 
-/** Vitest does not export its class. From version 3 on, one of its chunks does; else an idle instance shows it. */
+/**
+ * Vitest does not export its class. From version 3 on, one of its chunks does; else an idle
+ * instance shows it.
+ */
 async function vitestClass() {
   const chunks = join(dist, 'chunks');
   for (const chunk of readdirSync(chunks).filter((name) => /^cli-api\..*\.js$/.test(name))) {
@@ -101,7 +107,10 @@ function obstacleInSettings({ config, projects, reporters }) {
   return null;
 }
 
-/** Files that must not run at the same time stay together, and so do those that one run of the compiler checks. */
+/**
+ * Files that must not run at the same time stay together, and so do those that one run of the
+ * compiler checks.
+ */
 function mustStayTogether(vitest, { project, pool }) {
   const { config } = project.workspaceProject ?? project;
   const isSerial = ({ fileParallelism, poolOptions }) =>
@@ -139,7 +148,8 @@ async function list(vitest, start) {
     }));
     leave('listing', { ...facts, files });
   };
-  // Reporters and coverage would clear their files. If there is no test file, `runFiles` is not called.
+  // Reporters and coverage would clear their files. If there is no test file, `runFiles` is not
+  // called.
   vitest.reporters = [];
   vitest.initCoverageProvider = doNothing;
   vitest.runFiles = async (specifications) => leaveListing(specifications);
@@ -162,7 +172,10 @@ function describeTask({ name, type, mode, result, tasks }) {
   return type === 'suite' ? { ...described, tasks: tasks.map(describeTask) } : described;
 }
 
-/** A later vitest may have other insides. That costs the counts, but must not change how the run ends. */
+/**
+ * A later vitest may have other insides. That costs the counts, but must not change how the run
+ * ends.
+ */
 function withoutHarm(watch) {
   try {
     watch();
@@ -210,7 +223,10 @@ function observe(vitest) {
   process.on('exit', () => withoutHarm(leaveReport));
 }
 
-/** Vitest 3 and 4 note no pool for the files that the compiler checks, and their replay would leave those out. */
+/**
+ * Vitest 3 and 4 note no pool for the files that the compiler checks, and their replay would leave
+ * those out.
+ */
 function namePoolOfTypeTests(modules) {
   for (const { task } of modules) if (task.meta?.typecheck) task.pool ??= 'typescript';
 }
@@ -235,8 +251,9 @@ function runPart(vitest, start) {
 }
 
 /**
- * A part reports each file that it has not loaded as uncovered. Before version 4, such a placeholder has a function and a
- * branch that the file lacks, so it is dropped if another part has loaded the file.
+ * A part reports each file that it has not loaded as uncovered. Before version 4, such a
+ * placeholder has a function and a branch that the file lacks, so it is dropped if another part has
+ * loaded the file.
  */
 function withoutPlaceholders(maps) {
   const hasHits = ([, file]) => Object.values(file.s).some((hits) => hits > 0);
@@ -247,7 +264,10 @@ function withoutPlaceholders(maps) {
   return maps.map((map) => Object.fromEntries(Object.entries(map).filter(counts)));
 }
 
-/** Vitest's replay would report coverage also after a failure, and would not hand it to the reporters. */
+/**
+ * Vitest's replay would report coverage also after a failure, and would not hand it to the
+ * reporters.
+ */
 function treatCoverageAsInOneRun(vitest, provider) {
   const mergeReports = provider.mergeReports.bind(provider);
   provider.mergeReports = async (maps) => {
@@ -277,7 +297,8 @@ async function replay(vitest) {
   }
   for (const result of order.snapshots) vitest.snapshot.add(result);
   vitest.config.mergeReports = order.blobs;
-  // A reporter that ends the process has given its verdict, too. Only an error means that the replay has failed.
+  // A reporter that ends the process has given its verdict, too. Only an error means that the
+  // replay has failed.
   leave('replayed', true);
   try {
     await vitest.mergeReports();

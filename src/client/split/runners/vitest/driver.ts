@@ -1,4 +1,5 @@
-// Starts driver.program.mjs, which runs vitest's own command line and takes one step of a split call in it.
+// Starts driver.program.mjs, which runs vitest's own command line and takes one step of a split
+// call in it.
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { isAtOrBelow } from '../../../../util/index.ts';
@@ -12,7 +13,10 @@ export type Order =
   | { readonly step: 'list' }
   /** Runs these files, and leaves `report` and `blob`. */
   | { readonly step: 'part'; readonly units: readonly string[] }
-  /** Hands the blob reports in this folder to the user's reporters. Leaves `replayed`: true, or an error's message. */
+  /**
+   * Hands the blob reports in this folder to the user's reporters. Leaves `replayed`: true, or an
+   * error's message.
+   */
   | { readonly step: 'replay'; readonly blobs: string; readonly snapshots: readonly unknown[] }
   /** Runs the call as it is, and leaves `report`. */
   | { readonly step: 'whole' };
@@ -25,7 +29,10 @@ export interface LocalDriver {
 
 const nodeOf = ({ program }: RunnerCall): readonly string[] => program.slice(0, -1);
 
-/** The project's own vitest is named from the call's folder, since another node may have the project at another path. */
+/**
+ * The project's own vitest is named from the call's folder, since another node may have the project
+ * at another path.
+ */
 function scriptOf({ program, cwd }: RunnerCall): string {
   const script = resolve(cwd, program.at(-1) ?? '');
   const [owner = script] = script.split(`${sep}node_modules${sep}`);

@@ -1,4 +1,5 @@
-// Hands the blob reports of all parts to vitest here, which replays them to the user's reporters and judges the coverage.
+// Hands the blob reports of all parts to vitest here, which replays them to the user's reporters
+// and judges the coverage.
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { z } from 'zod';
@@ -13,8 +14,8 @@ const references = z.array(z.unknown());
 const fileEntry = z.object({ filepath: z.string() });
 
 /**
- * A blob is in the format of the package `flatted`: an array of all objects and strings, which refer to each other by
- * their indexes. The first entry is the outermost value.
+ * A blob is in the format of the package `flatted`: an array of all objects and strings, which
+ * refer to each other by their indexes. The first entry is the outermost value.
  */
 function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
   if (paths.size === 0) return blob;
@@ -29,7 +30,10 @@ function withoutFiles(blob: string, paths: ReadonlySet<string>): string {
   return JSON.stringify(entries);
 }
 
-/** Makes the paths in a JSON text those of this machine, if the part's node has the project somewhere else. */
+/**
+ * Makes the paths in a JSON text those of this machine, if the part's node has the project
+ * somewhere else.
+ */
 function withFolderReplaced(json: string, there: string, here: string): string {
   const inJson = (folder: string): string => JSON.stringify(join(folder, sep)).slice(1, -1);
   return there === here || there === sep
@@ -39,7 +43,8 @@ function withFolderReplaced(json: string, there: string, here: string): string {
 
 /**
  * @param top leads from the call's folder to one that holds all of its projects and test files
- * @returns vitest's exit code @throws CannotSplit
+ * @returns vitest's exit code
+ * @throws CannotSplit
  */
 export async function replay(
   call: RunnerCall,

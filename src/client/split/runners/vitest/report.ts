@@ -3,7 +3,10 @@ import { z } from 'zod';
 import type { Report, TestCase } from '../../runner.ts';
 import { literalPattern } from '../../shell-lines.ts';
 
-/** From this major version on, `-t` is matched against names that are joined by ` > `, and not by a space. */
+/**
+ * From this major version on, `-t` is matched against names that are joined by ` > `, and not by a
+ * space.
+ */
 const ARROWS_SINCE_MAJOR = 5;
 
 const taskSchema = z.object({
@@ -52,7 +55,10 @@ const STATUSES: Readonly<Record<string, TestCase['status']>> = {
 
 export const parseRun = (text: string): ObservedRun => runSchema.parse(JSON.parse(text));
 
-/** A file whose worker died is left out, so that the call runs whole: the node may be to blame, and not the test. */
+/**
+ * A file whose worker died is left out, so that the call runs whole: the node may be to blame, and
+ * not the test.
+ */
 export function reportOfPart(run: ObservedRun): Report {
   const unfinished = new Set(run.files.filter(({ suite }) => !hasEnded(suite)).map(({ id }) => id));
   return reportOfWhole(
@@ -79,7 +85,8 @@ function casesOf(
 ): TestCase[] {
   if (task.tasks === undefined) return [caseOf(run, file, task, names)];
   const cases = task.tasks.flatMap((child) => casesOf(run, file, child, [...names, child.name]));
-  // A suite counts only if no test explains its failure, as when it can't be loaded or one of its hooks throws.
+  // A suite counts only if no test explains its failure, as when it can't be loaded or one of its
+  // hooks throws.
   const isUnexplained = task.state === 'fail' && cases.every(({ status }) => status !== 'failed');
   return isUnexplained ? [...cases, caseOf(run, file, task, names)] : cases;
 }

@@ -13,7 +13,10 @@ import type { JobMessage, JobMessageOf } from '../../../../../src/protocol/jobs.
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 
-/** Every state of an attempt at its executor × everything that can happen, and what the executor does about it. */
+/**
+ * Every state of an attempt at its executor × everything that can happen, and what the executor
+ * does about it.
+ */
 type State =
   | 'unknown'
   | 'checking'
@@ -367,7 +370,8 @@ const RUNNING = {
   'start of another command': NOTHING,
   attach: 'attach running',
   'attach by another origin': 'gone unknown to the other',
-  // The runner that it was given to is gone, or survived its daemon: the attempt is known to run either way.
+  // The runner that it was given to is gone, or survived its daemon: the attempt is known to run
+  // either way.
   'attach of an earlier runner': 'attach running',
   detach: 'detach',
   resize: 'resize',
@@ -482,7 +486,10 @@ const TABLE: Record<State, Record<Event, string>> = {
   },
 };
 
-/** Slots free afterwards, of one, where the event changes that; the slot is taken while leased or running. */
+/**
+ * Slots free afterwards, of one, where the event changes that; the slot is taken while leased or
+ * running.
+ */
 const ENDS: readonly Event[] = ['ended', 'not_run', 'runner_lost'];
 const ENDS_LEASE: readonly Event[] = [
   'release',

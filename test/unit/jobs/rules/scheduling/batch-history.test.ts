@@ -22,7 +22,10 @@ interface Running {
   readonly endS: number;
 }
 
-/** A batch in order, each job placed as the origin would, every second and whenever a slot frees. @returns its makespan, seconds */
+/**
+ * A batch in order, each job placed as the origin would, every second and whenever a slot frees.
+ * @returns its makespan, seconds
+ */
 function makespanOf(
   works: readonly number[],
   history: DurationHistory | null,

@@ -18,7 +18,10 @@ interface Setting {
   readonly beta?: Overrides;
 }
 
-/** A job that has run on `beta` for ten seconds, over a link that answers each probe unless it is cut. */
+/**
+ * A job that has run on `beta` for ten seconds, over a link that answers each probe unless it is
+ * cut.
+ */
 function running({
   reconnectMs = 60_000,
   longWaitMs,

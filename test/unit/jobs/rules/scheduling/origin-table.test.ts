@@ -14,7 +14,10 @@ import {
 import type { JobMessage } from '../../../../../src/protocol/jobs.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
 
-/** Every state of a job at its origin × everything that can happen, and what the origin does about it. */
+/**
+ * Every state of a job at its origin × everything that can happen, and what the origin does about
+ * it.
+ */
 type State =
   | 'queued'
   | 'reserving'

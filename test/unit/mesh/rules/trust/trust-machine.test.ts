@@ -319,7 +319,10 @@ describe('bounds', () => {
 describe.runIf(thorough)('a network of machines', () => {
   const NODES = [G, A, B, C, nodeAt(4), nodeAt(5)];
 
-  /** Random statements at random nodes over links that lose, repeat and reorder; then a few clean rounds of sync. */
+  /**
+   * Random statements at random nodes over links that lose, repeat and reorder; then a few clean
+   * rounds of sync.
+   */
   function converge(seed: number): TrustMachine[] {
     const random = seededRandom(seed);
     const machines = new Map(NODES.map((node) => [node, machineOf(node)]));
