@@ -181,7 +181,10 @@ export class JsonOutput extends HeadAndTail {
   }
 }
 
-/** Puts the collected output into the run object; the order of its keys (docs/cli.md) is kept. */
+/**
+ * Puts the collected output into the run object; the order of its keys (docs/reference/json.md) is
+ * kept.
+ */
 export function withOutput<R extends RunReport>(
   result: R,
   stdout: JsonOutput,

@@ -6,7 +6,8 @@
 // through ssh, and `mesh/` for the daemon and its mesh. `help/` makes the help, the manual page and
 // the completions from the same definitions.
 // A command parses its words, asks the daemon through `src/client`, and prints the answer as text
-// or as JSON. The options that describe a job are in `job-options.ts`. docs/cli.md is the contract.
+// or as JSON. The options that describe a job are in `job-options.ts`. docs/reference/commands.md
+// is the contract.
 
 import { Argument, type Command, CommanderError } from 'commander';
 import { COMMIT, MeshError, setCommandHome, VERSION } from '../util/index.ts';
@@ -58,7 +59,7 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   const program: CliCommand = new CliCommand('meshwork', invocation)
     .example('meshwork up && meshwork run -- make -j8')
     .description(
-      'Run commands on the least-loaded machine of your desk and LAN, with no server in the middle.',
+      'Run a command on whichever of your machines should finish it first, with no server in the middle.',
     )
     .option('--home <dir>', 'folder with all files of this node, instead of MESHWORK_HOME')
     .option('--json', 'print one JSON document on stdout and nothing else there')

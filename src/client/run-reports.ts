@@ -6,7 +6,8 @@ import type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | null };
 
 /**
- * The run object of a command that was refused or lost. Its keys are in the order of docs/cli.md.
+ * The run object of a command that was refused or lost. Its keys are in the order of
+ * docs/reference/json.md.
  */
 export function refusalReport(error: unknown, cwd: string | null): RunReport {
   const code = errorCodeOf(error);

@@ -9,7 +9,7 @@
 // `src/jobs` chooses a node. `environment/` carries what a command inherits from its caller, such
 // as variables, limits and git's identity. An executor uses `rules/exec-policy.ts` to decide
 // whether it allows a command at all.
-// Begin with `rules/classify.ts`. docs/placement.md has the user's view.
+// Begin with `rules/classify.ts`. docs/reference/placement.md has the user's view.
 
 export { IdentityFiles } from './environment/git-identity.ts';
 export {

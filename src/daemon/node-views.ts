@@ -94,7 +94,7 @@ function absenceFields(mesh: Mesh, id: NodeId): Pick<NodeView, 'stopped' | 'rest
   return mesh.diagnostics.hasStopped(id) ? { stopped: true } : {};
 }
 
-/** What `status --json` prints (docs/cli.md). */
+/** What `status --json` prints (docs/reference/json.md). */
 export function statusReport(
   mesh: Mesh,
   self: NodeId,

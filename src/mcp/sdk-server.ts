@@ -26,7 +26,7 @@ import type { Tool, ToolContext, ToolResult } from './tool.ts';
 /** Size limit of one message: thousands of commands fit, endless lines don't. */
 const MESSAGE_BYTES_MAX = 64 * MIB;
 const CALLS_MAX = 128;
-/** docs/mcp.md promises a progress message every 10 s. */
+/** docs/reference/mcp.md promises a progress message every 10 s. */
 const PROGRESS_MS = 5000;
 /**
  * The first protocol version whose results have structured content, and may hold a `resource_link`.
@@ -280,7 +280,7 @@ function toCallResult(
 }
 
 /** What the model reads about the server as a whole. Clients cut it off after 2,048 characters. */
-export const INSTRUCTIONS = `meshwork runs commands on the least-loaded capable machine of the user's own mesh, which may be this one, as if they ran here: same directory, files, exit code and output.
+export const INSTRUCTIONS = `meshwork runs commands on the best capable machine of the user's own mesh, which may be this one, as if they ran here: same directory, files, exit code and output.
 
 Use cluster_bash for builds, tests, compilers, type checks and linters over about 5 s. Use the plain shell for git, docker, servers, watchers, package installs and quick commands. Use parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines, explain_route for why a command runs where it does.
 

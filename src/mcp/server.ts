@@ -5,7 +5,7 @@
 // changes, and `mesh-tools.ts` the status. Each asks the daemon through `src/client`, and `tool.ts`
 // checks what a model sends. A model pays for every word, so results are cut to a size, and long
 // output goes to files (`output-capture.ts`). `sdk-server.ts` is the only file that knows the MCP
-// library. docs/mcp.md is the contract.
+// library. docs/reference/mcp.md is the contract.
 
 import { Console } from 'node:console';
 import { join } from 'node:path';

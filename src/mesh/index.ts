@@ -7,8 +7,8 @@
 // link for each peer.
 // Over these links the members gossip their load, and find out who is alive (`rules/membership`).
 // `audit/` keeps a chained log of what other nodes have asked of this one.
-// Begin with `mesh.ts`, which joins these parts. docs/protocol.md and docs/security.md have the
-// formats and the reasons.
+// Begin with `mesh.ts`, which joins these parts. docs/reference/protocol.md and docs/security.md
+// have the formats and the reasons.
 
 export {
   AuditedRefusals,

@@ -32,7 +32,9 @@ interface Known {
 
 const NONE_KNOWN: Known = { candidates: [], lastHost: null, lastGood: null, linkedFrom: null };
 
-/** The known addresses of each node, in the order in which to try them (docs/protocol.md). */
+/**
+ * The known addresses of each node, in the order in which to try them (docs/reference/protocol.md).
+ */
 export class KnownAddresses {
   readonly #known = new Map<NodeId, Known>();
   readonly #ownAddresses: () => string;

@@ -323,8 +323,8 @@ export type GroupEvent =
   | { readonly kind: 'item'; readonly index: number; readonly run: RunObject };
 
 /**
- * A job's result (docs/cli.md): the fields of result-fields.ts, and these. The client fills in
- * `stdout`, `stderr`.
+ * A job's result (docs/reference/json.md): the fields of result-fields.ts, and these. The client
+ * fills in `stdout`, `stderr`.
  */
 export interface RunObject extends Readonly<
   Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>

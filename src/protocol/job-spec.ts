@@ -315,8 +315,8 @@ export type JobSpec = z.infer<typeof jobSpecSchema>;
 
 const COMMIT = /^[0-9a-f]{40,64}$/;
 /**
- * The origin's evidence that a directory is the same at both nodes (docs/placement.md). The
- * executor checks it.
+ * The origin's evidence that a directory is the same at both nodes (docs/reference/placement.md).
+ * The executor checks it.
  */
 export const cwdEvidenceSchema = z.object({
   path,

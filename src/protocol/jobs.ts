@@ -285,7 +285,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
   attemptMessage('job.release', { lease: leaseIdSchema }),
   /**
    * Origin → executor: start the attempt. Once this was sent, the job may have run
-   * (docs/protocol.md, "A job").
+   * (docs/reference/protocol.md, "A job").
    */
   attemptMessage('job.start', {
     lease: leaseIdSchema,

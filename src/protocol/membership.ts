@@ -1,4 +1,5 @@
-// Messages about members, on the control socket between any two linked nodes (docs/protocol.md).
+// Messages about members, on the control socket between any two linked nodes
+// (docs/reference/protocol.md).
 import { z } from 'zod';
 import { KIB, MS_PER_SECOND } from '../util/index.ts';
 import { factsSchema, loadSchema } from './facts.ts';

@@ -1,5 +1,5 @@
-// Messages about the TCP ports of jobs, and about connections through them (docs/protocol.md,
-// "Ports").
+// Messages about the TCP ports of jobs, and about connections through them
+// (docs/reference/protocol.md, "Ports").
 import { z } from 'zod';
 import { PORTS_MAX, portSchema } from './job-spec.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';

@@ -43,7 +43,7 @@ export const MEASURED_FIELDS = {
   },
 } as const satisfies Record<string, ResultField>;
 
-/** In the order of the run object, which docs/cli.md promises up to `duration_ms`. */
+/** In the order of the run object, which docs/reference/json.md promises up to `duration_ms`. */
 export const RESULT_FIELDS = {
   notices: {
     type: 'notices',

@@ -1,6 +1,6 @@
-// Signed statements about who may do what in a mesh (docs/protocol.md). Every node keeps and
-// verifies all of them. The first is the genesis, in which a node grants itself all roles. Its hash
-// is the mesh's id, so its own `mesh` is ''.
+// Signed statements about who may do what in a mesh (docs/reference/protocol.md). Every node keeps
+// and verifies all of them. The first is the genesis, in which a node grants itself all roles. Its
+// hash is the mesh's id, so its own `mesh` is ''.
 import { z } from 'zod';
 import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 

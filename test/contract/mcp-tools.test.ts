@@ -6,7 +6,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { run } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** What MCP clients may rely on (docs/mcp.md): names, arguments, shapes. */
+/** What MCP clients may rely on (docs/reference/mcp.md): names, arguments, shapes. */
 const PLACEMENT = [
   'cwd',
   'env',
@@ -100,7 +100,7 @@ describe('the MCP server', () => {
     }
   });
 
-  it('takes the arguments of docs/mcp.md, and no unknown ones', async () => {
+  it('takes the arguments of docs/reference/mcp.md, and no unknown ones', async () => {
     for (const tool of (await session.client.listTools()).tools) {
       const { all, required } = ARGUMENTS[tool.name] ?? { all: [], required: [] };
       expect(Object.keys(tool.inputSchema.properties ?? {}).sort(), tool.name).toEqual(
@@ -121,7 +121,7 @@ describe('the MCP server', () => {
     expect(bash).toMatchObject({ _meta: { 'anthropic/alwaysLoad': true } });
   });
 
-  it('answers with the run object in the order of docs/cli.md, and in short as text', async () => {
+  it('answers with the run object in the order of docs/reference/json.md, and in short as text', async () => {
     const { document, text, isError } = await session.call('cluster_bash', {
       command: 'echo out; echo err >&2; exit 3',
     });

@@ -14,7 +14,8 @@ import {
 import { soak, someOf, thorough } from '../fixtures/soak.ts';
 
 /**
- * What the commands print: the JSON shapes of docs/cli.md, what a person reads, and map's order.
+ * What the commands print: the JSON shapes of docs/reference/json.md, what a person reads, and
+ * map's order.
  */
 let mesh: TestMesh;
 let folder: string;
@@ -82,7 +83,7 @@ describe('status', () => {
     facts: 'string',
   };
 
-  it('--json has every key of docs/cli.md, for both nodes', async () => {
+  it('--json has every key of docs/reference/json.md, for both nodes', async () => {
     const status = await peerIsAlive();
     expect(Object.keys(status).slice(0, 6)).toEqual([
       'mesh_id',
@@ -174,48 +175,53 @@ describe('status', () => {
 describe('run --json', () => {
   const CHANGES = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
-  it.runIf(thorough)('is the run object, its keys in the order of docs/cli.md', async () => {
-    const ran = await origin([
-      'run',
-      '--json',
-      '--on',
-      'peer',
-      '--',
-      'echo out; echo err >&2; exit 3',
-    ]);
-    expect(ran.code).toBe(3);
-    expect(ran.stderr.toString()).toBe('');
-    const result = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
-    // On a slow machine even this command lasts long enough for its memory to be measured.
-    expect(Object.keys(result).filter((key) => key !== 'memory_peak_bytes')).toEqual([...RUN_KEYS]);
-    const { nodes } = await mesh.node('origin').status();
-    expect(result).toMatchObject({
-      notices: [],
-      state: 'finished',
-      return_code: 3,
-      executed_on: 'peer',
-      executed_on_id: nodes.find(({ name }) => name === 'peer')?.id,
-      cwd: folder,
-      stdout: 'out\n',
-      stderr: 'err\n',
-      changes: CHANGES,
-      success: false,
-      signal: null,
-      reason: 'exited',
-      os: 'linux',
-      auto_routed: false,
-      attempts: 1,
-      stdout_bytes: 4,
-      stderr_bytes: 4,
-      truncated: false,
-      sync_ms: 0,
-      tools: {},
-    });
-    expect(result['job_id']).toMatch(/^[0-9A-HJKMNP-TV-Z]{26}$/);
-    expect(result['route']).toMatch(/peer.*named/);
-    for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms'])
-      expect(typeOf(result[key])).toBe('number');
-  });
+  it.runIf(thorough)(
+    'is the run object, its keys in the order of docs/reference/json.md',
+    async () => {
+      const ran = await origin([
+        'run',
+        '--json',
+        '--on',
+        'peer',
+        '--',
+        'echo out; echo err >&2; exit 3',
+      ]);
+      expect(ran.code).toBe(3);
+      expect(ran.stderr.toString()).toBe('');
+      const result = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
+      // On a slow machine even this command lasts long enough for its memory to be measured.
+      expect(Object.keys(result).filter((key) => key !== 'memory_peak_bytes')).toEqual([
+        ...RUN_KEYS,
+      ]);
+      const { nodes } = await mesh.node('origin').status();
+      expect(result).toMatchObject({
+        notices: [],
+        state: 'finished',
+        return_code: 3,
+        executed_on: 'peer',
+        executed_on_id: nodes.find(({ name }) => name === 'peer')?.id,
+        cwd: folder,
+        stdout: 'out\n',
+        stderr: 'err\n',
+        changes: CHANGES,
+        success: false,
+        signal: null,
+        reason: 'exited',
+        os: 'linux',
+        auto_routed: false,
+        attempts: 1,
+        stdout_bytes: 4,
+        stderr_bytes: 4,
+        truncated: false,
+        sync_ms: 0,
+        tools: {},
+      });
+      expect(result['job_id']).toMatch(/^[0-9A-HJKMNP-TV-Z]{26}$/);
+      expect(result['route']).toMatch(/peer.*named/);
+      for (const key of ['queue_ms', 'dispatch_ms', 'duration_ms'])
+        expect(typeOf(result[key])).toBe('number');
+    },
+  );
 
   it.runIf(thorough).each([
     [

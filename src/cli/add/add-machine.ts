@@ -360,7 +360,7 @@ const hintsAfterAdding = (
 ): string[] => [
   ...(needsAgent
     ? [
-        'this link needs your ssh agent, which a daemon that starts with this machine does not have: give it a key of its own with `--link-key`, see "Links through ssh" in docs/cli.md',
+        'this link needs your ssh agent, which a daemon that starts with this machine does not have: give it a key of its own with `--link-key`, see "Links through ssh" in docs/reference/commands.md',
       ]
     : []),
   `after a reboot its daemon has to be started; \`ssh ${host} '~/.local/bin/meshwork service install'\` has it start with the machine`,

@@ -3,7 +3,9 @@ import type { Check } from '../../protocol/doctor.ts';
 
 export type Finding = Omit<Check, 'node'>;
 
-/** Turns a finding into a check of one node, with its keys in the order of docs/cli.md. */
+/**
+ * Turns a finding into a check of one node, with its keys in the order of docs/reference/json.md.
+ */
 export function checkOf(node: string, { name, ok, found, remedy }: Finding): Check {
   return { name, node, ok, found, remedy };
 }

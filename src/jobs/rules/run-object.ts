@@ -44,8 +44,8 @@ export const hasSucceeded = ({
   reason === 'exited' && code === 0 && error === null;
 
 /**
- * Makes the run object (docs/cli.md) of a job, finished or not. The client fills in stdout and
- * stderr.
+ * Makes the run object (docs/reference/json.md) of a job, finished or not. The client fills in
+ * stdout and stderr.
  */
 export function runObjectOf(
   record: Omit<JobRecord, Submitted> & { readonly job: string },

@@ -184,7 +184,7 @@ describe('the table of jobs', () => {
 });
 
 describe('the run object of a record', () => {
-  test('has its keys in the order of docs/cli.md, and says what to call while it is unfinished', () => {
+  test('has its keys in the order of docs/reference/json.md, and says what to call while it is unfinished', () => {
     const object = runObjectOf(record({}));
     expect(object).toMatchObject({
       state: 'running',

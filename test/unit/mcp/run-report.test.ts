@@ -15,7 +15,7 @@ import { sized, thorough } from '../../fixtures/soak.ts';
 const temporary = temporaryFolders();
 
 describe('the run object of a tool', () => {
-  it('has the keys of docs/cli.md, in their order, with the output', () => {
+  it('has the keys of docs/reference/json.md, in their order, with the output', () => {
     const document = runDocument(outcomeOf({}, { stdout: 'out\n', stderr: 'err\n' }));
     expect(Object.keys(document)).toEqual([...RUN_KEYS]);
     expect(document).toMatchObject({

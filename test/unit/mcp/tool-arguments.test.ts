@@ -94,7 +94,7 @@ describe('a job from the arguments', () => {
     requestedJob(args, { kind: 'bash' }, from);
   const inherited = { LANG: 'C.UTF-8', LC_ALL: 'C', TZ: 'UTC', NODE_ENV: 'test' };
 
-  it('has the defaults of docs/mcp.md', async () => {
+  it('has the defaults of docs/reference/mcp.md', async () => {
     // The context holds the limits of whoever runs the tests.
     expect({ ...(await template({})), context: undefined }).toEqual({
       cwd: OUTSIDE_GIT,

@@ -74,8 +74,8 @@ export interface PassedOn {
 }
 
 /**
- * Chooses which variables of a submitter go to another node (docs/cli.md, "Environment of a
- * command").
+ * Chooses which variables of a submitter go to another node (docs/reference/commands.md,
+ * "Environment of a command").
  */
 export function filterEnv(submitter: Submitter): PassedOn {
   const { login, named, decisions, roots } = submitter;

@@ -1,5 +1,5 @@
-// Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`,
-// `17.0.9+9`, `1.8.0_392`.
+// Compares versions (docs/reference/placement.md) as tools print them: `v20.11.1`,
+// `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
 import { familyOfPlugin } from '../../../util/index.ts';
 import { lookupTable } from '../../../settings/rules/command-pattern.ts';
 import { byNames } from '../word-lists.ts';

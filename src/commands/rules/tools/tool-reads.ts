@@ -12,8 +12,8 @@ import {
 import { wordsIn } from '../word-lists.ts';
 
 /**
- * What a tool reads, writes and runs beyond its arguments (docs/placement.md, "What tools read
- * besides").
+ * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
+ * read besides").
  */
 export interface ToolReads {
   /**

@@ -71,8 +71,8 @@ export type Placement =
     };
 
 /**
- * Decides where a job may run (docs/placement.md). It is called again, with fresh nodes, for each
- * placement try.
+ * Decides where a job may run (docs/reference/placement.md). It is called again, with fresh nodes,
+ * for each placement try.
  */
 export function place(request: PlacementRequest, context: PlacementContext): Placement {
   const self = context.nodes.find((node) => node.isSelf);

@@ -159,7 +159,7 @@ interface LinkFacts {
 
 /**
  * Decides which of two links to one peer is kept. Both ends come to the same answer
- * (docs/protocol.md).
+ * (docs/reference/protocol.md).
  *
  * 1. A link to a newer process of the peer wins.
  * 2. A new link replaces a silent one: the peer would not have made it if it still had the old one.

@@ -64,10 +64,10 @@ type GracePeriod =
   | { readonly kind: 'catching_up' | 'syncing'; readonly untilMs: number };
 
 /**
- * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The
- * daemon passes each event to `step`, carries out the returned effects in order, and calls `step`
- * with `timer` at `nextDeadlineMs()`. merge-claims.ts has the states and their rules,
- * self-record.ts this node's own record.
+ * Which nodes are in the mesh and in which state, as this node knows it
+ * (docs/reference/protocol.md). The daemon passes each event to `step`, carries out the returned
+ * effects in order, and calls `step` with `timer` at `nextDeadlineMs()`. merge-claims.ts has the
+ * states and their rules, self-record.ts this node's own record.
  *
  * A "record" is a member's signed description of itself, and a "digest" a short form of a node's
  * member table. An "incarnation" is a counter that a member raises to override older claims. To

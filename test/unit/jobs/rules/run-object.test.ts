@@ -80,7 +80,7 @@ const ended = (outcome: Outcome, changes: Partial<JobEnded> = {}): JobResult => 
   },
 });
 
-// docs/cli.md, "JSON": these keys in this order.
+// docs/reference/json.md: these keys in this order.
 const KEYS = (
   'notices state return_code executed_on cwd stdout stderr changes success signal reason job_id executed_on_id os arch ' +
   'tools route auto_routed attempts stdout_bytes stderr_bytes truncated queue_ms dispatch_ms sync_ms duration_ms'
