@@ -29,7 +29,7 @@ const TOUCHED = [
   [/^src\/mesh\/(?!discovery)/, LINKS],
   [/^src\/mesh\/discovery\//, ['test/netns/discovery']],
   [/^src\/processes\//, PROCESSES],
-  [/^src\/commands\//, ['test/e2e/cli-placement', 'test/e2e/review-explain']],
+  [/^src\/commands\//, ['test/e2e/cli-placement', 'test/e2e/explain-rejections']],
   [/^src\/(util|protocol|platform|settings|daemon|main)/, SMOKE],
   [/^(package\.json|scripts\/build\.mjs)$/, ['test/e2e/package']],
 ];

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { thorough } from '../fixtures/soak.ts';
 
-/** Faults that users reported, through the built program, where no other suite plays them. */
+/** What `run` keeps of the output of a command, and how it explains a refusal or a wait. */
 const LOG_BYTES_MAX = 2 * 1024 * 1024;
 
 let mesh: TestMesh;
