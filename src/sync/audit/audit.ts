@@ -37,7 +37,7 @@ export async function auditTree(
   request: AuditRequest,
   ask: CallTree,
 ): Promise<Result<TreeAudit | null, string>> {
-  const pair = store.pair(request.node, request.tree);
+  const pair = store.syncState(request.node, request.tree);
   const terms = pair.facts.lastTerms;
   if (terms === undefined)
     return err('no command of this release has run in its tree yet. Run one, and check again');

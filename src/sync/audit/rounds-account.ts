@@ -19,7 +19,7 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
   const { request, store, pair } = parts;
   const scans = await scanBoth(parts);
   const { here, there } = scans;
-  const { identities, isRestored, mayHoldMore } = pair.facts;
+  const { identities, isRestored, mayHaveMissedChanges } = pair.facts;
   const postponedPaths = new Set(pair.pending.all.keys());
   // A tree also stays unsettled while a change is postponed, and that must not excuse every other
   // path.
@@ -43,9 +43,9 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
           : folder in scans.allFingerprintsThere,
     },
     hasAgreedState: identities?.there === there.identity && isRestored !== true,
-    pathsInDoubt: new Set(pair.doubted.all.keys()),
+    pathsInDoubt: new Set(pair.pathsInDoubt.all.keys()),
     postponedPaths,
-    hasUnfinishedJobs: request.jobs.length > 0 || mayHoldMore || hasUnknownJobs,
+    hasUnfinishedJobs: request.jobs.length > 0 || mayHaveMissedChanges || hasUnknownJobs,
   };
   return { account, privateFiles: here.secrets };
 }

@@ -10,6 +10,12 @@ const PAIRS_PER_LINE_MAX = 4096;
 
 type Pair<V> = readonly [key: string, value: V | null];
 
+/** How values are written to the file and read from it, if not as they are. */
+export interface StoredFormat<V> {
+  encode(this: void, value: V): object;
+  decode(this: void, stored: object): V;
+}
+
 /**
  * A map in memory with a file behind it. Each `flush` appends the changes as lines of JSON, so it
  * costs little however large the map is. A line that a crash has cut off is dropped, with all that
@@ -19,6 +25,7 @@ export class StoredMap<V> {
   /** Grows with every change, so that callers can tell cheaply whether the map has changed. */
   revision = 0;
   readonly #path: string;
+  readonly #format: StoredFormat<V> | null;
   readonly #values = new Map<string, V>();
   #unwritten: Pair<V>[] = [];
   #pairsInFile = 0;
@@ -26,14 +33,15 @@ export class StoredMap<V> {
   #isTorn = false;
 
   /** Reads the file if there is one. Values are not checked: only this node writes them. */
-  constructor(path: string) {
+  constructor(path: string, format: StoredFormat<V> | null = null) {
     this.#path = path;
+    this.#format = format;
     const bytes = ifThere(() => readFileSync(path)) ?? Buffer.alloc(0);
     for (let start = 0; start < bytes.length && !this.#isTorn;) {
       const end = bytes.indexOf(NEWLINE, start);
-      const pairs = end === -1 ? null : pairsOf<V>(bytes.toString('utf8', start, end));
+      const pairs = end === -1 ? null : pairsOf(bytes.toString('utf8', start, end));
       this.#isTorn = pairs === null;
-      for (const [key, value] of pairs ?? []) this.#change(key, value);
+      for (const [key, value] of pairs ?? []) this.#change(key, this.#decoded(value));
       this.#pairsInFile += pairs?.length ?? 0;
       start = end + 1;
     }
@@ -65,8 +73,8 @@ export class StoredMap<V> {
     const pairs = this.#pairsInFile + this.#unwritten.length;
     const mustRewrite = this.#isTorn || pairs > 2 * this.#values.size + OUTDATED_MIN;
     this.#isTorn = true;
-    if (mustRewrite) replaceFile(this.#path, linesOf([...this.#values]));
-    else appendFileSync(this.#path, linesOf(this.#unwritten), { mode: 0o600 });
+    if (mustRewrite) replaceFile(this.#path, linesOf(this.#encoded([...this.#values])));
+    else appendFileSync(this.#path, linesOf(this.#encoded(this.#unwritten)), { mode: 0o600 });
     this.#isTorn = false;
     this.#pairsInFile = mustRewrite ? this.#values.size : pairs;
     this.#unwritten = [];
@@ -79,6 +87,17 @@ export class StoredMap<V> {
     this.#unwritten = [];
     this.#pairsInFile = 0;
     this.#isTorn = false;
+  }
+
+  #decoded(stored: unknown): V | null {
+    if (this.#format === null || stored === null) return stored as V | null;
+    return this.#format.decode(stored as object);
+  }
+
+  #encoded(pairs: readonly Pair<V>[]): readonly Pair<unknown>[] {
+    const format = this.#format;
+    if (format === null) return pairs;
+    return pairs.map(([key, value]) => [key, value === null ? null : format.encode(value)]);
   }
 
   #change(key: string, value: V | null): void {
@@ -96,9 +115,9 @@ function linesOf<V>(pairs: readonly Pair<V>[]): string {
   return text;
 }
 
-function pairsOf<V>(line: string): Pair<V>[] | null {
+function pairsOf(line: string): Pair<unknown>[] | null {
   const pairs: unknown = parseJson(line);
   return Array.isArray(pairs) && pairs.every(Array.isArray)
-    ? (pairs as unknown as Pair<V>[])
+    ? (pairs as unknown as Pair<unknown>[])
     : null;
 }

@@ -21,7 +21,7 @@ import { isSelfChecking } from '../rules/tool-caches.ts';
 import { fillInHashes } from './agreed-texts.ts';
 import type { RoundParts } from './compare.ts';
 import type { Situation } from './decide.ts';
-import type { Pair } from './project-store.ts';
+import type { SyncState } from './sync-state.ts';
 
 /** What a tree's record holds, if it has this version. */
 interface Told {
@@ -40,7 +40,7 @@ const NOTHING_TOLD: Told = {
   filesRevision: -1,
   gitRevision: -1,
 };
-const toldByPair = new WeakMap<Pair, Told>();
+const toldByPair = new WeakMap<SyncState, Told>();
 
 /**
  * What the round's last call has to tell the tree about which of its files are copies.
@@ -120,7 +120,10 @@ function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situa
   return pathsWhere(there.entries, ({ top }, path) => top === path && !withLeftOut.has(path));
 }
 
-function agreedContents({ agreed }: Pair, remakeable: ReadonlySet<string>): Map<string, string> {
+function agreedContents(
+  { agreed }: SyncState,
+  remakeable: ReadonlySet<string>,
+): Map<string, string> {
   const contents = new Map<string, string>();
   for (const [path, entry] of agreed.all) {
     const content = contentOf(entry);
@@ -138,7 +141,7 @@ function differenceOf(before: Told['files'], now: Told['files']): [string, strin
   return difference;
 }
 
-function agreedRepositoriesOf({ git }: Pair): AgreedRepository[] {
+function agreedRepositoriesOf({ git }: SyncState): AgreedRepository[] {
   const states = new AgreedStates(git);
   return [...states.all].map(([folder, { there }]) => ({
     folder,

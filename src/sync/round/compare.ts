@@ -21,7 +21,8 @@ import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { BATCH_BYTES } from './pipeline.ts';
 import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
 import { scanSentAhead, scanThere, recoverHere } from './intentions.ts';
-import type { Pair, ProjectStore } from './project-store.ts';
+import type { SyncState } from './sync-state.ts';
+import type { ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 
@@ -41,14 +42,14 @@ const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
  * compare paths.
  */
 const scopes = new WeakMap<
-  Pair,
+  SyncState,
   { readonly inputs: readonly unknown[]; readonly scope: RoundScope }
 >();
 
 export interface RoundParts {
   readonly request: RoundRequest;
   readonly store: ProjectStore;
-  readonly pair: Pair;
+  readonly pair: SyncState;
   readonly tree: TreeClient;
   readonly report: Report;
 }
@@ -140,7 +141,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     const busy = (marks: GitFingerprints, how: string): boolean =>
       Object.values(marks).some((one) => one.busy === how);
     const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
-    if (rests !== pair.facts.rests) pair.update({ rests });
+    if (rests !== pair.facts.pauseReason) pair.update({ pauseReason: rests });
     if (rests !== null) throw new RoundError('rests', rests);
     const isBusyThere = !there.isSteady || (kind !== 'overwrite' && busy(there.marks, 'locked'));
     const hasMoved = Object.entries(before).some(
@@ -238,7 +239,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
   if (lacksAgreedState) resetAgreedState(parts, scans);
   const isRestored = pair.facts.isRestored === true;
-  const doubted = new Set(pair.doubted.all.keys());
+  const doubted = new Set(pair.pathsInDoubt.all.keys());
   const isInDoubt = (path: string): boolean =>
     request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
@@ -308,10 +309,10 @@ function changedByInstall(
   const pending = new Set(pair.pending.all.keys());
   const { agreed, there, changed, ignoredRootOf } = scope;
   const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
-  // `mayHoldMore`: the last full round trusted the file watcher, and may have missed changes of its
-  // jobs.
+  // `mayHaveMissedChanges`: the last full round trusted the file watcher, and may have missed
+  // changes of its jobs.
   const isOfEarlierJob = (path: string): boolean =>
-    pair.facts.mayHoldMore && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
+    pair.facts.mayHaveMissedChanges && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
     .filter(
       (path) =>
@@ -340,11 +341,13 @@ const endpointOf = (snapshot: ScanHere) => ({
  */
 function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans): void {
   const isKept = request.kind !== 'overwrite';
-  const begun = `${here.identity} ${there.identity}`;
+  const unfinishedFirstRound = `${here.identity} ${there.identity}`;
   // If a first round was interrupted, the paths that it had placed stay agreed.
-  const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
+  const placed = new Map(
+    isKept && pair.facts.unfinishedFirstRound === unfinishedFirstRound ? pair.agreed.all : [],
+  );
   pair.clear();
-  pair.update({ begun });
+  pair.update({ unfinishedFirstRound });
   // The node may have installed these dependencies itself, so they don't count as changes of a job.
   const isInstalled = (path: string): boolean =>
     here.isInstalled(there.entries.get(path)?.top ?? '');

@@ -61,7 +61,8 @@ import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { Compared, RoundParts, Scans } from './compare.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
-import type { Provenance, ProjectStore } from './project-store.ts';
+import type { Provenance } from './intention-log.ts';
+import type { ProjectStore } from './project-store.ts';
 import { comesAsHardLink } from './place-there.ts';
 import { appendedAlike, reportEqualLines } from './equal-lines.ts';
 import { mergeFile } from './merge-texts.ts';
@@ -118,7 +119,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     here: newestUnsyncedProduct(states, 'here', limitUs),
     there: newestUnsyncedProduct(states, 'there', limitUs),
   };
-  const isBuilding = staying.there > parts.pair.facts.fullSinceMs * 1000;
+  const isBuilding = staying.there > parts.pair.facts.lastFullScanMs * 1000;
   const hasGrown = (path: string): boolean =>
     states.grewThere.has(path) ||
     (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
@@ -218,13 +219,13 @@ export async function holdRulesOf(
   { store, pair }: RoundParts,
   { states, jobs, verdict, isOnOtherBranch, scans: { here } }: Situation,
 ): Promise<HoldRules> {
-  const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
+  const { lastFullScanMs, mayHaveMissedChanges, deletions } = pair.facts;
   const root = bytesOfText(store.project.root);
   const sinceMs = firstStartMs(jobs);
-  // A round that trusted the file watcher (`mayHoldMore`) may have missed an older change, such as
-  // one by `mmap`.
+  // A round that trusted the file watcher (`mayHaveMissedChanges`) may have missed an older change,
+  // such as one by `mmap`.
   const wasOverlooked = (path: string): boolean =>
-    (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
+    (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= lastFullScanMs * 1000;
   // Hooks count even if their repository does not travel, and protected links even if the scan
   // leaves them out.
   const repositories = [
@@ -244,7 +245,7 @@ export async function holdRulesOf(
     units: new Map(),
     pending: new Set([
       ...pair.pending.all.keys(),
-      ...(mayHoldMore ? [...states.changed].filter(wasOverlooked) : []),
+      ...(mayHaveMissedChanges ? [...states.changed].filter(wasOverlooked) : []),
     ]),
     pathsThatRun: new Set([
       ...(await store.git.pathsThatRun(repositories)),
@@ -463,7 +464,7 @@ function raiseTimes(
   const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
   // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round
   // could not raise.
-  const arrived = [...pair.arrived.all].filter(
+  const arrived = [...pair.sentDuringJobs.all].filter(
     ([, atMs]) => request.kind === 'full' && atMs > endedMs,
   );
   const renewed = raiseSources(states, plan, {
@@ -471,7 +472,7 @@ function raiseTimes(
     isWritten: (path, side) =>
       mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerAt(path) === 'here',
-    renewed: [...pair.renewed.all.keys()],
+    renewed: [...pair.timesToRaise.all.keys()],
     arrived: arrived.map(([path]) => path),
   });
   const excluded = { here: scans.here.excluded, there: scans.there.excluded };

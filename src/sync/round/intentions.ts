@@ -2,10 +2,10 @@
 // is interrupted. A "placing" changes one path from `seen` to `entry`. Before each call with
 // placings, its intention is stored: what will hold for each path once it is placed. The call's
 // answer concludes the intention; without an answer, the next round reads the endpoint's receipt
-// (`endpoint/receipts.ts`). The `holder` of an intention is the `Pair` (the stored state of project
-// and tree) if it is about the tree, and the project's store if it is about files here. Of a placed
-// path, `made` notes that its content came from a node, and `turns` is its new record on the shelf
-// after `undo` or `apply`. A path with an unknown outcome becomes `doubted`.
+// (`endpoint/receipts.ts`). The `holder` of an intention is the `SyncState` (the stored state of
+// project and tree) if it is about the tree, and the project's store if it is about files here. Of
+// a placed path, `provenance` notes that its content came from a node, and `shelfFile` is its new
+// record on the shelf after `undo` or `apply`. A path with an unknown outcome becomes `doubted`.
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
@@ -25,7 +25,9 @@ import {
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
-import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
+import type { Intent, Intention } from './intention-log.ts';
+import type { SyncState } from './sync-state.ts';
+import type { ProjectStore } from './project-store.ts';
 import { CLOCK_SKEW_MS_MAX } from '../../platform/disk-clock.ts';
 import type { ScanCall, ScanThere, TreeClient } from './tree-client.ts';
 
@@ -37,7 +39,7 @@ type Outcome = boolean | null;
  * placed.
  */
 export interface Purpose extends Omit<Intention, 'intents'> {
-  readonly resultOf?: (placing: Placing) => Pick<Intent, 'agreed' | 'made' | 'turns'>;
+  readonly resultOf?: (placing: Placing) => Pick<Intent, 'agreed' | 'provenance' | 'shelfFile'>;
 }
 
 /** One call that places files. `placeOn` takes its `id` and `intend`. */
@@ -49,7 +51,7 @@ export interface IntendedCall {
 
 export function intendedCall(
   store: ProjectStore,
-  holder: ProjectStore | Pair,
+  holder: ProjectStore | SyncState,
   purpose: Purpose,
 ): IntendedCall {
   const id = randomUUID();
@@ -82,27 +84,27 @@ export function intendedCall(
  */
 function conclude(
   store: ProjectStore,
-  holder: ProjectStore | Pair,
+  holder: ProjectStore | SyncState,
   id: string,
   outcomes: Map<string, Outcome>,
 ): void {
-  const { intents = [], pair: name, set } = holder.intentions.get(id) ?? {};
-  const pair = 'agreed' in holder ? holder : name && store.pair(...name);
+  const { intents = [], tree: name, set } = holder.intentions.get(id) ?? {};
+  const pair = 'agreed' in holder ? holder : name && store.syncState(...name);
   const turned = new Array<ShelfFile>();
   const doubted = new Set<string>();
-  for (const { path, entry, agreed = entry ?? null, made, turns } of intents) {
+  for (const { path, entry, agreed = entry ?? null, provenance, shelfFile } of intents) {
     if (outcomes.get(path) === true) {
       pair?.agreed.set(path, agreed);
-      if (made !== undefined) store.provenance.set(path, made);
-      if (turns !== undefined) turned.push(turns);
+      if (provenance !== undefined) store.provenance.set(path, provenance);
+      if (shelfFile !== undefined) turned.push(shelfFile);
     } else if (outcomes.get(path) === null) {
       doubted.add(path);
-      if (entry !== undefined) pair?.doubted.set(path, true);
+      if (entry !== undefined) pair?.pathsInDoubt.set(path, true);
       pair?.agreed.set(path, null);
     }
   }
   if (set !== undefined) store.shelf.updateFiles(set, turned, doubted);
-  for (const map of [pair?.doubted, pair?.agreed, store.provenance]) map?.flush();
+  for (const map of [pair?.pathsInDoubt, pair?.agreed, store.provenance]) map?.flush();
   holder.intentions.set(id, null);
   if (holder.intentions.all.size === 0) holder.intentions.clear();
   else holder.intentions.flush();
@@ -133,7 +135,7 @@ interface Found {
 /** Concludes the open intentions by the endpoint's receipts, or else by its files. */
 async function recover(
   store: ProjectStore,
-  holder: ProjectStore | Pair,
+  holder: ProjectStore | SyncState,
   found: Found,
 ): Promise<void> {
   for (const [nth, [id, { intents, hasNoReceipt }]] of [...holder.intentions.all].entries()) {
@@ -189,11 +191,11 @@ const COUNT_DIGITS = 12;
 
 interface Parts {
   readonly store: ProjectStore;
-  readonly pair: Pair;
+  readonly pair: SyncState;
   readonly tree: TreeClient;
 }
 
-function storeNextCount(pair: Pair): RoundCounts {
+function storeNextCount(pair: SyncState): RoundCounts {
   const { count: last = null, nextCount: unconfirmed } = pair.facts;
   const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
   const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
@@ -206,7 +208,7 @@ function storeNextCount(pair: Pair): RoundCounts {
  * Stores the round counter that the tree confirmed after a round's end, unless a later round has
  * done so.
  */
-export function confirmCount(pair: Pair, count: string | null): void {
+export function confirmCount(pair: SyncState, count: string | null): void {
   if (count !== pair.facts.nextCount) return;
   pair.update({ count, nextCount: undefined });
   pair.flush();

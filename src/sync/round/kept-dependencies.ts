@@ -11,12 +11,12 @@ import { childPath, folderOf, isWithin, nameOf } from '../../protocol/sync/tree-
 import type { ScanHere } from '../scan/scan-types.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import { readPnpmStates, readUvRecords } from '../endpoint/install-records.ts';
-import type { Pair } from './project-store.ts';
+import type { SyncState } from './sync-state.ts';
 import type { ScanThere, TreeClient } from './tree-client.ts';
 
 interface Parts {
   readonly request: RoundRequest;
-  readonly pair: Pair;
+  readonly pair: SyncState;
   readonly tree: TreeClient;
 }
 

@@ -14,7 +14,7 @@ import { patternsOf } from '../scan/path-classifier.ts';
 import type { RoundParts, Scans } from './compare.ts';
 import { type Decided, firstStartMs, type Situation } from './decide.ts';
 import type { Outputs } from './out-files.ts';
-import type { Pair } from './project-store.ts';
+import type { SyncState } from './sync-state.ts';
 
 /**
  * How many scans of one tree are kept for jobs that run in it. Further jobs are measured by an
@@ -34,9 +34,9 @@ interface StartScan {
 const UNKNOWN_START: StartScan = { atMs: 0, entries: new Map(), excluded: new Map() };
 
 /** The oldest scan comes first. */
-const startScans = new WeakMap<Pair, readonly StartScan[]>();
+const startScans = new WeakMap<SyncState, readonly StartScan[]>();
 
-const scanAt = (pair: Pair, sinceMs: number): StartScan =>
+const scanAt = (pair: SyncState, sinceMs: number): StartScan =>
   startScans.get(pair)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
 
 /**

@@ -12,7 +12,7 @@ import {
 import type { RoundParts } from './compare.ts';
 import type { Situation } from './decide.ts';
 import { handedOverIn } from './handed-over.ts';
-import { pluralize, quoted, Report } from './report.ts';
+import { pluralize, quotedCommand, Report } from './report.ts';
 
 /**
  * How many such files are checked before a command. The folders of further ones are named
@@ -38,7 +38,7 @@ export async function outdatedCopyNotices(
   );
   const unchecked = [...new Set([...copies.values()].slice(CHECKED_FILES_MAX))];
   const report = new Report();
-  const remedy = `--include sends what .meshworkignore names, and ${quoted(`run --on ${node} -- rm PATH`)} removes a copy`;
+  const remedy = `--include sends what .meshworkignore names, and ${quotedCommand(`run --on ${node} -- rm PATH`)} removes a copy`;
   const isLeftOut = `${pluralize(outdated, 'is', 'are')} left out now`;
   report.notifyOf(
     outdated,

@@ -8,8 +8,8 @@ import type { Decided, Situation } from './decide.ts';
 import { handedOverIn } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from './out-files.ts';
-import type { Pair } from './project-store.ts';
-import { namesOfPaths, quoted, pluralize } from './report.ts';
+import type { SyncState } from './sync-state.ts';
+import { namesOfPaths, quotedCommand, pluralize } from './report.ts';
 import { leftNotices } from './ways-home.ts';
 
 const INSTALLS_NAMED_MAX = 3;
@@ -18,7 +18,7 @@ const INSTALLS_NAMED_MAX = 3;
  * For each tree, the folders that could not be searched after its last job. Each is named once, not
  * to every job.
  */
-const lastUnsearched = new WeakMap<Pair, readonly string[]>();
+const lastUnsearched = new WeakMap<SyncState, readonly string[]>();
 
 /** Reports to ended jobs which of their changes are not here. */
 export async function reportLeft(
@@ -52,7 +52,7 @@ export async function reportLeft(
 }
 
 /** Whether the round has postponed a change that is due to come home. */
-const isPending = (pair: Pair, { postponed }: Decided, path: string): boolean =>
+const isPending = (pair: SyncState, { postponed }: Decided, path: string): boolean =>
   postponed.has(path) && pair.pending.get(path) === true;
 
 /** Changes that wait for a program here to close their files count as held back. */
@@ -65,7 +65,7 @@ function reportOpenHere(
     isPending(pair, decided, path),
   );
   for (const path of blocked) report.held.add(path);
-  const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
+  const once = `once it is closed, ${quotedCommand(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
   const isMissing = `so what was changed in it on ${request.nodeName} is not here`;
   report.notifyOf(
     blocked,
@@ -115,8 +115,8 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
     scans.there.excluded,
     (why, path) => why === 'dependency' && !isExpected(path),
   );
-  const news = all.filter((path) => !pair.onlyThere.includes(path));
-  pair.onlyThere = all;
+  const news = all.filter((path) => !pair.dependenciesOnlyThere.includes(path));
+  pair.dependenciesOnlyThere = all;
   const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
   report.notifyOf(
     news,
@@ -146,11 +146,12 @@ export function reportPendingGit(
 ): void {
   const ended = jobs.find(({ stage }) => stage !== 'running');
   if (
-    !pair.facts.owesGit ||
+    !pair.facts.hasPendingGitChanges ||
     (ended === undefined && (request.isPeriodic || request.starting.length > 0))
   )
     return;
-  const then = ended === undefined ? 'try again' : `${quoted(`apply ${ended.job}`)} brings it`;
+  const then =
+    ended === undefined ? 'try again' : `${quotedCommand(`apply ${ended.job}`)} brings it`;
   report.notify(
     `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}: ${then} afterwards`,
   );

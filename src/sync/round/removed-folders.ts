@@ -16,7 +16,7 @@ import type { Scan } from '../scan/scan-types.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import { type Situation, firstStartMs } from './decide.ts';
-import { namesOfPaths, quoted } from './report.ts';
+import { namesOfPaths, quotedCommand } from './report.ts';
 import { RoundError } from './tree-client.ts';
 
 /**
@@ -105,7 +105,7 @@ export async function clearRemovedThere(
   const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
   if (blocked !== undefined && request.starting.length > 0) {
     const what = `${shownPath(blocked)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
-    const remedy = `move or remove it there by ${quoted(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
+    const remedy = `move or remove it there by ${quotedCommand(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
     throw new RoundError(
       'refused',
       `${what}, of which there is no copy here; nothing was run. First ${remedy}.`,

@@ -91,7 +91,13 @@ function recordRenames({ store, pair }: RoundParts, renames: readonly Rename[]):
     map.flush();
   };
   rekey(pair.agreed, movedEntry);
-  for (const map of [pair.doubted, pair.pending, pair.renewed, pair.arrived, store.provenance])
+  for (const map of [
+    pair.pathsInDoubt,
+    pair.pending,
+    pair.timesToRaise,
+    pair.sentDuringJobs,
+    store.provenance,
+  ])
     rekey<unknown>(map);
   pair.update({ renaming: undefined });
   pair.flush();
@@ -373,5 +379,5 @@ function forceRebuild(
   const names = new Set(built.map(([path]) => nameOf(path)));
   const stale = made.filter(({ to }) => names.has(nameOf(to)));
   for (const { to, value } of movedBy(stale, states[on]))
-    if (value.top === undefined) pair.renewed.set(to, true);
+    if (value.top === undefined) pair.timesToRaise.set(to, true);
 }

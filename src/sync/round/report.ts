@@ -95,7 +95,7 @@ export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
   return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
 }
 
-export const quoted = (words: string): string => `\`${cliCommand(words)}\``;
+export const quotedCommand = (words: string): string => `\`${cliCommand(words)}\``;
 
 /**
  * The `meshwork apply` command that restores the losing versions of conflicts at these paths, or at
@@ -103,7 +103,7 @@ export const quoted = (words: string): string => `\`${cliCommand(words)}\``;
  */
 export function applyCommand(job: string, paths: readonly string[]): string {
   const words = paths.slice(0, ADVISED_PATHS_MAX).map((path) => pathWord(textOfBytes(path)));
-  return quoted(`apply ${job} ${words.join(' ')}`);
+  return quotedCommand(`apply ${job} ${words.join(' ')}`);
 }
 
 export const pluralize = ({ length }: readonly unknown[], one: string, several: string): string =>

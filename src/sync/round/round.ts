@@ -4,9 +4,9 @@
 // and tree, the `plan` says what each path is to hold afterwards, and a `verdict` is a reason to
 // hold all changes there. The fault `rests` means that rounds pause until its cause is gone. Two
 // kinds of paths are left for a later round: `folded` ones, whose names the other disk takes for
-// one (`a` and `A`), and `doubted` ones, whose agreed state is unknown after a crash. `owesGit`
-// says that commits have yet to come home, and `untold` is a notice for the next command. A mirror
-// is a local folder that stands for an old node's tree.
+// one (`a` and `A`), and `doubted` ones, whose agreed state is unknown after a crash.
+// `hasPendingGitChanges` says that commits have yet to come home, and `restoreNotice` is a notice
+// for the next command. A mirror is a local folder that stands for an old node's tree.
 import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { overBudgetThere } from '../rules/round/carried-products.ts';
 import {
@@ -43,11 +43,12 @@ import { clearOtherInstalls, sendUvRecords } from './kept-dependencies.ts';
 import { keepStartScan } from './left-there.ts';
 import { bringOutputs } from './out-files.ts';
 import { outdatedCopyNotices } from './outdated-copies.ts';
-import { type ProjectStore, replaceKeys } from './project-store.ts';
+import type { ProjectStore } from './project-store.ts';
+import { replaceKeys } from './sync-state.ts';
 import { dropToolRecords } from './drop-tool-records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
 import { renameFiles, renameFolders, recoverRenames } from './renaming.ts';
-import { namesOfPaths, quoted, Report } from './report.ts';
+import { namesOfPaths, quotedCommand, Report } from './report.ts';
 import { Sender } from './place-there.ts';
 import { ShelfWriter } from './shelf-writer.ts';
 import { reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
@@ -91,7 +92,7 @@ export async function runRound(
   ask: CallTree,
   onCounted?: (count: string | null) => void,
 ): Promise<RoundOutcome> {
-  const pair = store.pair(request.node, request.tree);
+  const pair = store.syncState(request.node, request.tree);
   const parts = {
     request,
     store,
@@ -205,7 +206,9 @@ class Round {
     await shelve(parts, situation, decided, this.#shelfWriter);
     await dropToolRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld =
-      verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
+      verdict === 'restored' ||
+      verdict === 'rebase' ||
+      (verdict !== null && !pair.facts.hasPendingGitChanges);
     await git.beforePlacing({
       isHeld,
       areProductsHeld: isHeld && verdict !== 'cut off',
@@ -237,10 +240,10 @@ class Round {
     store.provenance.flush();
     store.scanner.flush();
     this.#shelfWriter.close();
-    const { untold } = pair.facts;
-    if (untold !== undefined && this.#parts.request.starting.length > 0) {
-      this.result.startNotices = [untold, ...this.result.startNotices];
-      pair.update({ untold: undefined });
+    const { restoreNotice } = pair.facts;
+    if (restoreNotice !== undefined && this.#parts.request.starting.length > 0) {
+      this.result.startNotices = [restoreNotice, ...this.result.startNotices];
+      pair.update({ restoreNotice: undefined });
     }
     pair.flush();
     await store.endpoint.finish();
@@ -374,13 +377,13 @@ class Round {
     // `renewed` sources must still get times above all products; `arrived` ones were sent while a
     // job ran.
     const stillToRenew = renewed.filter((path) => postponed.has(path));
-    replaceKeys(pair.renewed, stillToRenew);
+    replaceKeys(pair.timesToRaise, stillToRenew);
     const unexchanged = [
       ...postponed,
       ...states.folded,
       ...states.overBudget.flatMap(({ paths }) => paths),
     ];
-    replaceKeys(pair.doubted, unexchanged.filter(states.isInDoubt));
+    replaceKeys(pair.pathsInDoubt, unexchanged.filter(states.isInDoubt));
     const sources =
       running.length === 0 ? [] : sent.filter((path) => states.ignoredRootOf(path) === null);
     const gone = sources.filter(
@@ -390,19 +393,19 @@ class Round {
       ...sources.filter((path) => plan.get(path)?.kind === 'file'),
       ...new SourceTimes(states, plan).siblings(gone),
     ];
-    for (const path of arrived) pair.arrived.set(path, atMs);
+    for (const path of arrived) pair.sentDuringJobs.set(path, atMs);
     const sinceMs = { here: scans.scannedMs, there: scans.there.nowMs };
     pair.update({
       identities: { here: scans.here.identity, there: scans.there.identity },
-      begun: undefined,
+      unfinishedFirstRound: undefined,
       ...(postponed.size === 0 ? { sinceMs } : {}),
     });
     if (request.kind === 'outward') return;
     const oldestMs = Math.min(
       ...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)),
     );
-    for (const [path, whenMs] of pair.arrived.all)
-      if (whenMs <= oldestMs) pair.arrived.set(path, null);
+    for (const [path, whenMs] of pair.sentDuringJobs.all)
+      if (whenMs <= oldestMs) pair.sentDuringJobs.set(path, null);
     const wasPending = new Set(pair.pending.all.keys());
     const isDue = (path: string): boolean =>
       verdict === null ||
@@ -419,19 +422,19 @@ class Round {
     const hidden = [...wasPending].filter((path) => scans.there.excluded.has(path));
     replaceKeys(pair.pending, [...pending, ...large, ...hidden, ...states.folded.filter(isDue)]);
     const count = deleted.filter((path) => !postponed.has(path)).length;
-    const owesGit = !isGitSettled && (verdict === null || facts.owesGit);
+    const hasPendingGitChanges = !isGitSettled && (verdict === null || facts.hasPendingGitChanges);
     pair.update({
-      fullSinceMs: scans.there.nowMs,
+      lastFullScanMs: scans.there.nowMs,
       isRestored: false,
       lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : facts.lastJobs,
       // A scan that trusted the file watcher may have missed changes of these jobs.
-      mayHoldMore: !request.isThorough && (jobs.length > 0 || facts.mayHoldMore),
-      owesGit,
+      mayHaveMissedChanges: !request.isThorough && (jobs.length > 0 || facts.mayHaveMissedChanges),
+      hasPendingGitChanges,
       deletions: [...facts.deletions, { atMs, count }].filter(
         (one) => one.atMs > oldestMs && one.count > 0,
       ),
     });
-    this.result.hasPending = pending.length > 0 || owesGit;
+    this.result.hasPending = pending.length > 0 || hasPendingGitChanges;
   }
 
   /**
@@ -496,7 +499,7 @@ class Round {
       request.kind !== 'outward' &&
       isIdle &&
       !hasPending &&
-      !pair.facts.mayHoldMore &&
+      !pair.facts.mayHaveMissedChanges &&
       request.starting.length === 0;
     const hasSources = (paths: Iterable<string>): boolean =>
       [...paths].some((path) => states.ignoredRootOf(path) === null);
@@ -536,7 +539,7 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
   const ended = jobs.find(({ stage }) => stage !== 'running');
   const why = 'a rebase, a bisect or the like is under way here';
   if (ended === undefined) throw new RoundError('rests', why);
-  const then = `when it has ended, ${quoted(`apply ${ended.job}`)} brings the commits with their files`;
+  const then = `when it has ended, ${quotedCommand(`apply ${ended.job}`)} brings the commits with their files`;
   throw new RoundError('rests', `${why}: ${then}`);
 }
 

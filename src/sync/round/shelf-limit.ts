@@ -9,7 +9,7 @@ import { fileOf } from '../rules/round/path-states.ts';
 import type { RoundRequest, ShelfTerms } from '../thread/origin-interface.ts';
 import { hashesOf, isUndoOnly, SETS_MAX, type ShelfSet } from '../shelf/shelf.ts';
 import type { ProjectStore } from './project-store.ts';
-import { quoted, Report } from './report.ts';
+import { quotedCommand, Report } from './report.ts';
 import { removeConflictCopies, shownPaths } from './shelf-writer.ts';
 import { fillInHashes } from './agreed-texts.ts';
 
@@ -109,7 +109,7 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
     3,
   );
   for (const set of named) {
-    const command = quoted(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
+    const command = quotedCommand(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
     const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
     const text = (names: string): string =>
       `the shelf, with ${limit}, is short of room for versions of ${names}; ${risk}`;

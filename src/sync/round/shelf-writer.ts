@@ -19,7 +19,7 @@ import { pathIn, TreeFolders } from '../files/tree-folders.ts';
 import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
-import { applyCommand, namesOfPaths, quoted, pluralize } from './report.ts';
+import { applyCommand, namesOfPaths, quotedCommand, pluralize } from './report.ts';
 import { closing } from '../../platform/descriptors.ts';
 
 /**
@@ -156,7 +156,7 @@ export class ShelfWriter {
     const names = [...paths, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
     for (const name of names) report.held.add(name);
     if (names.length === 0) return;
-    const apply = quoted(`apply ${set.jobs[0] ?? ''}`);
+    const apply = quotedCommand(`apply ${set.jobs[0] ?? ''}`);
     const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
     const count = pluralize(names, '1 change is', `${names.length} changes are`);
     const applies = `${apply} applies ${pluralize(names, 'it', 'them')}`;
@@ -175,7 +175,7 @@ export class ShelfWriter {
     };
     report.notify(texts[why]);
     if (why === 'restored' && request.jobs.length > 0)
-      this.#parts.pair.update({ untold: texts[why] });
+      this.#parts.pair.update({ restoreNotice: texts[why] });
     if (!needsWarning(why)) report.advice.push(texts[why]);
   }
 

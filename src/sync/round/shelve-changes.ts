@@ -29,7 +29,8 @@ import type { ShelfFile } from '../shelf/shelf.ts';
 import { placeOn, removeIfEmpty, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, provenanceOf, type Situation } from './decide.ts';
-import type { Intent, ProjectStore } from './project-store.ts';
+import type { Intent } from './intention-log.ts';
+import type { ProjectStore } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 import { backUpHere } from './agreed-texts.ts';
@@ -240,7 +241,7 @@ export async function placeHere(
   const changing = pathsWhere(plan, (entry, path) => entry !== states.here.get(path));
   const real = (entries: ReadonlyMap<string, MaybeEntry>): ReadonlyMap<string, MaybeEntry> =>
     new Map(changing.map((path) => [path, withRealMode(situation, path, entries.get(path))]));
-  const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
+  const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'provenance'> => {
     const theirs = states.there.get(path);
     // If only the time changes here, the path keeps its old agreed entry.
     const agreed = (isEquivalent(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
@@ -251,7 +252,7 @@ export async function placeHere(
     const isNodes = hash !== null && (hasSameContent(entry, theirs) || wasNodes);
     return {
       agreed,
-      made: isNodes
+      provenance: isNodes
         ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) }
         : null,
     };
@@ -262,7 +263,7 @@ export async function placeHere(
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: scans.skewMs !== 0,
     whyExpendable: expendableInRound(parts, decided),
-    purpose: { pair: [request.node, request.tree], resultOf },
+    purpose: { tree: [request.node, request.tree], resultOf },
   });
 }
 

@@ -109,7 +109,7 @@ export async function survey(
     last.set(agreed, { inputs, lacks });
     return lacks;
   };
-  const pairs = warm.map((node) => store.pair(node, SHARED_TREE));
+  const pairs = warm.map((node) => store.syncState(node, SHARED_TREE));
   const { buildTree } = snapshot.facts;
   return ok({
     ...snapshot.facts,
@@ -125,7 +125,7 @@ export async function survey(
     isBuildTreeBound:
       buildTree !== null && builds.has(snapshot.entries.get(bytesOfText(buildTree))?.top ?? ''),
     cold: costsOf(NOTHING, 0, null),
-    warm: pairs.map(({ agreed, facts }) => costsOf(agreed.all, agreed.revision, facts.rests)),
+    warm: pairs.map(({ agreed, facts }) => costsOf(agreed.all, agreed.revision, facts.pauseReason)),
   });
 }
 

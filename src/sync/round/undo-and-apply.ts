@@ -44,7 +44,7 @@ import { writeHere, expendableByShelf } from './shelve-changes.ts';
 import { recoverHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import { moveUnrecordedFiles } from './unrecorded-files.ts';
-import { applyCommand, namesOfPaths, quoted, Report } from './report.ts';
+import { applyCommand, namesOfPaths, quotedCommand, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
 import { fillInHashes, backUpHere } from './agreed-texts.ts';
 import { mergeFile } from './merge-texts.ts';
@@ -148,7 +148,7 @@ function reportRest(taking: TakeContext, isAnyDue: boolean): void {
     const what = `job ${job} has nothing to ${direction} at ${namesOfPaths(paths)}; nothing was changed`;
     throw new MeshError(
       'nothing_to_apply',
-      `${what}: ${quoted(`diff ${job}`)} shows what it changed`,
+      `${what}: ${quotedCommand(`diff ${job}`)} shows what it changed`,
     );
   }
   if (followsRound === true) return;
@@ -308,7 +308,7 @@ async function takeFiles(
     here,
     contentOf: (path) => ({ content: staged.get(path) }),
     areClocksApart: false,
-    purpose: { set: id, resultOf: ({ path }) => ({ turns: turned.get(path) }) },
+    purpose: { set: id, resultOf: ({ path }) => ({ shelfFile: turned.get(path) }) },
     whyExpendable: expendableByShelf(store, [...turned.values()]),
   });
   for (const [path, code] of unplaced) {
@@ -471,6 +471,6 @@ function reportLeft(
     report.notifyOf(affected, (names) => `${names} stayed as it is, since ${why}`);
   }
   const edited = files.filter((path) => !failed.has(path));
-  const shows = `${quoted(`diff ${job}`)} shows the job's change`;
+  const shows = `${quotedCommand(`diff ${job}`)} shows the job's change`;
   report.notifyOf(edited, (names) => `${names} changed here since, and stayed as it is: ${shows}`);
 }

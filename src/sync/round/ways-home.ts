@@ -6,7 +6,7 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { literalGlob, pathWord, textOfBytes, unreachable } from '../../util/index.ts';
 import type { LeftFiles, WhyLeft } from '../rules/round/left-there.ts';
 import { otherPlaceText, type RoundRequest } from '../thread/origin-interface.ts';
-import { namesOfPaths, pluralize, quoted } from './report.ts';
+import { namesOfPaths, pluralize, quotedCommand } from './report.ts';
 
 const BUILDS_NAMED_MAX = 3;
 
@@ -41,7 +41,7 @@ function reasonAndWayOf(
     case 'outward':
       return `since ${it} is a link here, and nothing is written through a link: ${ways.copy}`;
     case 'secret':
-      return `since ${it} is a secret here that was not sent: ${ways.out}, and ${quoted('undo')} takes that back`;
+      return `since ${it} is a secret here that was not sent: ${ways.out}, and ${quotedCommand('undo')} takes that back`;
     case 'option':
       return `since --exclude or \`[ship] exclude\` leaves ${it} out: without that, ${ways.next}`;
     case 'work_tree':
@@ -75,7 +75,7 @@ function waysFor({ nodeName: node, tree }: RoundRequest, paths: readonly string[
     // No later command gets into a private tree.
     if (tree !== SHARED_TREE)
       return `a command that runs without --clean can leave ${path} there, to be fetched`;
-    return `${quoted(`run --on ${node} ${words}`)} in the project's top folder ${what}`;
+    return `${quotedCommand(`run --on ${node} ${words}`)} in the project's top folder ${what}`;
   };
   const itOrFirst = pluralize(paths, 'it', 'the first');
   return {

@@ -29,7 +29,7 @@ import { findProject, homeFolders } from '../scan/project-root.ts';
 import { diffOf } from '../round/diff.ts';
 import { confirmCount, recoverHere } from '../round/intentions.ts';
 import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from '../round/project-store.ts';
-import { quoted } from '../round/report.ts';
+import { quotedCommand } from '../round/report.ts';
 import { runRound } from '../round/round.ts';
 import { keepWithinLimit } from '../round/shelf-limit.ts';
 import { removeConflictCopies } from '../round/shelf-writer.ts';
@@ -97,7 +97,7 @@ export class OriginOperations {
   round(request: RoundRequest, ask: CallTree): Promise<RoundOutcome> {
     return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
-      store.pair(request.node, request.tree).noteTerms(request);
+      store.syncState(request.node, request.tree).noteTerms(request);
       if (request.isRetry === true) store.git.lastEventMs.clear();
       const onCounted = (count: string | null): void => this.#confirm(request, count);
       const outcome = await runRound(
@@ -126,7 +126,7 @@ export class OriginOperations {
   #confirm({ scan: { project }, node, tree }: RoundRequest, count: string | null): void {
     const confirm = async (): Promise<void> => {
       if (this.#stores.get(project.key)?.store.project.root !== project.root) return;
-      await this.#withStore(project, (store) => confirmCount(store.pair(node, tree), count));
+      await this.#withStore(project, (store) => confirmCount(store.syncState(node, tree), count));
     };
     void Promise.allSettled([this.#queue.run(project.key, confirm)]);
   }
@@ -246,7 +246,7 @@ export class OriginOperations {
         const isEmptied = !shelf.all.some(([, set]) => isWaiting(set));
         if (isEmptied && (names !== null || going.length > 0)) removed.push(nameOf(project));
         if (isEmptied) return;
-        const remedy = `${quoted(`workspaces rm ${nameOf(project)}`)} removes them, too`;
+        const remedy = `${quotedCommand(`workspaces rm ${nameOf(project)}`)} removes them, too`;
         notices.push(`changes that wait for \`apply\` in ${project.root} are kept: ${remedy}`);
       });
       bytes += Math.max(0, bytesBefore - (await this.#bytesOf(project)));

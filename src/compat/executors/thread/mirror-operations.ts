@@ -100,7 +100,7 @@ export class MirrorOperations {
       };
       // The job may have been sent by an earlier release, or from another mirror.
       const isKnown =
-        store.pair(request.node, request.tree).facts.identities?.there === mirror.identity;
+        store.syncState(request.node, request.tree).facts.identities?.there === mirror.identity;
       if (!isKnown || !mirror.hasObjectsOf(base)) {
         const first = await roundOf(parts, { jobs: [] });
         if (first.fault !== null) return first;

@@ -77,7 +77,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   if (!there.ok) throw new MeshError('io', there.error.message);
   const apart = unsentOf(
     request,
-    store.pair(request.node, request.tree).agreed.all,
+    store.syncState(request.node, request.tree).agreed.all,
     here.value,
     there.value,
   );

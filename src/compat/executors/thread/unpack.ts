@@ -41,7 +41,7 @@ import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { AgreedStates } from '../../../sync/repository/agreed-states.ts';
 import { describeFailure } from '../../../sync/repository/failure.ts';
-import type { Pair } from '../../../sync/round/project-store.ts';
+import type { SyncState } from '../../../sync/round/sync-state.ts';
 import { namesOfPaths } from '../../../sync/round/report.ts';
 import { GIT_FILE_MODE, isGitState, safeConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
@@ -186,7 +186,7 @@ export class PackApplier {
   readonly #terms: FetchedPack;
   readonly #base: ReadonlyMap<string, ManifestEntry>;
   readonly #baseFolders: ReadonlySet<string>;
-  readonly #pair: Pair;
+  readonly #pair: SyncState;
   /**
    * The paths that earlier packs wrote, each with its hash if it came from the shared tree, or else
    * ''.
@@ -201,7 +201,7 @@ export class PackApplier {
     this.#terms = terms;
     this.#base = new Map(base.entries.map((entry) => [entry.path, entry]));
     this.#baseFolders = new Set(base.entries.flatMap(({ path }) => foldersAbove(path)));
-    this.#pair = parts.store.pair(parts.request.node, parts.request.tree);
+    this.#pair = parts.store.syncState(parts.request.node, parts.request.tree);
     this.#reported = new StoredMap(join(parts.mirror.meta, 'told'));
     this.#folders = new TreeFolders(parts.mirror.root, null);
   }
