@@ -23,10 +23,10 @@ export {
   type PreparationContext,
   type PreparedJob,
   prepareJob,
-} from './origin/job-preparation.ts';
-export { CommandMarks } from './origin/command-marks.ts';
-export { HistoryStore } from './origin/history-store.ts';
-export { JobStore } from './origin/job-store.ts';
+} from './origin/preparation/job-preparation.ts';
+export { CommandMarks } from './origin/history/command-marks.ts';
+export { HistoryStore } from './origin/history/history-store.ts';
+export { JobStore } from './origin/journal/job-store.ts';
 export {
   newJobId,
   type OriginJobs,
@@ -35,7 +35,7 @@ export {
 } from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';
 export { EnvironmentFilter } from './origin/sent-environment.ts';
-export { ToolSearch } from './origin/tool-search.ts';
+export { ToolSearch } from './origin/preparation/tool-search.ts';
 export { unknownEndNotices } from './queries/merge-lists.ts';
 export { MeshJobs } from './queries/mesh-jobs.ts';
 export type { LogsTarget } from './queries/output-sink.ts';

@@ -101,8 +101,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
    */
   request('run_in_place', { spec: jobSpecSchema, exit_code: z.int().nullable() }),
   /**
-   * Removes the mark that keeps a command on this machine (jobs/origin/command-marks.ts), so it can
-   * be sent again.
+   * Removes the mark that keeps a command on this machine (jobs/origin/history/command-marks.ts),
+   * so it can be sent again.
    */
   request('unmark', { id: z.string().max(64) }),
   request('cancel', { job: jobName }),

@@ -300,7 +300,7 @@ export const jobSpecSchema = z.object({
   /**
    * The command was typed without meshwork. Processes that it leaves running on the origin are not
    * ended. If it leaves some on another node, it is marked to stay on the origin in future
-   * (jobs/origin/command-marks.ts).
+   * (jobs/origin/history/command-marks.ts).
    */
   keeps_leftovers: z.boolean().optional(),
   /**
@@ -312,6 +312,9 @@ export const jobSpecSchema = z.object({
   unrecorded: z.boolean().optional(),
 });
 export type JobSpec = z.infer<typeof jobSpecSchema>;
+
+/** Whether the job goes on without its client. */
+export const runsInBackground = (spec: Pick<JobSpec, 'durable'>): boolean => spec.durable;
 
 const COMMIT = /^[0-9a-f]{40,64}$/;
 /**

@@ -15,7 +15,7 @@ import { ApiClient } from '../../src/client/api-client.ts';
 import type { ApiConnection } from '../../src/client/connection.ts';
 import { groupRefusals } from '../../src/jobs/executor/group-items.ts';
 import type { JobLink } from '../../src/jobs/executor/executor-streams.ts';
-import { JobStore } from '../../src/jobs/origin/job-store.ts';
+import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
 import type { ProjectSync } from '../../src/jobs/origin/active-job.ts';
 import { OriginService } from '../../src/jobs/origin/origin-service.ts';
 import type { ReturnResult } from '../../src/sync/origin/job-ends.ts';

@@ -11,8 +11,8 @@ import type {
   OriginInput,
   Submission,
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
-import { JobStore } from '../../src/jobs/origin/job-store.ts';
-import { recordOf } from '../../src/jobs/origin/job-records.ts';
+import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
+import { recordOf } from '../../src/jobs/origin/records/job-records.ts';
 import {
   unresolvedOf,
   NOT_PLACED,

@@ -15,18 +15,18 @@ import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-
 import type { StopSignal } from '../../protocol/jobs.ts';
 import type { OpenEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 import type { StreamMux } from '../../protocol/stream-mux.ts';
-import type { UnresolvedEntry } from './job-store-state.ts';
+import type { UnresolvedEntry } from './journal/job-store-state.ts';
 import type { EnvironmentFilter, SentEnvironment } from './sent-environment.ts';
-import type { JobStore } from './job-store.ts';
-import type { StepTimes } from './job-trace.ts';
-import type { PreparedJob } from './job-preparation.ts';
+import type { JobStore } from './journal/job-store.ts';
+import type { StepTimes } from './records/job-trace.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { JobEnds, JobStarts } from '../../sync/index.ts';
 import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
 import type { LateServers, OriginPorts, PortService, TakenPorts } from '../../ports/index.ts';
 import type { JobLinks } from '../job-links.ts';
-import type { CommandMarks } from './command-marks.ts';
-import type { HistoryStore } from './history-store.ts';
+import type { CommandMarks } from './history/command-marks.ts';
+import type { HistoryStore } from './history/history-store.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** Sends projects' files to executors, and brings changes back. */

@@ -12,7 +12,7 @@ import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import type { JobView } from '../rules/scheduling/origin-job.ts';
 import { viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
-import { liveRecordOf } from './job-records.ts';
+import { liveRecordOf } from './records/job-records.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { earlyTunnelNotice } from '../../commands/index.ts';
 

@@ -4,7 +4,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import type { JobView } from '../rules/scheduling/origin-job.ts';
 import { placeOf } from './active-job.ts';
-import { runTimeMs } from './job-records.ts';
+import { runTimeMs } from './records/job-records.ts';
 
 /** How long a job has waited for a node. The journal has that time only once the wait is over. */
 export const queueMsOf = (entry: OpenEntry): number =>

@@ -24,7 +24,7 @@ import {
 } from '../../protocol/jobs.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { ReturnResult } from '../../sync/index.ts';
-import { incompleteError, withNotice } from './job-records.ts';
+import { incompleteError, withNotice } from './records/job-records.ts';
 import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;

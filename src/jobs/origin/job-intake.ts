@@ -6,7 +6,7 @@ import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { reportIfBlocked, userFiles } from '../../platform/user-files.ts';
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
-import type { PreparedJob } from './job-preparation.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
 import { NOT_PLACED, termsOf, type ActiveJob, type OriginParts } from './active-job.ts';
 import type { OriginEnds } from './origin-ends.ts';
 import { answerUnfinished, waitForFirstAnswer } from './client-answers.ts';

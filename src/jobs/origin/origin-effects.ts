@@ -23,7 +23,7 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { noticesAtStart, longWaitMsAt, olderLimitNotice } from './long-waits.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
-import { otherFolderNotices } from './job-records.ts';
+import { otherFolderNotices } from './records/job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,

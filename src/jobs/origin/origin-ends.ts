@@ -33,7 +33,7 @@ import {
   resultSoFar,
   withChanges,
 } from './groups.ts';
-import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.ts';
+import { lateRecordOf, outcomeText, recordOf, withNotice } from './records/job-records.ts';
 import {
   noticesOf,
   placeEntryOf,
@@ -45,7 +45,7 @@ import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import { timeHereMs, type MeasuredRun } from '../rules/history/same-work.ts';
 import { shownCommand } from '../executor/job-end.ts';
-import type { JobStore } from './job-store.ts';
+import type { JobStore } from './journal/job-store.ts';
 
 /**
  * How many acknowledgements per node are kept for resending. A broken link loses fewer than this.

@@ -24,8 +24,8 @@ import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import { DAEMON_DOWN } from '../rules/node-away-text.ts';
 import { OriginEffects } from './origin-effects.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
-import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
-import { StepTimes } from './job-trace.ts';
+import { resumedRecordOf, withoutApplyAdvice } from './records/job-records.ts';
+import { StepTimes } from './records/job-trace.ts';
 import {
   type ActiveJob,
   type OnEvent,

@@ -7,9 +7,9 @@ import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
 import type { RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
-import type { PreparedJob } from './job-preparation.ts';
+import type { PreparedJob } from './preparation/job-preparation.ts';
 import { queueMsOf, viewFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
-import { liveRecordOf } from './job-records.ts';
+import { liveRecordOf } from './records/job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,

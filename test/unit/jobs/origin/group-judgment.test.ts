@@ -8,7 +8,7 @@ import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import {
   type PreparationContext,
   prepareJob,
-} from '../../../../src/jobs/origin/job-preparation.ts';
+} from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { someOf, thorough } from '../../../fixtures/soak.ts';

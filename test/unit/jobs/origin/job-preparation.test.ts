@@ -8,7 +8,10 @@ import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { classListsWith } from '../../../../src/commands/rules/classify.ts';
 import { reserveMessage } from '../../../../src/jobs/rules/scheduling/slot-search.ts';
 import { checkJob, requiredTools, toolsHere } from '../../../../src/jobs/executor/job-check.ts';
-import { checkCommand, prepareJob } from '../../../../src/jobs/origin/job-preparation.ts';
+import {
+  checkCommand,
+  prepareJob,
+} from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { Command, CwdEvidence, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../../src/protocol/jobs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';

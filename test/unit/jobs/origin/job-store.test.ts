@@ -1,8 +1,11 @@
 import { array, assert, constantFrom, integer, nat, property, tuple } from 'fast-check';
 import { expect, test } from 'vitest';
 import { makeJobId, type JobId, type LeaseId, type MeshId } from '../../../../src/util/ids.ts';
-import { JobStore, type JobStoreOptions } from '../../../../src/jobs/origin/job-store.ts';
-import { DROPPED_KEPT_MAX, JobStoreState } from '../../../../src/jobs/origin/job-store-state.ts';
+import { JobStore, type JobStoreOptions } from '../../../../src/jobs/origin/journal/job-store.ts';
+import {
+  DROPPED_KEPT_MAX,
+  JobStoreState,
+} from '../../../../src/jobs/origin/journal/job-store-state.ts';
 import { openEntryOf } from '../../../../src/jobs/origin/active-job.ts';
 import type { OriginEntry } from '../../../../src/protocol/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { StepTimes } from '../../../../src/jobs/origin/job-trace.ts';
+import { StepTimes } from '../../../../src/jobs/origin/records/job-trace.ts';
 import { jobTraceSchema } from '../../../../src/protocol/job-record.ts';
 
 test('each step has its time, and one that comes again has both', () => {

@@ -3,7 +3,7 @@ import { seededRandom } from '../../../../src/util/random.ts';
 import type { Candidate } from '../../../../src/jobs/rules/scheduling/candidate.ts';
 import { Origin } from '../../../../src/jobs/rules/scheduling/origin.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
-import { JobStore } from '../../../../src/jobs/origin/job-store.ts';
+import { JobStore } from '../../../../src/jobs/origin/journal/job-store.ts';
 import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
 import type { ProjectSync } from '../../../../src/jobs/origin/active-job.ts';
 import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { makeJobId } from '../../../../src/util/ids.ts';
-import { VariableFiles } from '../../../../src/jobs/origin/variable-files.ts';
+import { VariableFiles } from '../../../../src/jobs/origin/journal/variable-files.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();

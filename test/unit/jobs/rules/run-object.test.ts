@@ -11,7 +11,7 @@ import {
   type RecordContext,
   recordOf,
   withNotice,
-} from '../../../../src/jobs/origin/job-records.ts';
+} from '../../../../src/jobs/origin/records/job-records.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
 import {

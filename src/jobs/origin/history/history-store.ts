@@ -9,7 +9,7 @@ import {
   type NodeId,
   RecentMap,
   systemCodeOf,
-} from '../../util/index.ts';
+} from '../../../util/index.ts';
 import {
   commandKey,
   type CommandKey,
@@ -21,15 +21,19 @@ import {
   SAMPLES_MAX,
   type HistorySnapshot,
   type Sample,
-} from '../rules/history/duration-history.ts';
-import { MemoryHistory, PEAKS_MAX, type MemorySnapshot } from '../rules/history/memory-history.ts';
-import type { JobHistory } from '../../commands/rules/placement-request.ts';
-import { replaceFileAsync } from '../../platform/replace-file.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
-import type { Command, JobSpec } from '../../protocol/job-spec.ts';
-import { nodeIdSchema } from '../../protocol/trust.ts';
-import { readJsonFile } from '../../platform/json-file.ts';
+} from '../../rules/history/duration-history.ts';
+import {
+  MemoryHistory,
+  PEAKS_MAX,
+  type MemorySnapshot,
+} from '../../rules/history/memory-history.ts';
+import type { JobHistory } from '../../../commands/rules/placement-request.ts';
+import { replaceFileAsync } from '../../../platform/replace-file.ts';
+import { userFiles } from '../../../platform/user-files.ts';
+import type { JobRecord } from '../../../protocol/job-record.ts';
+import type { Command, JobSpec } from '../../../protocol/job-spec.ts';
+import { nodeIdSchema } from '../../../protocol/trust.ts';
+import { readJsonFile } from '../../../platform/json-file.ts';
 
 const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;

@@ -5,14 +5,14 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { isJobId, type JobId } from '../../util/index.ts';
-import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { replaceFileAsync, temporaryOf } from '../../platform/replace-file.ts';
-import { clientEnvironmentSchema } from '../../protocol/job-spec.ts';
-import { jobIdSchema } from '../../protocol/jobs.ts';
-import type { OpenEntry, OriginEntry } from '../../protocol/journal-entries.ts';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import { isJobId, type JobId } from '../../../util/index.ts';
+import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
+import { ifThere, UNREADABLE } from '../../../platform/if-there.ts';
+import { replaceFileAsync, temporaryOf } from '../../../platform/replace-file.ts';
+import { clientEnvironmentSchema } from '../../../protocol/job-spec.ts';
+import { jobIdSchema } from '../../../protocol/jobs.ts';
+import type { OpenEntry, OriginEntry } from '../../../protocol/journal-entries.ts';
+import { readJsonFile, writeJsonFile } from '../../../platform/json-file.ts';
 
 const valuesSchema = z.strictObject({
   job: jobIdSchema,

@@ -6,44 +6,59 @@
 // `isNamed` if the user named a node or required what this machine lacks, and `mayLeave` if
 // automatic routing may send it away. `served` is a reason to stay: the command needs a local
 // server that no tunnel would reach.
-import { isTestRunner } from '../../commands/rules/test-runners.ts';
+import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
-import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { familyOf, type JobId, MANAGED_TOOLS, MeshError, type NodeId } from '../../util/index.ts';
-import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
+import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
+import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
+import {
+  familyOf,
+  type JobId,
+  MANAGED_TOOLS,
+  MeshError,
+  type NodeId,
+} from '../../../util/index.ts';
+import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
+import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import {
   type Classification,
   classify,
   type ClassLists,
   locksFor,
-} from '../../commands/rules/classify.ts';
-import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
-import { isChange } from '../../commands/rules/line-needs.ts';
-import { isSlotless } from '../../commands/rules/lasting-jobs.ts';
-import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
-import type { Submission } from '../rules/scheduling/origin-job.ts';
+} from '../../../commands/rules/classify.ts';
+import { toolsOf } from '../../../commands/rules/tools/needed-tools.ts';
+import { isChange } from '../../../commands/rules/line-needs.ts';
+import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
+import { projectPins } from '../../../commands/rules/tools/compatible-versions.ts';
+import type { Submission } from '../../rules/scheduling/origin-job.ts';
 import {
   type MustLeave,
   type PlacementRequest,
   type StaysHere,
   hasRequirements,
   isUserPlaced,
-} from '../../commands/rules/placement-request.ts';
-import { requirementReasons } from '../rules/scheduling/requirements.ts';
-import { NO_ACCESS, whenThere } from '../../platform/if-there.ts';
-import { userFiles } from '../../platform/user-files.ts';
-import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
-import type { ClientEnvironment, Command, JobContext, JobSpec } from '../../protocol/job-spec.ts';
-import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import type { ThisNode } from '../../mesh/index.ts';
-import { requiredTools, toolsHere } from '../executor/job-check.ts';
-import { PROJECT_SETTINGS_NAME, type ProjectService, readProjectLocks } from '../../sync/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { realPathOf, SmallFileReader } from '../../platform/small-file-reader.ts';
+} from '../../../commands/rules/placement-request.ts';
+import { requirementReasons } from '../../rules/scheduling/requirements.ts';
+import { NO_ACCESS, whenThere } from '../../../platform/if-there.ts';
+import { userFiles } from '../../../platform/user-files.ts';
+import type { LoginEnvironment } from '../../../platform/machine/machine-interface.ts';
+import type {
+  ClientEnvironment,
+  Command,
+  JobContext,
+  JobSpec,
+} from '../../../protocol/job-spec.ts';
+import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
+import { isBeforeProtocol4 } from '../../../protocol/version.ts';
+import type { ThisNode } from '../../../mesh/index.ts';
+import { requiredTools, toolsHere } from '../../executor/job-check.ts';
+import {
+  PROJECT_SETTINGS_NAME,
+  type ProjectService,
+  readProjectLocks,
+} from '../../../sync/index.ts';
+import { nowMs } from '../../../platform/machine-loop.ts';
+import { realPathOf, SmallFileReader } from '../../../platform/small-file-reader.ts';
 import {
   type Caller,
   callsOf,
@@ -67,14 +82,14 @@ import {
   whatLocks,
   whatToolsChange,
   findLocalServers,
-} from '../../commands/index.ts';
-import type { CommandMarks } from './command-marks.ts';
-import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
-import type { HistoryStore } from './history-store.ts';
+} from '../../../commands/index.ts';
+import type { CommandMarks } from '../history/command-marks.ts';
+import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
+import type { HistoryStore } from '../history/history-store.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
-import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
-import type { ApiResults } from '../../protocol/control-socket.ts';
-import { isAutomatic } from '../rules/scheduling/node-objections.ts';
+import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../../protocol/jobs.ts';
+import type { ApiResults } from '../../../protocol/control-socket.ts';
+import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 
 /**
  * Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing

@@ -9,14 +9,14 @@ import {
   messageOf,
   MIB,
   tryOrWarn,
-} from '../../util/index.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+} from '../../../util/index.ts';
+import type { JobRecord } from '../../../protocol/job-record.ts';
 import {
   type DroppedEntry,
   type OpenEntry,
   type OriginEntry,
   originEntrySchema,
-} from '../../protocol/journal-entries.ts';
+} from '../../../protocol/journal-entries.ts';
 import { JobStoreState, type UnresolvedEntry } from './job-store-state.ts';
 import {
   type JobVariables,
@@ -26,8 +26,8 @@ import {
   VariableFiles,
   withVariables,
 } from './variable-files.ts';
-import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
-import type { OpenedJournal } from '../../platform/storage/journal.ts';
+import { tryOpenJournal, StateJournal } from '../../../platform/storage/state-journal.ts';
+import type { OpenedJournal } from '../../../platform/storage/journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
 /**

@@ -11,12 +11,12 @@ import {
   countOf,
   escapeControls,
   isAtOrBelow,
-} from '../../util/index.ts';
-import { staysBecause } from '../rules/scheduling/route-text.ts';
-import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
-import type { StaysHere } from '../../commands/rules/placement-request.ts';
-import { DIFFERENCES_START } from '../../sync/rules/package-differences.ts';
-import type { Facts } from '../../protocol/facts.ts';
+} from '../../../util/index.ts';
+import { staysBecause } from '../../rules/scheduling/route-text.ts';
+import type { AttemptPlace, JobResult, JobView } from '../../rules/scheduling/origin-job.ts';
+import type { StaysHere } from '../../../commands/rules/placement-request.ts';
+import { DIFFERENCES_START } from '../../../sync/rules/package-differences.ts';
+import type { Facts } from '../../../protocol/facts.ts';
 import {
   ERROR_CHARS_MAX,
   NOTICE_CHARS_MAX,
@@ -27,21 +27,25 @@ import {
   VENV_VARIABLES,
   WAITS_AT_MAX,
   type JobRecord,
-} from '../../protocol/job-record.ts';
-import { type ClientEnvironment, PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
-import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../protocol/jobs.ts';
-import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+} from '../../../protocol/job-record.ts';
+import {
+  type ClientEnvironment,
+  PATH_CHARS_MAX,
+  type JobSpec,
+} from '../../../protocol/job-spec.ts';
+import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../../protocol/jobs.ts';
+import { isInheritedVariable } from '../../../protocol/inherited-variables.ts';
 import {
   executorDownText,
   isAdviceOn,
   originAwayText,
   waitsLong,
-} from '../rules/node-away-text.ts';
-import { NO_RECORD, SHELL_COMMAND } from '../rules/run-object.ts';
-import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../executor/job-end.ts';
-import type { OutputBytes } from './origin-streams.ts';
-import { isPortNotice } from '../../commands/index.ts';
-import { MEASURED_FIELDS, pickFields } from '../../protocol/result-fields.ts';
+} from '../../rules/node-away-text.ts';
+import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
+import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../../executor/job-end.ts';
+import type { OutputBytes } from '../origin-streams.ts';
+import { isPortNotice } from '../../../commands/index.ts';
+import { MEASURED_FIELDS, pickFields } from '../../../protocol/result-fields.ts';
 
 /** What the daemon knows of a job apart from the scheduler's state. */
 export interface JobFacts {

@@ -4,12 +4,12 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { type Logger, MeshError, cliCommand, RecentMap, tryOrWarn } from '../../util/index.ts';
-import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
-import type { StaysHere } from '../../commands/rules/placement-request.ts';
-import type { JobSpec } from '../../protocol/job-spec.ts';
-import type { Home } from '../../settings/home-paths.ts';
-import type { ProjectService } from '../../sync/index.ts';
+import { type Logger, MeshError, cliCommand, RecentMap, tryOrWarn } from '../../../util/index.ts';
+import { readJsonFile, writeJsonFile } from '../../../platform/json-file.ts';
+import type { StaysHere } from '../../../commands/rules/placement-request.ts';
+import type { JobSpec } from '../../../protocol/job-spec.ts';
+import type { Home } from '../../../settings/home-paths.ts';
+import type { ProjectService } from '../../../sync/index.ts';
 import type { HistoryStore } from './history-store.ts';
 
 const MARKS_MAX = 1024;

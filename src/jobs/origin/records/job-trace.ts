@@ -1,6 +1,6 @@
-import type { ReportedState } from '../rules/scheduling/origin-job.ts';
-import type { JobTrace, TracedStep } from '../../protocol/job-record.ts';
-import type { SentFiles } from '../../sync/index.ts';
+import type { ReportedState } from '../../rules/scheduling/origin-job.ts';
+import type { JobTrace, TracedStep } from '../../../protocol/job-record.ts';
+import type { SentFiles } from '../../../sync/index.ts';
 
 const STEPS: Readonly<Record<ReportedState, TracedStep>> = {
   queued: 'waiting',

@@ -2,17 +2,17 @@
 // node is asked to look again before the job is placed, so that a tool is found as soon as it is
 // installed.
 import { isDeepStrictEqual } from 'node:util';
-import { type NodeId, type Random, RecentMap } from '../../util/index.ts';
-import type { PlacementRequest, ToolRules } from '../../commands/rules/placement-request.ts';
-import type { ThisNode } from '../../mesh/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { pollFor } from '../../platform/pause.ts';
-import { TOOLS_QUESTION_PROTOCOL } from '../../protocol/job-query.ts';
-import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
-import { requiredTools } from '../executor/job-check.ts';
-import type { PeerQuestions } from '../queries/peer-questions.ts';
-import type { Origin } from '../rules/scheduling/origin.ts';
-import { place } from '../rules/scheduling/placement.ts';
+import { type NodeId, type Random, RecentMap } from '../../../util/index.ts';
+import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
+import type { ThisNode } from '../../../mesh/index.ts';
+import { nowMs } from '../../../platform/machine-loop.ts';
+import { pollFor } from '../../../platform/pause.ts';
+import { TOOLS_QUESTION_PROTOCOL } from '../../../protocol/job-query.ts';
+import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
+import { requiredTools } from '../../executor/job-check.ts';
+import type { PeerQuestions } from '../../queries/peer-questions.ts';
+import type { Origin } from '../../rules/scheduling/origin.ts';
+import { place } from '../../rules/scheduling/placement.ts';
 
 /** A node may have to run a login shell, and ask new tools for their versions. */
 const ANSWER_MS_MAX = 3000;

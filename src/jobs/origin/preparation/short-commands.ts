@@ -1,14 +1,14 @@
 // Recognises a command that stays on this machine because it is known to be short, before its
 // project is scanned. Shims and hooks put meshwork in front of every build, and most builds have
 // nothing to do.
-import type { Classification } from '../../commands/rules/classify.ts';
-import { hasRequirements, SHORT_COMMAND_S } from '../../commands/rules/placement-request.ts';
-import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import type { JobSpec } from '../../protocol/job-spec.ts';
-import type { Load } from '../../protocol/load-fields.ts';
-import type { ProjectService } from '../../sync/index.ts';
-import { toolsHere } from '../executor/job-check.ts';
-import type { HistoryStore } from './history-store.ts';
+import type { Classification } from '../../../commands/rules/classify.ts';
+import { hasRequirements, SHORT_COMMAND_S } from '../../../commands/rules/placement-request.ts';
+import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
+import type { JobSpec } from '../../../protocol/job-spec.ts';
+import type { Load } from '../../../protocol/load-fields.ts';
+import type { ProjectService } from '../../../sync/index.ts';
+import { toolsHere } from '../../executor/job-check.ts';
+import type { HistoryStore } from '../history/history-store.ts';
 
 export interface ShortCommandContext {
   readonly probe: NodeProbe;

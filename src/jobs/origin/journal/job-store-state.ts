@@ -9,14 +9,14 @@ import {
   type JobId,
   type MeshId,
   RecentMap,
-} from '../../util/index.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+} from '../../../util/index.ts';
+import type { JobRecord } from '../../../protocol/job-record.ts';
 import type {
   DroppedEntry,
   OpenEntry,
   OriginEntry,
   PlaceEntry,
-} from '../../protocol/journal-entries.ts';
+} from '../../../protocol/journal-entries.ts';
 
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
