@@ -3,7 +3,7 @@ import { createCipheriv } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { BATCH_BYTES, PIECES_AHEAD_MAX } from '../../src/sync/round/pipeline.ts';
+import { BATCH_BYTES, PIECES_AHEAD_MAX } from '../../src/sync/round/contents/pipeline.ts';
 import { unreachable } from '../../src/util/assert.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import { LanPair } from '../fixtures/lan-pair.ts';

@@ -14,9 +14,9 @@ import {
   withoutMereContainers,
 } from '../rules/audit/differences.ts';
 import { explainerOf } from '../rules/audit/reasons.ts';
-import type { RoundParts } from '../round/compare.ts';
-import type { ProjectStore } from '../round/project-store.ts';
-import { Report } from '../round/report.ts';
+import type { RoundParts } from '../round/steps/compare.ts';
+import type { ProjectStore } from '../round/state/project-store.ts';
+import { Report } from '../round/notices/report.ts';
 import { RoundError, TreeClient } from '../round/tree-client.ts';
 import type { AuditRequest, CallTree, RoundRequest } from '../thread/origin-interface.ts';
 import { type DiskQuestion, readDiskStates } from './disk-states.ts';

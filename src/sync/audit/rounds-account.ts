@@ -2,8 +2,8 @@
 // carry. This is the only part of an audit that uses the engine's scans and stored state.
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/audit/reasons.ts';
-import { CLONES_MAX, repositoriesOfRound } from '../round/clones.ts';
-import { scopeOfScans, scanBoth, type RoundParts } from '../round/compare.ts';
+import { CLONES_MAX, repositoriesOfRound } from '../round/steps/clones.ts';
+import { scopeOfScans, scanBoth, type RoundParts } from '../round/steps/compare.ts';
 
 interface Account {
   readonly account: RoundsAccount;

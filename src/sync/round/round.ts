@@ -34,25 +34,25 @@ import {
   reportClonesLeft,
   repositoriesOfRound,
   type RoundRepositories,
-} from './clones.ts';
-import { newsOfCopies } from './agreed-updates.ts';
-import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
-import { decide, type Decided, type Situation, withheldIn } from './decide.ts';
-import { expendableInRound, placeHere, removeEmptied, shelve } from './shelve-changes.ts';
-import { clearOtherInstalls, sendUvRecords } from './kept-dependencies.ts';
-import { keepStartScan } from './left-there.ts';
-import { bringOutputs } from './out-files.ts';
-import { outdatedCopyNotices } from './outdated-copies.ts';
-import type { ProjectStore } from './project-store.ts';
-import { replaceKeys } from './sync-state.ts';
-import { dropToolRecords } from './drop-tool-records.ts';
-import { clearRemovedThere } from './removed-folders.ts';
-import { renameFiles, renameFolders, recoverRenames } from './renaming.ts';
-import { namesOfPaths, quotedCommand, Report } from './report.ts';
-import { Sender } from './place-there.ts';
-import { ShelfWriter } from './shelf-writer.ts';
-import { reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
-import { startNoticesOf } from './start-notices.ts';
+} from './steps/clones.ts';
+import { newsOfCopies } from './state/agreed-updates.ts';
+import { compare, scanBoth, type Scans, type RoundParts } from './steps/compare.ts';
+import { decide, type Decided, type Situation, withheldIn } from './steps/decide.ts';
+import { expendableInRound, placeHere, removeEmptied, shelve } from './steps/shelve-changes.ts';
+import { clearOtherInstalls, sendUvRecords } from './steps/kept-dependencies.ts';
+import { keepStartScan } from './notices/left-there.ts';
+import { bringOutputs } from './steps/out-files.ts';
+import { outdatedCopyNotices } from './notices/outdated-copies.ts';
+import type { ProjectStore } from './state/project-store.ts';
+import { replaceKeys } from './state/sync-state.ts';
+import { dropToolRecords } from './steps/drop-tool-records.ts';
+import { clearRemovedThere } from './steps/removed-folders.ts';
+import { renameFiles, renameFolders, recoverRenames } from './steps/renaming.ts';
+import { namesOfPaths, quotedCommand, Report } from './notices/report.ts';
+import { Sender } from './steps/place-there.ts';
+import { ShelfWriter } from './shelving/shelf-writer.ts';
+import { reportLeft, reportPendingGit, unlistedProducts } from './notices/pending-notices.ts';
+import { startNoticesOf } from './notices/start-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /**

@@ -29,7 +29,7 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
 import { gitDirsOf } from '../git/git-folders.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
-import type { ProjectStore } from './project-store.ts';
+import type { ProjectStore } from './state/project-store.ts';
 
 const NOTHING: Entries = new Map();
 /**

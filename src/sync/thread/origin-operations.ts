@@ -26,15 +26,20 @@ import { KEY_CHARS_SHOWN } from './executor-operations.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 import { findProject, homeFolders } from '../scan/project-root.ts';
-import { diffOf } from '../round/diff.ts';
-import { confirmCount, recoverHere } from '../round/intentions.ts';
-import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from '../round/project-store.ts';
-import { quotedCommand } from '../round/report.ts';
+import { diffOf } from '../round/shelving/diff.ts';
+import { confirmCount, recoverHere } from '../round/state/intentions.ts';
+import {
+  identitiesIn,
+  PROJECT_FILE,
+  ProjectStore,
+  SHELF_FILE,
+} from '../round/state/project-store.ts';
+import { quotedCommand } from '../round/notices/report.ts';
 import { runRound } from '../round/round.ts';
-import { keepWithinLimit } from '../round/shelf-limit.ts';
-import { removeConflictCopies } from '../round/shelf-writer.ts';
+import { keepWithinLimit } from '../round/shelving/shelf-limit.ts';
+import { removeConflictCopies } from '../round/shelving/shelf-writer.ts';
 import { survey } from '../round/survey.ts';
-import { undoOrApply } from '../round/undo-and-apply.ts';
+import { undoOrApply } from '../round/shelving/undo-and-apply.ts';
 import { isUndoOnly, Shelf, type ShelfSet } from '../shelf/shelf.ts';
 import { latestFirst, type LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';

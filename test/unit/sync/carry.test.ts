@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { BATCH_BYTES, copyLarge } from '../../../src/sync/round/pipeline.ts';
+import { BATCH_BYTES, copyLarge } from '../../../src/sync/round/contents/pipeline.ts';
 import type { Endpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
 import { MIB } from '../../../src/util/units.ts';
 import { PIECE_BYTES } from '../../../src/protocol/sync/tree-calls.ts';

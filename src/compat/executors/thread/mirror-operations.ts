@@ -8,9 +8,9 @@ import type {
 } from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
 import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
-import type { ProjectStore } from '../../../sync/round/project-store.ts';
+import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
-import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
+import { keepWithinLimit } from '../../../sync/round/shelving/shelf-limit.ts';
 import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack, PackApplier } from './unpack.ts';
 import { isGitState, Mirror, type MirrorSettings, removeOlder, SentStore } from './mirror.ts';
@@ -35,7 +35,7 @@ import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/o
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../../sync/files/byte-files.ts';
 import { hashOf, openRegular } from '../../../sync/files/file-content.ts';
-import { batchesOf } from '../../../sync/round/pipeline.ts';
+import { batchesOf } from '../../../sync/round/contents/pipeline.ts';
 
 type Enqueue = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
 

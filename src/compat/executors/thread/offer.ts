@@ -45,7 +45,7 @@ import { hashSteps, openRegular } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { IGNORE_FILE } from '../../../sync/scan/path-classifier.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
-import type { ProjectStore } from '../../../sync/round/project-store.ts';
+import type { ProjectStore } from '../../../sync/round/state/project-store.ts';
 import { GIT_FILE_MODE, isGitState, type Mirror, type SentStore } from './mirror.ts';
 import type { Offer } from '../../thread-interface.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';

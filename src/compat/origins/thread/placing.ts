@@ -22,7 +22,7 @@ import { type Plan, type PlanContext, rowOf, type Step, timesOf } from './plan.t
 import { gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 import type { FileEntry } from '../../packs/manifest-codec.ts';
 import { closingAsync } from '../../../platform/descriptors.ts';
-import { batchesOf } from '../../../sync/round/pipeline.ts';
+import { batchesOf } from '../../../sync/round/contents/pipeline.ts';
 
 const US_PER_MS = 1000;
 const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;

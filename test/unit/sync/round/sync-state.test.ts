@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { SyncState } from '../../../../src/sync/round/sync-state.ts';
+import { SyncState } from '../../../../src/sync/round/state/sync-state.ts';
 
 let folder: string;
 beforeEach(() => {

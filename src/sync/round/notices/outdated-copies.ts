@@ -1,0 +1,94 @@
+// A file that was sent before it was left out stays in the tree, and later edits don't reach it. It
+// is not deleted, since people leave out large data on purpose once it has arrived. But no command
+// may read an old version untold.
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { isRemade, rootAmong } from '../../rules/round/left-there.ts';
+import {
+  isEquivalent,
+  isFileOrLink,
+  pathsWhere,
+  seemsTheSame,
+} from '../../rules/round/path-states.ts';
+import type { RoundParts } from '../steps/compare.ts';
+import type { Situation } from '../steps/decide.ts';
+import { handedOverIn } from './handed-over.ts';
+import { pluralize, quotedCommand, Report } from './report.ts';
+
+/**
+ * How many such files are checked before a command. The folders of further ones are named
+ * unchecked.
+ */
+const CHECKED_FILES_MAX = 4096;
+
+/**
+ * The notices for starting jobs about left-out files that the tree has in another version than the
+ * project.
+ */
+export async function outdatedCopyNotices(
+  parts: RoundParts,
+  situation: Situation,
+): Promise<string[]> {
+  const node = parts.request.nodeName;
+  const copies = sentAndLeftOut(parts, situation);
+  if (copies.size === 0) return [];
+  const paths = [...copies.keys()];
+  const outdated = await stillInTree(
+    parts,
+    await changedHere(parts, paths.slice(0, CHECKED_FILES_MAX)),
+  );
+  const unchecked = [...new Set([...copies.values()].slice(CHECKED_FILES_MAX))];
+  const report = new Report();
+  const remedy = `--include sends what .meshworkignore names, and ${quotedCommand(`run --on ${node} -- rm PATH`)} removes a copy`;
+  const isLeftOut = `${pluralize(outdated, 'is', 'are')} left out now`;
+  report.notifyOf(
+    outdated,
+    (names) => `${names} changed here and ${isLeftOut}, so ${node} has another version: ${remedy}`,
+  );
+  report.notifyOf(
+    unchecked,
+    (names) =>
+      `${node} has ${names} as it was before it was left out, maybe older than here: ${remedy}`,
+  );
+  return [...report.notices];
+}
+
+/**
+ * The files that the tree once got and may still have, each with the left-out path at or above it.
+ */
+function sentAndLeftOut(
+  { pair, request }: RoundParts,
+  { states, scans: { here, there } }: Situation,
+): Map<string, string> {
+  const copies = new Map<string, string>();
+  if (states.passedOver.length === 0) return copies;
+  const remade = new Set([here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)));
+  const isHandedOver = handedOverIn(request);
+  for (const path of states.passedOver) {
+    if (!isFileOrLink(pair.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path))
+      continue;
+    const rootThere = rootAmong(path, there.excluded);
+    const root =
+      rootThere ?? (there.entries.has(path) ? rootAmong(path, here.excluded) : undefined);
+    if (root !== undefined) copies.set(path, root);
+  }
+  return copies;
+}
+
+async function changedHere(
+  { store, pair }: RoundParts,
+  paths: readonly string[],
+): Promise<string[]> {
+  const onDisk = await store.endpoint.entriesAt(paths);
+  return paths.filter((path) => {
+    const sent = pair.agreed.get(path);
+    return sent?.kind === 'file'
+      ? !seemsTheSame(sent, onDisk.get(path))
+      : !isEquivalent(sent, onDisk.get(path));
+  });
+}
+
+/** No scan lists these files, so the tree is asked. Without paths that costs no round trip. */
+async function stillInTree({ tree }: RoundParts, paths: readonly string[]): Promise<string[]> {
+  const counts = await tree.countWritten(paths, 0);
+  return paths.filter((_, at) => counts[at]?.files !== 0);
+}

@@ -1,0 +1,158 @@
+// Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts`
+// finds those files, and `ways-home.ts` words how to fetch them.
+import type { LeftFiles } from '../../rules/round/left-there.ts';
+import { pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
+import type { LeftThere } from '../../../protocol/sync/changes.ts';
+import type { Scans, RoundParts } from '../steps/compare.ts';
+import type { Decided, Situation } from '../steps/decide.ts';
+import { handedOverIn } from './handed-over.ts';
+import { findLeft } from './left-there.ts';
+import type { Outputs } from '../steps/out-files.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import { namesOfPaths, quotedCommand, pluralize } from './report.ts';
+import { leftNotices } from './ways-home.ts';
+
+const INSTALLS_NAMED_MAX = 3;
+
+/**
+ * For each tree, the folders that could not be searched after its last job. Each is named once, not
+ * to every job.
+ */
+const lastUnsearched = new WeakMap<SyncState, readonly string[]>();
+
+/** Reports to ended jobs which of their changes are not here. */
+export async function reportLeft(
+  parts: RoundParts,
+  situation: Situation,
+  decided: Decided,
+  outputs: Outputs,
+): Promise<void> {
+  const { request, report, pair } = parts;
+  const { scans, jobs } = situation;
+  const ended = jobs.filter(({ stage }) => stage !== 'running');
+  if (ended.length === 0) return;
+
+  reportOpenHere(parts, situation, decided);
+  const { left, unsearched } = await findLeft(parts, situation, decided, outputs);
+  const isHandedOver = handedOverIn(request);
+  const missed = left.filter(({ path }) => !isHandedOver(path));
+  report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
+  for (const notice of leftNotices(request, missed)) report.notify(notice);
+  // Otherwise a command without that option would hold these files back, as changes that no job has
+  // made.
+  for (const { path, why } of left) if (why === 'option') pair.pending.set(path, true);
+  reportOpenThere(parts, decided, left);
+  reportUnsearched(parts, unsearched);
+  if (request.budget !== null) reportInstalls(parts, scans);
+  const wasCut = jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'cut' && !isLive);
+  if (wasCut && report.returned.size + report.deleted.size > 0)
+    report.notify(
+      `a command was cut off on ${request.nodeName} while others ran in the project there, so all that they changed came here`,
+    );
+}
+
+/** Whether the round has postponed a change that is due to come home. */
+const isPending = (pair: SyncState, { postponed }: Decided, path: string): boolean =>
+  postponed.has(path) && pair.pending.get(path) === true;
+
+/** Changes that wait for a program here to close their files count as held back. */
+function reportOpenHere(
+  { request, report, pair }: RoundParts,
+  { jobs }: Situation,
+  decided: Decided,
+): void {
+  const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
+    isPending(pair, decided, path),
+  );
+  for (const path of blocked) report.held.add(path);
+  const once = `once it is closed, ${quotedCommand(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
+  const isMissing = `so what was changed in it on ${request.nodeName} is not here`;
+  report.notifyOf(
+    blocked,
+    (names) => `a program here is writing to ${names}, ${isMissing}: ${once}`,
+  );
+}
+
+function reportOpenThere(
+  { request, report, pair }: RoundParts,
+  decided: Decided,
+  left: readonly LeftFiles[],
+): void {
+  const unclosed = decided.open.there.filter((path) => isPending(pair, decided, path));
+  if (unclosed.length === 0) return;
+  const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
+  const stay = `${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now`;
+  const why = `a program there is still writing to ${namesOfPaths(unclosed)}`;
+  report.notifyOf(
+    waiting,
+    (names) => `${names} ${stay}, since ${why}: the next command there brings it`,
+  );
+}
+
+function reportUnsearched(
+  { request, report, pair }: RoundParts,
+  unsearched: readonly string[],
+): void {
+  const news = unsearched.filter((path) => lastUnsearched.get(pair)?.includes(path) !== true);
+  lastUnsearched.set(pair, unsearched);
+  const isLarge = `${pluralize(news, 'is', 'are')} left out, and too large to search or unreadable on ${request.nodeName}`;
+  report.notifyOf(
+    news,
+    (names) => `${names} ${isLarge}: what commands write into that may stay there unnamed`,
+  );
+}
+
+/**
+ * Reports dependencies that exist only there, since a command installed them there or they were
+ * removed here.
+ */
+function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): void {
+  const isExpected = (path: string): boolean =>
+    scans.here.entries.has(path) ||
+    scans.here.excluded.has(path) ||
+    request.prepared.includes(path);
+  const all = pathsWhere(
+    scans.there.excluded,
+    (why, path) => why === 'dependency' && !isExpected(path),
+  );
+  const news = all.filter((path) => !pair.dependenciesOnlyThere.includes(path));
+  pair.dependenciesOnlyThere = all;
+  const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
+  report.notifyOf(
+    news,
+    (names) => `${names} ${only}: commands here need an install here`,
+    INSTALLS_NAMED_MAX,
+  );
+}
+
+/**
+ * The paths that jobs made there and that `.meshworkignore` keeps from coming home. Later jobs go
+ * to that node.
+ */
+export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
+  const earlier = request.newerThere.filter((path) =>
+    report.leftThere.every((one) => one.path !== path),
+  );
+  // The size of the earlier products is no longer known. `files: 2` makes `pinsProject` treat each
+  // as a folder.
+  const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
+  return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
+}
+
+/** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
+export function reportPendingGit(
+  { request, report, pair }: RoundParts,
+  { jobs, git }: Situation,
+): void {
+  const ended = jobs.find(({ stage }) => stage !== 'running');
+  if (
+    !pair.facts.hasPendingGitChanges ||
+    (ended === undefined && (request.isPeriodic || request.starting.length > 0))
+  )
+    return;
+  const then =
+    ended === undefined ? 'try again' : `${quotedCommand(`apply ${ended.job}`)} brings it`;
+  report.notify(
+    `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}: ${then} afterwards`,
+  );
+}

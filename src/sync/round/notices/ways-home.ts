@@ -1,0 +1,93 @@
+// Words the notices about files that a job left on its node: why they stayed, and a command that
+// fetches them. Each begins with "NAMES stays on NODE" or "NAMES stay on NODE", by which clients
+// know that they need not add advice.
+import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
+import { literalGlob, pathWord, textOfBytes, unreachable } from '../../../util/index.ts';
+import type { LeftFiles, WhyLeft } from '../../rules/round/left-there.ts';
+import { otherPlaceText, type RoundRequest } from '../../thread/origin-interface.ts';
+import { namesOfPaths, pluralize, quotedCommand } from './report.ts';
+
+const BUILDS_NAMED_MAX = 3;
+
+/**
+ * One notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
+ * say that instead.
+ */
+export function leftNotices(request: RoundRequest, left: readonly LeftFiles[]): string[] {
+  return [...new Set(left.map(({ why }) => why))].flatMap((why) => {
+    const paths = left.filter((one) => one.why === why).map(({ path }) => path);
+    const reasonAndWay = reasonAndWayOf(request, why, paths);
+    if (reasonAndWay === null) return [];
+    const names = namesOfPaths(paths, why === 'unportable' ? BUILDS_NAMED_MAX : undefined);
+    return [
+      `${names} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
+    ];
+  });
+}
+
+function reasonAndWayOf(
+  request: RoundRequest,
+  why: WhyLeft,
+  paths: readonly string[],
+): string | null {
+  const ways = waysFor(request, paths);
+  const it = pluralize(paths, 'it', 'each');
+  switch (why) {
+    case 'unportable': {
+      const fetches = '--out fetches files from it until the node removes the unused project';
+      return `which ${otherPlaceText(request)}: each machine keeps its own build, and ${fetches}`;
+    }
+    case 'outward':
+      return `since ${it} is a link here, and nothing is written through a link: ${ways.copy}`;
+    case 'secret':
+      return `since ${it} is a secret here that was not sent: ${ways.out}, and ${quotedCommand('undo')} takes that back`;
+    case 'option':
+      return `since --exclude or \`[ship] exclude\` leaves ${it} out: without that, ${ways.next}`;
+    case 'work_tree':
+      return `since ${it} is a git work tree here, and so a project of its own: ${ways.copy}`;
+    case 'folded':
+      return `since this disk takes ${it} for another name that is there, too: ${ways.copy}`;
+    case 'too_many':
+      return `since ${it} has too many files to travel: ${ways.archive}`;
+    case 'unreadable':
+      return `since ${it} can't be read there or here: once it can be read there, ${ways.archive}`;
+    case 'special':
+      return `since FIFOs, sockets, devices and some names can't travel: only a command there can use or rename ${it}`;
+    case 'unknown':
+      return `since rounds pass ${it} over: ${ways.out}`;
+    case 'ignore_file':
+    case 'over budget':
+    case 'postponed':
+      return null;
+    default:
+      return unreachable(why);
+  }
+}
+
+/** The ways to fetch the first of these paths, each as the end of a sentence. */
+function waysFor({ nodeName: node, tree }: RoundRequest, paths: readonly string[]) {
+  const [first = ''] = paths;
+  const wordOf = (path: string): string => pathWord(textOfBytes(path));
+  const path = wordOf(first);
+  const copy = childPath(folderOf(first), `${node}-${nameOf(first)}`);
+  const byCommand = (words: string, what: string): string => {
+    // No later command gets into a private tree.
+    if (tree !== SHARED_TREE)
+      return `a command that runs without --clean can leave ${path} there, to be fetched`;
+    return `${quotedCommand(`run --on ${node} ${words}`)} in the project's top folder ${what}`;
+  };
+  const itOrFirst = pluralize(paths, 'it', 'the first');
+  return {
+    out: byCommand(
+      `--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`,
+      `puts ${itOrFirst} here`,
+    ),
+    copy: byCommand(`-- cp -R ${path} ${wordOf(copy)}`, `brings a copy of ${itOrFirst}`),
+    archive: byCommand(
+      `-- tar -cf ${wordOf(`${copy}.tar`)} ${path}`,
+      `brings ${itOrFirst} as an archive`,
+    ),
+    next: byCommand('-- true', `brings ${itOrFirst}, like every command there`),
+  };
+}

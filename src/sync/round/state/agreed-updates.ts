@@ -1,0 +1,186 @@
+// Keeps a tree's record of what was agreed (`trees/agreed-record.ts`) up to date. What the tree was
+// told is remembered in memory only. So after a restart here, or a lost call, the next update has
+// all of it, and otherwise what changed.
+import { randomUUID } from 'node:crypto';
+import {
+  type AgreedRepository,
+  type AgreedUpdate,
+  contentOf,
+} from '../../../protocol/sync/agreed-update.ts';
+import { ONLY_COPIES_PROTOCOL } from '../../../protocol/sync/only-copies.ts';
+import type { TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
+import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
+import { OutputGlobs } from '../../patterns/output-globs.ts';
+import { AgreedStates } from '../../repository/agreed-states.ts';
+import { tipsOf } from '../../rules/git-state.ts';
+import { remakeableLeftOut } from '../../rules/remakeable.ts';
+import { overBudgetThere } from '../../rules/round/carried-products.ts';
+import { isRemade } from '../../rules/round/left-there.ts';
+import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
+import { isSelfChecking } from '../../rules/tool-caches.ts';
+import { fillInHashes } from '../contents/agreed-texts.ts';
+import type { RoundParts } from '../steps/compare.ts';
+import type { Situation } from '../steps/decide.ts';
+import type { SyncState } from './sync-state.ts';
+
+/** What a tree's record holds, if it has this version. */
+interface Told {
+  readonly version: string | null;
+  readonly files: ReadonlyMap<string, string>;
+  readonly remakeable: string | null;
+  /** The revisions of the pair's stored maps from which the record was made. */
+  readonly filesRevision: number;
+  readonly gitRevision: number;
+}
+
+const NOTHING_TOLD: Told = {
+  version: null,
+  files: new Map(),
+  remakeable: null,
+  filesRevision: -1,
+  gitRevision: -1,
+};
+const toldByPair = new WeakMap<SyncState, Told>();
+
+/**
+ * What the round's last call has to tell the tree about which of its files are copies.
+ * @param hasBroughtAll nothing that was to come home has failed to
+ */
+export async function newsOfCopies(
+  parts: RoundParts,
+  situation: Situation,
+  hasBroughtAll: boolean,
+): Promise<Pick<TreeCallOf<'finish'>, 'agreed' | 'holdsOnlyCopies'>> {
+  const keepsRecord = parts.tree.speaks(ONLY_COPIES_PROTOCOL) && parts.request.isMirror !== true;
+  if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(parts, situation) };
+  const unwanted = hasBroughtAll ? productsOfCleanRun(parts, situation) : [];
+  return {
+    agreed: await agreedUpdateOf(
+      parts,
+      situation,
+      [...remakeableIn(parts, situation), ...unwanted].toSorted(),
+    ),
+  };
+}
+
+/** @returns undefined if the tree's record is up to date */
+async function agreedUpdateOf(
+  parts: RoundParts,
+  situation: Situation,
+  remakeable: string[],
+): Promise<AgreedUpdate | undefined> {
+  const { pair } = parts;
+  const last = toldByPair.get(pair);
+  const told =
+    last?.version === situation.scans.there.agreedVersion ? (last ?? NOTHING_TOLD) : NOTHING_TOLD;
+  const remakeableText = remakeable.join('\0');
+  const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
+  const hasOtherRoots = remakeableText !== told.remakeable;
+  const hasOtherFiles = hasOtherRoots || pair.agreed.revision !== told.filesRevision;
+  const hasOtherGit = pair.git.revision !== told.gitRevision;
+  if (!hasOtherFiles && !hasOtherGit && fetched.length === 0) return undefined;
+
+  const files = hasOtherFiles ? agreedContents(pair, new Set(remakeable)) : told.files;
+  const version = randomUUID();
+  const revisions = { filesRevision: pair.agreed.revision, gitRevision: pair.git.revision };
+  toldByPair.set(pair, { version, files, remakeable: remakeableText, ...revisions });
+  return {
+    from: told.version,
+    to: version,
+    files: differenceOf(told.files, files),
+    fetched,
+    remakeable: hasOtherRoots ? remakeable : undefined,
+    repositories: hasOtherGit ? agreedRepositoriesOf(pair) : undefined,
+  };
+}
+
+/**
+ * The tree's dependencies, caches and builds of another place. Caches that its node knows by name
+ * are not listed.
+ */
+function remakeableIn({ request }: RoundParts, { scans, states }: Situation): string[] {
+  const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
+    (path) => !isSelfChecking(path),
+  );
+  const sent = pathsWhere(
+    scans.there.entries,
+    ({ top }, path) => top === path && scans.here.isInstalled(path),
+  );
+  return [...leftOut, ...sent, ...states.unportable];
+}
+
+/**
+ * A command with `--clean` starts without ignored files and brings none home unasked, so what it
+ * ignores is a build from the sources alone. If that kept its private tree, each such command would
+ * leave a whole copy of the project behind.
+ */
+function productsOfCleanRun({ request }: RoundParts, { scans: { there } }: Situation): string[] {
+  if (request.budget !== null || request.tree === SHARED_TREE) return [];
+  const withLeftOut = foldersAboveAll(pathsWhere(there.excluded, (why) => !isRemade(why)));
+  return pathsWhere(there.entries, ({ top }, path) => top === path && !withLeftOut.has(path));
+}
+
+function agreedContents(
+  { agreed }: SyncState,
+  remakeable: ReadonlySet<string>,
+): Map<string, string> {
+  const contents = new Map<string, string>();
+  for (const [path, entry] of agreed.all) {
+    const content = contentOf(entry);
+    if (content !== null && !remakeable.has(entry.top ?? '')) contents.set(path, content);
+  }
+  return contents;
+}
+
+function differenceOf(before: Told['files'], now: Told['files']): [string, string | null][] {
+  const difference: [string, string | null][] = [];
+  if (before === now) return difference;
+  for (const [path, content] of now)
+    if (before.get(path) !== content) difference.push([path, content]);
+  for (const path of before.keys()) if (!now.has(path)) difference.push([path, null]);
+  return difference;
+}
+
+function agreedRepositoriesOf({ git }: SyncState): AgreedRepository[] {
+  const states = new AgreedStates(git);
+  return [...states.all].map(([folder, { there }]) => ({
+    folder,
+    mark: there,
+    tips: tipsOf(states.stateOf(folder)),
+  }));
+}
+
+/**
+ * Reads what lies here now at the paths that `--out` has named, whether or not this round could
+ * place them.
+ */
+async function fetchedOutputs(
+  { store, pair }: RoundParts,
+  { scans, jobs }: Situation,
+  remakeable: ReadonlySet<string>,
+): Promise<[string, string][]> {
+  const globs = new OutputGlobs(
+    jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
+  );
+  if (globs.isEmpty) return [];
+  const named = pathsWhere(scans.there.entries, (entry, path) => {
+    if (entry.kind === 'folder' || remakeable.has(entry.top ?? '')) return false;
+    return globs.matches(path) && !hasSameContent(entry, pair.agreed.get(path));
+  });
+  const here = await store.endpoint.entriesAt(named);
+  await fillInHashes(store.endpoint, here, named);
+  return [...here].flatMap(([path, entry]): [string, string][] => {
+    const content = contentOf(entry);
+    return content === null ? [] : [[path, content]];
+  });
+}
+
+/**
+ * A node before protocol 5 proves nothing, and removes a tree unless it is told that this may hold
+ * only copies.
+ */
+function mayHoldOnlyCopies({ request }: RoundParts, { scans, states }: Situation): boolean {
+  if (request.tree !== SHARED_TREE) return false;
+  const unlisted = pathsWhere(scans.there.excluded, (why) => !isRemade(why) && why !== 'special');
+  return unlisted.length + overBudgetThere(states, () => false).length > 0;
+}

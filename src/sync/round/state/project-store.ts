@@ -1,0 +1,152 @@
+// What an origin keeps on its disk about one project: the hash cache, the shelf, stored contents,
+// and a sync state for each of the project's trees.
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
+import { join } from 'node:path';
+import { RecentMap } from '../../../util/index.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import { replaceFile } from '../../../platform/replace-file.ts';
+import type { Project, ScanRequest } from '../../thread/executor-interface.ts';
+import { ChunkLists } from '../../files/chunk-lists.ts';
+import { StoredMap } from '../../files/stored-map.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import { type Scanner, scannerHere } from '../../scan/scanners.ts';
+import { GitEndpoint } from '../../repository/git-endpoint.ts';
+import { ContentStore } from '../../shelf/content-store.ts';
+import { Shelf } from '../../shelf/shelf.ts';
+import { FolderEndpoint } from '../../endpoint/folder-endpoint.ts';
+import { type Intention, openIntentionLog, type Provenance } from './intention-log.ts';
+import { readSyncFacts, SyncState } from './sync-state.ts';
+
+/** How many agreed states of one project stay in memory. */
+const SYNC_STATES_IN_MEMORY_MAX = 16;
+export const PROJECT_FILE = 'project.json';
+export const SHELF_FILE = 'shelf';
+/** It has a folder for each tree, named `NODE.TREE`. */
+const SYNC_STATES_FOLDER = 'agreed';
+
+/**
+ * All that this node stores about one of its projects, in `MESHWORK_HOME/workspaces/projects/KEY`.
+ */
+export class ProjectStore {
+  readonly project: Project;
+  readonly folder: string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly scanner: Scanner<ScanRequest, ScanHere>;
+  readonly endpoint: FolderEndpoint;
+  readonly git: GitEndpoint;
+  readonly contents: ContentStore;
+  readonly chunkLists: ChunkLists;
+  readonly shelf: Shelf;
+  /** By path, the files here whose content came from a node. */
+  readonly provenance: StoredMap<Provenance>;
+  /** The open intentions about files in the project. */
+  readonly intentions: StoredMap<Intention>;
+  /** The repositories of the last scan; null before the first one. */
+  repositories: readonly string[] | null = null;
+  readonly #syncStates = new RecentMap<string, SyncState>(SYNC_STATES_IN_MEMORY_MAX);
+
+  constructor(folder: string, project: Project, env: Readonly<Record<string, string>>) {
+    const { root } = project;
+    this.project = project;
+    this.folder = folder;
+    this.env = env;
+    writeProjectFile(folder, project);
+
+    this.scanner = scannerHere({ root, memory: join(folder, 'look'), env });
+    this.endpoint = new FolderEndpoint({
+      side: 'here',
+      owner: null,
+      isQuiet: () => false,
+      root,
+      own: folder,
+      memory: this.scanner,
+    });
+    this.git = new GitEndpoint({ root, scratch: join(folder, 'git'), env, side: 'here' });
+    this.contents = new ContentStore(join(folder, 'contents'));
+    this.chunkLists = new ChunkLists(join(folder, 'chunks'));
+    this.shelf = new Shelf(join(folder, SHELF_FILE));
+    this.provenance = new StoredMap(join(folder, 'made'));
+    this.intentions = openIntentionLog(join(folder, 'intentions'));
+  }
+
+  syncState(node: string, tree: string): SyncState {
+    const name = `${node}.${tree}`;
+    const syncState = this.#cachedOrRead(name);
+    this.#syncStates.set(name, syncState);
+    return syncState;
+  }
+
+  /** Whether somebody has removed the store's folder. What is in memory is then outdated. */
+  get isGone(): boolean {
+    return !existsSync(join(this.folder, PROJECT_FILE));
+  }
+
+  /** Marks the store as used now, so that the cleanup of unused projects spares it. */
+  touch(): void {
+    utimesSync(join(this.folder, PROJECT_FILE), new Date(), new Date());
+  }
+
+  /**
+   * Forgets agreed states that no round has used since that moment, and the contents that nothing
+   * names any more.
+   */
+  sweep(beforeMs: number): void {
+    // An open intention may be the only reference to the content that its placing replaced.
+    if (this.intentions.all.size > 0) return;
+
+    for (const [name, syncState] of this.#storedSyncStates()) {
+      if (syncState.facts.atMs >= beforeMs) continue;
+      this.#syncStates.delete(name);
+      rmSync(join(this.folder, SYNC_STATES_FOLDER, name), { recursive: true });
+    }
+
+    const shelved = this.shelf.hashes();
+    const agreed = this.agreedHashes();
+    for (const [path, { hash }] of this.provenance.all)
+      if (!agreed.has(hash)) this.provenance.set(path, null);
+    this.provenance.flush();
+
+    this.contents.dropLarge((hash) => shelved.has(hash));
+    this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
+  }
+
+  agreedHashes(): Set<string> {
+    const hashes = new Set<string>();
+    for (const [, { agreed }] of this.#storedSyncStates())
+      for (const entry of agreed.all.values())
+        if (entry.kind === 'file') hashes.add(entry.hash ?? '');
+    return hashes;
+  }
+
+  *#storedSyncStates(): Generator<readonly [name: string, SyncState]> {
+    for (const name of syncStateNames(this.folder)) yield [name, this.#cachedOrRead(name)];
+  }
+
+  #cachedOrRead(name: string): SyncState {
+    return this.#syncStates.get(name) ?? new SyncState(join(this.folder, SYNC_STATES_FOLDER, name));
+  }
+}
+
+/**
+ * The `Scan.identity` of each project folder for which a store has an agreed state. It loads no
+ * lists of files.
+ */
+export function identitiesIn(folder: string): string[] {
+  return syncStateNames(folder).flatMap((name) => {
+    const { identities } = readSyncFacts(join(folder, SYNC_STATES_FOLDER, name));
+    return identities?.here ?? [];
+  });
+}
+
+function syncStateNames(folder: string): string[] {
+  return ifThere(() => readdirSync(join(folder, SYNC_STATES_FOLDER))) ?? [];
+}
+
+/** A project that was renamed keeps its store, which names the root that was there last. */
+function writeProjectFile(folder: string, project: Project): void {
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  const file = join(folder, PROJECT_FILE);
+  const stored = ifThere(() => readFileSync(file, 'utf8'));
+  const text = JSON.stringify(project);
+  if (stored === null || (stored !== text && existsSync(project.root))) replaceFile(file, text);
+}

@@ -1,0 +1,153 @@
+// A clone is a repository in an ignored folder, such as `ext/lib` or CMake's `build/_deps/fmt-src`.
+// Its `.git` takes part in a round when its files do. Where the files arrive without it, git would
+// find the repository around them and act on that one, so commands are told.
+import { INDEX } from '../../rules/git-state.ts';
+import type { RoundScope } from '../../rules/round/carried-products.ts';
+import { foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
+import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
+import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
+import { describeFailure } from '../../repository/failure.ts';
+import type { RoundParts, Scans } from './compare.ts';
+import type { Decided, Situation } from './decide.ts';
+import { namesOfPaths } from '../notices/report.ts';
+
+/**
+ * Each clone costs every round a look at its `.git`, and its first round about twenty git
+ * processes.
+ */
+export const CLONES_MAX = 64;
+
+export interface RoundRepositories {
+  /** Of all repositories that take part in the round, clones included. */
+  readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
+  /** The clones that take part. */
+  readonly clones: ReadonlySet<string>;
+  /** The clones that the round leaves as they are on both sides, with their agreed state. */
+  readonly resting: ReadonlySet<string>;
+}
+
+/** Adds to the repositories of the scans those clones whose `.git` travels in this round. */
+export async function repositoriesOfRound(
+  parts: RoundParts,
+  scans: Scans,
+  states: RoundScope,
+): Promise<RoundRepositories> {
+  const agreed = new Set(parts.pair.repositories);
+  const isClone = (folder: string): boolean =>
+    folder !== '' &&
+    !scans.here.repositories.includes(folder) &&
+    states.ignoredRootOf(folder) !== null;
+  // Those that have travelled before come first, so that the bound never drops one of them.
+  const known = new Set([
+    ...agreed,
+    ...scans.here.clones,
+    ...Object.keys(scans.allFingerprintsThere),
+  ]);
+  const all = [...known].filter((folder) => scans.here.clones.includes(folder) || isClone(folder));
+  const clones = new Set<string>();
+  for (const folder of all.filter(travelCheck(parts, scans, states))) {
+    if (clones.size === CLONES_MAX) break;
+    if (agreed.has(folder) || (await mayBegin(parts, scans, states, folder))) clones.add(folder);
+  }
+  const resting = new Set(all.filter((folder) => !clones.has(folder)));
+  const takesPart = (folder: string): boolean =>
+    clones.has(folder) || (folder in scans.there.marks && !resting.has(folder));
+  const here = { ...scans.fingerprintsHere, ...parts.store.git.fingerprints([...clones]) };
+  const there = Object.fromEntries(
+    Object.entries(scans.allFingerprintsThere).filter(([folder]) => takesPart(folder)),
+  );
+  return { fingerprints: { here, there }, clones, resting };
+}
+
+/** Returns a test of whether a clone's files travel, and the rules here let its `.git` go along. */
+function travelCheck(
+  { request }: RoundParts,
+  { here, there }: Scans,
+  states: RoundScope,
+): (folder: string) => boolean {
+  // The nodes that a mirror stands for get `.git` as files, and none of an ignored folder.
+  if (request.isMirror === true || !here.treeRules.git) return () => false;
+  const large = new Set(states.overBudget.map(({ name }) => name));
+  const stays = (folder: string): boolean =>
+    states.unportable.has(folder) ||
+    large.has(folder) ||
+    here.excluded.has(folder) ||
+    there.excluded.has(folder);
+  return (folder) => {
+    if ([folder, ...foldersAbove(folder)].some(stays) || here.leavesOut(folder, true)) return false;
+    if (here.foldersWithGit.includes(folder)) return here.clones.includes(folder);
+    return !here.leavesOut(childPath(folder, '.git'), true);
+  };
+}
+
+/**
+ * Whether a clone without an agreed state may travel: its folder does, and its history gives away
+ * no withheld secret.
+ */
+async function mayBegin(
+  { store }: RoundParts,
+  { here }: Scans,
+  states: RoundScope,
+  folder: string,
+): Promise<boolean> {
+  const isOnBothSides = states.here.has(folder) && states.there.has(folder);
+  if (!isOnBothSides && !states.changed.has(folder)) return false;
+  const inside = new Set([folder]);
+  const secrets = pathsWhere(
+    here.excluded,
+    (why, path) => why === 'secret' && isWithin(path, inside),
+  );
+  const repository = secrets.length === 0 ? null : store.git.repositories.find(folder);
+  if (repository === null) return true;
+  const read = await repository.read().catch(describeFailure);
+  return (
+    typeof read !== 'string' &&
+    !secrets.some((path) => read.state.has(INDEX + path.slice(folder.length + 1)))
+  );
+}
+
+const hasRepositoryAround = (folder: string, repositories: ReadonlySet<string>): boolean =>
+  ['', ...foldersAbove(folder)].some((above) => repositories.has(above));
+
+/**
+ * Tells a starting job of the repositories here whose folder it gets without `.git`, for whatever
+ * reason.
+ */
+export function noticesOfMissingGit(
+  { request, store, pair }: RoundParts,
+  { scans, states }: Situation,
+  { plan }: Decided,
+  { resting }: RoundRepositories,
+): string[] {
+  const made = pair.repositories.filter((folder) => !resting.has(folder));
+  const there = new Set([...Object.keys(scans.allFingerprintsThere), ...made]);
+  const isFolderThere = (path: string): boolean =>
+    (plan.has(path) ? plan : states.there).get(path)?.kind === 'folder';
+  const bare = scans.here.foldersWithGit
+    .filter(
+      (folder) => !there.has(folder) && isFolderThere(folder) && hasRepositoryAround(folder, there),
+    )
+    .filter((folder) => store.git.repositories.find(folder) !== null);
+  if (bare.length === 0) return [];
+  const what = `the .git of ${namesOfPaths(bare)} did not go to ${request.nodeName}`;
+  return [
+    `${what}, so git in such a folder there acts on the repository around it: run git commands for it here`,
+  ];
+}
+
+/** Tells an ended job of the clones there whose folder is here without `.git`. */
+export function reportClonesLeft(
+  { request, store, report }: RoundParts,
+  { scans, jobs }: Situation,
+  { resting }: RoundRepositories,
+): void {
+  if (jobs.every(({ stage }) => stage === 'running')) return;
+  const { repositories } = store.git;
+  const left = [...resting]
+    .filter((folder) => folder in scans.allFingerprintsThere)
+    .filter(
+      (folder) => repositories.pathOfFolder(folder) !== null && !repositories.hasDotGit(folder),
+    );
+  const then = 'so git in such a folder here acts on the repository around it';
+  report.notifyOf(left, (names) => `the .git of ${names} stayed on ${request.nodeName}, ${then}`);
+}

@@ -1,0 +1,240 @@
+// `--out GLOB` asks for files that a round would leave on the node, such as a binary built for
+// another platform. They are fetched one way after the round, through the same checks as other
+// changes. Whatever they replace is on the shelf first, and none is written through a link here, or
+// in the place of one that has files below it there.
+import {
+  type MaybeEntry,
+  fileOf,
+  filesOf,
+  FOLDER,
+  foldersAbove,
+  hasSameContent,
+  isEquivalent,
+  pathsWhere,
+  timeOf,
+} from '../../rules/round/path-states.ts';
+import { OLDEST_US } from '../../rules/round/file-times.ts';
+import { heldChanges } from '../../rules/round/held-changes.ts';
+import type { Placed } from '../../../protocol/sync/tree-calls.ts';
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { literalGlob, textOfBytes } from '../../../util/index.ts';
+import { OutputGlobs } from '../../patterns/output-globs.ts';
+import { writeHere, expendableByShelf, shelve } from './shelve-changes.ts';
+import type { Compared, RoundParts } from './compare.ts';
+import { type Situation, firstStartMs, holdRulesOf } from './decide.ts';
+import { Fetcher } from '../contents/fetcher.ts';
+import { pluralize } from '../notices/report.ts';
+import type { ShelfWriter } from '../shelving/shelf-writer.ts';
+import { fillInHashes } from '../contents/agreed-texts.ts';
+
+export interface Outputs {
+  /** The files that were to come and could not be written here, and why. */
+  readonly unplaced: ReadonlyMap<string, Exclude<Placed, true>>;
+  /** The globs that match no file. */
+  readonly unmatched: readonly string[];
+  /** The files that did not come since a folder above them is a link here, each with that link. */
+  readonly belowLinks: ReadonlyMap<string, string>;
+  /** Whether `--out` has seen to a file: it is here or held back, or the one here is newer. */
+  readonly isTaken: (path: string) => boolean;
+}
+
+const NO_OUTPUTS: Outputs = {
+  unplaced: new Map(),
+  unmatched: [],
+  belowLinks: new Map(),
+  isTaken: () => false,
+};
+
+/**
+ * Brings the files that `--out` names and that the round did not sync: builds that work only there
+ * ("unportable"), files over the size budget, left-out files, or dependencies. They replace what is
+ * here.
+ */
+export async function bringOutputs(
+  parts: RoundParts,
+  ofRound: Situation,
+  shelfWriter: ShelfWriter,
+): Promise<Outputs> {
+  const { scans, jobs, states } = ofRound;
+  const globs = new OutputGlobs(
+    jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
+  );
+  if (globs.isEmpty) return NO_OUTPUTS;
+  const all = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
+  const spared = sparedPaths(ofRound);
+  const matching = all.filter((path) => globs.matches(path) && !isWithin(path, spared));
+  const unsynced = matching.filter(
+    (path) =>
+      !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path)),
+  );
+  const belowLinks = await linksAbove(parts, unsynced);
+  const coming = unsynced.filter((path) => !belowLinks.has(path));
+  const situation = {
+    ...ofRound,
+    states: await statesOf(parts, ofRound, coming),
+    verdict: null,
+    isOnOtherBranch: false,
+  };
+  const unplaced = await placeOutputs(parts, situation, shelfWriter);
+  const taken = new Set(matching.filter((path) => !belowLinks.has(path) && !unplaced.has(path)));
+  return {
+    unplaced,
+    unmatched: globs.unmatchedBy(all),
+    belowLinks,
+    isTaken: (path) => taken.has(path),
+  };
+}
+
+/**
+ * What `--out` leaves alone: names that this disk would take for others, and secrets. As with
+ * `--include`, a secret is meant only if the command's own option spells its path, since anybody
+ * may have committed the project's settings.
+ */
+function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
+  const spelt = new Set(
+    jobs.flatMap(({ stage, asked = [] }) => (stage === 'running' ? [] : asked)),
+  );
+  const isSpared = (why: string, path: string): boolean =>
+    why === 'secret' && !spelt.has(literalGlob(textOfBytes(path)));
+  return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.folded]);
+}
+
+/**
+ * Finds the paths of which a folder is a link here. It asks the disk, since scans leave out some
+ * links.
+ */
+async function linksAbove(
+  { store }: RoundParts,
+  paths: readonly string[],
+): Promise<Map<string, string>> {
+  const onDisk = await store.endpoint.entriesAt(new Set(paths.flatMap(foldersAbove)));
+  const links = new Map<string, string>();
+  for (const path of paths) {
+    const link = foldersAbove(path).find((folder) => onDisk.get(folder)?.kind === 'link');
+    if (link !== undefined) links.set(path, link);
+  }
+  return links;
+}
+
+/**
+ * Builds states in which the outputs that differ, and their folders, are ignored files that only
+ * the node changed.
+ */
+async function statesOf(
+  parts: RoundParts,
+  situation: Situation,
+  outputs: readonly string[],
+): Promise<Compared> {
+  const { states, scans } = situation;
+  const { store, tree, report, request } = parts;
+  const changed = new Set([...outputs, ...outputs.flatMap(foldersAbove)]);
+  const here = await store.endpoint.entriesAt(changed);
+  const there = new Map<string, Entry>();
+  for (const path of changed) {
+    const entry = scans.there.entries.get(path) ?? FOLDER;
+    there.set(path, entry.kind === 'file' ? { ...entry, twin: undefined } : entry);
+  }
+  await Promise.all([
+    fillInHashes(store.endpoint, here, changed),
+    fillInHashes(tree, there, changed),
+  ]);
+  for (const path of changed)
+    if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
+  const outdated = await olderAndUnwritten(parts, situation, changed, here);
+  for (const path of outdated) changed.delete(path);
+  const isNew = `${pluralize(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
+  report.notifyOf(
+    outdated,
+    (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`,
+  );
+  const ignoredRootOf = (path: string): string => states.ignoredRootOf(path) ?? path;
+  return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };
+}
+
+/**
+ * The files that are older there than here, and that no job wrote. The tree is asked, since `tar`
+ * sets old times.
+ */
+async function olderAndUnwritten(
+  { tree }: RoundParts,
+  { states, scans, jobs }: Situation,
+  paths: ReadonlySet<string>,
+  here: Entries,
+): Promise<string[]> {
+  const sinceMs = Math.floor(firstStartMs(jobs) + scans.skewMs);
+  const older = filesOf(scans.there.entries, paths)
+    .filter(({ path, entry }) => entry.timeUs < Math.min(sinceMs * 1000, timeOf(here.get(path))))
+    .map(({ path }) => path)
+    .filter((path) => !isWithin(path, states.unportable));
+  const counts = await tree.countWritten(older, sinceMs);
+  // The round before the job has written what it sent.
+  const isAsSent = (path: string): boolean =>
+    hasSameContent(scans.there.entries.get(path), states.agreed.get(path));
+  return older.filter((path, at) => counts[at]?.files === 0 || isAsSent(path));
+}
+
+/**
+ * Fetches the changed files of these states, and places those that are not held back.
+ * @returns what was not placed
+ */
+async function placeOutputs(
+  parts: RoundParts,
+  situation: Situation,
+  shelfWriter: ShelfWriter,
+): Promise<Outputs['unplaced']> {
+  const { store, report } = parts;
+  const { states, scans } = situation;
+  const waits = new Map(heldChanges(states, await holdRulesOf(parts, situation)).waits);
+  const fetcher = new Fetcher(parts, states.here);
+  const wanted = filesOf(states.there, states.changed);
+  const postponed = new Set([
+    ...(await store.endpoint.beingWritten(wanted.map(({ path }) => path))),
+    ...(await fetcher.fetch(wanted)),
+  ]);
+  const plan = new Map<string, MaybeEntry>();
+  for (const path of states.changed) {
+    if (postponed.has(path)) waits.delete(path);
+    else if (!waits.has(path)) plan.set(path, entryToPlace(situation, path));
+  }
+  const decided = { plan, waits, losers: [], fetcher, units: new Map(), postponed };
+  await shelve(parts, situation, decided, shelfWriter, 'all');
+  const unplaced = await writeHere(store, report, {
+    plan,
+    here: states.here,
+    contentOf: (path) => fetcher.contentOf(path),
+    areClocksApart: scans.skewMs !== 0,
+    whyExpendable: expendableByShelf(store),
+  });
+  shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
+  for (const path of plan.keys()) if (!unplaced.has(path)) renewAgreed(parts, situation, path);
+  for (const path of postponed) unplaced.set(path, 'EBUSY');
+  return unplaced;
+}
+
+function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
+  const entry = states.there.get(path);
+  if (entry?.kind !== 'file') return entry;
+  // An old time keeps build tools here from taking a file built for another platform or path for up
+  // to date.
+  if (isWithin(path, states.unportable)) return { ...entry, timeUs: OLDEST_US };
+  const secret =
+    scans.here.excluded.get(path) === 'secret' ? fileOf(states.here.get(path)) : undefined;
+  return secret === undefined ? entry : { ...entry, mode: secret.mode };
+}
+
+/**
+ * Outputs don't enter the agreed state. But one that travelled before it was left out is in it, and
+ * now alike again.
+ */
+function renewAgreed(
+  { pair, store }: RoundParts,
+  { scans, states }: Situation,
+  path: string,
+): void {
+  const entry = fileOf(states.there.get(path));
+  const isLeftOut = !scans.here.entries.has(path) && !isWithin(path, states.unportable);
+  if (entry?.hash == null || !isLeftOut || pair.agreed.get(path) === undefined) return;
+  pair.agreed.set(path, entry);
+  store.provenance.set(path, { hash: entry.hash, atMs: Date.now() });
+}
