@@ -16,7 +16,7 @@ export function projectRecords({ workspaces }: Home) {
     // No changes are expected with `--no-return`, or from a batch's duplicate of a slow job
     // (`isSecondCopy`).
     pending: jobs.filter(
-      ({ returns, stage, terms }) => returns && stage !== 'home' && !terms.isSecondCopy,
+      ({ returns, stage, terms }) => returns && stage !== 'returned' && !terms.isSecondCopy,
     ),
   };
 }

@@ -52,7 +52,7 @@ export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId
   const own = jobs.all.filter(
     ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,
   );
-  return own.find(({ returns, stage }) => returns && stage !== 'home')?.job ?? null;
+  return own.find(({ returns, stage }) => returns && stage !== 'returned')?.job ?? null;
 }
 
 export function requestOf(

@@ -32,7 +32,7 @@ import {
   lostNotice,
   RETRY_MS,
   type ReturnResult,
-  whyCut,
+  whyInterrupted,
 } from '../../sync/origin/job-ends.ts';
 import { type RoundQueue, unmatchedNotices } from '../../sync/origin/round-queue.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
@@ -156,7 +156,7 @@ export class AllJobEnds extends JobEnds {
     const isWhole = endedByItself(outcome);
     const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
     if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
-    const why = isWhole ? null : whyCut(outcome, isNodeDown);
+    const why = isWhole ? null : whyInterrupted(outcome, isNodeDown);
     // A batch's duplicate of a slow job is cut off when the first copy wins, and nobody wants its
     // changes then.
     const held = terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, why);
@@ -335,14 +335,14 @@ export class AllJobEnds extends JobEnds {
     const ran = {
       job,
       isLive: false,
-      whyCut: why,
+      whyInterrupted: why,
       sinceMs: shipped.scanned_ms,
       named,
       removed,
       cleared,
       outputs,
     };
-    const stage = why === null ? 'done' : 'cut';
+    const stage = why === null ? 'done' : 'interrupted';
     const request = requestOf(this.#options, terms, { jobs: [{ ...ran, stage }], starting: [] });
     const bases = base === undefined ? [manifest] : [base, manifest];
     const pack = { path, sha256, bases, isShared: shipped.shared, isInOrder, skipsIgnored };

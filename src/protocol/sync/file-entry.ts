@@ -54,13 +54,13 @@ const fileEntrySchema = z.object({
    */
   twin: filePathSchema.optional(),
   /**
-   * For an ignored path: the topmost ignored folder above it, or the path itself. Absent for
-   * sources.
+   * The ignored root of a product: the topmost ignored folder above it, or the path itself. Sources
+   * have none. Entries are stored and sent with this spelling; `ignoredRootOfEntry` reads it.
    */
   top,
   /**
-   * The file is ignored, and is machine code or the state of a build tool. One such file of a `top`
-   * suffices.
+   * The file is ignored, and is machine code or the state of a build tool. One such file in each
+   * ignored root suffices.
    */
   isBuilt: z.literal(true).optional(),
   /**
@@ -98,6 +98,14 @@ export const entrySchema: z.ZodType<Entry> = z.discriminatedUnion('kind', [
   folderEntrySchema,
 ]);
 export type Entry = FileEntry | LinkEntry | FolderEntry;
+
+/** The topmost ignored folder above a product, or its own path. Null for a source or no entry. */
+export const ignoredRootOfEntry = (entry: Pick<Entry, 'top'> | null | undefined): string | null =>
+  entry?.top ?? null;
+
+/** Whether there is an entry, and git ignores its path. */
+export const isProductEntry = (entry: Pick<Entry, 'top'> | null | undefined): boolean =>
+  entry?.top !== undefined;
 
 /** Entries by path. Every folder above an entry has an entry, except the root. */
 export type Entries = ReadonlyMap<string, Entry>;

@@ -27,11 +27,9 @@ export const treeRulesSchema = z.object({
   parts: z.array(z.object({ folder: path, kind: z.enum(['git', 'plain']) })).max(PARTS_MAX),
   /** `[ship] git` of the project's settings: whether its git repositories travel, too. */
   git: z.boolean(),
-  /**
-   * What is sent despite other rules: `--include` and `[ship] include`, and in `asIs` those of
-   * `[ship] ignored`.
-   */
+  /** What is sent despite other rules: `--include` and `[ship] include`. */
   include: patterns,
+  /** `[ship] ignored`: ignored files that travel as sources. */
   asIs: patterns,
   /**
    * Replaces `asIs` if the executor has another platform. Ignored files that it matches are then

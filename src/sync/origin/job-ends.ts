@@ -97,12 +97,12 @@ export class JobEnds {
     if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
     const { terms, returns } = begun;
     const isWhole = endedByItself(outcome);
-    const isOver = begun.stage === 'home' || begun.stage === 'owed';
-    const stage = !returns ? 'home' : isWhole ? 'done' : 'cut';
+    const isOver = begun.stage === 'returned' || begun.stage === 'partly returned';
+    const stage = !returns ? 'returned' : isWhole ? 'done' : 'interrupted';
     if (!isOver)
       this.#jobs.update(
         key,
-        { stage, whyCut: isWhole ? null : whyCut(outcome, isNodeDown) },
+        { stage, whyInterrupted: isWhole ? null : whyInterrupted(outcome, isNodeDown) },
         false,
       );
     const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
@@ -126,11 +126,11 @@ export class JobEnds {
     });
     if (round === null) return known;
     // Another round may have brought the changes since this one failed.
-    if (round.fault === null || job.stage === 'home')
+    if (round.fault === null || job.stage === 'returned')
       return round.missing === null ? known : held(round.missing);
     const { code, message } = round.fault;
     // Write the job's end to disk now, since the executor does not report it again after a restart.
-    this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
+    this.#jobs.update(key, code === 'gone' ? { stage: 'returned' } : {});
     if (code === 'gone')
       return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
     const then = `once ${nodeName} is back, \`${cliCommand(`apply ${job.job}`)}\` applies it`;
@@ -158,7 +158,7 @@ export class JobEnds {
   /** Called when the job's end is in the journal. */
   finished(job: JobId): void {
     for (const one of this.#jobs.attemptsOf(job)) {
-      if (one.stage === 'home' || !one.returns) this.#jobs.forget(one);
+      if (one.stage === 'returned' || !one.returns) this.#jobs.forget(one);
       else if (one.stage === 'running') this.#jobs.update(one, { stage: 'lost' });
     }
   }
@@ -180,8 +180,8 @@ export class JobEnds {
    */
   hold(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
-    if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
-    this.#jobs.update(key, { stage: 'cut', whyCut: 'its end came late' });
+    if (job === null || job.stage === 'returned' || job.stage === 'partly returned') return null;
+    this.#jobs.update(key, { stage: 'interrupted', whyInterrupted: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
     void this.#retryRound(
       { terms: job.terms, why: 'end' },
@@ -200,12 +200,12 @@ export class JobEnds {
    * @throws MeshError `job_unreachable`, `io`
    */
   async catchUp(job: JobId): Promise<ReturnResult | null> {
-    const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
+    const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'returned');
     if (due === undefined) return null;
     const { nodeName } = due.terms;
     const round = await this.#roundFor(job, { terms: due.terms, why: 'end' }, APPLY_TIMEOUT_MS);
     const { fault, notices, missing, running } = round;
-    if (fault?.code === 'gone' || this.#jobs.get(due)?.stage === 'home') this.#jobs.forget(due);
+    if (fault?.code === 'gone' || this.#jobs.get(due)?.stage === 'returned') this.#jobs.forget(due);
     const still = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
     if (fault === null && missing === null) return { ...round, notices: [...notices, ...still] };
     if (fault?.code !== 'away')
@@ -221,7 +221,7 @@ export class JobEnds {
   pendingNotice(job: JobId): string | null {
     const due = this.#jobs
       .attemptsOf(job)
-      .findLast(({ stage }) => stage === 'done' || stage === 'owed');
+      .findLast(({ stage }) => stage === 'done' || stage === 'partly returned');
     if (due === undefined) return null;
     return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${cliCommand(`apply ${job}`)}\` brings it`;
   }
@@ -236,7 +236,7 @@ export class JobEnds {
     // If the round after a stopped copy failed, no other code asks for one, and its node would keep
     // the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
-      if (stage === 'cut' && terms.isSecondCopy && !this.#waiting.has(job))
+      if (stage === 'interrupted' && terms.isSecondCopy && !this.#waiting.has(job))
         void this.#rounds.run({ terms, why: 'discard' });
   }
 
@@ -271,7 +271,7 @@ export class JobEnds {
  * Why the changes of a command that did not end by itself are held. The text completes "… is held,
  * since".
  */
-export function whyCut({ kind }: Outcome, isNodeDown = false): string {
+export function whyInterrupted({ kind }: Outcome, isNodeDown = false): string {
   if (isNodeDown) return 'a node went down before it was done';
   return kind === 'timeout'
     ? 'it timed out'

@@ -535,7 +535,7 @@ export class JobStarts {
       scan.project.key === own.scan.project.key &&
       tree === SHARED_TREE &&
       (node !== own.node || tree !== own.tree);
-    const others = jobs.all.filter(({ terms, stage }) => isBeside(terms) && stage !== 'home');
+    const others = jobs.all.filter(({ terms, stage }) => isBeside(terms) && stage !== 'returned');
     const trees = [...new Map(others.map(({ terms }) => [terms.node, terms])).values()];
     const notices = trees.map(async (terms) => {
       const isBusy = others.some((job) => job.terms.node === terms.node && job.stage === 'running');
@@ -581,7 +581,7 @@ export class JobStarts {
       namesBuild: buildsNamedBy(scanned).some((build) => boundHere.includes(build)),
       stage: 'running',
       isPreparing: start.prepare.length > 0 && this.#options.old?.isOld(start.link) !== true,
-      whyCut: null,
+      whyInterrupted: null,
       sinceMs: atMs,
       changes: NO_CHANGES,
       notices: [],

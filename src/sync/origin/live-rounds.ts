@@ -74,7 +74,7 @@ export class LiveRounds {
     const busy = new Map<string, TreeTerms>();
     for (const job of jobs.all) {
       const { stage, terms, returns } = job;
-      if (stage === 'home' && !isOpen(job.job)) jobs.forget(job);
+      if (stage === 'returned' && !isOpen(job.job)) jobs.forget(job);
       if (stage === 'running' && !isOpen(job.job)) jobs.update(job, { stage: 'lost' });
       const isRunning = (stage === 'running' || stage === 'lost') && isOpen(job.job);
       if (isRunning && returns && !terms.isSecondCopy) busy.set(treeIdOf(terms), terms);
@@ -94,7 +94,10 @@ export class LiveRounds {
       if (!busy.has(name)) rounds.needingClosingRound.delete(name);
       void this.#tick(terms, ticked, busy.has(name) ? 'tick' : 'closing');
     }
-    if (wanted.size === 0 && jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'home'))
+    if (
+      wanted.size === 0 &&
+      jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'returned')
+    )
       this.#sleep();
   }
 

@@ -183,7 +183,9 @@ export class RoundQueue {
   jobsIn(terms: TreeName): TreeJob[] {
     return this.#options.jobs
       .inTree(terms)
-      .filter(({ returns, stage }) => returns && stage !== 'home' && stage !== 'owed');
+      .filter(
+        ({ returns, stage }) => returns && stage !== 'returned' && stage !== 'partly returned',
+      );
   }
 
   /** When the last round began that left the tree ready for a start. The time is monotonic. */
@@ -233,7 +235,7 @@ export class RoundQueue {
   #jobCounts(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, projects } = this.#options;
     const started = jobs.all.filter(
-      ({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'owed',
+      ({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'partly returned',
     );
     const running = started.filter(({ stage }) => stage === 'running').length;
     return { waiting: Math.max(0, projects.jobsOf(project) - started.length), running };
@@ -254,7 +256,8 @@ export class RoundQueue {
       return false;
     if (last.beganMs <= Math.max(item.submittedMs, nowMs() - REUSE_MS)) return false;
     // The changes of a job that was cut off must be held back before another job works on them.
-    if (this.jobsIn(terms).some(({ stage }) => stage === 'cut' || stage === 'lost')) return false;
+    if (this.jobsIn(terms).some(({ stage }) => stage === 'interrupted' || stage === 'lost'))
+      return false;
     const { atMs, startNotices, boundHere } = last.outcome;
     const outcome = {
       ...emptyOutcome(null),
@@ -372,7 +375,7 @@ export class RoundQueue {
     const { node, tree, scan } = terms;
     const has = (wanted: Demand['why']): boolean => demands.some(({ why }) => why === wanted);
     const all = [...jobs, ...demands].map((one) => one.terms);
-    const ended = jobs.filter(({ stage }) => stage === 'done' || stage === 'cut');
+    const ended = jobs.filter(({ stage }) => stage === 'done' || stage === 'interrupted');
     const isPeriodic = demands.every(({ why }) => why === 'tick');
     const isOverwritten = tree !== SHARED_TREE && (has('start') || has('discard'));
     const isOutward = isPeriodic && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
@@ -464,7 +467,9 @@ export class RoundQueue {
       const allNotices = [...new Set([...job.notices, ...notices, ...unmatched])].slice(
         -NOTICES_MAX,
       );
-      const stage = isOver ? ({ stage: outcome.hasPending ? 'owed' : 'home' } as const) : {};
+      const stage = isOver
+        ? ({ stage: outcome.hasPending ? 'partly returned' : 'returned' } as const)
+        : {};
       const change = { changes: joinedChanges(job.changes, own), notices: allNotices, ...stage };
       if (hasNews || isOver) store.update(job, change, hasNews || outcome.hasPending);
     }
@@ -474,8 +479,8 @@ export class RoundQueue {
     else if (jobs.length > 0) this.needingClosingRound.set(name, terms);
     const completed = outcome.hasPending
       ? []
-      : store.inTree(terms).filter(({ stage }) => stage === 'owed');
-    for (const job of completed) store.update(job, { stage: 'home' });
+      : store.inTree(terms).filter(({ stage }) => stage === 'partly returned');
+    for (const job of completed) store.update(job, { stage: 'returned' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
     // Automatic routing sends later jobs to the node that has products which were too large to come
     // home.
@@ -491,7 +496,7 @@ function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
   const {
     job,
     isLive,
-    whyCut,
+    whyInterrupted,
     sinceMs,
     named,
     removed,
@@ -501,11 +506,11 @@ function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
     asked,
     isPreparing,
   } = all;
-  const shown = stage === 'home' || stage === 'owed' ? 'done' : stage;
+  const shown = stage === 'returned' || stage === 'partly returned' ? 'done' : stage;
   return {
     job,
     isLive,
-    whyCut,
+    whyInterrupted,
     sinceMs,
     named,
     removed,

@@ -1,3 +1,4 @@
+// What the origin remembers of each job that it has started in a tree, also across restarts.
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -18,16 +19,21 @@ import { writeJsonFile } from '../../platform/json-file.ts';
  */
 const JOBS_MAX = 10_000;
 
+type TreeJobStage =
+  | RoundJob['stage']
+  /** A full round has followed the job's end, and has brought all its changes. */
+  | 'returned'
+  /** A full round has followed the job's end, but some changes are still in the tree. */
+  | 'partly returned';
+
 /**
  * An attempt that was started in a tree, with all that rounds need of it and have brought for it.
+ * It is stored whole, so a field that gets a new name must keep its old one in `StoredJob`.
  */
 export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
+  /** Which tree the job runs in, and the options that it sets for rounds. */
   readonly terms: TreeTerms;
-  /**
-   * `home`: a full round has followed the job's end. `owed`: some changes are still there. These
-   * names are on disk.
-   */
-  readonly stage: RoundJob['stage'] | 'home' | 'owed';
+  readonly stage: TreeJobStage;
   /** This is false with `--no-return`. Then no round follows the job's start. */
   readonly returns: boolean;
   /**
@@ -44,6 +50,38 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   /** The changes that came home while the job ran, and the notices of those rounds. */
   readonly changes: Changes;
   readonly notices: readonly string[];
+}
+
+/** A job in the spelling of its file, which earlier releases read and write, too. */
+interface StoredJob extends Omit<TreeJob, 'stage' | 'whyInterrupted'> {
+  readonly stage: keyof typeof STAGE_BY_STORED_NAME;
+  readonly whyCut: string | null;
+}
+
+const STAGE_BY_STORED_NAME = {
+  running: 'running',
+  done: 'done',
+  lost: 'lost',
+  cut: 'interrupted',
+  home: 'returned',
+  owed: 'partly returned',
+} as const;
+
+const STORED_NAME_BY_STAGE: Record<TreeJobStage, StoredJob['stage']> = {
+  running: 'running',
+  done: 'done',
+  lost: 'lost',
+  interrupted: 'cut',
+  returned: 'home',
+  'partly returned': 'owed',
+};
+
+function toStored({ stage, whyInterrupted, ...job }: TreeJob): StoredJob {
+  return { ...job, stage: STORED_NAME_BY_STAGE[stage], whyCut: whyInterrupted };
+}
+
+function fromStored({ stage, whyCut, ...job }: StoredJob): TreeJob {
+  return { ...job, stage: STAGE_BY_STORED_NAME[stage], whyInterrupted: whyCut };
 }
 
 export type TreeName = Pick<TreeTerms, 'scan' | 'node' | 'tree'>;
@@ -90,9 +128,9 @@ export class TreeJobs {
    * @throws MeshError that names the file and the remedy, or else the system's error. The job is
    *   then not kept.
    */
-  add(job: TreeJob, durably: boolean): void {
+  add(job: TreeJob, mustFlush: boolean): void {
     try {
-      writeJsonFile(this.#pathOf(job), job, { flush: durably });
+      writeJsonFile(this.#pathOf(job), toStored(job), { flush: mustFlush });
     } catch (error) {
       throw fileFault(error, this.#folder) ?? error;
     }
@@ -114,7 +152,7 @@ export class TreeJobs {
     const job = { ...known, ...change };
     this.#jobs.set(attemptName(key), job);
     try {
-      if (isWritten) writeJsonFile(this.#pathOf(key), job);
+      if (isWritten) writeJsonFile(this.#pathOf(key), toStored(job));
     } catch (error) {
       this.#log.warn('what is known of a job in a tree cannot be written', {
         job: key.job,
@@ -133,7 +171,7 @@ export class TreeJobs {
 
   #loadOrLog(path: string): void {
     try {
-      const job = JSON.parse(readFileSync(path, 'utf8')) as TreeJob;
+      const job = fromStored(JSON.parse(readFileSync(path, 'utf8')) as StoredJob);
       if (path !== this.#pathOf(job) || job.terms.node === undefined)
         throw new Error('it describes another job');
       this.#jobs.set(attemptName(job), job);

@@ -164,7 +164,7 @@ class Round {
     const { running } = scans.there;
     const jobs = request.jobs.map((job) => {
       const stage =
-        job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
+        job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'interrupted';
       return { ...job, stage };
     });
     this.result.running = jobs.flatMap(({ job, stage }) => (stage === 'running' ? [job] : []));

@@ -96,7 +96,7 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   /** `lost`: nobody knows whether it still runs. The tree's node tells the round. */
   readonly stage: JobInTree['stage'] | 'lost';
   /** Why the job was cut off, for messages, such as `it timed out`. Null if it was not cut off. */
-  readonly whyCut: string | null;
+  readonly whyInterrupted: string | null;
   /** When the round before the job's start began, as in `RoundOutcome.atMs`. */
   readonly sinceMs: number;
   /** The paths to whose change the command's words consent, as in `ConsentedPaths`. */

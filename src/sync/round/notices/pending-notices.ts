@@ -44,7 +44,8 @@ export async function reportLeft(
   reportOpenThere(parts, decided, left);
   reportUnsearched(parts, unsearched);
   if (request.budget !== null) reportInstalls(parts, scans);
-  const wasCut = jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'cut' && !isLive);
+  const wasCut =
+    jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'interrupted' && !isLive);
   if (wasCut && report.returned.size + report.deleted.size > 0)
     report.notify(
       `a command was cut off on ${request.nodeName} while others ran in the project there, so all that they changed came here`,

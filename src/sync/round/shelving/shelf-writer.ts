@@ -160,9 +160,9 @@ export class ShelfWriter {
     const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
     const count = pluralize(names, '1 change is', `${names.length} changes are`);
     const applies = `${apply} applies ${pluralize(names, 'it', 'them')}`;
-    const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
+    const whyInterrupted = request.jobs[0]?.whyInterrupted ?? 'how it ended is not known';
     const texts: Record<HoldReason, string> = {
-      'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
+      'cut off': `what it changed on ${node} (${named}) is held, since ${whyInterrupted}: ${apply} applies it here`,
       'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
       restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here`,
       'in doubt': `an earlier round with ${node} was cut off, and it is not known whether ${named} changed there or only here; the version here stayed, the other is held, and ${apply} takes that instead`,

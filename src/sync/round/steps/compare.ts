@@ -115,7 +115,7 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       depth: isThorough ? 'thorough' : depth,
       identity,
       // While jobs run, files that are still open or only grow would come whole in every round.
-      wanted: jobs.some(({ stage }) => stage === 'done' || stage === 'cut')
+      wanted: jobs.some(({ stage }) => stage === 'done' || stage === 'interrupted')
         ? wantedAhead(request)
         : undefined,
     } as const;
@@ -412,7 +412,7 @@ function toHashThere(
   { kind, jobs }: RoundRequest,
 ): string[] {
   const mayBeOpen =
-    kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
+    kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'interrupted');
   return [...changed].filter((path) => {
     const entry = fileOf(there.get(path));
     const old = agreed.get(path);

@@ -116,7 +116,7 @@ export async function shelve(
   }
 
   const final = (path: string): MaybeEntry => (plan.has(path) ? plan : states.here).get(path);
-  const hasCut = jobs.some(({ stage }) => stage === 'cut');
+  const hasCut = jobs.some(({ stage }) => stage === 'interrupted');
   const lost = losers
     .filter(({ path }) => !postponed.has(path))
     .map(({ path, entry, side }) => {

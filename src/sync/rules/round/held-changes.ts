@@ -51,7 +51,7 @@ type EntryAt = (path: string) => MaybeEntry;
  * out or lost.
  */
 export interface JobInTree {
-  readonly stage: 'running' | 'done' | 'cut';
+  readonly stage: 'running' | 'done' | 'interrupted';
   readonly isLive: boolean;
 }
 
@@ -62,7 +62,7 @@ export interface JobInTree {
 export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
-  return others.length === 0 && only.stage === 'cut' && !only.isLive ? 'cut off' : null;
+  return others.length === 0 && only.stage === 'interrupted' && !only.isLive ? 'cut off' : null;
 }
 
 export interface HoldRules {

@@ -7,10 +7,10 @@ const newRig = roundsRigs();
 const JOB = jobId(1);
 
 test.each([
-  { outcome: EXITED, job: { stage: 'done', whyCut: null } },
+  { outcome: EXITED, job: { stage: 'done', whyInterrupted: null } },
   {
     outcome: { kind: 'timeout', code: null, signal: null } as const,
-    job: { stage: 'cut', whyCut: 'it timed out' },
+    job: { stage: 'interrupted', whyInterrupted: 'it timed out' },
   },
 ])(
   'a thorough round follows the end of a job, and knows how it ended: $outcome.kind',
@@ -34,7 +34,7 @@ test('a job that `down` has ended is not said to be cancelled', async () => {
   const outcome = { kind: 'cancelled', code: null, signal: null } as const;
   await awaited(rig.ends.bringBack({ job: JOB, attempt: 1, outcome, isNodeDown: true }));
   expect(rig.requests.at(-1)).toMatchObject({
-    jobs: [{ whyCut: 'a node went down before it was done' }],
+    jobs: [{ whyInterrupted: 'a node went down before it was done' }],
   });
 });
 
