@@ -3,7 +3,7 @@ import { createCipheriv } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { BATCH_BYTES, PIECES_AHEAD_MAX } from '../../src/sync/round/contents/pipeline.ts';
+import { BATCH_BYTES } from '../../src/sync/round/contents/pipeline.ts';
 import { unreachable } from '../../src/util/assert.ts';
 import { seededRandom, type Random } from '../../src/util/random.ts';
 import { LanPair } from '../fixtures/lan-pair.ts';
@@ -11,6 +11,7 @@ import { until } from '../fixtures/mesh-nodes.ts';
 import type { LanHost } from '../fixtures/netns.ts';
 import { SHIPPED } from '../fixtures/plain-spec.ts';
 import { soak, thorough } from '../fixtures/soak.ts';
+import { PIECES_AHEAD_MAX } from '../../src/sync/round/contents/large-files.ts';
 
 const MIB = 2 ** 20;
 const END_MS_MAX = 150_000;

@@ -1,6 +1,5 @@
-// The origin's end of the calls by which a round scans, reads and changes a tree
-// (`protocol/sync/tree-calls.ts`). On the wire, a scan is called `look`, and its excluded paths
-// `out`. A "placing" writes or deletes one path.
+// The origin's end of the calls by which a round scans, reads and changes a tree. The calls are
+// declared in `protocol/sync/tree-calls.ts`.
 import { messageOf } from '../../util/index.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import type {
@@ -52,12 +51,33 @@ type Answer<Op extends TreeCall['op']> = {
  * These calls change files or may see newer versions, so they invalidate the contents that came
  * with the scan.
  */
-const OUTDATING = new Set<TreeCall['op']>(['read', 'place', 'rename', 'clear', 'uv']);
+const CALLS_THAT_OUTDATE_CONTENTS = new Set<TreeCall['op']>([
+  'read',
+  'place',
+  'rename',
+  'clear',
+  'uv',
+]);
 
 export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly entries: Entries;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
 }
+
+/** Keeps the tree's file list between rounds, so that a scan need only send the difference. */
+interface ListCache {
+  list: TreeList | null;
+}
+
+/** An answer whose value has not been checked yet. */
+interface RawAnswer {
+  readonly value?: unknown;
+  readonly fault?: TreeFault;
+  readonly body: Uint8Array;
+}
+
+/** From this protocol on, a node carries out `finish` before it starts a job. */
+const ORDERED_FINISH_PROTOCOL = 4;
 
 /**
  * The endpoint for a tree on another node. Every answer is validated. All methods throw a
@@ -71,24 +91,19 @@ export class TreeClient implements Endpoint {
    * null.
    */
   confirmedCount: Promise<string | null> | null = null;
+  /** The node has sent a scan unasked, and `scanSentAhead` has not taken it yet. */
   #hasScanAhead: boolean;
-  /**
-   * These came with the last scan, and save calls: file contents, and the files that nobody has
-   * open for writing.
-   */
-  #contents = new Map<string, Uint8Array>();
-  #closed = new Set<string>();
-  readonly #ask: CallTree;
+  /** By path, the contents that came with the last scan. They save calls. */
+  #contentsFromScan = new Map<string, Uint8Array>();
+  /** The files of which the last scan said that nobody has them open for writing. */
+  #closedAtScan = new Set<string>();
+  readonly #callTree: CallTree;
   readonly #request: RoundRequest;
-  readonly #known: { list: TreeList | null };
+  readonly #cache: ListCache;
 
-  /**
-   * @param known caches the tree's file list between rounds, so that a scan need only send the
-   *   difference
-   */
-  constructor(ask: CallTree, request: RoundRequest, known: { list: TreeList | null }) {
-    this.#known = known;
-    this.#ask = ask;
+  constructor(callTree: CallTree, request: RoundRequest, cache: ListCache) {
+    this.#cache = cache;
+    this.#callTree = callTree;
     this.#request = request;
     this.#hasScanAhead = request.hasScanAhead === true;
   }
@@ -101,26 +116,27 @@ export class TreeClient implements Endpoint {
   }
 
   async scan(call: ScanCall): Promise<ScanThere> {
-    const known = this.#known.list;
+    const known = this.#cache.list;
     const answer = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
     const seen = this.#applyScan(answer, known);
-    this.#known.list = new TreeList(seen.version, seen.entries, seen.excluded);
+    this.#cache.list = new TreeList(seen.version, seen.entries, seen.excluded);
     return seen;
   }
 
   /**
-   * Gives, only once, the scan that the node sent unasked at a job's end, if its `question` is the
-   * hash of `call`.
+   * Gives, only once, the scan that the node sent unasked at a job's end.
+   * @returns null if there is none, or if it answers another question than `call`
    */
   async scanSentAhead(call: ScanCall): Promise<ScanThere | null> {
-    const known = this.#known.list;
+    const known = this.#cache.list;
     if (!this.#hasScanAhead || known === null) return null;
     this.#hasScanAhead = false;
+
+    // The daemon answers an empty frame with the scan that it holds.
     const { value, body } = await this.#exchange(new Uint8Array(0));
-    const { data } = TREE_ANSWERS.look.safeParse(value);
-    return data?.question === known.requestHashOf(call)
-      ? this.#applyScan({ value: data, body }, known)
-      : null;
+    const scan = TREE_ANSWERS.look.safeParse(value).data;
+    if (scan?.question !== known.requestHashOf(call)) return null;
+    return this.#applyScan({ value: scan, body }, known);
   }
 
   /**
@@ -142,62 +158,53 @@ export class TreeClient implements Endpoint {
     const entries = last.withDifference(value.entries);
     if (entries.size > MANIFEST_ENTRIES_MAX)
       throw this.#invalid(`more than ${MANIFEST_ENTRIES_MAX} files`);
-    let used = 0;
-    this.#contents = new Map(
-      value.ahead?.files.map(([path, size]) => [path, body.subarray(used, (used += size))]),
-    );
-    this.#closed = new Set(value.ahead?.closed);
-    if (used !== body.length)
-      throw this.#invalid(`${body.length} bytes where ${used} were announced`);
-    return { ...value, entries, excluded: value.out === null ? last.excluded : new Map(value.out) };
+
+    const files = value.ahead?.files ?? [];
+    const sizes = files.map(([, size]) => size);
+    const contents = this.#splitBody(body, sizes);
+    this.#contentsFromScan = new Map(files.map(([path], at) => [path, contents[at] ?? NO_BYTES]));
+    this.#closedAtScan = new Set(value.ahead?.closed);
+
+    const excluded = value.out === null ? last.excluded : new Map(value.out);
+    return { ...value, entries, excluded };
   }
 
   /** Returns the bytes of these pieces if all of them came with the scan, and otherwise null. */
-  #sentAhead(pieces: readonly Piece[]): Uint8Array[] | null {
+  #readFromScan(pieces: readonly Piece[]): Uint8Array[] | null {
     const found = pieces.flatMap(({ path, offset, size }) => {
-      const bytes = this.#contents.get(path);
+      const bytes = this.#contentsFromScan.get(path);
       return bytes?.length === offset + size ? [bytes.subarray(offset)] : [];
     });
     return found.length === pieces.length ? found : null;
   }
 
   async hash(files: readonly FileToHash[]): Promise<readonly (Hashed | null)[]> {
-    const contents = this.#sentAhead(files.map((file) => ({ ...file, offset: 0 })));
-    if (contents !== null) {
-      return contents.map((bytes, at) => {
-        return {
-          hash: hashOf(bytes),
-          prefixHash: hashOf(bytes.subarray(0, files[at]?.prefixBytes)),
-          isSteady: true,
-        };
-      });
-    }
-    const hashed: (Hashed | null)[] = [];
-    for (let at = 0; at < files.length; at += PATHS_PER_CALL_MAX) {
-      const some = files.slice(at, at + PATHS_PER_CALL_MAX);
-      hashed.push(...this.#oneForEach(some, (await this.#call({ op: 'hash', files: some })).value));
-    }
-    return hashed;
+    const contents = this.#readFromScan(files.map((file) => ({ ...file, offset: 0 })));
+    if (contents === null)
+      return this.#callInBatches(files, (batch) => this.#call({ op: 'hash', files: batch }));
+
+    return contents.map((bytes, at) => ({
+      hash: hashOf(bytes),
+      prefixHash: hashOf(bytes.subarray(0, files[at]?.prefixBytes)),
+      isSteady: true,
+    }));
   }
 
   /** Returns those of the paths that a program there has open for writing. */
   async beingWritten(paths: readonly string[]): Promise<readonly string[]> {
-    return paths.every((path) => this.#closed.has(path))
-      ? []
-      : (await this.#call({ op: 'writing', paths })).value;
+    if (paths.every((path) => this.#closedAtScan.has(path))) return [];
+    return (await this.#call({ op: 'writing', paths })).value;
   }
 
+  /** @returns the bytes of each piece, or null if the tree no longer has it */
   async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
-    const contents = this.#sentAhead(pieces);
+    const contents = this.#readFromScan(pieces);
     if (contents !== null) return contents;
+
     const { value, body } = await this.#call({ op: 'read', pieces });
-    let used = 0;
-    const read = this.#oneForEach(pieces, value).map((isThere, at) =>
-      isThere ? body.subarray(used, (used += pieces[at]?.size ?? 0)) : null,
-    );
-    if (used !== body.length)
-      throw this.#invalid(`${body.length} bytes where ${used} were announced`);
-    return read;
+    const wasRead = this.#oneForEach(pieces, value);
+    const sizes = pieces.map(({ size }, at) => (wasRead[at] ? size : 0));
+    return this.#splitBody(body, sizes).map((bytes, at) => (wasRead[at] ? bytes : null));
   }
 
   async chunks(path: string): Promise<readonly Chunk[]> {
@@ -225,18 +232,10 @@ export class TreeClient implements Endpoint {
    * Counts the files written since `sinceMs` at and below each of these paths, which scans leave
    * out.
    */
-  async countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
-    const counts: TreeAnswer<'written'>[number][] = [];
-    for (let at = 0; at < paths.length; at += PATHS_PER_CALL_MAX) {
-      const some = paths.slice(at, at + PATHS_PER_CALL_MAX);
-      counts.push(
-        ...this.#oneForEach(
-          some,
-          (await this.#call({ op: 'written', paths: some, sinceMs })).value,
-        ),
-      );
-    }
-    return counts;
+  countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
+    return this.#callInBatches(paths, (batch) =>
+      this.#call({ op: 'written', paths: batch, sinceMs }),
+    );
   }
 
   async audit(question: Omit<TreeCallOf<'audit'>, 'op'>): Promise<TreeAnswer<'audit'>> {
@@ -253,7 +252,7 @@ export class TreeClient implements Endpoint {
     areClocksApart: boolean,
     id?: string,
   ): Promise<readonly Placed[]> {
-    const { list } = this.#known;
+    const { list } = this.#cache;
     try {
       const { value } = await this.#call({ op: 'place', placings, areClocksApart, id }, body);
       const placed = this.#oneForEach(placings, value);
@@ -261,18 +260,14 @@ export class TreeClient implements Endpoint {
       return placed;
     } catch (error) {
       // It is unknown what the node has placed, so the next scan has to send the whole list.
-      this.#known.list = null;
+      this.#cache.list = null;
       throw error;
     }
   }
 
-  async rename(all: readonly Rename[]): Promise<readonly boolean[]> {
-    const made: boolean[] = [];
-    for (let at = 0; at < all.length; at += PATHS_PER_CALL_MAX) {
-      const renames = all.slice(at, at + PATHS_PER_CALL_MAX);
-      made.push(...this.#oneForEach(renames, (await this.#call({ op: 'rename', renames })).value));
-    }
-    return made;
+  /** @returns for each rename whether it was made */
+  rename(renames: readonly Rename[]): Promise<readonly boolean[]> {
+    return this.#callInBatches(renames, (batch) => this.#call({ op: 'rename', renames: batch }));
   }
 
   async writeUvRecords(records: readonly UvRecord[]): Promise<void> {
@@ -282,12 +277,13 @@ export class TreeClient implements Endpoint {
 
   /**
    * Ends the round. Nothing depends on the answer, and a lost call is like a link that was cut just
-   * before. A node of protocol 4 carries the call out before it starts a job (`after_call` of
-   * `ws.filled`), so it is not waited for.
+   * before. So it is waited for only if a job's start could overtake it. Newer nodes prevent that
+   * themselves (`after_call` of `ws.filled`).
    */
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
     const finished = this.#call({ op: 'finish', ...call });
-    if ((this.#request.protocol ?? 0) >= 4) void Promise.allSettled([finished]);
+    const keepsOrder = (this.#request.protocol ?? 0) >= ORDERED_FINISH_PROTOCOL;
+    if (keepsOrder) void Promise.allSettled([finished]);
     else await finished;
   }
 
@@ -298,25 +294,52 @@ export class TreeClient implements Endpoint {
 
   async #call<C extends TreeCall>(call: C, body: Uint8Array = NO_BYTES): Promise<Answer<C['op']>> {
     const { scan, tree, isFar } = this.#request;
-    if (this.#known.list !== null) this.#known.list.calls += 1;
-    if (OUTDATING.has(call.op)) this.#contents.clear();
+    if (this.#cache.list !== null) this.#cache.list.calls += 1;
+    if (CALLS_THAT_OUTDATE_CONTENTS.has(call.op)) this.#contentsFromScan.clear();
+
     const value = { project: scan.project.key, tree, call };
     const answer = await this.#exchange(encodeCallFrame({ value, body, isFar }));
     if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
+
     const parsed = TREE_ANSWERS[call.op].safeParse(answer.value);
     if (parsed.success) return { value: parsed.data as TreeAnswer<C['op']>, body: answer.body };
     const [issue] = parsed.error.issues;
     throw this.#invalid(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
   }
 
-  async #exchange(
-    frame: Uint8Array,
-  ): Promise<{ value?: unknown; fault?: TreeFault; body: Uint8Array }> {
-    const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
+  /** Asks about any number of items, in one call after the other. No items cost no call. */
+  async #callInBatches<Item, Value>(
+    items: readonly Item[],
+    call: (batch: Item[]) => Promise<{ readonly value: readonly Value[] }>,
+  ): Promise<Value[]> {
+    const values: Value[] = [];
+    for (let at = 0; at < items.length; at += PATHS_PER_CALL_MAX) {
+      const batch = items.slice(at, at + PATHS_PER_CALL_MAX);
+      const answer = await call(batch);
+      values.push(...this.#oneForEach(batch, answer.value));
+    }
+    return values;
+  }
+
+  async #exchange(frame: Uint8Array): Promise<RawAnswer> {
+    const bytes = await this.#callTree(frame, this.progress).catch((error: unknown) => {
       throw new RoundError('away', messageOf(error));
     });
     const { value, body } = decodeCallFrame(bytes);
     return { ...answerSchema.safeParse(value).data, body };
+  }
+
+  /** Cuts the body of an answer into parts of the announced sizes, which must use it up. */
+  #splitBody(body: Uint8Array, sizes: readonly number[]): Uint8Array[] {
+    const parts: Uint8Array[] = [];
+    let offset = 0;
+    for (const size of sizes) {
+      parts.push(body.subarray(offset, offset + size));
+      offset += size;
+    }
+    if (offset !== body.length)
+      throw this.#invalid(`${body.length} bytes where ${offset} were announced`);
+    return parts;
   }
 
   #oneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
-import { BATCH_BYTES, copyLarge } from '../../../src/sync/round/contents/pipeline.ts';
+import { BATCH_BYTES } from '../../../src/sync/round/contents/pipeline.ts';
 import type { Endpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
 import { MIB } from '../../../src/util/units.ts';
 import { PIECE_BYTES } from '../../../src/protocol/sync/tree-calls.ts';
+import { copyLarge } from '../../../src/sync/round/contents/large-files.ts';
 
 const FILE_BYTES = 64 * MIB + 5;
 const ZEROS = new Uint8Array(PIECE_BYTES);

@@ -1,17 +1,19 @@
 // Works on the contents of files here for a round, `undo` or `apply`: hashes them, and copies them
 // into the content store before they are replaced.
-import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
-import { type FileAt, filesOf } from '../../rules/round/path-states.ts';
+import { closing, readAt } from '../../../platform/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
+import { type Endpoint, isUnchanged, type OpenFile } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';
-import { closing, readAt } from '../../../platform/descriptors.ts';
-import { isUnchanged, type Endpoint } from '../../endpoint/folder-endpoint.ts';
+import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
+import { type FileAt, filesOf } from '../../rules/round/path-states.ts';
+import type { ContentStore } from '../../shelf/content-store.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
 /** At most this many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
+/** Hashes those of these files that have no hash yet, and writes the hashes into `entries`. */
 export async function fillInHashes(
   endpoint: Endpoint,
   entries: Map<string, Entry>,
@@ -43,15 +45,11 @@ export async function backUpHere(
         changed.push(path);
         continue;
       }
-      closing(file, () => {
-        const bytes = size > TEXT_BYTES_MAX ? null : readAt(file.fd, 0, size);
-        const isAsSeen = (): boolean => file.stat.size === size && isUnchanged(file);
-        const isKept =
-          bytes === null ? contents.keepFile(hash, file.where, isAsSeen) : hashOf(bytes) === hash;
-        if (!isKept) changed.push(path);
-        else if (bytes !== null) contents.keepVerified(hash, bytes);
-        unwrittenBytes += bytes?.length ?? 0;
-      });
+
+      const isStored = closing(file, () => storeIfUnchanged(contents, file, hash, size));
+      if (!isStored) changed.push(path);
+
+      if (size <= TEXT_BYTES_MAX) unwrittenBytes += size;
       if (unwrittenBytes <= UNWRITTEN_BYTES_MAX) continue;
       contents.flush(true);
       unwrittenBytes = 0;
@@ -59,4 +57,23 @@ export async function backUpHere(
   });
   contents.flush(true);
   return changed;
+}
+
+/**
+ * Stores a file's content if it still has the hash and size of the scan. A large file is not hashed
+ * again: it counts as unchanged if its size is right and it does not change while it is copied.
+ */
+function storeIfUnchanged(
+  contents: ContentStore,
+  file: OpenFile,
+  hash: string,
+  size: number,
+): boolean {
+  if (size > TEXT_BYTES_MAX)
+    return contents.keepFile(hash, file.where, () => file.stat.size === size && isUnchanged(file));
+
+  const bytes = readAt(file.fd, 0, size);
+  if (hashOf(bytes) !== hash) return false;
+  contents.keepVerified(hash, bytes);
+  return true;
 }

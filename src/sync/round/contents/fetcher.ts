@@ -10,8 +10,9 @@ import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
 import { resumableName } from '../../endpoint/folder-endpoint.ts';
-import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';
+import { BATCH_BYTES, batchesOf, Pipeline } from './pipeline.ts';
 import type { RoundParts } from '../steps/compare.ts';
+import { copyLarge } from './large-files.ts';
 
 export interface Wanted extends FileAt {
   /** The file here already has this many bytes. Only the rest is fetched, and appended. */

@@ -29,10 +29,11 @@ import {
   resumableName,
 } from '../../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
-import { BATCH_BYTES, batchesOf, copyLarge, Pipeline, sendLarge } from '../contents/pipeline.ts';
+import { BATCH_BYTES, batchesOf, Pipeline } from '../contents/pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { reusableOf } from '../contents/fetcher.ts';
 import { type IntendedCall, intendedCall } from '../state/intentions.ts';
+import { copyLarge, sendLarge } from '../contents/large-files.ts';
 
 /** A file that changes while it is read is read up to this many times, to get a consistent copy. */
 const READS_MAX = 3;

@@ -1,0 +1,295 @@
+// Copies a large file from one endpoint to the other, in either direction. As with rsync, it is cut
+// into chunks, and the receiver takes those that it has from its own older version. The file is put
+// together in a staging folder, so that an interrupted copy can be resumed.
+import { createHash } from 'node:crypto';
+import { readAt } from '../../../platform/descriptors.ts';
+import { type Chunk, CHUNK_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
+import { type Piece, PIECE_BYTES } from '../../../protocol/sync/tree-calls.ts';
+import { MIB } from '../../../util/index.ts';
+import { NO_BYTES } from '../../endpoint/call-frame.ts';
+import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
+import type { ChunkLists } from '../../files/chunk-lists.ts';
+import { Chunker, offsetsOf } from '../../files/chunker.ts';
+import { TimeSlice } from '../../files/time-slice.ts';
+import { BATCH_BYTES, Pipeline } from './pipeline.ts';
+
+/** How many pieces of one file may be in flight at once. */
+export const PIECES_AHEAD_MAX = 2;
+
+/**
+ * A lost link wastes the pieces in flight. So pieces grow beyond BATCH_BYTES only to this share of
+ * the bytes sent.
+ */
+const PIECE_SHARE = 1 / 8;
+
+/** The most bytes that an endpoint copies from its own files in one call. */
+const REUSED_BYTES_MAX = 32 * MIB;
+
+/** The chunk list of a smaller file is not cached, since a node can compute it again quickly. */
+const LISTED_BYTES_MIN = 8 * MIB;
+
+/** A file that the receiver has, and whose chunks need not be sent. */
+export interface ReusableFile {
+  readonly path: string;
+  /** It has the very content that is wanted. Otherwise it is an earlier version. */
+  readonly isSame: boolean;
+}
+
+export interface LargeCopy extends Piece {
+  readonly from: Endpoint;
+  readonly to: Endpoint;
+  /** The name of the staged file at the receiver. */
+  readonly name: string;
+  readonly like: ReusableFile | null;
+  /** Is told how many bytes have crossed the link, after each call. */
+  readonly onBytes: (bytes: number) => void;
+}
+
+/** A stretch of the file that is either sent or copied from the receiver's own file. */
+interface Run {
+  readonly piece: Piece;
+  readonly isReused: boolean;
+}
+
+/** As much of a run as one call handles. */
+interface Step extends Run {
+  readonly stagedOffset: number;
+}
+
+/**
+ * Copies a large piece of a file into a staged file at the receiver. Chunks that the receiver has
+ * are not sent, nor is what an interrupted round has staged.
+ * @returns null if a file changed meanwhile; else the piece's hash, which is null unless this call
+ *   sent all of it
+ */
+export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: string | null } | null> {
+  const { from, to, name, onBytes } = copy;
+  const [runs, stagedBytes] = await Promise.all([runsOf(copy), to.stagedBytes(name)]);
+  const sendsEveryByte = stagedBytes === 0 && runs.every(({ isReused }) => !isReused);
+  const hasher = sendsEveryByte ? createHash('sha256') : null;
+  const reads = new Pipeline(PIECES_AHEAD_MAX);
+  const writes = new Pipeline(PIECES_AHEAD_MAX);
+  let hasFailed = false;
+
+  const stage = async (step: Step, bytes: Uint8Array): Promise<void> => {
+    const parts = step.isReused ? piecesOf(step.piece, BATCH_BYTES) : [bytes.length];
+    const call = to.stage(name, step.stagedOffset, parts, bytes);
+    hasher?.update(bytes);
+    await writes.add(call, (isStaged) => {
+      if (!isStaged) hasFailed = true;
+      onBytes(bytes.length);
+    });
+  };
+
+  for (const step of stepsOf(runs, stagedBytes)) {
+    const read = step.isReused ? Promise.resolve([NO_BYTES]) : from.read([step.piece]);
+    await reads.add(read, async ([bytes = null]) => {
+      if (bytes === null) hasFailed = true;
+      else if (!hasFailed) await stage(step, bytes);
+    });
+    if (hasFailed) break;
+  }
+
+  await reads.end();
+  await writes.end();
+  return hasFailed ? null : { hash: hasher?.digest('hex') ?? null };
+}
+
+/** Plans which stretches of the file are sent, and which the receiver has. */
+async function runsOf({ from, to, path, offset, size, like }: LargeCopy): Promise<Run[]> {
+  const sendAll = [{ piece: { path, offset, size }, isReused: false }];
+  if (like === null) return sendAll;
+  if (like.isSame) return [{ piece: { path: like.path, offset, size }, isReused: true }];
+
+  const [chunks, receiverChunks] = await Promise.all([from.chunks(path), to.chunks(like.path)]);
+  if (!areValidChunks(chunks, size)) return sendAll;
+
+  const receiverOffsets = offsetsOf(receiverChunks);
+  const runs: Run[] = [];
+  let senderOffset = 0;
+  for (const chunk of chunks) {
+    const receiverOffset = receiverOffsets.get(chunk.hash);
+    const isReused = receiverOffset !== undefined;
+    const source = isReused
+      ? { path: like.path, offset: receiverOffset }
+      : { path, offset: senderOffset };
+    appendRun(runs, { piece: { ...source, size: chunk.size }, isReused });
+    senderOffset += chunk.size;
+  }
+  return runs;
+}
+
+function areValidChunks(chunks: readonly Chunk[], fileBytes: number): boolean {
+  const totalBytes = chunks.reduce((sum, { size }) => sum + size, 0);
+  return totalBytes === fileBytes && chunks.every(({ size }) => size <= CHUNK_BYTES_MAX);
+}
+
+/** Adds a run, or lengthens the last one if the new one continues it. */
+function appendRun(runs: Run[], run: Run): void {
+  const last = runs.at(-1);
+  if (last?.isReused === run.isReused && last.piece.offset + last.piece.size === run.piece.offset) {
+    const size = last.piece.size + run.piece.size;
+    runs[runs.length - 1] = { ...last, piece: { ...last.piece, size } };
+  } else {
+    runs.push(run);
+  }
+}
+
+/** Cuts the runs into one step for each call, and skips the bytes that are staged already. */
+function* stepsOf(runs: readonly Run[], stagedBytes: number): Generator<Step> {
+  let stagedOffset = stagedBytes;
+  let runStart = 0;
+  let sentBytes = 0;
+  for (const { piece, isReused } of runs) {
+    const runEnd = runStart + piece.size;
+    while (stagedOffset < runEnd) {
+      const bytesMax = isReused ? REUSED_BYTES_MAX : pieceBytesAfter(sentBytes);
+      const size = Math.min(runEnd - stagedOffset, bytesMax);
+      const offset = piece.offset + stagedOffset - runStart;
+      yield { piece: { path: piece.path, offset, size }, isReused, stagedOffset };
+
+      stagedOffset += size;
+      if (!isReused) sentBytes += size;
+    }
+    runStart = runEnd;
+  }
+}
+
+function piecesOf({ path, offset, size }: Piece, bytesMax: number): Piece[] {
+  return Array.from({ length: Math.ceil(size / bytesMax) }, (_, index) => ({
+    path,
+    offset: offset + index * bytesMax,
+    size: Math.min(bytesMax, size - index * bytesMax),
+  }));
+}
+
+/** The size of the next piece to send: a whole number of batches, which grows as a copy goes on. */
+function pieceBytesAfter(sentBytes: number): number {
+  const batches = Math.max(1, Math.floor((sentBytes * PIECE_SHARE) / BATCH_BYTES));
+  return Math.min(PIECE_BYTES, batches * BATCH_BYTES);
+}
+
+/**
+ * Sends a whole open file into a new staged file. It is read once: each piece is hashed, chunked
+ * and sent while the receiver writes the previous one.
+ * @param receiverChunks the chunks of the receiver's file at `path`
+ * @param lists gets the file's chunks, for the next version; null if the file is unlikely to be
+ *   edited
+ * @returns the hash of what was read; null if the sender's or the receiver's file has become
+ *   shorter
+ */
+export async function sendLarge(
+  copy: Omit<LargeCopy, 'like'>,
+  fd: number,
+  receiverChunks: readonly Chunk[],
+  lists: ChunkLists | null,
+): Promise<{ readonly hash: string } | null> {
+  const { size } = copy;
+  const canReuse = receiverChunks.length > 0;
+  const keepsChunkList = lists !== null && size >= LISTED_BYTES_MIN;
+  const writer = new StagedFileWriter(copy, receiverChunks);
+  const chunker = new Chunker(receiverChunks, canReuse ? writer.addChunk : undefined);
+  const hasher = createHash('sha256');
+  const buffer = Buffer.allocUnsafeSlow(PIECE_BYTES);
+  const slice = new TimeSlice();
+
+  let readBytes = 0;
+  while (readBytes < size && !writer.hasFailed) {
+    const wantedBytes = Math.min(size - readBytes, pieceBytesAfter(writer.sentBytes));
+    const bytes = readAt(fd, readBytes, wantedBytes, buffer);
+    if (bytes.length !== wantedBytes) break;
+    readBytes += wantedBytes;
+    const isLastPiece = readBytes === size;
+
+    hasher.update(bytes);
+    if (canReuse || keepsChunkList) chunker.add(bytes);
+    if (isLastPiece) chunker.finish();
+    // Such a piece fills a call, so it is sent before the buffer is used again.
+    if (!canReuse) writer.addBytes(bytes);
+
+    if (writer.isCallFull || isLastPiece) await writer.send();
+    if (slice.isOver()) await slice.pause();
+  }
+
+  await writer.end();
+  if (readBytes < size || writer.hasFailed) return null;
+
+  const hash = hasher.digest('hex');
+  if (keepsChunkList) lists.keep(hash, chunker.finish());
+  return { hash };
+}
+
+/** What is collected for one call of `Endpoint.stage`. */
+interface StageCall {
+  /**
+   * A number stands for so many bytes of the body, and a piece for those of the receiver's file.
+   */
+  readonly parts: (number | Piece)[];
+  readonly bodies: Uint8Array[];
+  bodyBytes: number;
+  reusedBytes: number;
+}
+
+const emptyCall = (): StageCall => ({ parts: [], bodies: [], bodyBytes: 0, reusedBytes: 0 });
+
+/** Fills a staged file at the receiver from its beginning. */
+class StagedFileWriter {
+  /** The receiver could not carry out a call. */
+  hasFailed = false;
+  /** How many bytes were given to the link. Reused ones don't count. */
+  sentBytes = 0;
+  readonly #copy: Omit<LargeCopy, 'like'>;
+  readonly #receiverOffsets: ReadonlyMap<string, number>;
+  readonly #calls = new Pipeline(PIECES_AHEAD_MAX);
+  #next = emptyCall();
+  #stagedOffset = 0;
+
+  constructor(copy: Omit<LargeCopy, 'like'>, receiverChunks: readonly Chunk[]) {
+    this.#copy = copy;
+    this.#receiverOffsets = offsetsOf(receiverChunks);
+  }
+
+  /** The bytes are not copied, and must stay as they are until `send`. */
+  addBytes(bytes: Uint8Array): void {
+    this.#next.parts.push(bytes.length);
+    this.#next.bodies.push(bytes);
+    this.#next.bodyBytes += bytes.length;
+  }
+
+  /** Adds a reference to the chunk if the receiver has it, and otherwise a copy of its bytes. */
+  readonly addChunk = ({ hash }: Chunk, bytes: Uint8Array): void => {
+    const offset = this.#receiverOffsets.get(hash);
+    if (offset === undefined) {
+      this.addBytes(Buffer.from(bytes));
+    } else {
+      this.#next.parts.push({ path: this.#copy.path, offset, size: bytes.length });
+      this.#next.reusedBytes += bytes.length;
+    }
+  };
+
+  get isCallFull(): boolean {
+    const { bodyBytes, reusedBytes } = this.#next;
+    return bodyBytes >= BATCH_BYTES || bodyBytes + reusedBytes >= REUSED_BYTES_MAX;
+  }
+
+  /** Sends what was added. It waits only while too many calls are in flight. */
+  async send(): Promise<void> {
+    const { to, name, onBytes } = this.#copy;
+    const { parts, bodies, bodyBytes, reusedBytes } = this.#next;
+    const body = bodies.length === 1 ? (bodies[0] ?? NO_BYTES) : Buffer.concat(bodies);
+    const call = to.stage(name, this.#stagedOffset, parts, body);
+
+    this.#next = emptyCall();
+    this.#stagedOffset += bodyBytes + reusedBytes;
+    this.sentBytes += bodyBytes;
+
+    await this.#calls.add(call, (isStaged) => {
+      if (!isStaged) this.hasFailed = true;
+      onBytes(bodyBytes);
+    });
+  }
+
+  end(): Promise<void> {
+    return this.#calls.end();
+  }
+}
