@@ -14,7 +14,7 @@ import {
   withoutMereContainers,
 } from '../rules/audit/differences.ts';
 import { explainerOf } from '../rules/audit/reasons.ts';
-import type { RoundParts } from '../round/steps/compare.ts';
+import type { RoundParts } from '../round/situation.ts';
 import type { ProjectStore } from '../round/state/project-store.ts';
 import { Report } from '../round/notices/report.ts';
 import { RoundError, TreeClient } from '../round/tree-client.ts';
@@ -37,8 +37,8 @@ export async function auditTree(
   request: AuditRequest,
   ask: CallTree,
 ): Promise<Result<TreeAudit | null, string>> {
-  const pair = store.syncState(request.node, request.tree);
-  const terms = pair.facts.lastTerms;
+  const syncState = store.syncState(request.node, request.tree);
+  const terms = syncState.facts.lastTerms;
   if (terms === undefined)
     return err('no command of this release has run in its tree yet. Run one, and check again');
   const scan = terms.withholdsIgnored
@@ -48,8 +48,8 @@ export async function auditTree(
   const parts = {
     request: asRound,
     store,
-    pair,
-    tree: new TreeClient(ask, asRound, pair),
+    syncState,
+    tree: new TreeClient(ask, asRound, syncState),
     report: new Report(),
   };
   try {
@@ -60,7 +60,7 @@ export async function auditTree(
     if (error instanceof MeshError) return err(error.message);
     throw error;
   } finally {
-    pair.flush();
+    syncState.flush();
   }
 }
 

@@ -3,7 +3,8 @@
 import { isTemporary } from '../files/byte-files.ts';
 import type { RoundsAccount } from '../rules/audit/reasons.ts';
 import { CLONES_MAX, repositoriesOfRound } from '../round/steps/clones.ts';
-import { scopeOfScans, scanBoth, type RoundParts } from '../round/steps/compare.ts';
+import type { RoundParts } from '../round/situation.ts';
+import { scanBoth, scopeOfScans } from '../round/steps/compare.ts';
 
 interface Account {
   readonly account: RoundsAccount;
@@ -16,11 +17,11 @@ interface Account {
  * @throws RoundError
  */
 export async function accountOfRounds(parts: RoundParts): Promise<Account> {
-  const { request, store, pair } = parts;
+  const { request, store, syncState } = parts;
   const scans = await scanBoth(parts);
   const { here, there } = scans;
-  const { identities, isRestored, mayHaveMissedChanges } = pair.facts;
-  const postponedPaths = new Set(pair.pending.all.keys());
+  const { identities, isRestored, mayHaveMissedChanges } = syncState.facts;
+  const postponedPaths = new Set(syncState.pending.all.keys());
   // A tree also stays unsettled while a change is postponed, and that must not excuse every other
   // path.
   const hasUnknownJobs =
@@ -35,7 +36,7 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
     isTemporary,
     git: {
       travelling: new Set([...here.repositories, ...clones]),
-      agreed: new Set(pair.repositories),
+      agreed: new Set(syncState.repositories),
       takesMoreClones: here.treeRules.git && clones.size < CLONES_MAX,
       isUsable: (folder, side) =>
         side === 'here'
@@ -43,7 +44,7 @@ export async function accountOfRounds(parts: RoundParts): Promise<Account> {
           : folder in scans.allFingerprintsThere,
     },
     hasAgreedState: identities?.there === there.identity && isRestored !== true,
-    pathsInDoubt: new Set(pair.pathsInDoubt.all.keys()),
+    pathsInDoubt: new Set(syncState.pathsInDoubt.all.keys()),
     postponedPaths,
     hasUnfinishedJobs: request.jobs.length > 0 || mayHaveMissedChanges || hasUnknownJobs,
   };

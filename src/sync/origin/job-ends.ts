@@ -2,7 +2,7 @@
 // `running`, then `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is
 // `home`, or `owed` while changes are still there. Its `terms` name the tree and its node. A
 // "second copy" is a batch's duplicate of a slow job. A round fails with `away` (node unreachable),
-// `gone` (tree removed), `locked` (git is busy) or `rests` (rounds are paused).
+// `gone` (tree removed), `locked` (git is busy) or `paused` (rounds are paused).
 import {
   type AttemptKey,
   type JobId,
@@ -136,7 +136,7 @@ export class JobEnds {
     const then = `once ${nodeName} is back, \`${cliCommand(`apply ${job.job}`)}\` applies it`;
     const away = `what it changed is still on ${nodeName}, which is unreachable; ${then}`;
     if (code === 'away') return { ...known, missing: away };
-    if (code !== 'rests') return held(`it could not be brought here (${message})`);
+    if (code !== 'paused') return held(`it could not be brought here (${message})`);
     return {
       ...known,
       notices: [...known.notices, `what it changed stays on ${nodeName} for now, since ${message}`],

@@ -790,7 +790,7 @@ export class JobStarts {
  * with a notice.
  */
 const preventsStart = (fault: RoundFault | null): boolean =>
-  fault !== null && !['rests', 'locked'].includes(fault.code);
+  fault !== null && !['paused', 'locked'].includes(fault.code);
 
 const grantKeyOf = ({ tree, is_own_path: isOwnPath, programs = {} }: TreeGrant): string =>
   JSON.stringify([tree, isOwnPath, programs]);

@@ -555,7 +555,7 @@ export class ProjectService {
       },
       bytesTo: (node) => costOf(node).bytes + installedBytesTo(node),
       whyAvoided: (node) =>
-        costsOf(node).rests ??
+        costsOf(node).pauseReason ??
         oversizeOf(costOf(node)) ??
         unbuilt(node) ??
         differences.get(node) ??

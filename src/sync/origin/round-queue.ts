@@ -2,7 +2,7 @@
 // all requests for one tree share the next round. In a batch, further items may reuse a recent
 // round, and ended items "linger" (wait briefly) to share one. A job's `stage` is `running`, then
 // `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed`
-// while changes are still there. The fault `rests` means that rounds are paused, as during a
+// while changes are still there. The fault `paused` means that rounds are paused, as during a
 // rebase. A job that `isLive`, such as a dev server, needs full rounds while it runs. The `budget`
 // limits the ignored files that travel. The `installed` dependencies are sent, and the node makes
 // the `prepared` ones itself.
@@ -490,7 +490,7 @@ export class RoundQueue {
 }
 
 const whyPaused = ({ isPeriodic }: RoundRequest, { fault }: RoundOutcome): string | null =>
-  isPeriodic && (fault?.code === 'rests' || fault?.code === 'no_project') ? fault.message : null;
+  isPeriodic && (fault?.code === 'paused' || fault?.code === 'no_project') ? fault.message : null;
 
 function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
   const {

@@ -1,10 +1,10 @@
 // Runs the steps of a round in their order; each lies in a file beside this one. A `full` round
 // syncs both ways. An `outward` round runs while a job does, and brings only logs home. An
 // `overwrite` round resets a tree that one job has to itself. `pair` is the stored state of project
-// and tree, the `plan` says what each path is to hold afterwards, and a `verdict` is a reason to
-// hold all changes there. The fault `rests` means that rounds pause until its cause is gone. Two
-// kinds of paths are left for a later round: `folded` ones, whose names the other disk takes for
-// one (`a` and `A`), and `doubted` ones, whose agreed state is unknown after a crash.
+// and tree, the `plan` says what each path is to hold afterwards, and a `reasonToHoldAll` is a
+// reason to hold all changes there. The fault `paused` means that rounds pause until its cause is
+// gone. Two kinds of paths are left for a later round: `folded` ones, whose names the other disk
+// takes for one (`a` and `A`), and `doubted` ones, whose agreed state is unknown after a crash.
 // `hasPendingGitChanges` says that commits have yet to come home, and `restoreNotice` is a notice
 // for the next command. A mirror is a local folder that stands for an old node's tree.
 import { MeshError, messageOf, systemCodeOf, textOfBytes } from '../../util/index.ts';
@@ -36,8 +36,9 @@ import {
   type RoundRepositories,
 } from './steps/clones.ts';
 import { newsOfCopies } from './state/agreed-updates.ts';
-import { compare, scanBoth, type Scans, type RoundParts } from './steps/compare.ts';
-import { decide, type Decided, type Situation, withheldIn } from './steps/decide.ts';
+import { type RoundParts, type Scans, type Situation, withheldIn } from './situation.ts';
+import { compare, scanBoth } from './steps/compare.ts';
+import { decide, type Decided } from './steps/decide.ts';
 import { expendableInRound, placeHere, removeEmptied, shelve } from './steps/shelve-changes.ts';
 import { clearOtherInstalls, sendUvRecords } from './steps/kept-dependencies.ts';
 import { keepStartScan } from './notices/left-there.ts';
@@ -92,12 +93,12 @@ export async function runRound(
   ask: CallTree,
   onCounted?: (count: string | null) => void,
 ): Promise<RoundOutcome> {
-  const pair = store.syncState(request.node, request.tree);
+  const syncState = store.syncState(request.node, request.tree);
   const parts = {
     request,
     store,
-    pair,
-    tree: new TreeClient(ask, request, pair),
+    syncState,
+    tree: new TreeClient(ask, request, syncState),
     report: new Report(),
   };
   const round = new Round(parts);
@@ -108,14 +109,14 @@ export async function runRound(
       for (let passes = 1; end !== 'done' && passes < PASSES_MAX && !request.isPeriodic; passes++)
         end = await round.pass();
       if (end === 'cleared' && request.starting.length > 0)
-        throw new RoundError('rests', 'files there came back each time that they were removed');
+        throw new RoundError('paused', 'files there came back each time that they were removed');
       if (
         end !== 'done' &&
         !request.isPeriodic &&
         round.result.running.length === 0 &&
-        pair.pending.all.size > 0
+        syncState.pending.all.size > 0
       )
-        round.result.missing ??= `${namesOfPaths([...pair.pending.all.keys()])} kept changing`;
+        round.result.missing ??= `${namesOfPaths([...syncState.pending.all.keys()])} kept changing`;
     } finally {
       await round.end();
     }
@@ -141,7 +142,7 @@ class Round {
   readonly #shelfWriter: ShelfWriter;
 
   constructor(parts: RoundParts) {
-    const atMs = Math.max(Date.now(), parts.pair.facts.atMs + 1);
+    const atMs = Math.max(Date.now(), parts.syncState.facts.atMs + 1);
     const lists = { startNotices: [], boundHere: [], overBudget: [], unmatched: [], running: [] };
     this.result = {
       atMs,
@@ -157,7 +158,7 @@ class Round {
   /** Runs all steps once. */
   async pass(renamingsLeft = RENAMINGS_MAX): Promise<PassEnd> {
     const parts = this.#parts;
-    const { request, pair, report } = parts;
+    const { request, syncState, report } = parts;
     this.#shelfWriter.closeUndoSet();
     const scans = await scanBoth(parts);
     recoverRenames(parts, scans);
@@ -168,8 +169,8 @@ class Round {
       return { ...job, stage };
     });
     this.result.running = jobs.flatMap(({ job, stage }) => (stage === 'running' ? [job] : []));
-    if (request.kind === 'outward' && pair.facts.identities?.there !== scans.there.identity) {
-      throw new RoundError('rests', `the tree on ${request.nodeName} is another one`);
+    if (request.kind === 'outward' && syncState.facts.identities?.there !== scans.there.identity) {
+      throw new RoundError('paused', `the tree on ${request.nodeName} is another one`);
     }
     if (
       request.kind === 'overwrite' &&
@@ -184,21 +185,21 @@ class Round {
     // its changes home since.
     const mayHaveRun = running.length > 0 || (states.lacksAgreedState && scans.there.isUnsettled);
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : whyAllHeld(jobs);
-    const ofState: Situation['verdict'] =
-      pair.facts.isRestored === true ? 'restored' : scans.isNewFolder ? 'no job' : null;
+    const ofState: Situation['reasonToHoldAll'] =
+      syncState.facts.isRestored === true ? 'restored' : scans.isNewFolder ? 'no job' : null;
     const ofTree = request.kind === 'full' ? (ofState ?? ofJobs) : null;
     const repositories = await repositoriesOfRound(parts, scans, states);
     const isOverwritten = states.lacksAgreedState && !scans.there.isUnsettled;
     const git = await this.#openGit(scans, repositories, isOverwritten, ofTree ?? 'rebase');
-    const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
+    const reasonToHoldAll = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
     const edited = changedThere(states).filter((path) => states.ignoredRootOf(path) === null);
     // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the
     // old branch.
     const ofBranch = this.result.running.length > 0 ? git.tracked(edited) : edited;
     const isOnOtherBranch = git.isOnOtherBranch(ofBranch.length > 0);
     if (isOnOtherBranch && request.kind === 'outward')
-      throw new RoundError('rests', otherBranchText(ofBranch));
-    const situation = { scans, states, jobs, verdict, isOnOtherBranch, git };
+      throw new RoundError('paused', otherBranchText(ofBranch));
+    const situation = { scans, states, jobs, reasonToHoldAll, isOnOtherBranch, git };
     if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelfWriter)))
       return this.pass(renamingsLeft - 1);
     const decided = await decide(parts, situation);
@@ -206,16 +207,16 @@ class Round {
     await shelve(parts, situation, decided, this.#shelfWriter);
     await dropToolRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld =
-      verdict === 'restored' ||
-      verdict === 'rebase' ||
-      (verdict !== null && !pair.facts.hasPendingGitChanges);
+      reasonToHoldAll === 'restored' ||
+      reasonToHoldAll === 'rebase' ||
+      (reasonToHoldAll !== null && !syncState.facts.hasPendingGitChanges);
     await git.beforePlacing({
       isHeld,
-      areProductsHeld: isHeld && verdict !== 'cut off',
+      areProductsHeld: isHeld && reasonToHoldAll !== 'cut off',
       isOnOtherBranch,
     });
     // The tree must keep the files of its commits until those commits are in their branch here.
-    if (isOnOtherBranch && verdict === null && git.hasCommitsThere)
+    if (isOnOtherBranch && reasonToHoldAll === null && git.hasCommitsThere)
       throw new RoundError('locked', git.whyChangesStayedThere);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
@@ -234,18 +235,18 @@ class Round {
   }
 
   async end(): Promise<void> {
-    const { store, pair } = this.#parts;
-    pair.update({ atMs: this.result.atMs });
-    pair.flush();
+    const { store, syncState } = this.#parts;
+    syncState.update({ atMs: this.result.atMs });
+    syncState.flush();
     store.provenance.flush();
     store.scanner.flush();
     this.#shelfWriter.close();
-    const { restoreNotice } = pair.facts;
+    const { restoreNotice } = syncState.facts;
     if (restoreNotice !== undefined && this.#parts.request.starting.length > 0) {
       this.result.startNotices = [restoreNotice, ...this.result.startNotices];
-      pair.update({ restoreNotice: undefined });
+      syncState.update({ restoreNotice: undefined });
     }
-    pair.flush();
+    syncState.flush();
     await store.endpoint.finish();
   }
 
@@ -273,7 +274,7 @@ class Round {
     isOverwritten: boolean,
     whyHeld: HoldReason,
   ): Promise<GitRound> {
-    const { request, store, pair, tree, report } = this.#parts;
+    const { request, store, syncState, tree, report } = this.#parts;
     return GitRound.open({
       here: store.git,
       there: tree.git,
@@ -282,12 +283,12 @@ class Round {
       // A clone may have stayed there with commits of its own, although the tree counts as settled.
       clones: { folders: clones, mode: request.kind },
       resting,
-      agreed: pair.git,
+      agreed: syncState.git,
       nodeName: request.nodeName,
       mode: isOverwritten ? 'overwrite' : request.kind,
       bytesMax: request.bytesMax,
       notify: report.notify,
-      withheld: () => withheldIn(here, pair.agreed.all),
+      withheld: () => withheldIn(here, syncState.agreed.all),
       shelve: (change, waits) =>
         this.#shelfWriter.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
     });
@@ -322,7 +323,7 @@ class Round {
    */
   async #place(situation: Situation, decided: Decided) {
     const parts = this.#parts;
-    const { request, pair } = parts;
+    const { request, syncState } = parts;
     const { scans } = situation;
     const { plan, postponed } = decided;
     const { states, sent: renamed } = await renameFiles(parts, situation, plan);
@@ -350,7 +351,7 @@ class Round {
         };
       });
     for (const path of withdrawn.keys())
-      if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
+      if (sender.unplaced.delete(path)) syncState.agreed.set(path, null);
     for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) postponed.add(path);
     if (request.starting.length > 0) refuseIfMissing(situation, sender, request.nodeName);
     const raced = [...sender.unplaced].filter(
@@ -369,21 +370,21 @@ class Round {
     sent: readonly string[],
     isGitSettled: boolean,
   ): void {
-    const { scans, states, jobs, verdict } = situation;
-    const { request, pair } = this.#parts;
+    const { scans, states, jobs, reasonToHoldAll } = situation;
+    const { request, syncState } = this.#parts;
     const { plan, postponed, renewed, deleted } = decided;
     const { atMs, running } = this.result;
-    const { facts } = pair;
+    const { facts } = syncState;
     // `renewed` sources must still get times above all products; `arrived` ones were sent while a
     // job ran.
     const stillToRenew = renewed.filter((path) => postponed.has(path));
-    replaceKeys(pair.timesToRaise, stillToRenew);
+    replaceKeys(syncState.timesToRaise, stillToRenew);
     const unexchanged = [
       ...postponed,
-      ...states.folded,
+      ...states.collidingNames,
       ...states.overBudget.flatMap(({ paths }) => paths),
     ];
-    replaceKeys(pair.pathsInDoubt, unexchanged.filter(states.isInDoubt));
+    replaceKeys(syncState.pathsInDoubt, unexchanged.filter(states.isInDoubt));
     const sources =
       running.length === 0 ? [] : sent.filter((path) => states.ignoredRootOf(path) === null);
     const gone = sources.filter(
@@ -393,9 +394,9 @@ class Round {
       ...sources.filter((path) => plan.get(path)?.kind === 'file'),
       ...new SourceTimes(states, plan).siblings(gone),
     ];
-    for (const path of arrived) pair.sentDuringJobs.set(path, atMs);
+    for (const path of arrived) syncState.sentDuringJobs.set(path, atMs);
     const sinceMs = { here: scans.scannedMs, there: scans.there.nowMs };
-    pair.update({
+    syncState.update({
       identities: { here: scans.here.identity, there: scans.there.identity },
       unfinishedFirstRound: undefined,
       ...(postponed.size === 0 ? { sinceMs } : {}),
@@ -404,15 +405,16 @@ class Round {
     const oldestMs = Math.min(
       ...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)),
     );
-    for (const [path, whenMs] of pair.sentDuringJobs.all)
-      if (whenMs <= oldestMs) pair.sentDuringJobs.set(path, null);
-    const wasPending = new Set(pair.pending.all.keys());
+    for (const [path, whenMs] of syncState.sentDuringJobs.all)
+      if (whenMs <= oldestMs) syncState.sentDuringJobs.set(path, null);
+    const wasPending = new Set(syncState.pending.all.keys());
     const isDue = (path: string): boolean =>
-      verdict === null ||
+      reasonToHoldAll === null ||
       isWithin(path, wasPending) ||
-      ((verdict === 'cut off' || verdict === 'rebase') && states.ignoredRootOf(path) !== null);
+      ((reasonToHoldAll === 'cut off' || reasonToHoldAll === 'rebase') &&
+        states.ignoredRootOf(path) !== null);
     const isChangedThere = (path: string): boolean =>
-      !isEquivalent(states.there.get(path), pair.agreed.get(path));
+      !isEquivalent(states.there.get(path), syncState.agreed.get(path));
     const pending = [...postponed].filter((path) => isDue(path) && isChangedThere(path));
     const large = states.overBudget.flatMap(({ name, paths }) => {
       const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));
@@ -420,10 +422,16 @@ class Round {
     });
     // What a job wrote where `--exclude` hid it stays due until a scan lists it.
     const hidden = [...wasPending].filter((path) => scans.there.excluded.has(path));
-    replaceKeys(pair.pending, [...pending, ...large, ...hidden, ...states.folded.filter(isDue)]);
+    replaceKeys(syncState.pending, [
+      ...pending,
+      ...large,
+      ...hidden,
+      ...states.collidingNames.filter(isDue),
+    ]);
     const count = deleted.filter((path) => !postponed.has(path)).length;
-    const hasPendingGitChanges = !isGitSettled && (verdict === null || facts.hasPendingGitChanges);
-    pair.update({
+    const hasPendingGitChanges =
+      !isGitSettled && (reasonToHoldAll === null || facts.hasPendingGitChanges);
+    syncState.update({
       lastFullScanMs: scans.there.nowMs,
       isRestored: false,
       lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : facts.lastJobs,
@@ -492,14 +500,14 @@ class Round {
    */
   async #finish(situation: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
     const { scans, states } = situation;
-    const { request, store, pair, tree } = this.#parts;
+    const { request, store, syncState, tree } = this.#parts;
     const { running, hasPending } = this.result;
     const isIdle = running.length === 0 && scans.there.running.length === 0;
     const isSettled =
       request.kind !== 'outward' &&
       isIdle &&
       !hasPending &&
-      !pair.facts.mayHaveMissedChanges &&
+      !syncState.facts.mayHaveMissedChanges &&
       request.starting.length === 0;
     const hasSources = (paths: Iterable<string>): boolean =>
       [...paths].some((path) => states.ignoredRootOf(path) === null);
@@ -531,16 +539,16 @@ function otherBranchText(tracked: readonly string[]): string {
 /**
  * Handles commits that can't come home during a rebase here. They wait with their files: in the
  * tree, so that a later round brings them, or on the shelf if another job needs the tree.
- * @throws RoundError `rests` if they stay in the tree
+ * @throws RoundError `paused` if they stay in the tree
  */
 function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jobs']): 'rebase' {
   const isIdle = jobs.every(({ stage }) => stage !== 'running');
   if (isIdle && (starting.length > 0 || isMirror === true)) return 'rebase';
   const ended = jobs.find(({ stage }) => stage !== 'running');
   const why = 'a rebase, a bisect or the like is under way here';
-  if (ended === undefined) throw new RoundError('rests', why);
+  if (ended === undefined) throw new RoundError('paused', why);
   const then = `when it has ended, ${quotedCommand(`apply ${ended.job}`)} brings the commits with their files`;
-  throw new RoundError('rests', `${why}: ${then}`);
+  throw new RoundError('paused', `${why}: ${then}`);
 }
 
 /**

@@ -3,7 +3,7 @@
 // dependencies. A `warm` node has a tree of the project, and a `cold` one has none. An `alike` node
 // has this platform and path, so it also gets build folders. An entry's `top` is its topmost
 // ignored folder. `isBuilt` marks machine code or a build tool's state, and `buildTree` is a file
-// that works only at the project's own path. `rests` says why rounds with a node are paused.
+// that works only at the project's own path. `paused` says why rounds with a node are paused.
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -88,8 +88,8 @@ export async function survey(
   store.repositories = snapshot.repositories;
   const root = bytesOfText(scan.project.root);
   const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(snapshot, root);
-  const costsOf = (agreed: Entries, revision: number, rests: string | null): SendCosts => {
-    const inputs = JSON.stringify([budget, revision, rests]);
+  const costsOf = (agreed: Entries, revision: number, pauseReason: string | null): SendCosts => {
+    const inputs = JSON.stringify([budget, revision, pauseReason]);
     const known = last.get(agreed);
     if (known?.inputs === inputs) return known.lacks;
     const installedBytes = new Map(installed.map(({ folder }) => [folder, 0]));
@@ -105,7 +105,7 @@ export async function survey(
     const alike = costOf(snapshot, agreed, changed, budget);
     const unlike =
       builds.size === 0 ? alike : costOf(snapshot, agreed, changed.filter(travels), budget);
-    const lacks = { alike, unlike, installedBytes, rests };
+    const lacks = { alike, unlike, installedBytes, pauseReason };
     last.set(agreed, { inputs, lacks });
     return lacks;
   };

@@ -35,7 +35,7 @@ export interface SendCosts extends Readonly<Record<'alike' | 'unlike', SendCost>
   /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
   /** A message that says why rounds with the node's tree are paused; null if they are not. */
-  readonly rests: string | null;
+  readonly pauseReason: string | null;
 }
 
 export interface Survey extends ProjectFacts {
@@ -220,10 +220,10 @@ export type AuditRequest = ShelfTerms &
 
 export interface RoundFault {
   /**
-   * `away`: the node is unreachable. `locked`: git is busy. `rests`: rounds are paused, and the
+   * `away`: the node is unreachable. `locked`: git is busy. `paused`: rounds are paused, and the
    * message says why.
    */
-  readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'rests' | 'gone';
+  readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'paused' | 'gone';
   readonly message: string;
 }
 

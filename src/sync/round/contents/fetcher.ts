@@ -11,7 +11,7 @@ import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
 import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { BATCH_BYTES, batchesOf, Pipeline } from './pipeline.ts';
-import type { RoundParts } from '../steps/compare.ts';
+import type { RoundParts } from '../situation.ts';
 import { copyLarge } from './large-files.ts';
 
 export interface Wanted extends FileAt {

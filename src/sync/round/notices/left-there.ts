@@ -11,8 +11,8 @@ import {
 } from '../../rules/round/left-there.ts';
 import { foldersAbove, isEquivalent, isFileOrLink, sizeOf } from '../../rules/round/path-states.ts';
 import { patternsOf } from '../../scan/path-classifier.ts';
-import type { RoundParts, Scans } from '../steps/compare.ts';
-import { type Decided, firstStartMs, type Situation } from '../steps/decide.ts';
+import { firstStartMs, type RoundParts, type Scans, type Situation } from '../situation.ts';
+import type { Decided } from '../steps/decide.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import type { SyncState } from '../state/sync-state.ts';
 
@@ -36,24 +36,24 @@ const UNKNOWN_START: StartScan = { atMs: 0, entries: new Map(), excluded: new Ma
 /** The oldest scan comes first. */
 const startScans = new WeakMap<SyncState, readonly StartScan[]>();
 
-const scanAt = (pair: SyncState, sinceMs: number): StartScan =>
-  startScans.get(pair)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
+const scanAt = (syncState: SyncState, sinceMs: number): StartScan =>
+  startScans.get(syncState)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
 
 /**
  * Keeps the scan of a round that starts jobs. It later shows what they wrote with old times, at no
  * round trip.
  */
 export function keepStartScan(
-  { pair }: RoundParts,
+  { syncState }: RoundParts,
   { scans: { there }, jobs }: Situation,
   atMs: number,
 ): void {
-  const neededSinceMs = jobs.length === 0 ? atMs : scanAt(pair, firstStartMs(jobs)).atMs;
-  const needed = (startScans.get(pair) ?? []).filter(
+  const neededSinceMs = jobs.length === 0 ? atMs : scanAt(syncState, firstStartMs(jobs)).atMs;
+  const needed = (startScans.get(syncState) ?? []).filter(
     (one) => one.atMs >= neededSinceMs && one.atMs !== atMs,
   );
   const { entries, excluded } = there;
-  startScans.set(pair, [...needed.slice(0, START_SCANS_MAX - 1), { atMs, entries, excluded }]);
+  startScans.set(syncState, [...needed.slice(0, START_SCANS_MAX - 1), { atMs, entries, excluded }]);
 }
 
 export interface LeftInTree {
@@ -77,7 +77,7 @@ export async function findLeft(
 ): Promise<LeftInTree> {
   const { states, scans, jobs } = situation;
   const ended = jobs.filter(({ stage }) => stage !== 'running');
-  const start = scanAt(parts.pair, firstStartMs(ended));
+  const start = scanAt(parts.syncState, firstStartMs(ended));
   const sinceMs = Math.floor(firstStartMs(ended) + scans.skewMs);
   const isDealtWith = (path: string): boolean =>
     outputs.isTaken(path) || outputs.belowLinks.has(path);
@@ -134,14 +134,17 @@ async function writtenUnlisted(
  * as held back.
  */
 function postponedWrites(
-  { pair, report }: RoundParts,
+  { syncState, report }: RoundParts,
   { states }: Situation,
   { postponed }: Decided,
 ): LeftFiles[] {
   return [...postponed].flatMap((path) => {
     const entry = states.there.get(path);
     if (!isFileOrLink(entry) || report.held.has(path)) return [];
-    if (isEquivalent(entry, pair.agreed.get(path)) || isEquivalent(entry, states.here.get(path)))
+    if (
+      isEquivalent(entry, syncState.agreed.get(path)) ||
+      isEquivalent(entry, states.here.get(path))
+    )
       return [];
     return [
       {

@@ -9,8 +9,7 @@ import {
   pathsWhere,
   seemsTheSame,
 } from '../../rules/round/path-states.ts';
-import type { RoundParts } from '../steps/compare.ts';
-import type { Situation } from '../steps/decide.ts';
+import type { RoundParts, Situation } from '../situation.ts';
 import { handedOverIn } from './handed-over.ts';
 import { pluralize, quotedCommand, Report } from './report.ts';
 
@@ -56,7 +55,7 @@ export async function outdatedCopyNotices(
  * The files that the tree once got and may still have, each with the left-out path at or above it.
  */
 function sentAndLeftOut(
-  { pair, request }: RoundParts,
+  { syncState, request }: RoundParts,
   { states, scans: { here, there } }: Situation,
 ): Map<string, string> {
   const copies = new Map<string, string>();
@@ -64,7 +63,7 @@ function sentAndLeftOut(
   const remade = new Set([here, there].flatMap(({ excluded }) => pathsWhere(excluded, isRemade)));
   const isHandedOver = handedOverIn(request);
   for (const path of states.passedOver) {
-    if (!isFileOrLink(pair.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path))
+    if (!isFileOrLink(syncState.agreed.get(path)) || isWithin(path, remade) || isHandedOver(path))
       continue;
     const rootThere = rootAmong(path, there.excluded);
     const root =
@@ -75,12 +74,12 @@ function sentAndLeftOut(
 }
 
 async function changedHere(
-  { store, pair }: RoundParts,
+  { store, syncState }: RoundParts,
   paths: readonly string[],
 ): Promise<string[]> {
   const onDisk = await store.endpoint.entriesAt(paths);
   return paths.filter((path) => {
-    const sent = pair.agreed.get(path);
+    const sent = syncState.agreed.get(path);
     return sent?.kind === 'file'
       ? !seemsTheSame(sent, onDisk.get(path))
       : !isEquivalent(sent, onDisk.get(path));

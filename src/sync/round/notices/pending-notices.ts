@@ -3,8 +3,8 @@
 import type { LeftFiles } from '../../rules/round/left-there.ts';
 import { pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
-import type { Scans, RoundParts } from '../steps/compare.ts';
-import type { Decided, Situation } from '../steps/decide.ts';
+import type { RoundParts, Scans, Situation } from '../situation.ts';
+import type { Decided } from '../steps/decide.ts';
 import { handedOverIn } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import type { Outputs } from '../steps/out-files.ts';
@@ -27,7 +27,7 @@ export async function reportLeft(
   decided: Decided,
   outputs: Outputs,
 ): Promise<void> {
-  const { request, report, pair } = parts;
+  const { request, report, syncState } = parts;
   const { scans, jobs } = situation;
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   if (ended.length === 0) return;
@@ -40,7 +40,7 @@ export async function reportLeft(
   for (const notice of leftNotices(request, missed)) report.notify(notice);
   // Otherwise a command without that option would hold these files back, as changes that no job has
   // made.
-  for (const { path, why } of left) if (why === 'option') pair.pending.set(path, true);
+  for (const { path, why } of left) if (why === 'option') syncState.pending.set(path, true);
   reportOpenThere(parts, decided, left);
   reportUnsearched(parts, unsearched);
   if (request.budget !== null) reportInstalls(parts, scans);
@@ -53,17 +53,17 @@ export async function reportLeft(
 }
 
 /** Whether the round has postponed a change that is due to come home. */
-const isPending = (pair: SyncState, { postponed }: Decided, path: string): boolean =>
-  postponed.has(path) && pair.pending.get(path) === true;
+const isPending = (syncState: SyncState, { postponed }: Decided, path: string): boolean =>
+  postponed.has(path) && syncState.pending.get(path) === true;
 
 /** Changes that wait for a program here to close their files count as held back. */
 function reportOpenHere(
-  { request, report, pair }: RoundParts,
+  { request, report, syncState }: RoundParts,
   { jobs }: Situation,
   decided: Decided,
 ): void {
   const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
-    isPending(pair, decided, path),
+    isPending(syncState, decided, path),
   );
   for (const path of blocked) report.held.add(path);
   const once = `once it is closed, ${quotedCommand(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
@@ -75,11 +75,11 @@ function reportOpenHere(
 }
 
 function reportOpenThere(
-  { request, report, pair }: RoundParts,
+  { request, report, syncState }: RoundParts,
   decided: Decided,
   left: readonly LeftFiles[],
 ): void {
-  const unclosed = decided.open.there.filter((path) => isPending(pair, decided, path));
+  const unclosed = decided.open.there.filter((path) => isPending(syncState, decided, path));
   if (unclosed.length === 0) return;
   const waiting = left.filter(({ why }) => why === 'postponed').map(({ path }) => path);
   const stay = `${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now`;
@@ -91,11 +91,11 @@ function reportOpenThere(
 }
 
 function reportUnsearched(
-  { request, report, pair }: RoundParts,
+  { request, report, syncState }: RoundParts,
   unsearched: readonly string[],
 ): void {
-  const news = unsearched.filter((path) => lastUnsearched.get(pair)?.includes(path) !== true);
-  lastUnsearched.set(pair, unsearched);
+  const news = unsearched.filter((path) => lastUnsearched.get(syncState)?.includes(path) !== true);
+  lastUnsearched.set(syncState, unsearched);
   const isLarge = `${pluralize(news, 'is', 'are')} left out, and too large to search or unreadable on ${request.nodeName}`;
   report.notifyOf(
     news,
@@ -107,7 +107,7 @@ function reportUnsearched(
  * Reports dependencies that exist only there, since a command installed them there or they were
  * removed here.
  */
-function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): void {
+function reportInstalls({ request, report, syncState }: RoundParts, scans: Scans): void {
   const isExpected = (path: string): boolean =>
     scans.here.entries.has(path) ||
     scans.here.excluded.has(path) ||
@@ -116,8 +116,8 @@ function reportInstalls({ request, report, pair }: RoundParts, scans: Scans): vo
     scans.there.excluded,
     (why, path) => why === 'dependency' && !isExpected(path),
   );
-  const news = all.filter((path) => !pair.dependenciesOnlyThere.includes(path));
-  pair.dependenciesOnlyThere = all;
+  const news = all.filter((path) => !syncState.dependenciesOnlyThere.includes(path));
+  syncState.dependenciesOnlyThere = all;
   const only = `${pluralize(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
   report.notifyOf(
     news,
@@ -142,12 +142,12 @@ export function unlistedProducts({ request, report }: RoundParts, scans: Scans):
 
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
 export function reportPendingGit(
-  { request, report, pair }: RoundParts,
+  { request, report, syncState }: RoundParts,
   { jobs, git }: Situation,
 ): void {
   const ended = jobs.find(({ stage }) => stage !== 'running');
   if (
-    !pair.facts.hasPendingGitChanges ||
+    !syncState.facts.hasPendingGitChanges ||
     (ended === undefined && (request.isPeriodic || request.starting.length > 0))
   )
     return;

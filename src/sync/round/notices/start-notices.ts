@@ -6,8 +6,8 @@ import { newestUnportable } from '../../rules/round/carried-products.ts';
 import { pathsWhere, type States, withWholeUnits } from '../../rules/round/path-states.ts';
 import { undeliveredPaths } from '../../rules/round/undelivered.ts';
 import type { RoundOutcome } from '../../thread/origin-interface.ts';
-import type { RoundParts } from '../steps/compare.ts';
-import type { Decided, Situation } from '../steps/decide.ts';
+import type { RoundParts, Situation } from '../situation.ts';
+import type { Decided } from '../steps/decide.ts';
 import { namesOfPaths, pluralize } from './report.ts';
 
 /** If more files of one ignored folder are missing, a notice names the folder. */
@@ -39,11 +39,11 @@ export function startNoticesOf(
 }
 
 function undeliveredNotices(parts: RoundParts, situation: Situation, decided: Decided): string[] {
-  const { request, pair } = parts;
+  const { request, syncState } = parts;
   const { states, scans } = situation;
   const undelivered = undeliveredPaths({
     states,
-    agreed: pair.agreed.all,
+    agreed: syncState.agreed.all,
     isPlaced: (path) => decided.plan.has(path) && !decided.postponed.has(path),
     excludedThere: scans.there.excluded,
   });
@@ -84,7 +84,7 @@ function causesOf(
   const onceClosed = 'run the command again when it is done';
   return [
     {
-      explains: among(states.folded),
+      explains: among(states.collidingNames),
       text: 'the disk there takes each for another name of the project',
     },
     { explains: among(states.overBudget.flatMap(({ paths }) => paths)), text: overBudget },

@@ -18,7 +18,7 @@ import { copyWithHoles } from '../../files/sparse-files.ts';
 import { pathIn, TreeFolders } from '../../files/tree-folders.ts';
 import { type GitChange, namesOfGitChange } from '../../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
-import type { RoundParts } from '../steps/compare.ts';
+import type { RoundParts } from '../situation.ts';
 import { applyCommand, namesOfPaths, quotedCommand, pluralize } from '../notices/report.ts';
 import { closing } from '../../../platform/descriptors.ts';
 
@@ -117,14 +117,14 @@ export class ShelfWriter {
    * tree's last jobs.
    */
   #jobsOf(why: ShelfSet['why']): readonly string[] {
-    const { request, pair } = this.#parts;
+    const { request, syncState } = this.#parts;
     const ended = request.jobs.filter(({ stage }) => stage !== 'running');
     // Notices name the first job for `undo`. Of running jobs, the newest leads: it covers the
     // fewest changes of others.
     const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
     const lists = [
       [...ended, ...running].map(({ job }) => job),
-      pair.facts.lastJobs,
+      syncState.facts.lastJobs,
       request.starting,
     ];
     return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];
@@ -175,7 +175,7 @@ export class ShelfWriter {
     };
     report.notify(texts[why]);
     if (why === 'restored' && request.jobs.length > 0)
-      this.#parts.pair.update({ restoreNotice: texts[why] });
+      this.#parts.syncState.update({ restoreNotice: texts[why] });
     if (!needsWarning(why)) report.advice.push(texts[why]);
   }
 

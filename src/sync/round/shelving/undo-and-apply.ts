@@ -356,7 +356,7 @@ async function reconcileAndMerge(
 ) {
   const rules = {
     units,
-    waits: new Set(),
+    holdReasons: new Set(),
     winnerAt: () => 'here' as const,
     merged: new Map<string, FileEntry>(),
   };

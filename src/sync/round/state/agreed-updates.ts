@@ -19,8 +19,7 @@ import { isRemade } from '../../rules/round/left-there.ts';
 import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
 import { isSelfChecking } from '../../rules/tool-caches.ts';
 import { fillInHashes } from '../contents/agreed-texts.ts';
-import type { RoundParts } from '../steps/compare.ts';
-import type { Situation } from '../steps/decide.ts';
+import type { RoundParts, Situation } from '../situation.ts';
 import type { SyncState } from './sync-state.ts';
 
 /** What a tree's record holds, if it has this version. */
@@ -69,28 +68,31 @@ async function agreedUpdateOf(
   situation: Situation,
   remakeable: string[],
 ): Promise<AgreedUpdate | undefined> {
-  const { pair } = parts;
-  const last = toldByPair.get(pair);
+  const { syncState } = parts;
+  const last = toldByPair.get(syncState);
   const told =
     last?.version === situation.scans.there.agreedVersion ? (last ?? NOTHING_TOLD) : NOTHING_TOLD;
   const remakeableText = remakeable.join('\0');
   const fetched = await fetchedOutputs(parts, situation, new Set(remakeable));
   const hasOtherRoots = remakeableText !== told.remakeable;
-  const hasOtherFiles = hasOtherRoots || pair.agreed.revision !== told.filesRevision;
-  const hasOtherGit = pair.git.revision !== told.gitRevision;
+  const hasOtherFiles = hasOtherRoots || syncState.agreed.revision !== told.filesRevision;
+  const hasOtherGit = syncState.git.revision !== told.gitRevision;
   if (!hasOtherFiles && !hasOtherGit && fetched.length === 0) return undefined;
 
-  const files = hasOtherFiles ? agreedContents(pair, new Set(remakeable)) : told.files;
+  const files = hasOtherFiles ? agreedContents(syncState, new Set(remakeable)) : told.files;
   const version = randomUUID();
-  const revisions = { filesRevision: pair.agreed.revision, gitRevision: pair.git.revision };
-  toldByPair.set(pair, { version, files, remakeable: remakeableText, ...revisions });
+  const revisions = {
+    filesRevision: syncState.agreed.revision,
+    gitRevision: syncState.git.revision,
+  };
+  toldByPair.set(syncState, { version, files, remakeable: remakeableText, ...revisions });
   return {
     from: told.version,
     to: version,
     files: differenceOf(told.files, files),
     fetched,
     remakeable: hasOtherRoots ? remakeable : undefined,
-    repositories: hasOtherGit ? agreedRepositoriesOf(pair) : undefined,
+    repositories: hasOtherGit ? agreedRepositoriesOf(syncState) : undefined,
   };
 }
 
@@ -155,7 +157,7 @@ function agreedRepositoriesOf({ git }: SyncState): AgreedRepository[] {
  * place them.
  */
 async function fetchedOutputs(
-  { store, pair }: RoundParts,
+  { store, syncState }: RoundParts,
   { scans, jobs }: Situation,
   remakeable: ReadonlySet<string>,
 ): Promise<[string, string][]> {
@@ -165,7 +167,7 @@ async function fetchedOutputs(
   if (globs.isEmpty) return [];
   const named = pathsWhere(scans.there.entries, (entry, path) => {
     if (entry.kind === 'folder' || remakeable.has(entry.top ?? '')) return false;
-    return globs.matches(path) && !hasSameContent(entry, pair.agreed.get(path));
+    return globs.matches(path) && !hasSameContent(entry, syncState.agreed.get(path));
   });
   const here = await store.endpoint.entriesAt(named);
   await fillInHashes(store.endpoint, here, named);

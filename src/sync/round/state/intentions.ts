@@ -89,22 +89,22 @@ function conclude(
   outcomes: Map<string, Outcome>,
 ): void {
   const { intents = [], tree: name, set } = holder.intentions.get(id) ?? {};
-  const pair = 'agreed' in holder ? holder : name && store.syncState(...name);
+  const syncState = 'agreed' in holder ? holder : name && store.syncState(...name);
   const turned = new Array<ShelfFile>();
   const doubted = new Set<string>();
   for (const { path, entry, agreed = entry ?? null, provenance, shelfFile } of intents) {
     if (outcomes.get(path) === true) {
-      pair?.agreed.set(path, agreed);
+      syncState?.agreed.set(path, agreed);
       if (provenance !== undefined) store.provenance.set(path, provenance);
       if (shelfFile !== undefined) turned.push(shelfFile);
     } else if (outcomes.get(path) === null) {
       doubted.add(path);
-      if (entry !== undefined) pair?.pathsInDoubt.set(path, true);
-      pair?.agreed.set(path, null);
+      if (entry !== undefined) syncState?.pathsInDoubt.set(path, true);
+      syncState?.agreed.set(path, null);
     }
   }
   if (set !== undefined) store.shelf.updateFiles(set, turned, doubted);
-  for (const map of [pair?.pathsInDoubt, pair?.agreed, store.provenance]) map?.flush();
+  for (const map of [syncState?.pathsInDoubt, syncState?.agreed, store.provenance]) map?.flush();
   holder.intentions.set(id, null);
   if (holder.intentions.all.size === 0) holder.intentions.clear();
   else holder.intentions.flush();
@@ -191,16 +191,16 @@ const COUNT_DIGITS = 12;
 
 interface Parts {
   readonly store: ProjectStore;
-  readonly pair: SyncState;
+  readonly syncState: SyncState;
   readonly tree: TreeClient;
 }
 
-function storeNextCount(pair: SyncState): RoundCounts {
-  const { count: last = null, nextCount: unconfirmed } = pair.facts;
+function storeNextCount(syncState: SyncState): RoundCounts {
+  const { count: last = null, nextCount: unconfirmed } = syncState.facts;
   const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
   const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
-  pair.update({ nextCount: next });
-  pair.flush();
+  syncState.update({ nextCount: next });
+  syncState.flush();
   return { last, next };
 }
 
@@ -208,32 +208,33 @@ function storeNextCount(pair: SyncState): RoundCounts {
  * Stores the round counter that the tree confirmed after a round's end, unless a later round has
  * done so.
  */
-export function confirmCount(pair: SyncState, count: string | null): void {
-  if (count !== pair.facts.nextCount) return;
-  pair.update({ count, nextCount: undefined });
-  pair.flush();
+export function confirmCount(syncState: SyncState, count: string | null): void {
+  if (count !== syncState.facts.nextCount) return;
+  syncState.update({ count, nextCount: undefined });
+  syncState.flush();
 }
 
 /** Scans the tree, and finds out what an interrupted round had placed. */
 export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): Promise<ScanThere> {
-  const { store, pair, tree } = parts;
-  const unconfirmed = pair.facts.nextCount;
-  const { last, next } = storeNextCount(pair);
+  const { store, syncState, tree } = parts;
+  const unconfirmed = syncState.facts.nextCount;
+  const { last, next } = storeNextCount(syncState);
   const seen = await tree.scan({
     ...call,
     counts: { last, next },
-    open: [...pair.intentions.all.keys()],
+    open: [...syncState.intentions.all.keys()],
   });
   const { count = null, entries, receipts } = seen;
   // A tree that was restored by copying is a new folder, and all its files look as if a job had
   // just written them.
   const isCopy =
-    entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
+    entries.size > 0 && (syncState.facts.identities?.there ?? seen.identity) !== seen.identity;
   const isOtherCount = count !== last && count !== next;
   const isRestored =
-    pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
-  pair.update({ count, nextCount: undefined, isRestored });
-  await recover(store, pair, { endpoint: tree, entries, receipts });
+    syncState.facts.isRestored === true ||
+    (count !== null && last !== null && (isOtherCount || isCopy));
+  syncState.update({ count, nextCount: undefined, isRestored });
+  await recover(store, syncState, { endpoint: tree, entries, receipts });
   // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed.
   // So count once more.
   const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
@@ -246,16 +247,16 @@ export async function scanThere(parts: Parts, call: ScanCall, isAgain = false): 
  * `nowMs` (an old scan, or clocks that differ).
  */
 export async function scanSentAhead(
-  { pair, tree }: Parts,
+  { syncState, tree }: Parts,
   call: ScanCall,
   nowMs: number,
 ): Promise<ScanThere | null> {
-  const { count, nextCount } = pair.facts;
-  if (nextCount !== undefined || pair.intentions.all.size > 0) return null;
+  const { count, nextCount } = syncState.facts;
+  if (nextCount !== undefined || syncState.intentions.all.size > 0) return null;
   const seen = await tree.scanSentAhead(call);
   if (seen?.identity !== call.identity || seen.count !== count) return null;
   if (seen.nowMs < nowMs - CLOCK_SKEW_MS_MAX || seen.nowMs > Date.now() + CLOCK_SKEW_MS_MAX)
     return null;
-  tree.advanceCount(storeNextCount(pair));
+  tree.advanceCount(storeNextCount(syncState));
   return seen;
 }

@@ -7,8 +7,8 @@ import { foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
 import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
 import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { describeFailure } from '../../repository/failure.ts';
-import type { RoundParts, Scans } from './compare.ts';
-import type { Decided, Situation } from './decide.ts';
+import type { RoundParts, Scans, Situation } from '../situation.ts';
+import type { Decided } from './decide.ts';
 import { namesOfPaths } from '../notices/report.ts';
 
 /**
@@ -32,7 +32,7 @@ export async function repositoriesOfRound(
   scans: Scans,
   states: RoundScope,
 ): Promise<RoundRepositories> {
-  const agreed = new Set(parts.pair.repositories);
+  const agreed = new Set(parts.syncState.repositories);
   const isClone = (folder: string): boolean =>
     folder !== '' &&
     !scans.here.repositories.includes(folder) &&
@@ -114,12 +114,12 @@ const hasRepositoryAround = (folder: string, repositories: ReadonlySet<string>):
  * reason.
  */
 export function noticesOfMissingGit(
-  { request, store, pair }: RoundParts,
+  { request, store, syncState }: RoundParts,
   { scans, states }: Situation,
   { plan }: Decided,
   { resting }: RoundRepositories,
 ): string[] {
-  const made = pair.repositories.filter((folder) => !resting.has(folder));
+  const made = syncState.repositories.filter((folder) => !resting.has(folder));
   const there = new Set([...Object.keys(scans.allFingerprintsThere), ...made]);
   const isFolderThere = (path: string): boolean =>
     (plan.has(path) ? plan : states.there).get(path)?.kind === 'folder';

@@ -3,28 +3,28 @@
 // whose content decides. `pair` is what the origin stores about this project and this tree. An
 // entry's `top` is its topmost ignored folder, and its `twin` another path of the same hard-linked
 // file. A `mark` is the fingerprint of a git repository's state.
-import { cliCommand } from '../../../util/index.ts';
-import { stampOf } from '../../rules/round/renames.ts';
-import { type Budget, type RoundScope, scopeOf } from '../../rules/round/carried-products.ts';
-import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../../rules/round/path-states.ts';
-import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
 import { pause } from '../../../platform/pause.ts';
-import { type RoundRequest, wantedAhead } from '../../thread/origin-interface.ts';
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
-import { CLOCK_SKEW_MS_MAX } from '../../../platform/disk-clock.ts';
-import { hashOf } from '../../files/file-content.ts';
-import type { ScanHere } from '../../scan/scan-types.ts';
+import { cliCommand } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
+import { hashOf } from '../../files/file-content.ts';
+import { type Budget, type RoundScope, scopeOf } from '../../rules/round/carried-products.ts';
+import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../../rules/round/path-states.ts';
+import { stampOf } from '../../rules/round/renames.ts';
+import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import { type RoundRequest, wantedAhead } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES } from '../contents/pipeline.ts';
-import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
-import { scanSentAhead, scanThere, recoverHere } from '../state/intentions.ts';
-import type { SyncState } from '../state/sync-state.ts';
+import type { Compared, RoundParts, Scans } from '../situation.ts';
+import { recoverHere, scanSentAhead, scanThere } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import type { Report } from '../notices/report.ts';
-import { type ScanThere, RoundError, type TreeClient } from '../tree-client.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import { RoundError } from '../tree-client.ts';
+import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
 
 /**
  * How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until
@@ -46,39 +46,15 @@ const scopes = new WeakMap<
   { readonly inputs: readonly unknown[]; readonly scope: RoundScope }
 >();
 
-export interface RoundParts {
-  readonly request: RoundRequest;
-  readonly store: ProjectStore;
-  readonly pair: SyncState;
-  readonly tree: TreeClient;
-  readonly report: Report;
-}
-
-export interface Scans {
-  readonly here: ScanHere;
-  readonly there: ScanThere;
-  readonly fingerprintsHere: GitFingerprints;
-  /**
-   * Unlike `there.marks`, these include clones that have no agreed state, and what the rules here
-   * don't accept.
-   */
-  readonly allFingerprintsThere: GitFingerprints;
-  readonly scannedMs: number;
-  /** The project's folder was replaced by another one since earlier jobs ran. */
-  readonly isNewFolder: boolean;
-  /** How far the clock there is ahead, if the two are too far apart to compare times; else 0. */
-  readonly skewMs: number;
-}
-
 /**
  * Scans both endpoints at a moment when git is busy on neither.
  * @throws RoundError if no such moment comes
  */
 export async function scanBoth(parts: RoundParts): Promise<Scans> {
-  const { request, store, pair } = parts;
+  const { request, store, syncState } = parts;
   const { scan, nodeName, isPeriodic, isThorough, jobs, prepared, installed, kind } = request;
   const depth = isPeriodic ? 'hinted' : 'watched';
-  // The globs of `--out` count once a job has ended. The fault `rests` pauses rounds; `starting`
+  // The globs of `--out` count once a job has ended. The fault `paused` pauses rounds; `starting`
   // jobs await this one.
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
   let isNewFolder = false;
@@ -95,16 +71,16 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     const here = scanned.value;
     store.repositories = here.repositories;
     await recoverHere(store);
-    const { identities } = pair.facts;
+    const { identities } = syncState.facts;
     if (identities !== null && identities.here !== here.identity) {
       const why = `${scan.project.root} is another folder than the one that was sent to ${nodeName}`;
-      if (request.starting.length === 0) throw new RoundError('rests', why);
-      pair.clear();
+      if (request.starting.length === 0) throw new RoundError('paused', why);
+      syncState.clear();
       isNewFolder = true;
     }
-    const identity = pair.facts.identities?.there ?? null;
+    const identity = syncState.facts.identities?.there ?? null;
     const askedMs = Date.now();
-    const repositories = [...new Set([...here.repositories, ...pair.repositories])];
+    const repositories = [...new Set([...here.repositories, ...syncState.repositories])];
     const call = {
       rules: here.treeRules,
       outputs,
@@ -140,9 +116,10 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     };
     const busy = (marks: GitFingerprints, how: string): boolean =>
       Object.values(marks).some((one) => one.busy === how);
-    const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
-    if (rests !== pair.facts.pauseReason) pair.update({ pauseReason: rests });
-    if (rests !== null) throw new RoundError('rests', rests);
+    const pauseReason =
+      kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
+    if (pauseReason !== syncState.facts.pauseReason) syncState.update({ pauseReason: pauseReason });
+    if (pauseReason !== null) throw new RoundError('paused', pauseReason);
     const isBusyThere = !there.isSteady || (kind !== 'overwrite' && busy(there.marks, 'locked'));
     const hasMoved = Object.entries(before).some(
       ([name, { mark }]) => name in fingerprintsHere && mark !== fingerprintsHere[name]?.mark,
@@ -188,25 +165,11 @@ function acceptsRepository({ git }: ProjectStore, here: ScanHere, folder: string
 const rebaseText = (node: string): string =>
   `a rebase, a bisect or the like is under way on ${node}: finish or end it there, as \`${cliCommand(`run --on ${node} -- git status`)}\` says`;
 
-export interface Compared extends RoundScope {
-  /** There was no agreed state with this tree, so nothing merges. */
-  readonly lacksAgreedState: boolean;
-  /** Files that could not be read as the scan saw them. */
-  readonly unsteady: Set<string>;
-  /** Files that were only appended to: they begin with their agreed content. */
-  readonly grewHere: ReadonlySet<string>;
-  readonly grewThere: ReadonlySet<string>;
-  /**
-   * Whether the agreed state of a path is unknown, after an interrupted round or a restored backup.
-   */
-  readonly isInDoubt: (path: string) => boolean;
-}
-
 /**
  * Finds the paths that may take part in a round after these scans. It reads no file, and stores
  * nothing.
  */
-export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): RoundScope {
+export function scopeOfScans({ request, syncState }: RoundParts, scans: Scans): RoundScope {
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget =
     scans.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
@@ -218,39 +181,39 @@ export function scopeOfScans({ request, pair }: RoundParts, scans: Scans): Round
     scans.here.treeRules,
     scans.there.entries,
     scans.there.excluded,
-    pair.agreed.revision,
+    syncState.agreed.revision,
     JSON.stringify([rules, request.installed, request.prepared]),
   ];
-  const last = scopes.get(pair);
+  const last = scopes.get(syncState);
   const isAsBefore = last !== undefined && inputs.every((one, at) => one === last.inputs[at]);
   // A clone that a job has made needs its folder here, even if it has no file yet.
   const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];
   const scope = isAsBefore
     ? last.scope
-    : scopeOf(pair.agreed.all, mine, { ...scans.there, repositories }, rules);
-  if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
-  else scopes.delete(pair);
+    : scopeOf(syncState.agreed.all, mine, { ...scans.there, repositories }, rules);
+  if (scope.changed.size === 0) scopes.set(syncState, { inputs, scope });
+  else scopes.delete(syncState);
   return scope;
 }
 
 export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
-  const { request, store, pair, tree } = parts;
+  const { request, store, syncState, tree } = parts;
   const lacksAgreedState =
-    request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
+    request.kind === 'overwrite' || syncState.facts.identities?.there !== scans.there.identity;
   if (lacksAgreedState) resetAgreedState(parts, scans);
-  const isRestored = pair.facts.isRestored === true;
-  const doubted = new Set(pair.pathsInDoubt.all.keys());
+  const isRestored = syncState.facts.isRestored === true;
+  const doubted = new Set(syncState.pathsInDoubt.all.keys());
   const isInDoubt = (path: string): boolean =>
     request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
     // A node that dies while it writes a file may leave it empty. That is no version worth keeping.
     const entry = fileOf(scans.there.entries.get(path));
-    if (entry?.size === 0) pair.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
+    if (entry?.size === 0) syncState.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
   }
   const scope = scopeOfScans(parts, scans);
   if (lacksAgreedState) {
     for (const [path, { top }] of scope.unportable.size === 0 ? [] : scope.there)
-      if (scope.unportable.has(top ?? '')) pair.agreed.set(path, null);
+      if (scope.unportable.has(top ?? '')) syncState.agreed.set(path, null);
   }
   const [here, there] = await Promise.all([
     hashOn(store.endpoint, scope, scope.here, toHashHere(scope)),
@@ -262,12 +225,13 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     // Without an agreed state, an unchanged file there was taken as agreed. Store the hash that it
     // has now.
     if (lacksAgreedState && scope.there.get(path) === scope.agreed.get(path))
-      pair.agreed.set(path, there.entries.get(path) ?? null);
+      syncState.agreed.set(path, there.entries.get(path) ?? null);
     const old = scope.agreed.get(path);
     const isChangedThere = !isSame(there.entries.get(path), old);
     // A version there that is in doubt must be held back, even if it equals the outdated agreed
     // one.
-    if (isChangedThere && isInDoubt(path) && there.entries.has(path)) pair.agreed.set(path, null);
+    if (isChangedThere && isInDoubt(path) && there.entries.has(path))
+      syncState.agreed.set(path, null);
     // A file that keeps changing here is sent as it is when read. It is postponed only if it
     // changed there, too.
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
@@ -276,7 +240,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   for (const path of changedByInstall(parts, scans, { ...scope, there: there.entries, changed })) {
     // After the install, the version there counts as the agreed one, so the one here is sent like
     // any edit.
-    if (request.followsInstall) pair.agreed.set(path, there.entries.get(path) ?? null);
+    if (request.followsInstall) syncState.agreed.set(path, there.entries.get(path) ?? null);
     else changed.delete(path);
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
   }
@@ -295,7 +259,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
  * makes are counted.
  */
 function changedByInstall(
-  { request, pair }: RoundParts,
+  { request, syncState }: RoundParts,
   scans: Scans,
   scope: RoundScope,
 ): string[] {
@@ -306,13 +270,13 @@ function changedByInstall(
   const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
   const isAlone = all.every((job) => preparing.includes(job));
   const made = new Set(request.prepared);
-  const pending = new Set(pair.pending.all.keys());
+  const pending = new Set(syncState.pending.all.keys());
   const { agreed, there, changed, ignoredRootOf } = scope;
   const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
   // `mayHaveMissedChanges`: the last full round trusted the file watcher, and may have missed
   // changes of its jobs.
   const isOfEarlierJob = (path: string): boolean =>
-    pair.facts.mayHaveMissedChanges && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
+    syncState.facts.mayHaveMissedChanges && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
     .filter(
       (path) =>
@@ -339,15 +303,17 @@ const endpointOf = (snapshot: ScanHere) => ({
  * Starts an agreed state: the tree's files count as older versions from here, except those that
  * jobs changed.
  */
-function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans): void {
+function resetAgreedState({ request, syncState }: RoundParts, { here, there }: Scans): void {
   const isKept = request.kind !== 'overwrite';
   const unfinishedFirstRound = `${here.identity} ${there.identity}`;
   // If a first round was interrupted, the paths that it had placed stay agreed.
   const placed = new Map(
-    isKept && pair.facts.unfinishedFirstRound === unfinishedFirstRound ? pair.agreed.all : [],
+    isKept && syncState.facts.unfinishedFirstRound === unfinishedFirstRound
+      ? syncState.agreed.all
+      : [],
   );
-  pair.clear();
-  pair.update({ unfinishedFirstRound });
+  syncState.clear();
+  syncState.update({ unfinishedFirstRound });
   // The node may have installed these dependencies itself, so they don't count as changes of a job.
   const isInstalled = (path: string): boolean =>
     here.isInstalled(there.entries.get(path)?.top ?? '');
@@ -355,14 +321,14 @@ function resetAgreedState({ request, pair }: RoundParts, { here, there }: Scans)
   // be newest there.
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
-  for (const path of products) pair.pending.set(path, true);
+  for (const path of products) syncState.pending.set(path, true);
   for (const [path, entry] of there.entries) {
-    pair.agreed.set(
+    syncState.agreed.set(
       path,
       newer.has(path) || isWithin(path, products) ? (placed.get(path) ?? null) : entry,
     );
   }
-  pair.flush();
+  syncState.flush();
 }
 
 /** Gives secrets the mode that they get there, where only their owner may read them. */

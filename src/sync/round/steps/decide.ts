@@ -5,19 +5,47 @@
 // whose files go together. A "second copy" is a batch's duplicate of a slow job. `pair` is the
 // stored state of project and tree, whose `pending` paths are changes that have yet to come home.
 // An entry's `top` is its ignored root, and its `twin` a hard link to the same file.
+import { mayHaveChangedSince } from '../../../platform/disk-clock.ts';
+import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
+import {
+  childPath,
+  folderOf,
+  isProtected,
+  isWithin,
+  nameOf,
+} from '../../../protocol/sync/tree-path.ts';
+import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
 import { bytesOfText, KIB, normalisedText } from '../../../util/index.ts';
+import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
+import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../../git/filters.ts';
+import { mayChooseSentFiles } from '../../origin/project-settings.ts';
+import { ignoreChange, onlyIgnoresMore } from '../../patterns/ignore-matcher.ts';
+import { identifyingLockfiles, isDependencyFolder } from '../../rules/dependency-recipes.ts';
+import { newestUnsyncedProduct } from '../../rules/round/carried-products.ts';
+import {
+  AHEAD_US_MAX,
+  raisePastCaches,
+  raiseSources,
+  type TimeRules,
+} from '../../rules/round/file-times.ts';
+import {
+  changedThere,
+  heldChanges,
+  type HeldChanges,
+  type HoldRules,
+  needsWarning,
+  targetsOfProtectedLinks,
+} from '../../rules/round/held-changes.ts';
 import {
   countOfEqualLines,
   mergeKindOf,
   vanishedTexts,
   type Writing,
 } from '../../rules/round/merge-kinds.ts';
-import { notOutward, postponedPaths, blockedWhileOpen } from '../../rules/round/postponed.ts';
-import { type Loser, reconcile, type Reconciled } from '../../rules/round/reconcile.ts';
-import { newestUnsyncedProduct } from '../../rules/round/carried-products.ts';
 import {
   type AtomicUnits,
   atomicUnitsOf,
+  type EndpointName,
   fileOf,
   filesOf,
   foldersAbove,
@@ -28,63 +56,28 @@ import {
   type MaybeEntry,
   pathsWhere,
   roleOf,
-  type EndpointName,
-  type States,
   timeOf,
   withWholeUnits,
 } from '../../rules/round/path-states.ts';
-import {
-  AHEAD_US_MAX,
-  raisePastCaches,
-  raiseSources,
-  type TimeRules,
-} from '../../rules/round/file-times.ts';
-import {
-  type HeldChanges,
-  type HoldRules,
-  changedThere,
-  heldChanges,
-  needsWarning,
-  targetsOfProtectedLinks,
-} from '../../rules/round/held-changes.ts';
-import type { RoundJob } from '../../thread/origin-interface.ts';
-import type { ExclusionReason, FileEntry } from '../../../protocol/sync/file-entry.ts';
-import {
-  childPath,
-  folderOf,
-  isProtected,
-  isWithin,
-  nameOf,
-} from '../../../protocol/sync/tree-path.ts';
-import { mayHaveChangedSince } from '../../../platform/disk-clock.ts';
-import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../../git/filters.ts';
-import type { GitRound } from '../../repository/git-round.ts';
-import type { Compared, RoundParts, Scans } from './compare.ts';
-import { Fetcher, type Wanted } from '../contents/fetcher.ts';
-import type { Provenance } from '../state/intention-log.ts';
-import type { ProjectStore } from '../state/project-store.ts';
-import { comesAsHardLink } from './place-there.ts';
-import { appendedAlike, reportEqualLines } from './equal-lines.ts';
-import { mergeFile } from '../contents/merge-texts.ts';
-import { isDependencyFolder, identifyingLockfiles } from '../../rules/dependency-recipes.ts';
+import { blockedWhileOpen, notOutward, postponedPaths } from '../../rules/round/postponed.ts';
+import { type Loser, reconcile, type Reconciled } from '../../rules/round/reconcile.ts';
 import { classifyToolConfig, readsLikeSettings } from '../../rules/tool-config-files.ts';
-import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
-import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
-import { mayChooseSentFiles } from '../../origin/project-settings.ts';
 import { IGNORE_FILE } from '../../scan/path-classifier.ts';
-import type { ScanHere } from '../../scan/scan-types.ts';
-import { ignoreChange, onlyIgnoresMore } from '../../patterns/ignore-matcher.ts';
-
-/**
- * What a round knows before it decides. `verdict` is the reason to hold all changes there, if there
- * is one.
- */
-export interface Situation extends Pick<HoldRules, 'verdict' | 'isOnOtherBranch'> {
-  readonly scans: Scans;
-  readonly states: Compared;
-  readonly jobs: readonly RoundJob[];
-  readonly git: GitRound;
-}
+import type { RoundJob } from '../../thread/origin-interface.ts';
+import { Fetcher, type Wanted } from '../contents/fetcher.ts';
+import { mergeFile } from '../contents/merge-texts.ts';
+import {
+  type Compared,
+  firstStartMs,
+  provenanceOf,
+  type RoundParts,
+  type Scans,
+  type Situation,
+  withheldIn,
+} from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import { appendedAlike, reportEqualLines } from './equal-lines.ts';
+import { comesAsHardLink } from './place-there.ts';
 
 export interface Decided extends HeldChanges {
   /**
@@ -119,7 +112,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     here: newestUnsyncedProduct(states, 'here', limitUs),
     there: newestUnsyncedProduct(states, 'there', limitUs),
   };
-  const isBuilding = staying.there > parts.pair.facts.lastFullScanMs * 1000;
+  const isBuilding = staying.there > parts.syncState.facts.lastFullScanMs * 1000;
   const hasGrown = (path: string): boolean =>
     states.grewThere.has(path) ||
     (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
@@ -134,14 +127,14 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady], open.there);
   const losers = shelvedLosers(reconciled, units);
   const shelved = [
-    ...waiting.waits.keys(),
+    ...waiting.holdReasons.keys(),
     ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : [])),
   ];
   const wanted = filesToFetch(parts, states, plan, shelved, findPostponed(), new Set(open.there));
   for (const path of await fetcher.fetch(wanted)) states.unsteady.add(path);
   const postponed = findPostponed();
   for (const path of postponed) plan.delete(path);
-  const waits = new Map([...waiting.waits].filter(([path]) => !postponed.has(path)));
+  const holdReasons = new Map([...waiting.holdReasons].filter(([path]) => !postponed.has(path)));
   const postponedProducts = [...postponed].filter((path) => roleOf(states, path) === 'product');
   staying.there = Math.max(
     staying.there,
@@ -150,9 +143,20 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   const renewed = raiseTimes(parts, situation, plan, {
     staying,
     limitUs,
-    withdrawn: new Set(waits.keys()),
+    withdrawn: new Set(holdReasons.keys()),
   });
-  return { ...waiting, waits, plan, postponed, open, losers, merged, units, renewed, fetcher };
+  return {
+    ...waiting,
+    holdReasons,
+    plan,
+    postponed,
+    open,
+    losers,
+    merged,
+    units,
+    renewed,
+    fetcher,
+  };
 }
 
 async function heldChangesOf(
@@ -162,7 +166,7 @@ async function heldChangesOf(
   fetcher: Fetcher,
 ): Promise<HeldChanges> {
   const { states, jobs, git } = situation;
-  if (changedThere(states).length === 0) return { waits: new Map(), deleted: [] };
+  if (changedThere(states).length === 0) return { holdReasons: new Map(), deleted: [] };
   const rules = {
     ...(await holdRulesOf(parts, situation)),
     ...(await checkContents(parts, situation, fetcher)),
@@ -170,7 +174,7 @@ async function heldChangesOf(
     lostByLfs: await lostByLfs(parts, states, fetcher),
   };
   const waiting = heldChanges(states, rules);
-  const held = [...waiting.waits].filter(([, why]) => needsWarning(why) || why === 'lfs');
+  const held = [...waiting.holdReasons].filter(([, why]) => needsWarning(why) || why === 'lfs');
   if (held.length === 0) return waiting;
   // A commit that an earlier job brought home does not count as the user's, or it could approve a
   // dangerous file.
@@ -216,10 +220,10 @@ async function lostByLfs(
 }
 
 export async function holdRulesOf(
-  { store, pair }: RoundParts,
-  { states, jobs, verdict, isOnOtherBranch, scans: { here } }: Situation,
+  { store, syncState }: RoundParts,
+  { states, jobs, reasonToHoldAll, isOnOtherBranch, scans: { here } }: Situation,
 ): Promise<HoldRules> {
-  const { lastFullScanMs, mayHaveMissedChanges, deletions } = pair.facts;
+  const { lastFullScanMs, mayHaveMissedChanges, deletions } = syncState.facts;
   const root = bytesOfText(store.project.root);
   const sinceMs = firstStartMs(jobs);
   // A round that trusted the file watcher (`mayHaveMissedChanges`) may have missed an older change,
@@ -238,13 +242,13 @@ export async function holdRulesOf(
   );
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
   return {
-    verdict,
+    reasonToHoldAll,
     isOnOtherBranch,
     isInDoubt: states.isInDoubt,
     root,
     units: new Map(),
     pending: new Set([
-      ...pair.pending.all.keys(),
+      ...syncState.pending.all.keys(),
       ...(mayHaveMissedChanges ? [...states.changed].filter(wasOverlooked) : []),
     ]),
     pathsThatRun: new Set([
@@ -259,23 +263,6 @@ export async function holdRulesOf(
     ),
     isOfJobs: (path) => (store.provenance.get(path)?.atMs ?? 0) > sinceMs,
   };
-}
-
-/** When the oldest of these jobs began; Infinity if there are none. */
-export const firstStartMs = (jobs: readonly RoundJob[]): number =>
-  Math.min(...jobs.map(({ sinceMs }) => sinceMs));
-
-/**
- * How the file that is here now came from a node; undefined if it was made or edited on this
- * machine.
- */
-export function provenanceOf(
-  { provenance: made }: ProjectStore,
-  { here }: Compared,
-  path: string,
-): Provenance | undefined {
-  const known = made.get(path);
-  return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
 /**
@@ -301,14 +288,14 @@ async function reconcileAndMerge(
   parts: RoundParts,
   situation: Situation,
   units: AtomicUnits,
-  { waits }: HeldChanges,
+  { holdReasons }: HeldChanges,
   fetcher: Fetcher,
 ) {
   const { request, store } = parts;
   const { states } = situation;
   const rules = {
     units,
-    waits,
+    holdReasons,
     winnerAt: winnerOf(parts, states),
     merged: new Map<string, FileEntry>(),
   };
@@ -317,7 +304,7 @@ async function reconcileAndMerge(
     return unmerged;
   const mayMerge = (path: string): boolean =>
     !units.has(path) &&
-    !waits.has(path) &&
+    !holdReasons.has(path) &&
     !states.unsteady.has(path) &&
     !provenanceOf(store, states, path)?.isSecondCopy;
   const writingAt = (path: string): Writing => writingOf(store, situation, path);
@@ -371,7 +358,7 @@ function possibleBases(states: Compared, { losers }: Reconciled): string[] {
 
 /** Asks each endpoint which of the files that the plan touches are open for writing. */
 async function openFiles(
-  { request, store, tree, pair }: RoundParts,
+  { request, store, tree, syncState }: RoundParts,
   { states, scans, jobs }: Situation,
   units: AtomicUnits,
   plan: ReadonlyMap<string, MaybeEntry>,
@@ -390,7 +377,7 @@ async function openFiles(
       (path) => states[side].get(path)?.kind === 'file',
     );
   const isRunning = jobs.some(({ stage }) => stage === 'running') || scans.there.running.length > 0;
-  const mayRun = isRunning || request.isThorough || pair.pending.all.size > 0;
+  const mayRun = isRunning || request.isThorough || syncState.pending.all.size > 0;
   const [here, there] = await Promise.all([
     store.endpoint.beingWritten(toAsk('here', isAskedHere)),
     tree.beingWritten(mayRun ? toAsk('there', isAskedThere) : []),
@@ -459,20 +446,20 @@ function raiseTimes(
   plan: Map<string, MaybeEntry>,
   rules: Pick<TimeRules, 'staying' | 'limitUs' | 'withdrawn'>,
 ): readonly string[] {
-  const { pair, request } = parts;
+  const { syncState, request } = parts;
   const winnerAt = winnerOf(parts, states);
   const endedMs = firstStartMs(jobs.filter(({ stage }) => stage !== 'running'));
   // `arrived` has when sources were sent while jobs ran, and `renewed` those that an earlier round
   // could not raise.
-  const arrived = [...pair.sentDuringJobs.all].filter(
+  const arrived = [...syncState.sentDuringJobs.all].filter(
     ([, atMs]) => request.kind === 'full' && atMs > endedMs,
   );
   const renewed = raiseSources(states, plan, {
     ...rules,
     isWritten: (path, side) =>
-      mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
+      mayHaveChangedSince(timeOf(states[side].get(path)) / 1000, syncState.facts.sinceMs[side]),
     isLocalEdit: (path) => winnerAt(path) === 'here',
-    renewed: [...pair.timesToRaise.all.keys()],
+    renewed: [...syncState.timesToRaise.all.keys()],
     arrived: arrived.map(([path]) => path),
   });
   const excluded = { here: scans.here.excluded, there: scans.there.excluded };
@@ -488,21 +475,6 @@ function raiseTimes(
 const SETTINGS_BYTES_MAX = 64 * KIB;
 const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);
 const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
-
-/**
- * The paths here that the tree never got: those that the scan leaves out, except caches, and unsent
- * ignored files.
- */
-export function withheldIn(
-  here: ScanHere,
-  agreed: States['agreed'],
-): Map<string, ExclusionReason | 'unsent'> {
-  const withheld = new Map<string, ExclusionReason | 'unsent'>();
-  for (const [path, { top }] of here.entries)
-    if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
-  for (const [path, why] of here.excluded) if (why !== 'cache') withheld.set(path, why);
-  return withheld;
-}
 
 async function checkContents(
   { store, request }: RoundParts,

@@ -12,8 +12,8 @@ import { nativePath } from '../../files/byte-files.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import { writeHere, expendableByShelf, shelve } from './shelve-changes.ts';
-import type { RoundParts } from './compare.ts';
-import type { Decided, Situation } from './decide.ts';
+import type { RoundParts, Situation } from '../situation.ts';
+import type { Decided } from './decide.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
 import { fillInHashes } from '../contents/agreed-texts.ts';
 
@@ -63,7 +63,7 @@ export async function dropToolRecords(
   const only = {
     ...decided,
     plan,
-    waits: new Map(),
+    holdReasons: new Map(),
     losers: [],
     units: new Map(),
     postponed: new Set<string>(),

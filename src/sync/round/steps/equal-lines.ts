@@ -3,7 +3,7 @@
 // certain. `countOfEqualLines` has the rules.
 import { countOfEqualLines, hasGrownAlike, type Writing } from '../../rules/round/merge-kinds.ts';
 import { fileOf, filesOf, hasSameContent, sizeOf } from '../../rules/round/path-states.ts';
-import type { Compared, RoundParts } from './compare.ts';
+import type { Compared, RoundParts } from '../situation.ts';
 
 type WritingOf = (path: string) => Writing;
 

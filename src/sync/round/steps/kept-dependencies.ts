@@ -16,7 +16,7 @@ import type { ScanThere, TreeClient } from '../tree-client.ts';
 
 interface Parts {
   readonly request: RoundRequest;
-  readonly pair: SyncState;
+  readonly syncState: SyncState;
   readonly tree: TreeClient;
 }
 
@@ -43,10 +43,11 @@ const installedIn = (here: ScanHere): string[] =>
  * The folders of dependencies that the tree installed itself. Syncing them file by file would mix
  * two installs.
  */
-function installedThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
-  if (request.kind === 'overwrite' || pair.facts.identities?.there !== there.identity) return [];
+function installedThere({ request, syncState }: Parts, here: ScanHere, there: ScanThere): string[] {
+  if (request.kind === 'overwrite' || syncState.facts.identities?.there !== there.identity)
+    return [];
   return installedIn(here).filter(
-    (top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top),
+    (top) => there.entries.get(top)?.top === top && !syncState.agreed.all.has(top),
   );
 }
 
@@ -99,18 +100,18 @@ export async function clearOtherInstalls(
   here: ScanHere,
   there: ScanThere,
 ): Promise<boolean> {
-  const { request, pair, tree } = parts;
+  const { request, syncState, tree } = parts;
   if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
   const wasSent = (why: string, top: string): boolean =>
-    why === 'dependency' && pair.agreed.get(top)?.top === top && hasDependencyName(top);
+    why === 'dependency' && syncState.agreed.get(top)?.top === top && hasDependencyName(top);
   const folders = new Set([
     ...installedThere(parts, here, there),
     ...pathsWhere(there.excluded, wasSent),
   ]);
   if (folders.size === 0) return false;
-  for (const path of pathsWhere(pair.agreed.all, (_, one) => isWithin(one, folders)))
-    pair.agreed.set(path, null);
-  pair.agreed.flush();
+  for (const path of pathsWhere(syncState.agreed.all, (_, one) => isWithin(one, folders)))
+    syncState.agreed.set(path, null);
+  syncState.agreed.flush();
   await clearOn(tree, [...folders], () => 'remakeable');
   return true;
 }

@@ -21,8 +21,8 @@ import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { literalGlob, textOfBytes } from '../../../util/index.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
 import { writeHere, expendableByShelf, shelve } from './shelve-changes.ts';
-import type { Compared, RoundParts } from './compare.ts';
-import { type Situation, firstStartMs, holdRulesOf } from './decide.ts';
+import { type Compared, firstStartMs, type RoundParts, type Situation } from '../situation.ts';
+import { holdRulesOf } from './decide.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import { pluralize } from '../notices/report.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
@@ -73,7 +73,7 @@ export async function bringOutputs(
   const situation = {
     ...ofRound,
     states: await statesOf(parts, ofRound, coming),
-    verdict: null,
+    reasonToHoldAll: null,
     isOnOtherBranch: false,
   };
   const unplaced = await placeOutputs(parts, situation, shelfWriter);
@@ -97,7 +97,7 @@ function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
   );
   const isSpared = (why: string, path: string): boolean =>
     why === 'secret' && !spelt.has(literalGlob(textOfBytes(path)));
-  return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.folded]);
+  return new Set([...pathsWhere(scans.here.excluded, isSpared), ...states.collidingNames]);
 }
 
 /**
@@ -185,7 +185,7 @@ async function placeOutputs(
 ): Promise<Outputs['unplaced']> {
   const { store, report } = parts;
   const { states, scans } = situation;
-  const waits = new Map(heldChanges(states, await holdRulesOf(parts, situation)).waits);
+  const holdReasons = new Map(heldChanges(states, await holdRulesOf(parts, situation)).holdReasons);
   const fetcher = new Fetcher(parts, states.here);
   const wanted = filesOf(states.there, states.changed);
   const postponed = new Set([
@@ -194,10 +194,10 @@ async function placeOutputs(
   ]);
   const plan = new Map<string, MaybeEntry>();
   for (const path of states.changed) {
-    if (postponed.has(path)) waits.delete(path);
-    else if (!waits.has(path)) plan.set(path, entryToPlace(situation, path));
+    if (postponed.has(path)) holdReasons.delete(path);
+    else if (!holdReasons.has(path)) plan.set(path, entryToPlace(situation, path));
   }
-  const decided = { plan, waits, losers: [], fetcher, units: new Map(), postponed };
+  const decided = { plan, holdReasons, losers: [], fetcher, units: new Map(), postponed };
   await shelve(parts, situation, decided, shelfWriter, 'all');
   const unplaced = await writeHere(store, report, {
     plan,
@@ -228,13 +228,13 @@ function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
  * now alike again.
  */
 function renewAgreed(
-  { pair, store }: RoundParts,
+  { syncState, store }: RoundParts,
   { scans, states }: Situation,
   path: string,
 ): void {
   const entry = fileOf(states.there.get(path));
   const isLeftOut = !scans.here.entries.has(path) && !isWithin(path, states.unportable);
-  if (entry?.hash == null || !isLeftOut || pair.agreed.get(path) === undefined) return;
-  pair.agreed.set(path, entry);
+  if (entry?.hash == null || !isLeftOut || syncState.agreed.get(path) === undefined) return;
+  syncState.agreed.set(path, entry);
   store.provenance.set(path, { hash: entry.hash, atMs: Date.now() });
 }

@@ -30,7 +30,7 @@ import {
 } from '../../endpoint/folder-endpoint.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
 import { BATCH_BYTES, batchesOf, Pipeline } from '../contents/pipeline.ts';
-import type { Compared, RoundParts } from './compare.ts';
+import type { Compared, RoundParts } from '../situation.ts';
 import { reusableOf } from '../contents/fetcher.ts';
 import { type IntendedCall, intendedCall } from '../state/intentions.ts';
 import { copyLarge, sendLarge } from '../contents/large-files.ts';
@@ -108,17 +108,17 @@ export class Sender {
 
   /** @returns the paths at which the tree has changed */
   async send({ areClocksApart, isQuiet, whyExpendable }: SendOptions): Promise<string[]> {
-    const { store, tree, pair } = this.#parts;
+    const { store, tree, syncState } = this.#parts;
     const { there } = this.#states;
     const plan = this.#plan;
     const steps: Step[] = [];
     for (const path of inPlacingOrder(plan, isQuiet ? 'by path' : 'by time')) {
       const entry = plan.get(path);
       const seen = there.get(path);
-      if (isSame(entry, seen)) pair.agreed.set(path, entry ?? null);
+      if (isSame(entry, seen)) syncState.agreed.set(path, entry ?? null);
       else steps.push(this.#stepOf(path, entry, seen));
     }
-    pair.agreed.flush();
+    syncState.agreed.flush();
     const unhashed = steps.filter((step) => needsContent(step) && step.entry.hash === null);
     store.scanner.expectReads(unhashed.map(({ path }) => path));
     tree.progress = this.progress;
@@ -129,7 +129,7 @@ export class Sender {
     await store.endpoint.withFiles(async (open) => {
       for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
         const { placings, bytes } = this.#pack(batch, open);
-        const intended = intendedCall(store, pair, { hasNoReceipt: !tree.speaks(4) });
+        const intended = intendedCall(store, syncState, { hasNoReceipt: !tree.speaks(4) });
         const call = placeOn(
           tree,
           { ...intended, placings, body: bytes, areClocksApart },

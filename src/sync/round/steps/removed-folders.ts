@@ -14,8 +14,7 @@ import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.
 import { lstatOrNull } from '../../files/byte-files.ts';
 import type { Scan } from '../../scan/scan-types.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
-import type { RoundParts } from './compare.ts';
-import { type Situation, firstStartMs } from './decide.ts';
+import { firstStartMs, type RoundParts, type Situation } from '../situation.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import { RoundError } from '../tree-client.ts';
 
@@ -86,19 +85,19 @@ export async function clearRemovedHere(
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere(
-  { tree, pair, report, request }: RoundParts,
+  { tree, syncState, report, request }: RoundParts,
   { scans }: Situation,
   plan: Plan,
 ) {
   const node = request.nodeName;
-  const prepared = new Set([...(pair.facts.prepared ?? []), ...request.prepared]);
+  const prepared = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
   const mayDelete = (path: string, why: string): boolean =>
     request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
   const { going, staying } = leftovers(scans.there, plan, mayDelete);
   await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
   const isCurrent = (path: string): boolean =>
     request.prepared.includes(path) || scans.there.excluded.has(path);
-  pair.update({ prepared: [...prepared].filter(isCurrent) });
+  syncState.update({ prepared: [...prepared].filter(isCurrent) });
   const blocking = staying.filter((path) =>
     foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))),
   );

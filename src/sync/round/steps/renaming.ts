@@ -34,8 +34,14 @@ import type { StoredMap } from '../../files/stored-map.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import { Patterns } from '../../patterns/ignore-matcher.ts';
 import { renameAll } from '../../endpoint/renamer.ts';
-import type { Compared, Scans, RoundParts } from './compare.ts';
-import { holdRulesOf, type Situation, withheldIn } from './decide.ts';
+import {
+  type Compared,
+  type RoundParts,
+  type Scans,
+  type Situation,
+  withheldIn,
+} from '../situation.ts';
+import { holdRulesOf } from './decide.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import { shelve } from './shelve-changes.ts';
 import type { ShelfWriter } from '../shelving/shelf-writer.ts';
@@ -51,7 +57,7 @@ const canRenameThere = ({ request, tree }: RoundParts): boolean =>
 
 /** Finds out which renames an interrupted round has made. Call it before the scans are compared. */
 export function recoverRenames(parts: RoundParts, scans: Scans): void {
-  const { renaming } = parts.pair.facts;
+  const { renaming } = parts.syncState.facts;
   if (renaming === undefined) return;
   const { entries, excluded } = scans[renaming.on];
   const has = (path: string): boolean => entries.has(path) || excluded.has(path);
@@ -66,10 +72,10 @@ async function renameOn(
   on: EndpointName,
   renames: readonly Rename[],
 ): Promise<Rename[]> {
-  const { store, tree, pair } = parts;
+  const { store, tree, syncState } = parts;
   if (renames.length === 0) return [];
-  pair.update({ renaming: { on, renames } });
-  pair.flush();
+  syncState.update({ renaming: { on, renames } });
+  syncState.flush();
   const results =
     on === 'here'
       ? renameAll(store.project.root, null, 'theirs', store.scanner, renames)
@@ -83,24 +89,24 @@ async function renameOn(
  * Renames the paths in the stored state. It can be repeated after a crash, since the old names are
  * removed last.
  */
-function recordRenames({ store, pair }: RoundParts, renames: readonly Rename[]): void {
+function recordRenames({ store, syncState }: RoundParts, renames: readonly Rename[]): void {
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
     const all = movedBy(renames, map.all);
     for (const moved of all) map.set(moved.to, valueOf(moved));
     for (const { from } of all) map.set(from, null);
     map.flush();
   };
-  rekey(pair.agreed, movedEntry);
+  rekey(syncState.agreed, movedEntry);
   for (const map of [
-    pair.pathsInDoubt,
-    pair.pending,
-    pair.timesToRaise,
-    pair.sentDuringJobs,
+    syncState.pathsInDoubt,
+    syncState.pending,
+    syncState.timesToRaise,
+    syncState.sentDuringJobs,
     store.provenance,
   ])
     rekey<unknown>(map);
-  pair.update({ renaming: undefined });
-  pair.flush();
+  syncState.update({ renaming: undefined });
+  syncState.flush();
 }
 
 /**
@@ -287,7 +293,7 @@ async function withoutHeldPaths(
     changed: ReadonlySet<string>,
     more: Partial<typeof rules>,
   ): string[] => [
-    ...heldChanges({ ...states, there, changed }, { ...rules, ...more }).waits.keys(),
+    ...heldChanges({ ...states, there, changed }, { ...rules, ...more }).holdReasons.keys(),
   ];
   const arriving = new Map([
     ...states.there,
@@ -295,7 +301,7 @@ async function withoutHeldPaths(
   ]);
   const held = [
     ...heldOf(states.there, states.changed, {}),
-    ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { verdict: null }),
+    ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { reasonToHoldAll: null }),
   ];
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
   // A source that gets a dot name may be a tool's settings. Its content must be checked, so it is
@@ -321,7 +327,7 @@ async function bringFolders(
   found: readonly Rename[],
   shelfWriter: ShelfWriter,
 ) {
-  const { store, pair, report } = parts;
+  const { store, syncState, report } = parts;
   const { here, there, agreed, changed } = situation.states;
   const moved = movedBy(found, here).filter(({ from }) => agreed.has(from) && changed.has(from));
   const newAbove = (renames: readonly Rename[]): string[] =>
@@ -339,7 +345,7 @@ async function bringFolders(
       plan.set(one.from, undefined).set(one.to, movedEntry(one));
   const postponed = new Set<string>();
   const nothingElse = {
-    waits: new Map(),
+    holdReasons: new Map(),
     losers: [],
     units: new Map(),
     fetcher: new Fetcher(parts, here),
@@ -353,7 +359,7 @@ async function bringFolders(
   // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary
   // changes.
   for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made])))
-    pair.agreed.set(folder, entry);
+    syncState.agreed.set(folder, entry);
   const done = moved
     .filter(({ by }) => made.has(by))
     .sort((one, other) => (one.from < other.from ? -1 : 1));
@@ -367,7 +373,7 @@ async function bringFolders(
  * of their name.
  */
 function forceRebuild(
-  { pair }: RoundParts,
+  { syncState }: RoundParts,
   states: Compared,
   on: EndpointName,
   made: readonly Rename[],
@@ -379,5 +385,5 @@ function forceRebuild(
   const names = new Set(built.map(([path]) => nameOf(path)));
   const stale = made.filter(({ to }) => names.has(nameOf(to)));
   for (const { to, value } of movedBy(stale, states[on]))
-    if (value.top === undefined) pair.timesToRaise.set(to, true);
+    if (value.top === undefined) syncState.timesToRaise.set(to, true);
 }

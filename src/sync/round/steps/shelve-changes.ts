@@ -27,8 +27,9 @@ import { hashOf } from '../../files/file-content.ts';
 import type { GitRound } from '../../repository/git-round.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
 import { placeOn, removeIfEmpty, type WhyExpendable } from '../../endpoint/only-copy.ts';
-import { type RoundParts, SECRET_MODE } from './compare.ts';
-import { type Decided, provenanceOf, type Situation } from './decide.ts';
+import { provenanceOf, type RoundParts, type Situation } from '../situation.ts';
+import { SECRET_MODE } from './compare.ts';
+import type { Decided } from './decide.ts';
 import type { Intent } from '../state/intention-log.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
@@ -52,13 +53,13 @@ const LINK_MODE = 0o120_000;
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
-  decided: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'postponed'>,
+  decided: Pick<Decided, 'plan' | 'holdReasons' | 'losers' | 'fetcher' | 'units' | 'postponed'>,
   shelfWriter: ShelfWriter,
   kept: 'own work' | 'all' = 'own work',
 ): Promise<void> {
   const { store, request } = parts;
   const { states, jobs, git } = situation;
-  const { plan, waits, losers, fetcher, units, postponed } = decided;
+  const { plan, holdReasons, losers, fetcher, units, postponed } = decided;
   const fileAt = (
     path: string,
     before: MaybeEntry,
@@ -86,7 +87,7 @@ export async function shelve(
     ...withWholeUnits(inDatabases, units),
     ...inTheWayOfUndo(plan, replaced, states.here),
   ]);
-  for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')]))
+  for (const file of filesOf(states.there, [...holdReasons.keys(), ...lostOn('there')]))
     fetcher.keep(file);
   const unkept = await backUpHere(
     store,
@@ -95,10 +96,10 @@ export async function shelve(
   for (const path of unkept) states.unsteady.add(path);
   for (const path of withWholeUnits(unkept, units)) if (plan.delete(path)) postponed.add(path);
 
-  const onOtherBranch = pathsWhere(waits, (why) => why === 'another branch');
+  const onOtherBranch = pathsWhere(holdReasons, (why) => why === 'another branch');
   const committed = await committedOf(parts, git, onOtherBranch);
-  for (const why of new Set(waits.values())) {
-    const files = pathsWhere(waits, (reason) => reason === why).flatMap((path) => {
+  for (const why of new Set(holdReasons.values())) {
+    const files = pathsWhere(holdReasons, (reason) => reason === why).flatMap((path) => {
       const hasNoBase = states.lacksAgreedState || states.isInDoubt(path);
       const before = (
         committed.has(path) ? committed : hasNoBase ? states.here : states.agreed
@@ -141,7 +142,7 @@ export async function shelve(
  * log that grew.
  */
 function isRecorded(
-  { store, pair }: RoundParts,
+  { store, syncState }: RoundParts,
   { states }: Situation,
   planned: MaybeEntry,
   path: string,
@@ -159,7 +160,7 @@ function isRecorded(
     (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
   // A file that differs from the agreed one, as one that `--out` replaces, was never on the node,
   // so it is recorded.
-  if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path)))
+  if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, syncState.agreed.get(path)))
     return false;
   return mine?.kind === 'link' || store.provenance.get(path)?.hash !== fileOf(mine)?.hash;
 }
@@ -234,7 +235,7 @@ export async function placeHere(
   atMs: number,
 ) {
   const { plan, fetcher } = decided;
-  const { store, pair, report, request } = parts;
+  const { store, syncState, report, request } = parts;
   const { states, scans } = situation;
   await clearRemovedHere(parts, situation, plan);
   // A new file has no hash yet, so only object identity shows that the plan leaves it as it is.
@@ -244,7 +245,7 @@ export async function placeHere(
   const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'provenance'> => {
     const theirs = states.there.get(path);
     // If only the time changes here, the path keeps its old agreed entry.
-    const agreed = (isEquivalent(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
+    const agreed = (isEquivalent(seen, entry) ? syncState.agreed.get(path) : theirs) ?? null;
     if (hasSameContent(seen, entry)) return { agreed };
     const hash = fileOf(entry)?.hash ?? null;
     // A text that was merged with a local edit still counts as made here.
@@ -317,17 +318,17 @@ export function expendableByShelf(
  * after `shelve`.
  */
 export function expendableInRound(
-  { store, pair }: RoundParts,
-  { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
+  { store, syncState }: RoundParts,
+  { merged, holdReasons }: Pick<Decided, 'merged' | 'holdReasons'>,
 ): WhyExpendable {
   const byShelf = expendableByShelf(store);
   return (path, seen) => {
     if (seen === undefined) return null;
     const isFromNode = seen.kind === 'file' && seen.hash === store.provenance.get(path)?.hash;
-    if (isFromNode || hasSameContent(seen, pair.agreed.get(path))) return 'agreed';
+    if (isFromNode || hasSameContent(seen, syncState.agreed.get(path))) return 'agreed';
     if (merged.has(path)) return 'merged';
     // What the node has committed is in no set, since the shelf keeps the commits themselves.
-    return waits.get(path) === 'another branch' && isKept(store, seen)
+    return holdReasons.get(path) === 'another branch' && isKept(store, seen)
       ? 'on the shelf'
       : byShelf(path, seen);
   };

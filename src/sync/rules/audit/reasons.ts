@@ -60,7 +60,7 @@ export function explainerOf(
 
 function ruleFinder(account: RoundsAccount): (difference: Difference) => Explanation | null {
   const { scope } = account;
-  const collidingNames = new Set(scope.folded);
+  const collidingNames = new Set(scope.collidingNames);
   const overBudget = new Map(
     scope.overBudget.flatMap(({ name, paths }) => paths.map((path) => [path, name || path])),
   );

@@ -93,7 +93,7 @@ export interface RoundScope extends States {
    * Paths that do not travel since the other disk ignores case or Unicode form, and has a name that
    * would collide.
    */
-  readonly folded: readonly string[];
+  readonly collidingNames: readonly string[];
   /**
    * Records in which a build tool notes what it has built. They stay behind if the products that
    * they name do.
@@ -155,15 +155,15 @@ export function scopeOf(
   // If a job moved a file into a folder that is over the budget, its old path must not be deleted
   // here.
   for (const path of [...tooMuch, ...deletionsByMove(states, tooMuch).keys()]) changed.delete(path);
-  const folded =
+  const collidingNames =
     here.foldsNames === there.foldsNames
       ? []
       : collidingPaths(states, here.foldsNames ? 'here' : 'there');
-  const foldedSet = new Set(folded);
-  if (folded.length > 0)
+  const foldedSet = new Set(collidingNames);
+  if (collidingNames.length > 0)
     for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
   const overBudgetRoots = overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]));
-  const staying = [...unportable, ...folded, ...overBudgetRoots];
+  const staying = [...unportable, ...collidingNames, ...overBudgetRoots];
   const unlisted = [here, there].flatMap((side) =>
     pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)),
   );
@@ -174,7 +174,15 @@ export function scopeOf(
   const hollow = hollowFolders(states, [...excluded, ...staying, ...keptRecords], repositories);
   for (const path of hollow) changed.delete(path);
   const passedOver = differing.filter((path) => !changed.has(path));
-  return { ...states, unportable, unportableRootOf, passedOver, overBudget, folded, records };
+  return {
+    ...states,
+    unportable,
+    unportableRootOf,
+    passedOver,
+    overBudget,
+    collidingNames,
+    records,
+  };
 }
 
 /**

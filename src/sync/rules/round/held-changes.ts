@@ -67,7 +67,7 @@ export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | n
 
 export interface HoldRules {
   /** A reason that applies to the whole tree, not to single paths; null if there is none. */
-  readonly verdict: ReturnType<typeof whyAllHeld> | 'rebase' | 'restored';
+  readonly reasonToHoldAll: ReturnType<typeof whyAllHeld> | 'rebase' | 'restored';
   /**
    * Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it.
    */
@@ -113,7 +113,7 @@ export interface HoldRules {
 }
 
 export interface HeldChanges {
-  readonly waits: ReadonlyMap<string, HoldReason>;
+  readonly holdReasons: ReadonlyMap<string, HoldReason>;
   /**
    * Deletions of sources that come home, and that count towards a mass deletion in later rounds.
    */
@@ -136,24 +136,28 @@ export function changedThere({ agreed, here, there, changed }: States): string[]
 }
 
 export function heldChanges(states: States, rules: HoldRules): HeldChanges {
-  const { verdict, pending, isOnOtherBranch } = rules;
+  const { reasonToHoldAll, pending, isOnOtherBranch } = rules;
   const theirs = changedThere(states);
-  const waits = new Map<string, HoldReason>();
+  const holdReasons = new Map<string, HoldReason>();
   for (const path of theirs) {
     const isSource = states.ignoredRootOf(path) === null;
     if (rules.isInDoubt?.(path) === true)
-      waits.set(path, verdict === 'restored' ? verdict : 'in doubt');
-    else if (verdict !== null && !isWithin(path, pending) && (verdict === 'no job' || isSource))
-      waits.set(path, verdict);
-    else if (isOnOtherBranch && isSource) waits.set(path, 'another branch');
+      holdReasons.set(path, reasonToHoldAll === 'restored' ? reasonToHoldAll : 'in doubt');
+    else if (
+      reasonToHoldAll !== null &&
+      !isWithin(path, pending) &&
+      (reasonToHoldAll === 'no job' || isSource)
+    )
+      holdReasons.set(path, reasonToHoldAll);
+    else if (isOnOtherBranch && isSource) holdReasons.set(path, 'another branch');
   }
   for (const path of rules.lostByLfs ?? []) {
     const isMeant =
       !states.there.has(path) &&
       (isWithin(path, rules.removed) || rules.committed?.has(path) === true);
-    if (!isMeant && !waits.has(path)) waits.set(path, 'lfs');
+    if (!isMeant && !holdReasons.has(path)) holdReasons.set(path, 'lfs');
   }
-  const deleted = countedDeletions(states, theirs, waits, rules);
+  const deleted = countedDeletions(states, theirs, holdReasons, rules);
   const isMass =
     deleted.length > 0 &&
     deleted.length + rules.deletedBefore > countSources(states) - deleted.length;
@@ -161,31 +165,31 @@ export function heldChanges(states: States, rules: HoldRules): HeldChanges {
     const among = new Set(theirs);
     for (const path of deleted) {
       for (const one of [path, ...foldersAbove(path)])
-        if (among.has(one)) waits.set(one, 'mass deletion');
+        if (among.has(one)) holdReasons.set(one, 'mass deletion');
     }
   }
   for (const { members } of new Set(rules.units.values())) {
-    const reason = members.map((path) => waits.get(path)).find((one) => one !== undefined);
+    const reason = members.map((path) => holdReasons.get(path)).find((one) => one !== undefined);
     if (reason !== undefined)
-      for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
+      for (const path of members) if (states.changed.has(path)) holdReasons.set(path, reason);
   }
-  const coming = theirs.filter((path) => !waits.has(path));
+  const coming = theirs.filter((path) => !holdReasons.has(path));
   // A change that makes programs run things is reported as such, even if it is held for another
   // reason, too.
   const running = changesThatRunThings(states, coming, rules);
-  const alsoRunning = waits.size === 0 ? [] : changesThatRunThings(states, theirs, rules);
+  const alsoRunning = holdReasons.size === 0 ? [] : changesThatRunThings(states, theirs, rules);
   for (const path of [...running, ...alsoRunning])
-    if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
+    if (holdReasons.get(path) !== 'no job') holdReasons.set(path, 'runs things');
   for (const [path, effect] of rules.loosened ?? []) {
     const isLooser =
       effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
-    if (isLooser && waits.get(path) !== 'no job' && waits.get(path) !== 'runs things')
-      waits.set(path, 'sends more');
+    if (isLooser && holdReasons.get(path) !== 'no job' && holdReasons.get(path) !== 'runs things')
+      holdReasons.set(path, 'sends more');
   }
   // If a move's new path is held back, so is the deletion of its old path.
-  for (const [path, target] of deletionsByMove(states, waits.keys()))
-    waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');
-  return { waits, deleted: isMass ? [] : deleted };
+  for (const [path, target] of deletionsByMove(states, holdReasons.keys()))
+    holdReasons.set(path, holdReasons.get(path) ?? holdReasons.get(target) ?? 'cut off');
+  return { holdReasons, deleted: isMass ? [] : deleted };
 }
 
 /**
@@ -207,7 +211,7 @@ function countSources({ agreed, here }: States): number {
 function countedDeletions(
   { agreed, here, there, ignoredRootOf }: States,
   theirs: readonly string[],
-  waits: ReadonlyMap<string, HoldReason>,
+  holdReasons: ReadonlyMap<string, HoldReason>,
   { removed, isOfJobs, committed }: HoldRules,
 ): string[] {
   const contentOf = (entry: MaybeEntry): string =>
@@ -219,7 +223,8 @@ function countedDeletions(
   const copies = new Map<string, number>();
   for (const path of theirs) {
     const content = contentOf(there.get(path));
-    if (!waits.has(path) && !isProtected(path)) copies.set(content, (copies.get(content) ?? 0) + 1);
+    if (!holdReasons.has(path) && !isProtected(path))
+      copies.set(content, (copies.get(content) ?? 0) + 1);
   }
   return theirs.filter((path) => {
     const old = agreed.get(path);
@@ -227,7 +232,7 @@ function countedDeletions(
       there.has(path) ||
       !isFileOrLink(old) ||
       !isEquivalent(here.get(path), old) ||
-      waits.has(path)
+      holdReasons.has(path)
     )
       return false;
     if (committed?.has(path)) return false;

@@ -81,7 +81,7 @@ export function writtenAndPassedOver(
       ? []
       : pathsWhere(there, ({ top }) => top !== undefined && unportable.has(top));
   const overBudget = new Set(scope.overBudget.flatMap(({ paths }) => paths));
-  const folded = new Set(scope.folded);
+  const folded = new Set(scope.collidingNames);
 
   const reasonAt = (path: string, entry: Entry): Pick<LeftFiles, 'path' | 'why'> | null => {
     const excludedRoot = rootAmong(path, rules.excluded);

@@ -60,7 +60,7 @@ import {
 export interface ReconcileRules {
   readonly units: AtomicUnits;
   /** The paths whose change there is held on the shelf, as `heldChanges` finds them. */
-  readonly waits: Pick<ReadonlySet<string>, 'has'>;
+  readonly holdReasons: Pick<ReadonlySet<string>, 'has'>;
   /**
    * The side that wins a conflict at this path regardless of times. With null, the later change
    * wins.
@@ -91,7 +91,7 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   const plan = new Map<string, MaybeEntry>();
   const losers: Loser[] = [];
   for (const unit of new Set(rules.units.values())) {
-    const members = unit.members.filter((path) => !rules.waits.has(path));
+    const members = unit.members.filter((path) => !rules.holdReasons.has(path));
     const winner = winnerOfUnit(states, { ...unit, members }, rules);
     if (winner === null) continue;
     for (const path of members) if (changed.has(path)) plan.set(path, states[winner].get(path));
@@ -125,7 +125,7 @@ interface Decision {
 
 function decide(path: string, versions: Versions, rules: ReconcileRules): Decision {
   const { agreed, here, there } = versions;
-  if (rules.waits.has(path)) return { entry: here };
+  if (rules.holdReasons.has(path)) return { entry: here };
   if (here?.kind === 'folder' && there?.kind === 'folder')
     return { entry: here.mode === modeOf(agreed) && agreed?.kind === 'folder' ? there : here };
   const decision = decideContent(path, versions, rules);
@@ -245,7 +245,8 @@ function keepFoldersAbove(
     const entry = plan.get(path);
     if (entry === undefined) continue;
     const isMine =
-      isSame(entry, here.get(path)) && (!isSame(entry, agreed.get(path)) || rules.waits.has(path));
+      isSame(entry, here.get(path)) &&
+      (!isSame(entry, agreed.get(path)) || rules.holdReasons.has(path));
     for (const folder of foldersAbove(path).toReversed()) {
       const over = planned(folder);
       if (over?.kind === 'folder') continue;

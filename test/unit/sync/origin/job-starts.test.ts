@@ -32,7 +32,7 @@ test.each(['away', 'silent'] as const)(
 
 test('a job that starts without its round is told that its files are old', async () => {
   const rig = newRig();
-  rig.tell = () => ({ fault: { code: 'rests', message: 'a rebase is under way there' } });
+  rig.tell = () => ({ fault: { code: 'paused', message: 'a rebase is under way there' } });
   expect(await rig.start(1)).toMatchObject({ kind: 'synced' });
   expect(rig.notices.get(jobId(1))).toEqual([
     'the files on beta are older than those here, since a rebase is under way there',

@@ -5,7 +5,7 @@ export const lacking = (bytes: number, missed: SendCost['missed'] = []): SendCos
   alike: { bytes, missed },
   unlike: { bytes, missed },
   installedBytes: new Map(),
-  rests: null,
+  pauseReason: null,
 });
 
 /** A small project about which there is nothing to say. */

@@ -183,7 +183,7 @@ test('a large build folder counts only for nodes to which it passes, and a resti
   rig.scan = ok({
     ...SURVEY,
     cold: { ...SURVEY.cold, alike },
-    warm: [{ ...lacking(7), rests: 'a rebase is under way' }],
+    warm: [{ ...lacking(7), pauseReason: 'a rebase is under way' }],
   });
   const terms = await rig.terms();
   expect(terms?.staysHere).toBeNull();

@@ -51,7 +51,7 @@ function decide(
   const units = atomicUnitsOf(states);
   const rules: ReconcileRules = {
     units,
-    waits: new Set(),
+    holdReasons: new Set(),
     winnerAt: () => 'here',
     merged: new Map(),
     ...more,
@@ -75,7 +75,7 @@ describe('the table', () => {
   it.each<
     [string, MaybeEntry, MaybeEntry, MaybeEntry, Partial<ReconcileRules>, MaybeEntry, string[]]
   >([
-    ['a change that waits', old, old, theirs, { waits: new Set(['a']) }, old, []],
+    ['a change that waits', old, old, theirs, { holdReasons: new Set(['a']) }, old, []],
     ['the same content', old, file('new', 2), file('new', 3), {}, file('new', 3), []],
     ['a touch there', old, old, file('old', 5), {}, file('old', 5), []],
     ['a change here', old, mine, old, {}, mine, []],
@@ -155,7 +155,7 @@ describe('the table', () => {
     const agreed = { build: FOLDER, 'build/a': old };
     const there = { ...agreed, 'build/a': theirs, 'build/waits': theirs };
     const { result } = decide(agreed, { build: FOLDER }, there, {
-      waits: new Set(['build/waits']),
+      holdReasons: new Set(['build/waits']),
     });
     expect(result).toEqual({ ...agreed, 'build/a': theirs });
   });

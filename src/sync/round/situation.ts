@@ -1,0 +1,92 @@
+// What the steps of a round work with, and what its first step finds out for the later ones.
+import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
+import type { GitRound } from '../repository/git-round.ts';
+import type { RoundScope } from '../rules/round/carried-products.ts';
+import type { HoldRules } from '../rules/round/held-changes.ts';
+import { fileOf, type States } from '../rules/round/path-states.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
+import type { RoundJob, RoundRequest } from '../thread/origin-interface.ts';
+import type { Report } from './notices/report.ts';
+import type { Provenance } from './state/intention-log.ts';
+import type { ProjectStore } from './state/project-store.ts';
+import type { SyncState } from './state/sync-state.ts';
+import type { ScanThere, TreeClient } from './tree-client.ts';
+
+/** The parts that stay the same through all passes of a round. */
+export interface RoundParts {
+  readonly request: RoundRequest;
+  readonly store: ProjectStore;
+  readonly syncState: SyncState;
+  readonly tree: TreeClient;
+  readonly report: Report;
+}
+
+export interface Scans {
+  readonly here: ScanHere;
+  readonly there: ScanThere;
+  readonly fingerprintsHere: GitFingerprints;
+  /**
+   * Unlike `there.marks`, these include clones that have no agreed state, and what the rules here
+   * don't accept.
+   */
+  readonly allFingerprintsThere: GitFingerprints;
+  /** When the scan here began. */
+  readonly scannedMs: number;
+  /** The project's folder was replaced by another one since earlier jobs ran. */
+  readonly isNewFolder: boolean;
+  /** How far the clock there is ahead, if the two are too far apart to compare times; else 0. */
+  readonly skewMs: number;
+}
+
+export interface Compared extends RoundScope {
+  /** There was no agreed state with this tree, so nothing merges. */
+  readonly lacksAgreedState: boolean;
+  /** Files that could not be read as the scan saw them. */
+  readonly unsteady: Set<string>;
+  /** Files that were only appended to: they begin with their agreed content. */
+  readonly grewHere: ReadonlySet<string>;
+  readonly grewThere: ReadonlySet<string>;
+  /**
+   * Whether the agreed state of a path is unknown, after an interrupted round or a restored backup.
+   */
+  readonly isInDoubt: (path: string) => boolean;
+}
+
+/** All that a pass knows before it decides. */
+export interface Situation extends Pick<HoldRules, 'reasonToHoldAll' | 'isOnOtherBranch'> {
+  readonly scans: Scans;
+  readonly states: Compared;
+  /** The jobs since the last full round. None is `lost`, since the scan has shown which run. */
+  readonly jobs: readonly RoundJob[];
+  readonly git: GitRound;
+}
+
+/** When the oldest of these jobs began; Infinity if there are none. */
+export const firstStartMs = (jobs: readonly RoundJob[]): number =>
+  Math.min(...jobs.map(({ sinceMs }) => sinceMs));
+
+/** How the file that is here now came from a node; undefined if it was made or edited here. */
+export function provenanceOf(
+  store: ProjectStore,
+  { here }: Compared,
+  path: string,
+): Provenance | undefined {
+  const known = store.provenance.get(path);
+  return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
+}
+
+/**
+ * The paths here that the tree never got: those that the scan leaves out, except caches, and unsent
+ * ignored files.
+ */
+export function withheldIn(
+  here: ScanHere,
+  agreed: States['agreed'],
+): Map<string, ExclusionReason | 'unsent'> {
+  const withheld = new Map<string, ExclusionReason | 'unsent'>();
+  for (const [path, { top }] of here.entries)
+    if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
+  for (const [path, why] of here.excluded) if (why !== 'cache') withheld.set(path, why);
+  return withheld;
+}
