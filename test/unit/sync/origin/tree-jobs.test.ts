@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
 import { attemptName, silentLogger } from '../../../../src/util/index.ts';
-import { jobId } from './rounds-rig.ts';
+import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 
 test.each([
   ['running', 'running'],
