@@ -13,7 +13,7 @@ import type {
 import { addChanges, EMPTY_TOTALS, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { withApi, type CliContext } from './command-context.ts';
-import { exitCodeOf, signalExitCode } from './run/exit-code.ts';
+import { exitCodeOf } from './run/exit-code.ts';
 import {
   colourWanted,
   JsonOutput,
@@ -28,6 +28,7 @@ import { outputExitCode, reportEnd, reportOutputError } from './run/run-report.t
 import { offsetOfTail } from '../client/log-tail.ts';
 import { gapText, type LogsIo } from '../client/logs.ts';
 import { jobsView, stateText } from './jobs-view.ts';
+import { signalExitCode } from '../platform/shared-signals.ts';
 
 const ENDED_SHOWN_MAX = 20;
 

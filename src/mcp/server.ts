@@ -25,6 +25,7 @@ import { OutputFiles } from './output-capture.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
 import { WorkingDirectory } from './working-directory.ts';
+import { STOP_SIGNALS } from '../platform/shared-signals.ts';
 
 const TOOLS = [
   clusterBash,
@@ -116,7 +117,7 @@ function endOfClient(): Promise<void> {
     let asked = false;
     process.stdin.once('end', resolve).once('close', resolve);
     for (const stream of [process.stdin, process.stdout]) stream.on('error', () => resolve());
-    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    for (const signal of STOP_SIGNALS) {
       process.on(signal, () => {
         if (asked) process.exit(0);
         asked = true;

@@ -61,10 +61,11 @@ const disk = async (user: User): Promise<string[]> =>
 
 /**
  * Uninstalls `desk`. When git is called with these words, Ctrl-C reaches both programs, as at a
- * terminal.
+ * terminal. It reaches meshwork only when that has seen the end of git, which is the harder order.
  */
 function uninstallUntilGit(words: string): ReturnType<typeof sh> {
-  const interrupt = `case "$*" in *'${words}'*) kill -INT $PPID $$;; esac`;
+  const afterGit = 'while sleep 0.05; kill -0 $$; do :; done; kill -INT $PPID';
+  const interrupt = `case "$*" in *'${words}'*) (${afterGit}) >/dev/null 2>&1 & kill -INT $$;; esac`;
   writeScript(join(root, 'ending/git'), interrupt, `PATH='${barePath}' exec git "$@"`);
   return sh('desk', `PATH=${root}/ending:$PATH meshwork uninstall --yes`);
 }

@@ -17,6 +17,7 @@ import {
   type SshDestination,
   type SshFault,
 } from '../../platform/ssh.ts';
+import { type ChildEnd, waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 /**
  * How long the shared ssh connection stays open if this process is killed before it can close it.
@@ -28,6 +29,8 @@ const CLOSE_MS_MAX = 5000;
  */
 const STEP_S_MAX = 60;
 const OUTPUT_CHARS_MAX = 1024 * 1024;
+/** Once it has logged in, ssh catches signals, and exits as it does after a fault of its own. */
+const EXIT_SSH_FAILED = 255;
 
 /**
  * Whether a link through ssh works without an ssh agent, which a daemon that starts with the
@@ -118,7 +121,7 @@ export class SshSession {
         ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
       },
     );
-    this.#stop?.throwIfAborted();
+    await this.#throwIfInterrupted(ran, EXIT_SSH_FAILED);
     return {
       code: ran.exitCode ?? 1,
       stdout: ran.stdout,
@@ -178,10 +181,19 @@ export class SshSession {
     rmSync(this.folder, { recursive: true, force: true });
   };
 
-  #control(order: 'forward' | 'cancel', address: string) {
-    return execa('ssh', ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#words], {
-      reject: false,
-    });
+  async #control(order: 'forward' | 'cancel', address: string) {
+    const words = ['-O', order, '-R', `127.0.0.1:0:${address}`, ...this.#words];
+    const ran = await execa('ssh', words, { reject: false });
+    if (ran.isTerminated) await this.#throwIfInterrupted(ran);
+    return ran;
+  }
+
+  /** Ctrl-C also ends each ssh that runs, which is no fault of the other machine. */
+  async #throwIfInterrupted(end: ChildEnd, ownExitCode?: number): Promise<void> {
+    const stop = this.#stop;
+    if (stop === undefined) return;
+    await waitForSharedSignal(end, () => stop.aborted, ownExitCode);
+    stop.throwIfAborted();
   }
 
   /**
@@ -226,8 +238,9 @@ export class SshSession {
       });
     });
     master.stderr.destroy();
-    if (fault !== null)
-      throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
+    if (fault === null) return;
+    await this.#throwIfInterrupted({ signal: master.signalCode });
+    throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
   }
 }
 

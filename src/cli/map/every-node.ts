@@ -26,9 +26,10 @@ import {
 } from '../output.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
-import { exitCodeOf, onSignal, signalExitCode } from '../run/exit-code.ts';
+import { exitCodeOf, onSignal } from '../run/exit-code.ts';
 import { SpooledJob, Spool } from './spool.ts';
 import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 const ALL = 'all';
 

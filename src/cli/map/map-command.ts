@@ -1,7 +1,7 @@
 // `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread
 // over the mesh.
 import { type Halt, parseHalt } from '../../client/batch/halt.ts';
-import { mapExitCode, onSignal, signalExitCode } from '../run/exit-code.ts';
+import { mapExitCode, onSignal } from '../run/exit-code.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import {
   jobCommandOf,
@@ -32,6 +32,7 @@ import type { BatchApi, BatchJob } from '../../client/batch/batch-job.ts';
 import { bytesOfArgument, commandText, wellFormed } from '../argument-bytes.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 export interface MapOptions extends JobOptions {
   readonly jobs?: string;

@@ -9,10 +9,11 @@ import {
   type Examine,
 } from '../command-context.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
-import { onSignal, signalExitCode } from '../run/exit-code.ts';
+import { onSignal } from '../run/exit-code.ts';
 import { displayWidth, type Paint, painter, wrapped } from '../text-table.ts';
 import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 const EXIT_FAULTS = 1;
 const MARK = '! ';

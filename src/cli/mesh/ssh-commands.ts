@@ -11,9 +11,10 @@ import {
   withDaemon,
 } from '../command-context.ts';
 import type { AddOptions } from '../add/add-machine.ts';
-import { onSignal, signalExitCode } from '../run/exit-code.ts';
+import { onSignal } from '../run/exit-code.ts';
 import { reportFailure } from '../run/run-report.ts';
 import { nameAndId, printAnswer } from '../output.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 export function addAddCommand(program: CliCommand): void {
   program

@@ -23,11 +23,12 @@ import { deadline } from '../../platform/pause.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { printRemarks } from './changes-view.ts';
 import { askDaemon, withApi } from '../command-context.ts';
-import { onSignal, signalExitCode } from './exit-code.ts';
+import { onSignal } from './exit-code.ts';
 import { type JobCall, type JobOptions, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { lendScreen } from '../screen.ts';
 import { inOneLine } from './run-report.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /**
  * How long to wait for the daemon. The limit is generous: the daemon is busiest when slots matter

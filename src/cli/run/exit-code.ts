@@ -1,8 +1,8 @@
 // The exit codes of `run` and `map`, and how this process ends after a signal.
 import { closeSync } from 'node:fs';
-import { constants } from 'node:os';
 import type { RunReport, StopSignal } from '../../client/types.ts';
 import { ifThere } from '../../platform/if-there.ts';
+import { signalExitCode, STOP_SIGNALS } from '../../platform/shared-signals.ts';
 
 /**
  * meshwork itself failed, or does not know how the command ended. `docker run` and `env` use 125 in
@@ -11,7 +11,6 @@ import { ifThere } from '../../platform/if-there.ts';
 export const EXIT_MESHWORK = 125;
 const EXIT_TIMEOUT = 124;
 const EXIT_CANCELLED = 130;
-const SIGNAL_BASE = 128;
 const FAILURES_SHOWN_MAX = 100;
 
 export function exitCodeOf({ reason, return_code: code, signal, error }: RunReport): number {
@@ -20,11 +19,6 @@ export function exitCodeOf({ reason, return_code: code, signal, error }: RunRepo
   if (reason === 'signaled' && signal !== null) return signalExitCode(signal);
   if (reason === 'timeout') return EXIT_TIMEOUT;
   return reason === 'cancelled' ? EXIT_CANCELLED : EXIT_MESHWORK;
-}
-
-export function signalExitCode(signal: string): number {
-  const numbers: Readonly<Record<string, number>> = constants.signals;
-  return SIGNAL_BASE + (numbers[signal] ?? 0);
 }
 
 /** Exit code of `map`: 0, else the number of failed jobs up to 100, 101 above. */
@@ -50,7 +44,7 @@ export function onSignal(
   intercept?: (signal: StopSignal) => boolean,
 ): () => StopSignal | null {
   let first: StopSignal | null = null;
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+  for (const signal of STOP_SIGNALS) {
     process.on(signal, () => {
       if (signal === 'SIGHUP') process.once('exit', closeStdio);
       if ((signal === 'SIGHUP' && ignoresHangup) || intercept?.(signal) === true) return;

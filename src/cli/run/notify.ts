@@ -2,8 +2,8 @@
 // command ends.
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
-import { signalExitCode } from './exit-code.ts';
 import { commandText } from '../argument-bytes.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /** Shorter commands get no notification, since the user has most likely stayed at the terminal. */
 const LONG_MS = 60 * MS_PER_SECOND;

@@ -15,7 +15,7 @@ import { isStdinNull } from '../../platform/shared-streams.ts';
 import type { Stream } from '../../client/split/part-jobs.ts';
 import { mayRunInPlace, refusalOf, runInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { withApi } from '../command-context.ts';
-import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
+import { endAsInterrupted, exitCodeOf, onSignal } from './exit-code.ts';
 import { jobSpecOf, type JobOptions, type JobCall, clash, badArgument } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import {
@@ -42,6 +42,7 @@ import { controlJob, getsTerminal, isUserTyped, JobTerminal, withTerminal } from
 import { WaitLine } from '../progress-bar.ts';
 import { allLocks } from '../../client/job-spec.ts';
 import { checkRunsHere, referencedFds, openFilesRefusal, openFilesText } from './open-files.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /**
  * `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends

@@ -21,13 +21,14 @@ import {
   printRemarks,
   printChanges,
 } from './changes-view.ts';
-import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
+import { EXIT_MESHWORK } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
 import { outputError, printError, printJson } from '../output.ts';
 import { commandText, quote } from '../argument-bytes.ts';
 import type { JobOptions } from '../job-options.ts';
 import { painter, textTable } from '../text-table.ts';
 import { allLocks } from '../../client/job-spec.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /**
  * Prints a job's last notices and errors.

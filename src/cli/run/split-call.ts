@@ -22,6 +22,7 @@ import { quote } from '../argument-bytes.ts';
 import { printDimError, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
 import { isMidLine, lendScreen, noteUnseenOutput } from '../screen.ts';
+import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
 
 /**
  * A catcher that a signal ends can't pass it on, so this process looks this often whether its
@@ -145,8 +146,7 @@ async function resultWithoutDaemon(
  * package manager.
  */
 function onStop(stop: (signal: StopSignal) => void): void {
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-    process.on(signal, () => stop(signal));
+  for (const signal of STOP_SIGNALS) process.on(signal, () => stop(signal));
   const parent = process.ppid;
   const timer = setInterval(() => {
     if (process.ppid === parent) return;

@@ -32,6 +32,7 @@ import { printErrorLines } from '../output.ts';
 import { runInPlace } from './auto-command.ts';
 import { EXIT_MESHWORK, onSignal } from './exit-code.ts';
 import { printSplitSummary } from './run-report.ts';
+import { waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 /**
  * After Ctrl-C, a package manager may end before its runner's parts have. A job has 5 s before it
@@ -52,6 +53,7 @@ export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number>
     // `runInPlace` passes the signals on.
     const stoppedBy = onSignal(() => undefined, options.nohup);
     const exitCode = await runWithCatchers(call, spec, session, orders);
+    await waitForSharedSignal({ exitCode }, () => stoppedBy() !== null);
     const calls = await endedCalls(session);
     const summary =
       calls.length === 0

@@ -19,7 +19,7 @@ import {
   Suspension,
   watchLeaveKeys,
 } from '../attach/job-keys.ts';
-import { signalExitCode } from './exit-code.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;

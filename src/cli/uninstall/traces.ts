@@ -9,6 +9,7 @@ import { namesBesidePackage } from '../../client/program-folder.ts';
 import { FILES_BY_HAND } from '../../agents/setup/by-hand.ts';
 import { backupOf, fileChange } from '../../agents/setup/settings-file.ts';
 import { agentClients } from '../../agents/setup/setup.ts';
+import { waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 export interface Trace {
   /** A description of the item for the user. */
@@ -61,11 +62,36 @@ export const ownLineNotices = (): string[] =>
   );
 
 /**
+ * Runs a program, and returns its result even if it fails.
+ * @throws the reason of `interrupt` after Ctrl-C, which may have cut the program's output short
+ */
+async function runUnlessInterrupted(
+  program: string,
+  words: readonly string[],
+  interrupt: AbortSignal,
+) {
+  const ran = await execa(program, words, { reject: false });
+  await waitForSharedSignal(ran, () => interrupt.aborted);
+  interrupt.throwIfAborted();
+  return ran;
+}
+
+/**
  * The shelf's refs and notes in the repositories at and below these folders, submodules included.
  */
-export async function repositoryTraces(roots: readonly string[]): Promise<Trace[]> {
-  const git = (folder: string, ...words: string[]) =>
-    execa('git', ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null', ...words]);
+export async function repositoryTraces(
+  roots: readonly string[],
+  interrupt: AbortSignal,
+): Promise<Trace[]> {
+  const git = async (folder: string, ...words: string[]) => {
+    const ran = await runUnlessInterrupted(
+      'git',
+      ['--git-dir', folder, '-c', 'core.hooksPath=/dev/null', ...words],
+      interrupt,
+    );
+    if (ran.failed) throw ran;
+    return ran;
+  };
   const shared = new Set<string>();
   for (const root of new Set(roots)) {
     // A project may be gone, or have folders that can't be read. Then `find` fails, and prints what
@@ -81,12 +107,11 @@ export async function repositoryTraces(roots: readonly string[]): Promise<Trace[
       '-prune',
       '-print0',
     ];
-    const { stdout = '' } = await execa('find', search, { reject: false });
+    const { stdout = '' } = await runUnlessInterrupted('find', search, interrupt);
     for (const found of stdout.split('\0').filter((path) => path !== '')) {
       // Git refuses a `.git` that is no repository, which then has nothing of ours.
-      const answer = await execa('git', ['--git-dir', found, 'rev-parse', '--git-common-dir'], {
-        reject: false,
-      });
+      const question = ['--git-dir', found, 'rev-parse', '--git-common-dir'];
+      const answer = await runUnlessInterrupted('git', question, interrupt);
       if (!answer.failed) shared.add(realpathSync(answer.stdout));
     }
   }

@@ -22,7 +22,6 @@ import {
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { handOver, removeNode, NO_LISTEN_FLAGS } from '../mesh/mesh-commands.ts';
 import { printAnswer, printError, printLine, requireConsent } from '../output.ts';
-import { signalExitCode } from '../run/exit-code.ts';
 import type { Trace } from './traces.ts';
 import {
   hasNode,
@@ -33,6 +32,7 @@ import {
   uncheckedWork,
 } from '../../client/home-paths.ts';
 import type { ApiClient, Home } from '../../client/types.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 interface UninstallOptions {
   readonly yes?: boolean;
@@ -120,7 +120,7 @@ async function uninstall(
     if (interrupt.aborted) return null;
     throw error;
   };
-  const outside = await tracesOf(context, found.roots).catch(ifInterrupted);
+  const outside = await tracesOf(context, found.roots, interrupt).catch(ifInterrupted);
   if (outside === null || interrupt.aborted) return interrupted('nothing was changed');
   const { traces, npm } = outside;
   const removes = [...found.removes, ...traces.map(({ what }) => what)];
@@ -195,7 +195,7 @@ function refuseLosses({ losses }: NodeFindings, namesThem: boolean): void {
  * What to remove on this machine, in order. The program and agents' settings stay if another node
  * is the default.
  */
-async function tracesOf(context: CliContext, roots: readonly string[]) {
+async function tracesOf(context: CliContext, roots: readonly string[], interrupt: AbortSignal) {
   const { home, cliPath } = context;
   const { ownLineNotices, programTraces, removalLine, repositoryTraces, settingsTraces } =
     await import('./traces.ts');
@@ -205,7 +205,7 @@ async function tracesOf(context: CliContext, roots: readonly string[]) {
     service !== null || nodeOwnedPaths(home).length > 0
       ? [{ what, remove: () => removeNode(context) }]
       : [];
-  const own = [...(await repositoryTraces(roots)), ...node];
+  const own = [...(await repositoryTraces(roots, interrupt)), ...node];
   const usual = resolveHome(undefined, process.env);
   if (usual.path !== home.path && existsSync(usual.identity))
     return {

@@ -21,8 +21,9 @@ import type { ProjectLines } from './project-split.ts';
 import { CannotSplit, type Report, type Runner, type RunnerCall, type Suite } from './runner.ts';
 import { shellWords } from './shell-lines.ts';
 import { type CallHistory, callHistory, type HistoryFile } from './suite-history.ts';
-import { type CallStreams, type ChildPrograms, signalExitCode } from './this-machine.ts';
+import { type CallStreams, type ChildPrograms } from './this-machine.ts';
 import { failureOf, hasFailure } from './verdict.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /**
  * A node that lacks more bytes of the project than this gets its files while the suite is listed.

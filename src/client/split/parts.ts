@@ -25,8 +25,9 @@ import { byPriority, type Lanes, type Node, type Part, type Piece, unitsOf } fro
 import type { PartJobs, PartOutput } from './part-jobs.ts';
 import type { Plan } from './plan.ts';
 import type { EndedPart, Report, Suite, TestCase } from './runner.ts';
-import { type CallStreams, signalExitCode } from './this-machine.ts';
+import { type CallStreams } from './this-machine.ts';
 import { countsOf, hasFailure, judgePart } from './verdict.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
 
 /** A part that has not begun after this time goes to a node that has nothing left to do. */
 const RECLAIM_MS = 20 * MS_PER_SECOND;

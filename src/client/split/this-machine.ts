@@ -1,7 +1,6 @@
 // Runs the programs of a caught call that stay on this machine, as children of the process that
 // handles the call.
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
-import { constants } from 'node:os';
 import { messageOf, MIB, systemCodeOf } from '../../util/index.ts';
 import type { StopSignal } from '../types.ts';
 import type { Write } from './part-jobs.ts';
@@ -12,15 +11,12 @@ import {
   type RunnerCall,
   type ThisMachine,
 } from './runner.ts';
+import { signalExitCode, waitForSharedSignal } from '../../platform/shared-signals.ts';
 
 const ANSWER_BYTES_MAX = 256 * MIB;
-const SIGNAL_BASE = 128;
 /** As a shell ends when it does not find a program, and when it can't start one. */
 const EXIT_NOT_FOUND = 127;
 const EXIT_NOT_STARTED = 126;
-
-export const signalExitCode = (signal: string): number =>
-  SIGNAL_BASE + ((constants.signals as Readonly<Record<string, number>>)[signal] ?? 0);
 
 /** Where a call's own output goes. */
 export interface CallStreams {
@@ -108,7 +104,9 @@ export class ChildPrograms implements ThisMachine {
       });
       child.once('close', (code, signal) => {
         this.#running.delete(child);
-        resolve({ exitCode: code ?? signalExitCode(signal ?? ''), fault: null });
+        const exitCode = code ?? signalExitCode(signal ?? '');
+        const waited = waitForSharedSignal({ exitCode }, () => this.#stoppedBy !== null);
+        resolve(waited.then(() => ({ exitCode, fault: null })));
       });
     });
   }

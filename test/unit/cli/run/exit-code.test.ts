@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { exitCodeOf, mapExitCode, signalExitCode } from '../../../../src/cli/run/exit-code.ts';
+import { exitCodeOf, mapExitCode } from '../../../../src/cli/run/exit-code.ts';
 import type { RunObject } from '../../../../src/client/types.ts';
+import { signalExitCode } from '../../../../src/platform/shared-signals.ts';
 
 test.each([
   ['exited', 0, null, 0],
