@@ -206,7 +206,8 @@ try {
     for (const program of project.needs) if (!(await isThere(program))) absent.push(program);
     const started = performance.now();
     const problems = absent.length > 0 ? [] : await compare(project, mesh, sources);
-    const kind = absent.length > 0 ? 'absent' : problems.length > 0 ? 'different' : 'same';
+    const comparison = problems.length > 0 ? 'different' : 'same';
+    const kind = absent.length > 0 ? 'absent' : comparison;
     counts[kind] += 1;
     const label = kind === 'absent' ? `left out: no ${absent.join(', ')} here` : kind;
     const seconds = ((performance.now() - started) / 1000).toFixed(0);

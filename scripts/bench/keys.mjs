@@ -16,7 +16,10 @@ export async function echoTimes({ here, path }, count) {
   const terminal = spawn(file, args, { cols: 200, cwd: path(), env });
   let shown = '';
   let shownAtMs = 0;
-  terminal.onData((text) => ([shown, shownAtMs] = [shown + text, performance.now()]));
+  terminal.onData((text) => {
+    shown += text;
+    shownAtMs = performance.now();
+  });
   const type = async (keys, expected) => {
     shown = '';
     const began = performance.now();

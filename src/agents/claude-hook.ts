@@ -41,7 +41,8 @@ export function answerClaude(
   } = (event ?? {}) as Readonly<Record<string, unknown>>;
   const input = bashInput(given);
   if (input === null || typeof cwd !== 'string' || typeof mode !== 'string') {
-    onUnknown(input === null ? 'tool_input' : typeof cwd === 'string' ? 'permission_mode' : 'cwd');
+    if (input === null) onUnknown('tool_input');
+    else onUnknown(typeof cwd === 'string' ? 'permission_mode' : 'cwd');
     return '';
   }
   if (input.run_in_background === true) return '';

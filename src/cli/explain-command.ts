@@ -48,6 +48,11 @@ function verdictOf({ error, route, would_run_on: node }: ExplainReport): string 
   return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
 }
 
+function filesToSendText(bytes: number | null): string {
+  if (bytes === null) return '';
+  return bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;
+}
+
 export function explainView(report: ExplainReport): string {
   const lines = [
     escapeControls(verdictOf(report)),
@@ -88,12 +93,7 @@ export function explainView(report: ExplainReport): string {
     const { sync_bytes: bytes, memory_room_bytes: usableBytes } = candidate;
     const memory =
       usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
-    const files =
-      bytes === null
-        ? ''
-        : bytes === 0
-          ? '  (has the files)'
-          : `  (${formatSize(bytes)} of files to send)`;
+    const files = filesToSendText(bytes);
     lines.push(
       `  ${mark} ${escapeControls(candidate.name)}  done in about ${formatDuration(candidate.score_s * MS_PER_SECOND)}${sum}${slow}${files}${linkText(candidate)}${memory}`,
     );

@@ -293,6 +293,12 @@ function tailOf({ tail, sinceOffset }: LogsOptions): number | null {
 
 const CHAR_BYTES_MAX = 4;
 
+function charBytesOf(firstByte: number): number {
+  if (firstByte >= 0xf0) return 4;
+  if (firstByte >= 0xe0) return 3;
+  return firstByte >= 0xc0 ? 2 : 1;
+}
+
 /**
  * Counts the bytes of whole UTF-8 characters. Up to three bytes at the end may only begin a
  * character (RFC 3629).
@@ -302,7 +308,7 @@ export function wholeCharsBytes(bytes: Uint8Array): number {
   for (let back = 1; back < CHAR_BYTES_MAX && back <= byteLength; back++) {
     const byte = bytes[byteLength - back] ?? 0;
     if ((byte & 0xc0) === 0x80) continue;
-    const needs = byte >= 0xf0 ? 4 : byte >= 0xe0 ? 3 : byte >= 0xc0 ? 2 : 1;
+    const needs = charBytesOf(byte);
     return needs > back ? byteLength - back : byteLength;
   }
   return byteLength;

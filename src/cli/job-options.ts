@@ -289,8 +289,8 @@ function commandOf(words: readonly string[], { out, include, exclude, shim }: Jo
 
 function targetOf(options: JobOptions): Target {
   if (options.local === true && options.on !== undefined) throw clash('--local', '--on');
-  const named = options.local === true ? '--local' : options.on === undefined ? null : '--on';
-  if (options.auto === true && named !== null) throw clash('--auto', named);
+  if (options.auto === true && options.local === true) throw clash('--auto', '--local');
+  if (options.auto === true && options.on !== undefined) throw clash('--auto', '--on');
   // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that
   // are not heavy here.
   if (options.auto === true) return { kind: 'bash' };

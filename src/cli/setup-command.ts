@@ -158,13 +158,9 @@ function printDiff(path: string, diff: readonly string[]): void {
   printLine(paint('bold', path));
   for (const text of diff) {
     const line = escapeControls(text.replace(/\r$/, ''), '\t');
-    printLine(
-      line.startsWith('+')
-        ? paint('green', line)
-        : line.startsWith('-')
-          ? paint('red', line)
-          : line,
-    );
+    if (line.startsWith('+')) printLine(paint('green', line));
+    else if (line.startsWith('-')) printLine(paint('red', line));
+    else printLine(line);
   }
   printLine('');
 }

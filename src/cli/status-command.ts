@@ -63,7 +63,8 @@ type Form = 'json' | 'lines' | 'text' | 'screen';
  * that restarts.
  */
 async function watchStatus({ connect, json }: CliContext, node?: string): Promise<void> {
-  const form = json ? 'lines' : process.stdout.isTTY ? 'screen' : 'text';
+  const formForPeople = process.stdout.isTTY ? 'screen' : 'text';
+  const form = json ? 'lines' : formForPeople;
   const quit = new AbortController();
   const releaseKeys =
     form === 'screen' && process.stdin.isTTY ? listenForKeys(() => quit.abort()) : null;

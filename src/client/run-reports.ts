@@ -12,7 +12,7 @@ export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | 
 export function refusalReport(error: unknown, cwd: string | null): RunReport {
   const code = errorCodeOf(error);
   const lost = code === 'lost';
-  const reason = lost ? 'lost' : code === 'cancelled' ? 'cancelled' : 'refused';
+  const reason = code === 'lost' || code === 'cancelled' ? code : 'refused';
   const notices = lost
     ? ['the command may have run, wholly or in part: look before it is run again']
     : [];

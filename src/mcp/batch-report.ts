@@ -178,8 +178,9 @@ function fill(slots: readonly Draft[], charsLeft: number): void {
     // If the shares are below SHARE_CHARS_MIN, the first outputs that fit are shown whole instead.
     for (const [done, { slot, stream, need }] of wants.entries()) {
       const share = Math.floor(left / (wants.length - done));
-      const useful =
-        share >= need || share >= SHARE_CHARS_MIN ? Math.min(need, share) : need <= left ? need : 0;
+      const isShareUseful = share >= need || share >= SHARE_CHARS_MIN;
+      const wholeOrNothing = need <= left ? need : 0;
+      const useful = isShareUseful ? Math.min(need, share) : wholeOrNothing;
       left -= useful;
       const { head, tail } = slot.entry.outcome[stream].text();
       const fit = useful === 0 ? { text: '', cut: true } : fitText(head, tail, CUT_MARK, useful);

@@ -79,8 +79,10 @@ export function statusDocument(report: StatusReport): JsonDocument {
   const whole = document(nodes.map((node) => (many ? without(node, ['capabilities']) : node)));
   if (jsonChars(whole) <= RESULT_CHARS_MAX) return whole;
   // If not all nodes fit, this one and the reachable ones come first.
-  const rank = (node: NodeReport): number =>
-    node.id === report.local_node ? 0 : node.reachable ? 1 : 2;
+  const rank = (node: NodeReport): number => {
+    if (node.id === report.local_node) return 0;
+    return node.reachable ? 1 : 2;
+  };
   const short = nodes
     .toSorted((a, b) => rank(a) - rank(b))
     .map((node) => without(node, ['capabilities', 'labels', 'addresses']));

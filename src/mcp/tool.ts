@@ -241,12 +241,8 @@ export function waitOf(
   settings: Pick<DaemonSettings, 'wait_s'>,
   client: string,
 ) {
-  const usualS =
-    settings.wait_s > 0
-      ? settings.wait_s
-      : CLAUDE_CODE.test(client)
-        ? CLAUDE_CODE_WAIT_S
-        : OTHER_WAIT_S;
+  const clientDefaultS = CLAUDE_CODE.test(client) ? CLAUDE_CODE_WAIT_S : OTHER_WAIT_S;
+  const usualS = settings.wait_s > 0 ? settings.wait_s : clientDefaultS;
   return { waitMs: background === true ? 0 : (wait_s ?? usualS) * MS_PER_SECOND, usualS };
 }
 

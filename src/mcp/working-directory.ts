@@ -154,7 +154,8 @@ async function worktreesOf(top: string, gitFolder: string): Promise<string[]> {
   const commonText = await textOf(join(gitFolder, 'commondir'));
   const common = resolve(gitFolder, commonText.trim());
   // A bare repository has no main work tree, and the git folder of a submodule lies elsewhere.
-  const main = commonText === '' ? [top] : basename(common) === '.git' ? [dirname(common)] : [];
+  const aroundCommon = basename(common) === '.git' ? [dirname(common)] : [];
+  const main = commonText === '' ? [top] : aroundCommon;
   const names = (await orNull(readdir(join(common, 'worktrees')))) ?? [];
   const linked = names
     .sort()

@@ -157,12 +157,10 @@ export class Mesh {
       ...identity,
       nodeId: self,
       nodeIdOf,
-      authorize: (peer) =>
-        this.trust.members.has(peer)
-          ? 'trusted'
-          : this.trust.revoked.has(peer)
-            ? 'revoked'
-            : 'unknown',
+      authorize: (peer) => {
+        if (this.trust.members.has(peer)) return 'trusted';
+        return this.trust.revoked.has(peer) ? 'revoked' : 'unknown';
+      },
       hello: () => ({ mesh: this.id, incarnation, name: options.name, ownPaths: this.ownPaths }),
       sshKey: home.sshKey,
       log,

@@ -51,18 +51,19 @@ const membersSchema = z.strictObject({
     .max(PEERS_KEPT_MAX),
 });
 
+function incarnationAfter(stored: { readonly incarnation: number } | 'absent' | 'damaged'): number {
+  if (stored === 'absent') return 1;
+  if (stored === 'damaged') return Math.floor(Date.now() / 1000);
+  return stored.incarnation + 1;
+}
+
 /**
  * Stores and returns a number for this start, above all earlier ones; after a damaged file, the
  * seconds since 1970.
  */
 export function nextIncarnation(path: string, log: Logger): number {
   const stored = readOrLog(path, stateSchema, log);
-  const incarnation =
-    stored === 'absent'
-      ? 1
-      : stored === 'damaged'
-        ? Math.floor(Date.now() / 1000)
-        : stored.incarnation + 1;
+  const incarnation = incarnationAfter(stored);
   saveIncarnation(path, incarnation);
   return incarnation;
 }

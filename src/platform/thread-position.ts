@@ -39,7 +39,8 @@ class ThreadPosition {
 
   /** The path, if the call on it has been waiting for `ms` or longer. */
   blockedFor(ms: number): string[] {
-    const [length = 0, sinceMs = 0] = [this.#head[1], this.#head[0]];
+    const length = this.#head[1] ?? 0;
+    const sinceMs = this.#head[0] ?? 0;
     return length > 0 && Date.now() - sinceMs >= ms ? [this.#path.toString('utf8', 0, length)] : [];
   }
 }

@@ -22,6 +22,7 @@ import { DEFAULT_TIMEOUTS, timingsOf, type Timings } from '../protocol/timings.t
 import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { DialAddress } from '../protocol/membership.ts';
 import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/facts.ts';
+import { ROLES } from '../protocol/trust.ts';
 
 export const DEFAULT_PORT = 47_470;
 const PEERS_MAX = 64;
@@ -151,8 +152,9 @@ const patterns = (what: string) => list(pattern, CONFIG_LIST_MAX, what);
 const STOP_GRACE_S_MAX = DEFAULT_TIMEOUTS.stopGraceMs / MS_PER_SECOND;
 const LAUNCHER_WORDS_MAX = 64;
 const launcherWord = z.string().regex(/^\P{Cc}{1,1024}$/u);
-const ROLES = ['submit', 'run', 'admin'];
-const roleOrNode = z.string().refine((text) => ROLES.includes(text) || isNodeId(text));
+const roleOrNode = z
+  .string()
+  .refine((text) => ROLES.some((role) => role === text) || isNodeId(text));
 const variablePattern = z.string().regex(/^(\*|[A-Za-z_][A-Za-z0-9_]*\*?)$/);
 const labels = z.record(z.string().regex(LABEL_KEY), z.string().max(128));
 

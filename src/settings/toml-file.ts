@@ -199,7 +199,10 @@ export function nearestOf(given: string, valid: readonly string[]): string | nul
       editDistance(given, name),
       2 * inKey <= lastPart(given).length ? inKey + 1 : Infinity,
     );
-    if (score < bestScore) [best, bestScore] = [name, score];
+    if (score < bestScore) {
+      best = name;
+      bestScore = score;
+    }
   }
   return best;
 }

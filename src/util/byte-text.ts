@@ -63,6 +63,26 @@ function textOfUtf16(bytes: string, isLittleEndian: boolean): string {
   return text;
 }
 
+/** The length of a sequence of several bytes, or 0 if none begins with this byte. */
+function sequenceLengthOf(first: number): number {
+  if (first >= 0xc2 && first < 0xe0) return 2;
+  if (first >= 0xe0 && first < 0xf0) return 3;
+  if (first >= 0xf0 && first < 0xf5) return 4;
+  return 0;
+}
+
+/** A lower byte would begin a longer form of a character that has a short one. */
+function lowestSecondByte(first: number): number {
+  if (first === 0xe0) return 0xa0;
+  return first === 0xf0 ? 0x90 : 0x80;
+}
+
+/** A higher byte would begin a surrogate, or a code point beyond U+10FFFF. */
+function highestSecondByte(first: number): number {
+  if (first === 0xed) return 0x9f;
+  return first === 0xf4 ? 0x8f : 0xbf;
+}
+
 /**
  * Decodes the code point at `at`. If it is invalid, `size` covers its valid start (Unicode 15,
  * table 3-7).
@@ -73,21 +93,14 @@ function sequenceAt(
 ): { readonly code: number | null; readonly size: number } {
   const first = bytes.charCodeAt(at);
   if (first < 0x80) return { code: first, size: 1 };
-  const length =
-    first >= 0xc2 && first < 0xe0
-      ? 2
-      : first >= 0xe0 && first < 0xf0
-        ? 3
-        : first >= 0xf0 && first < 0xf5
-          ? 4
-          : 0;
+  const length = sequenceLengthOf(first);
   if (length === 0) return { code: null, size: 1 };
   let code = first & (0x7f >> length);
   for (let next = 1; next < length; next++) {
     // `charCodeAt` gives NaN past the end, and no comparison with NaN is true.
     const byte = bytes.charCodeAt(at + next);
-    const low = next > 1 ? 0x80 : first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80;
-    const high = next > 1 ? 0xbf : first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf;
+    const low = next > 1 ? 0x80 : lowestSecondByte(first);
+    const high = next > 1 ? 0xbf : highestSecondByte(first);
     if (!(byte >= low && byte <= high)) return { code: null, size: next };
     code = (code << 6) | (byte & 0x3f);
   }

@@ -56,6 +56,16 @@ export const bounded = (text: string, charsMax: number): string =>
 export const countOf = (count: number, one: string, several = `${one}s`): string =>
   `${count} ${count === 1 ? one : several}`;
 
+/** Like `countOf`, with commas between the thousands: `1,200 tests`. */
+export const groupedCountOf = (count: number, noun: string): string =>
+  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+
+/** Orders texts by their code units, which gives the same order in every locale. */
+export function compareTexts(a: string, b: string): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
+}
+
 /** Splits `NAME=VALUE` at the first `=`. Without one, the value is undefined. */
 export function splitAtEquals(text: string): [string, string | undefined] {
   const at = text.indexOf('=');

@@ -313,7 +313,8 @@ function resultOf(record: JobRecord): Result {
   const isCancelled =
     record.reason === 'cancelled' ||
     (record.error === null && ENDED_BY_USER.has(record.return_code));
-  return hasSucceeded(record) ? 'ok' : isCancelled ? 'cancelled' : 'failed';
+  if (hasSucceeded(record)) return 'ok';
+  return isCancelled ? 'cancelled' : 'failed';
 }
 
 function textOf({ reason, return_code: code, signal, error, detail, state }: JobRecord): string {

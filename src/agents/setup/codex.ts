@@ -251,6 +251,12 @@ interface Settings {
   readonly hooks?: { readonly state?: Readonly<Record<string, HookState>> };
 }
 
+/** The line ends that put a blank line between `text` and what is appended to it. */
+function blankLineAfter(text: string, eol: string): string {
+  if (text === '') return '';
+  return text.endsWith('\n') ? eol : eol + eol;
+}
+
 /**
  * Adds or removes the table of meshwork's server in Codex's `config.toml`. The rest of the text is
  * not changed.
@@ -263,7 +269,7 @@ export function serverEntry(args: readonly string[]): Entry {
       if (!read.ok || read.value.mcp_servers?.['meshwork'] !== undefined)
         return read.ok ? ok(text) : read;
       const eol = text.includes('\r\n') ? '\r\n' : '\n';
-      const gap = text === '' ? '' : text.endsWith('\n') ? eol : eol + eol;
+      const gap = blankLineAfter(text, eol);
       const added = `${text}${gap}${lines.join(eol)}`;
       return readToml(added).ok
         ? ok(added)

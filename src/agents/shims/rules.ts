@@ -72,7 +72,8 @@ function ruleOf(name: string, isHeavyAlone: boolean, isLauncher: boolean): strin
     isHeavyAlone ? branch(own(LIGHT_OR_BOUND).map(prefixPattern), 'false') : '',
     name === 'python' ? branch(["*' -m '*"], LAUNCHER_RULE) : '',
   ].join('');
-  const otherwise = isHeavyAlone ? 'true' : isLauncher ? LAUNCHER_RULE : 'false';
+  const unlessHeavyAlone = isLauncher ? LAUNCHER_RULE : 'false';
+  const otherwise = isHeavyAlone ? 'true' : unlessHeavyAlone;
   return branches === '' ? otherwise : `case " \${*:+$* }" in ${branches}*) ${otherwise};; esac`;
 }
 

@@ -38,6 +38,13 @@ const UNSUPPORTED =
   /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
 
 /**
+ * Appends `{}`. A line's trailing newlines are cut first, or the argument would run as a command.
+ */
+function withPlaceholder(command: readonly string[], line: string | undefined): string[] {
+  return line === undefined ? [...command, '{}'] : [`${line.replace(/\n\s*$/, '')} {}`];
+}
+
+/**
  * The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte
  * for byte.
  */
@@ -54,13 +61,7 @@ export class CommandTemplate {
   constructor(command: readonly string[]) {
     const line = command.length === 1 ? command[0] : undefined;
     const isAdded = !command.some((word) => PLACEHOLDER.test(word));
-    // Without a placeholder, append `{}`. Trailing newlines are cut first, or the argument would
-    // run as a command.
-    const words = !isAdded
-      ? command
-      : line === undefined
-        ? [...command, '{}']
-        : [`${line.replace(/\n\s*$/, '')} {}`];
+    const words = isAdded ? withPlaceholder(command, line) : command;
     this.#words = words.map((word) => word.split(PLACEHOLDER));
     this.#line = line === undefined ? null : new LineTemplate(this.#words[0] ?? [], isAdded);
     this.hasSlot = this.#words.some((parts) => parts.includes('{%}'));

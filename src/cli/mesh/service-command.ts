@@ -198,6 +198,14 @@ const serviceFacts = (service: SystemService) => ({
   file: service.file,
 });
 
+function daemonAfterRemoval(restartedPid: number | null, wasRunning: boolean): string {
+  if (restartedPid !== null)
+    return `the daemon runs on without it (pid ${restartedPid}), until it ends or the machine does`;
+  return wasRunning
+    ? 'the daemon runs on, as it was not the service that ran it'
+    : 'no daemon runs, and none is started with the machine any more';
+}
+
 /**
  * `service uninstall`: a daemon that the service ran is restarted without the service. Its jobs
  * keep running.
@@ -221,12 +229,7 @@ async function uninstallCommand(
   await service.host.stop();
   await service.remove();
   const pid = released === null ? null : await startDaemon(context, released);
-  const after =
-    pid === null
-      ? running === null
-        ? 'no daemon runs, and none is started with the machine any more'
-        : 'the daemon runs on, as it was not the service that ran it'
-      : `the daemon runs on without it (pid ${pid}), until it ends or the machine does`;
+  const after = daemonAfterRemoval(pid, running !== null);
   printAnswer(context, { removed: true, file, daemon_pid: pid }, [
     `removed the service ${file}: ${after}`,
     ...(lingers

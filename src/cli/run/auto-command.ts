@@ -193,11 +193,12 @@ export async function runInPlace(
   const [program = '', ...words] = startWords(spec, options);
   const further = Array.from({ length: Math.max(2, ...open) - 2 }, (_, at) => at + 3);
   lendScreen();
+  const untouchedStdin = options.n === true ? 'ignore' : 'inherit';
   const child = spawn(program, words, {
     cwd: spec.cwd,
     env: { ...inheritedEnvironment(), ...spec.env },
     stdio: [
-      stdinRead !== null ? 'pipe' : options.n === true ? 'ignore' : 'inherit',
+      stdinRead === null ? untouchedStdin : 'pipe',
       'inherit',
       options.merge === true ? 1 : 'inherit',
       ...further.map((fd) => (open.includes(fd) ? fd : 'ignore')),

@@ -151,7 +151,8 @@ function patternOf(left: LeftThere, folder: string): string {
   const { path } = left;
   const here = literalGlob(relative(join('/', folder), join('/', path)));
   // `here` is empty if what stayed on the other node is the working directory itself.
-  const pattern = here === '' ? '**' : isFolder(left) ? `${here}/**` : here;
+  if (here === '') return quoted('**');
+  const pattern = isFolder(left) ? `${here}/**` : here;
   return quoted(escapeControls(pattern));
 }
 

@@ -1,5 +1,6 @@
 // `meshwork run`: chooses how a command runs (as a job, in the background, split or directly), and
 // relays its I/O.
+import type { Readable } from 'node:stream';
 import { resolve } from 'node:path';
 import { cliCommand, isJobId } from '../../util/index.ts';
 import {
@@ -189,14 +190,18 @@ const inForeground = (
   ...(auto === true ? { keeps_leftovers: true } : {}),
 });
 
+function stdinOf({ options }: JobCall, terminal: JobTerminal | null): Readable | null {
+  if (terminal !== null) return terminal.keys;
+  return options.n === true ? null : stdinToForward(options);
+}
+
 /**
  * Runs a job and reports its end.
  * @param terminal null if the command gets pipes
  */
 async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, words, options, json } = call;
-  const stdin =
-    terminal !== null ? terminal.keys : options.n === true ? null : stdinToForward(options);
+  const stdin = stdinOf(call, terminal);
   const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
   const planned = await planJob(api, spec, call, terminal !== null).catch(closing(api));

@@ -220,7 +220,8 @@ export function summaryOf(result: RunObject, ownName: string | null): string | n
 /** How a command ended, as the summary begins, such as `ran `, `exit 1 ` or `timed out `. */
 function endOf({ reason, return_code: code, signal }: RunObject): string {
   if (reason === 'exited') return code === 0 ? 'ran ' : `exit ${code} `;
-  return `${reason === 'signaled' ? signal : reason === 'timeout' ? 'timed out' : reason} `;
+  if (reason === 'signaled') return `${signal} `;
+  return reason === 'timeout' ? 'timed out ' : `${reason} `;
 }
 
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;

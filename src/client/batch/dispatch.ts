@@ -199,7 +199,8 @@ export class Dispatch {
       if (event.state === 'queued') return;
       const before = sent.stage;
       const hasRun = before === 'running' || before === 'returning';
-      sent.stage = event.state === 'running' ? 'running' : hasRun ? 'returning' : 'starting';
+      if (event.state === 'running') sent.stage = 'running';
+      else sent.stage = hasRun ? 'returning' : 'starting';
       if (sent.stage !== before) sent.sinceMs = performance.now();
       if (before !== 'waiting') return;
       this.#sizes.noteSlotsHeld(

@@ -132,9 +132,9 @@ export class GroupFollower<M extends GroupMember> {
     for (; this.#ended < this.#members.length; this.#ended++) {
       const run = this.#runs.get(this.#ended);
       const hasAll = this.#splitters.every((splitter) => splitter.hasDeliveredAll(this.#ended));
-      this.#members[this.#ended]?.end(
-        run === undefined ? otherwise : hasAll ? run : withLossOf(whole, run),
-      );
+      const member = this.#members[this.#ended];
+      if (run === undefined) member?.end(otherwise);
+      else member?.end(hasAll ? run : withLossOf(whole, run));
     }
   }
 

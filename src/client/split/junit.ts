@@ -85,8 +85,8 @@ function casesIn(element: XmlElement, above: readonly string[]): JunitCase[] {
   if (element.name !== 'testcase' && fault === undefined) return inner;
   const skip = child('skipped');
   const isSkipped = skip !== undefined || state === 'disabled' || state === 'notrun';
-  const status =
-    fault !== undefined || state === 'fail' ? 'failed' : isSkipped ? 'skipped' : 'passed';
+  const unlessFailed = isSkipped ? 'skipped' : 'passed';
+  const status = fault !== undefined || state === 'fail' ? 'failed' : unlessFailed;
   const details = fault === undefined ? '' : fault.text.trim() || child('system-out')?.text.trim();
   const message = [(fault ?? skip)?.attributes['message'], details].filter(Boolean).join('\n');
   return [

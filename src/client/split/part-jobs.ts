@@ -69,8 +69,9 @@ export class PartOutput implements JobOutput {
     const at = all.indexOf(this.mark);
     if (at >= 0) this.#packed = [all.subarray(at + this.mark.length)];
     const open = all.lastIndexOf(RECORD_SEPARATOR);
-    const end =
-      at >= 0 ? at : open >= 0 && all.length - open < this.mark.length ? open : all.length;
+    const mayEndInMark = open >= 0 && all.length - open < this.mark.length;
+    const certainEnd = mayEndInMark ? open : all.length;
+    const end = at >= 0 ? at : certainEnd;
     this.#held = at >= 0 ? Buffer.alloc(0) : all.subarray(end);
     return this.add('stdout', all.subarray(0, end));
   };

@@ -1,7 +1,7 @@
 // Sums up the calls that a split command has made, for the run object and for people.
 import { join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import { append, formatDuration, namesOf } from '../../util/index.ts';
+import { append, formatDuration, namesOf, groupedCountOf } from '../../util/index.ts';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { CallResult, Place, ReportedCase } from './call-result.ts';
 import { listOfNames } from './lanes.ts';
@@ -100,9 +100,6 @@ function testsOf(cases: readonly ReportedCase[]): Tests {
   return { ...countsOf(cases), failures };
 }
 
-const counted = (count: number, noun: string): string =>
-  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
-
 /**
  * Such as `321 files on desk and tower: 4,210 passed, 1 failed, in 38.0 s (about 1 min 44 s on desk
  * alone)`.
@@ -122,14 +119,14 @@ function verdictLineOf(
     const passed = completed.filter(({ exitCode }) => exitCode === 0).length;
     const ends = [`${passed} passed`, `${calls.length - passed - cancelled} failed`];
     if (cancelled > 0) ends.push(`${cancelled} cancelled`);
-    return `${counted(calls.length, 'suite')}${where}: ${ends.join(', ')}, ${took}`;
+    return `${groupedCountOf(calls.length, 'suite')}${where}: ${ends.join(', ')}, ${took}`;
   }
-  const suites = calls.length > 1 ? `${counted(calls.length, 'suite')} with ` : '';
+  const suites = calls.length > 1 ? `${groupedCountOf(calls.length, 'suite')} with ` : '';
   const counts = (['passed', 'failed', 'skipped'] as const)
     .filter((status) => status !== 'skipped' || tests.skipped > 0)
     .map((status) => `${tests[status].toLocaleString('en')} ${status}`);
   const uncounted = completed.filter(({ cases }) => cases === null).length;
-  const notCounted = uncounted === 0 ? [] : [`${counted(uncounted, 'suite')} not counted`];
+  const notCounted = uncounted === 0 ? [] : [`${groupedCountOf(uncounted, 'suite')} not counted`];
   const rest = cancelled === 0 ? [] : ['the rest cancelled'];
   const all = [...counts, ...notCounted, ...rest, took].join(', ');
   return `${suites}${unitsText(results)}${where}: ${all}${aloneText(results, places)}`;
@@ -139,7 +136,7 @@ function unitsText(results: readonly CallResult[]): string {
   const withCounts = results.filter(({ cases }) => cases !== null);
   const [noun = 'unit', other] = new Set(withCounts.map((result) => result.noun));
   const count = withCounts.reduce((sum, { units }) => sum + units, 0);
-  return counted(count, other === undefined ? noun : 'unit');
+  return groupedCountOf(count, other === undefined ? noun : 'unit');
 }
 
 /** Calls may have run at once, so the time on one node is told only for a single call. */

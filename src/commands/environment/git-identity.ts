@@ -37,12 +37,11 @@ const OTHERS_EXECUTE_BIT = 0o001;
 
 const textOf = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
-const systemFiles = (env: Variables): string[] =>
-  env['GIT_CONFIG_NOSYSTEM']
-    ? []
-    : env['GIT_CONFIG_SYSTEM'] === undefined
-      ? SYSTEM_FILES
-      : [env['GIT_CONFIG_SYSTEM']];
+function systemFiles(env: Variables): string[] {
+  if (env['GIT_CONFIG_NOSYSTEM']) return [];
+  const named = env['GIT_CONFIG_SYSTEM'];
+  return named === undefined ? SYSTEM_FILES : [named];
+}
 
 function globalFiles({
   HOME: home = '',
@@ -132,9 +131,9 @@ async function askGit(
   return identityIn(settings);
 }
 
-const quoted = (value: string): string => `"${value.replaceAll(/["\\]/g, String.raw`\$&`)}"`;
+const quotedForGit = (value: string): string => `"${value.replaceAll(/["\\]/g, String.raw`\$&`)}"`;
 const including = (files: readonly string[]): string =>
-  `[include]\n${files.map((file) => `\tpath = ${quoted(file)}\n`).join('')}`;
+  `[include]\n${files.map((file) => `\tpath = ${quotedForGit(file)}\n`).join('')}`;
 
 /**
  * Gives commands their submitter's identity at the rank of a global setting, so that whatever a
@@ -176,7 +175,7 @@ export class IdentityFiles {
       own?.name === identity.name && own?.email === identity.email && !isConditional(settings);
     if (isOwn || !this.#makeFolder()) return {};
     const lines = Object.entries(identity).map(
-      ([key, value]) => `\t${key} = ${quoted(value ?? '')}\n`,
+      ([key, value]) => `\t${key} = ${quotedForGit(value ?? '')}\n`,
     );
     const user = `[user]\n${lines.join('')}`;
     // The system config ranks lowest. That suffices if the account has no identity, and its global

@@ -80,9 +80,9 @@ export function goalsOf(
   args: readonly CommandArg[],
 ): readonly (readonly Operands[])[] {
   const command = operandsOf(tool, args);
-  const namesOf = GOAL_TOOLS.get(tool);
-  if (namesOf === undefined || command.operands.length === 0) return [[command]];
+  const otherNamesOf = GOAL_TOOLS.get(tool);
+  if (otherNamesOf === undefined || command.operands.length === 0) return [[command]];
   return [...new Set(command.operands)].map((goal) =>
-    [goal, ...namesOf(goal)].map((name) => ({ operands: [name], options: command.options })),
+    [goal, ...otherNamesOf(goal)].map((name) => ({ operands: [name], options: command.options })),
   );
 }

@@ -130,9 +130,8 @@ function useOfOther(other: OtherWord): Use[] {
     const isOutput = OUTPUT_VARIABLES.has(word.text.split('=', 1)[0] ?? '');
     return [{ word: value, folders, role: role === 'text' || isOutput ? role : 'read' }];
   }
-  return [
-    { word, folders, role: place === 'argument' ? 'name' : place.includes('>') ? 'write' : 'read' },
-  ];
+  if (place === 'argument') return [{ word, folders, role: 'name' }];
+  return [{ word, folders, role: place.includes('>') ? 'write' : 'read' }];
 }
 
 const sliceWord = (word: CommandArg, chars: number): CommandArg => ({
@@ -282,7 +281,8 @@ function parseArgs(args: readonly CommandArg[], entry: Program, isUtility: boole
       const valued = letters.findIndex((letter) => takesValue(`-${letter}`));
       const last = valued < 0 ? letters.length - 1 : valued;
       const value = sliceWord(word, last + 2);
-      const given = value.text === '' ? (valued < 0 ? undefined : waiting.pop()) : value;
+      const attached = value.text === '' ? undefined : value;
+      const given = attached === undefined && valued >= 0 ? waiting.pop() : attached;
       letters
         .slice(0, last + 1)
         .forEach((letter, at) =>

@@ -75,11 +75,8 @@ class MakeVariables {
       const name = written.replace(OF_ENVIRONMENT, '');
       const isOwn = this.values.has(written);
       if (!isOwn) taken?.add(name);
-      const value = isOwn
-        ? this.values.get(name)
-        : Object.hasOwn(this.#env, name)
-          ? this.#env[name]
-          : IF_UNSET.get(name);
+      const inherited = Object.hasOwn(this.#env, name) ? this.#env[name] : IF_UNSET.get(name);
+      const value = isOwn ? this.values.get(name) : inherited;
       if (value === undefined || value.length > budget.chars) return all;
       budget.chars -= value.length;
       return value;
@@ -160,6 +157,10 @@ function mayMake(rule: string, target: string): boolean {
   return target.startsWith(startOf(rule)) || target.startsWith('$');
 }
 
+/** A glob for the files of a pattern rule, or null unless they may lie outside the project. */
+const outsideGlobOf = (pattern: string): string | null =>
+  OUTSIDE_PATH.test(pattern) ? `${startOf(pattern)}*` : null;
+
 /**
  * The recipes of these goals and their prerequisites, and whether make may compile by a built-in
  * rule.
@@ -188,11 +189,7 @@ function linesFor(
         ? BY_OWN_RULE.test(target)
         : rules.some(({ needs }) => needs.some((one) => SOURCE.test(one)));
     mayCompile ||= isCompiled && !made.has(target) && !phony.has(target);
-    const file = !patterns.has(target)
-      ? target
-      : OUTSIDE_PATH.test(target)
-        ? `${startOf(target)}*`
-        : null;
+    const file = patterns.has(target) ? outsideGlobOf(target) : target;
     const named = (line: string): string =>
       file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file);
     for (const found of rules) {

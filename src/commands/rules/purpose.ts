@@ -79,18 +79,20 @@ const TASK_TAKERS =
 const takesTasks = (tool: string): boolean =>
   TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
+function taskWordOf(tool: string, args: Invocation['args']): string | undefined {
+  const { operands } = operandsOf(tool, args);
+  if (CONTAINER_TOOLS.has(tool))
+    return operands.slice(0, 2).find((word) => MAKES_IMAGES.has(word) && word !== 'buildx');
+  if (TOOLCHAINS.has(tool) || BUILDERS.has(tool)) return operands[0];
+  return scriptCallOf(tool, args)?.name;
+}
+
 /**
  * The arguments that may be paths. In `cargo build` or `npm run build`, `build` is a task and not a
  * path.
  */
 export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
-  const tool = canonicalName(name);
-  const { operands } = operandsOf(tool, args);
-  const task = CONTAINER_TOOLS.has(tool)
-    ? operands.slice(0, 2).find((word) => MAKES_IMAGES.has(word) && word !== 'buildx')
-    : TOOLCHAINS.has(tool) || BUILDERS.has(tool)
-      ? operands[0]
-      : scriptCallOf(tool, args)?.name;
+  const task = taskWordOf(canonicalName(name), args);
   const at = argv.findIndex(({ text }) => text === task);
   return argv.flatMap(({ text }, index) => (index === at ? [] : [text]));
 }

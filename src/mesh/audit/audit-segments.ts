@@ -54,7 +54,8 @@ function openForReading(path: string): number | null {
 export function requireFile(path: string): void {
   const stats = explainingFaults(path, () => ifThere(() => statSync(path), MISSING));
   if (stats === null || stats.isFile() || stats.isCharacterDevice()) return;
-  const kind = stats.isDirectory() ? 'a folder' : stats.isFIFO() ? 'a FIFO' : 'no file';
+  const specialKind = stats.isFIFO() ? 'a FIFO' : 'no file';
+  const kind = stats.isDirectory() ? 'a folder' : specialKind;
   const remedy = 'Move it away; the next start of the daemon begins a new log';
   throw new MeshError('io', `${path} is ${kind}, and the audit log must be a file. ${remedy}`);
 }

@@ -355,12 +355,18 @@ function treeStateOf(gitStatus: string, gitLsFiles: string): TreeState {
 
 const SHOWN_CHARS_MAX = 100;
 
+/** In git's status, an untracked file begins with `?`, and an unmerged one with `u`. */
+function fieldsBeforePath(entry: string): number {
+  if (entry.startsWith('? ')) return 1;
+  return entry.startsWith('u ') ? 10 : 8;
+}
+
 /**
  * git-status(1), porcelain v2: `? path`, `1 XY sub mH mI mW hH hI path`,
  * `u XY sub m1 m2 m3 mW h1 h2 h3 path`.
  */
 function statusPathOf(entry: string): string {
-  const fieldsBefore = entry.startsWith('? ') ? 1 : entry.startsWith('u ') ? 10 : 8;
+  const fieldsBefore = fieldsBeforePath(entry);
   return entry.split(' ').slice(fieldsBefore).join(' ').slice(0, SHOWN_CHARS_MAX);
 }
 

@@ -143,13 +143,13 @@ const PLAIN = /^[A-Za-z0-9_@:,./=+-]+$/;
 
 const escaped = (text: string): string => text.replaceAll('%', '%%');
 /** See "Quoting" in systemd.syntax(7). */
-const quoted = (text: string): string =>
+const quotedForUnit = (text: string): string =>
   PLAIN.test(text) ? text : `"${escaped(text).replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
 /**
  * Quotes an argument of ExecStart. `$` is doubled, since in command lines, and only there, it
  * begins a variable.
  */
-const word = (text: string): string => quoted(text).replaceAll('$', '$$$$');
+const word = (text: string): string => quotedForUnit(text).replaceAll('$', '$$$$');
 
 export function systemdUnit(
   { words, env, home }: ServiceCommand,
@@ -169,7 +169,7 @@ StartLimitBurst=50
 Type=exec
 ExecStart=${words.map(word).join(' ')}
 ${Object.entries(env)
-  .map(([key, value]) => `Environment=${quoted(`${key}=${value}`)}\n`)
+  .map(([key, value]) => `Environment=${quotedForUnit(`${key}=${value}`)}\n`)
   .join('')}${isSystem ? 'User=root\n' : ''}WorkingDirectory=/
 Restart=on-failure
 RestartSec=2

@@ -225,7 +225,9 @@ function parseSocketEnd(text: string): { address: string; port: number } {
 
 function formatSocketEnd({ address, port }: ReturnType<typeof parseSocketEnd>): string {
   const on = LOCAL_ADDRESSES.get(address);
-  return `${on === 'ipv4' ? '127.0.0.1' : on === 'ipv6' ? '[::1]' : address}:${port}`;
+  if (on === 'ipv4') return `127.0.0.1:${port}`;
+  if (on === 'ipv6') return `[::1]:${port}`;
+  return `${address}:${port}`;
 }
 
 const tcpRows = (table: string) =>

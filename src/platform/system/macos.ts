@@ -115,7 +115,8 @@ export class Macos implements System {
       );
     const [words, all] = await Promise.all([list('-axww'), list('-axwwE')]);
     return (pid) => {
-      const [start, line = ''] = [words.get(pid), all.get(pid)];
+      const start = words.get(pid);
+      const line = all.get(pid) ?? '';
       if (start === undefined || !line.startsWith(`${start} `)) return '';
       return `${line.slice(start.length)} `.replaceAll(' ', '\0');
     };
@@ -318,6 +319,11 @@ export const openPortsInNetstat = (table: string): number[] =>
     Number(port),
   );
 
+function listeningFamily(host: string, socketType: string): 'ipv4' | 'ipv6' | 'both' {
+  if (host === '[::1]') return 'ipv6';
+  return host === '*' && socketType === 'IPv6' ? 'both' : 'ipv4';
+}
+
 /**
  * In the output of lsof(8) for programs, `p` begins a process, `t` is the type of a file and `n`
  * its address.
@@ -332,7 +338,7 @@ export function listenersInLsof(text: string): Listener[] {
     const [, host, port] =
       /^n(\*|127\.0\.0\.1|\[::1\]|\[::(?:ffff:)?127\.0\.0\.1\]):(\d+)$/.exec(line) ?? [];
     if (host === undefined) continue;
-    const on = host === '[::1]' ? 'ipv6' : host === '*' && type === 'IPv6' ? 'both' : 'ipv4';
+    const on = listeningFamily(host, type);
     found.push({ pid, port: Number(port), on });
   }
   return found;

@@ -29,12 +29,8 @@ function submitterOf({ session = '', origin, batch }: JobRecord): string {
   const [kind = ''] = session.split(':');
   const agent = AGENTS.get(kind);
   if (agent !== undefined) return `an agent (${agent}) at ${origin}`;
-  const who =
-    kind === 'page'
-      ? 'this page'
-      : session.startsWith('pts/')
-        ? `a terminal (${session})`
-        : 'a terminal or script';
+  const terminal = session.startsWith('pts/') ? `a terminal (${session})` : 'a terminal or script';
+  const who = kind === 'page' ? 'this page' : terminal;
   return `${batch === undefined ? '' : 'a batch (map) of '}${who} at ${origin}`;
 }
 
@@ -58,11 +54,9 @@ const portText = ({ port, node, leads }: JobPort): string =>
 function factText(type: ResultType, value: unknown): string {
   if (value === undefined || value === null) return '';
   if (type === 'ports') return (value as JobPort[]).map(portText).join(', ');
-  return type === 'bytes'
-    ? formatSize(Number(value))
-    : type === 'ms'
-      ? formatDuration(Number(value))
-      : String(value);
+  if (type === 'bytes') return formatSize(Number(value));
+  if (type === 'ms') return formatDuration(Number(value));
+  return String(value);
 }
 
 function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
@@ -121,8 +115,10 @@ function Patch({
   const all = isShown ? patch.trimEnd().split('\n') : [];
   const firstHunk = all.findIndex((line) => line.startsWith('@@'));
   const lines = all.slice(Math.max(0, firstHunk));
-  const kindOf = (line: string): string =>
-    line.startsWith('+') ? 'added' : line.startsWith('-') ? 'removed' : '';
+  const kindOf = (line: string): string => {
+    if (line.startsWith('+')) return 'added';
+    return line.startsWith('-') ? 'removed' : '';
+  };
   return (
     <details open={isShown} onToggle={(event) => setShown(event.currentTarget.open)}>
       <summary>
@@ -157,11 +153,11 @@ function Changes({
     .map(([what, paths = []]) => [what, paths.filter((path) => !shown.has(path))] as const)
     .filter(([, paths]) => paths.length > 0);
   const ranAtHome = record.executed_on_id === record.origin_id;
+  const noneFromTree =
+    record.state === 'finished' ? 'Nothing.' : 'That is known when it has ended.';
   const none = ranAtHome
     ? 'It ran in the project itself, so meshwork has no record of that.'
-    : record.state === 'finished'
-      ? 'Nothing.'
-      : 'That is known when it has ended.';
+    : noneFromTree;
   return (
     <>
       <h3>What it changed</h3>

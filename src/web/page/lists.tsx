@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { formatDuration } from '../../util/index.ts';
+import { formatDuration, groupedCountOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import {
   blockersOf,
@@ -13,7 +13,6 @@ import {
 import {
   clockText,
   Copyable,
-  counted,
   inPixels,
   JobLink,
   linkTo,
@@ -77,7 +76,7 @@ export function Queue({
           );
         })}
         {waiting.length > WAITING_SHOWN_MAX && (
-          <p class="dim">and {counted(waiting.length - WAITING_SHOWN_MAX, 'more job')}</p>
+          <p class="dim">and {groupedCountOf(waiting.length - WAITING_SHOWN_MAX, 'more job')}</p>
         )}
       </div>
     </Section>
@@ -189,7 +188,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
   const tools = (
     <div class="tools">
       <span class="dim" role="status">
-        {counted(found.length, 'job')}
+        {groupedCountOf(found.length, 'job')}
       </span>
       {filter.only !== undefined && (
         <button onClick={() => setFilter({ text: '' })}>Show all</button>
@@ -259,7 +258,7 @@ export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX
                   <span class="share" style={{ width: `${(ms / most) * 100}%` }} />
                 </td>
                 <td>{formatDuration(ms)}</td>
-                <td class="dim">{counted(jobs, 'job')}</td>
+                <td class="dim">{groupedCountOf(jobs, 'job')}</td>
               </tr>
             ))}
           </tbody>
@@ -317,7 +316,7 @@ export function Health({ changed }: { readonly changed: string }): JSX.Element {
           <details>
             <summary>
               {faults.length === 0 ? 'All is well: ' : ''}
-              {counted(passed.length, 'check')} found nothing wrong.
+              {groupedCountOf(passed.length, 'check')} found nothing wrong.
             </summary>
             {passed.map((check) => (
               <Finding check={check} />

@@ -1,13 +1,13 @@
 // The entry point and the top-level layout of the page of `meshwork ui`.
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { namesOf, HOUR_MS } from '../../util/index.ts';
+import { namesOf, HOUR_MS, groupedCountOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
 import { type Filter, OffloadedTimes, Health, Jobs, Queue } from './lists.tsx';
 import { isWork, type Mesh, NO_MESH, withChanges, failuresOf } from './mesh.ts';
 import { Now, stateOf } from './now.tsx';
-import { counted, Paragraph, clockText, JobLink } from './parts.tsx';
+import { Paragraph, clockText, JobLink } from './parts.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 import { TimeLine } from './time-line.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- The build makes page.css of it.
@@ -48,7 +48,7 @@ function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element
   return (
     <div class="box failures">
       <div class="heading">
-        <b>{counted(failed.length, 'job')} failed in the last hour</b>
+        <b>{groupedCountOf(failed.length, 'job')} failed in the last hour</b>
         <button onClick={dismiss}>Dismiss</button>
       </div>
       {failed.slice(0, FAILED_SHOWN_MAX).map((row) => (
@@ -82,10 +82,10 @@ function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element {
   return (
     <>
       <p class="summary">
-        {counted(machines.length, 'machine')}
+        {groupedCountOf(machines.length, 'machine')}
         {away > 0 && ` (${away} unreachable)`} · {running} running · {work.length - running} waiting
         {work.length < unfinished.length &&
-          ` · ${counted(unfinished.length - work.length, 'shell')}`}
+          ` · ${groupedCountOf(unfinished.length - work.length, 'shell')}`}
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>
       <Failures mesh={mesh} search={search} />

@@ -25,8 +25,10 @@ export const NO_MESH: Mesh = {
   nowMs: 0,
 };
 
-const rankOf = ({ endMs, result }: Row): number =>
-  endMs !== null ? 2 : result === 'waiting' ? 1 : 0;
+function rankOf({ endMs, result }: Row): number {
+  if (endMs !== null) return 2;
+  return result === 'waiting' ? 1 : 0;
+}
 
 export function withChanges(
   mesh: Mesh,

@@ -61,6 +61,11 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
   );
 }
 
+function absenceOf({ stopped, state }: Machine): string {
+  if (stopped === true) return 'stopped';
+  return state === 'left' ? 'gone' : 'unreachable';
+}
+
 /**
  * The CSS class and text of a machine's badge.
  * @param shells how many of its jobs are interactive shells
@@ -73,7 +78,7 @@ export function stateOf(
   const { reachable, state, age_ms: ageMs, slots, status } = machine;
   const since = ageMs === null ? '' : ` since ${clockText(nowMs - ageMs, nowMs)}`;
   if (machine.restarting === true) return { kind: 'away', text: 'restarting' };
-  const absence = machine.stopped === true ? 'stopped' : state === 'left' ? 'gone' : 'unreachable';
+  const absence = absenceOf(machine);
   if (!reachable || state !== 'alive' || machine.away !== undefined)
     return { kind: 'away', text: `${absence}${since}` };
   const taken = slotsTaken(machine);

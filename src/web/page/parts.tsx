@@ -15,8 +15,6 @@ export const SIGNS: Readonly<Record<Result, string>> = {
 };
 const COPIED_MS = 1500;
 
-export const counted = (count: number, what: string): string =>
-  `${count.toLocaleString('en')} ${what}${count === 1 ? '' : 's'}`;
 export const inPixels = (sizes: Readonly<Record<string, number>>): Record<string, string> =>
   Object.fromEntries(Object.entries(sizes).map(([name, size]) => [name, `${size}px`]));
 export const nameOfFolder = (path: string): string => path.slice(path.lastIndexOf('/') + 1) || path;

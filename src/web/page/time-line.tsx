@@ -2,21 +2,11 @@
 // dragged.
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { DAY_MS } from '../../util/index.ts';
+import { DAY_MS, groupedCountOf } from '../../util/index.ts';
 import type { Result, Row } from '../api-types.ts';
 import { type Bar, barsOf, beginOf, pxOf, ticksOf, type View } from './lanes.ts';
 import type { Mesh } from './mesh.ts';
-import {
-  clockText,
-  counted,
-  dayText,
-  inPixels,
-  linkTo,
-  Section,
-  Sign,
-  SIGNS,
-  tookText,
-} from './parts.tsx';
+import { clockText, dayText, inPixels, linkTo, Section, Sign, SIGNS, tookText } from './parts.tsx';
 
 const SPAN_MS_MIN = 500;
 const SPAN_MS_MAX = 14 * DAY_MS;
@@ -108,7 +98,7 @@ function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar }): JSX.E
     (['waiting', 'running', 'ok', 'cancelled'] as const).find((one) =>
       rows.some(({ result }) => result === one),
     ) ?? 'failed';
-  const label = `${counted(rows.length, 'job')}${failed.length === 0 ? '' : `, ${failed.length} failed`}`;
+  const label = `${groupedCountOf(rows.length, 'job')}${failed.length === 0 ? '' : `, ${failed.length} failed`}`;
   const marks = new Map(failed.map((row) => [Math.floor(pxOf(view, beginOf(row)) / MARK_PX), row]));
   // Indent the label past the markers of failed jobs that would cover it.
   const indent = [...marks.keys()].reduce(

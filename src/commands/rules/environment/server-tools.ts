@@ -125,7 +125,8 @@ export const withPlaces = (text: string, places: ServerPlaces): string =>
 export function withoutServers(
   variables: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const [own = '', rest] = [variables[VIEW_VARIABLE], { ...variables }];
+  const own = variables[VIEW_VARIABLE] ?? '';
+  const rest = { ...variables };
   delete rest[VIEW_VARIABLE];
   // A value that turns a server off is right on every node.
   for (const [name, value] of SERVER_VARIABLES) if (rest[name] !== value) delete rest[name];

@@ -79,9 +79,14 @@ export function projectPins(files: readonly PinFile[]): Record<string, string> {
   return Object.fromEntries(pins);
 }
 
+function pinnedPrefixOf(tool: string, version: string): Pin[1] {
+  if (tool === 'node') return nodePrefix(version);
+  if (tool === 'java') return javaPrefix(version);
+  return prefix(version);
+}
+
 function pinsOf(tool: string, version: string): Pin[] {
-  const pinned =
-    tool === 'node' ? nodePrefix(version) : tool === 'java' ? javaPrefix(version) : prefix(version);
+  const pinned = pinnedPrefixOf(tool, version);
   return [tool, ALSO_PINNED.get(tool) ?? []].flat().map((name) => [name, pinned]);
 }
 

@@ -172,19 +172,19 @@ const ofClang = (names: string): Search => ({
  * Finds `key = "value"` and `"key": "value"`, as TOML, JSON and scripts have it, also after
  * `resolve(__dirname,`.
  */
-const quoted = (key: string): RegExp =>
+const quotedValueOf = (key: string): RegExp =>
   new RegExp(
     String.raw`(?<![\w-])${key}["']?\s*[=:]\s*(?:[\w.]+\((?:__dirname|import\.meta\.dirname),\s*)?["'\x60]([^"'\x60\n]+)`,
     'g',
   );
 /** Finds a line `key=value` or `key: value`. */
-const plain = (key: string): RegExp =>
+const plainValueOf = (key: string): RegExp =>
   new RegExp(String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\S.*)`, 'gm');
-const each = (names: string, more: ToolOption = {}): ToolOption[] =>
+const eachVariable = (names: string, more: ToolOption = {}): ToolOption[] =>
   names.split(' ').map((variables) => ({ ...more, variables }));
 
 /** The variables that name a program to makefiles, and to scripts that run `$CC`. */
-export const COMPILERS: readonly ToolOption[] = each(
+export const COMPILERS: readonly ToolOption[] = eachVariable(
   'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
 );
 const INSTALLS = /(?:^| )(?:--|un|--target=)?install(?![a-z])/;
@@ -201,29 +201,29 @@ const CARGO_OUTPUTS: readonly ToolOption[] = [
     ...CARGO_FILES,
     option: /--target-dir\b|\bbuild\.target-dir\b/,
     variables: 'CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR',
-    finds: quoted('target-dir'),
+    finds: quotedValueOf('target-dir'),
   },
   {
     ...CARGO_FILES,
     option: /\bbuild\.build-dir\b/,
     variables: 'CARGO_BUILD_BUILD_DIR',
-    finds: quoted('build-dir'),
+    finds: quotedValueOf('build-dir'),
   },
   {
     ...CARGO_FILES,
     when: /^(?:\+\S+ )?(?:un)?install (?!--list)/,
     option: /--root\b/,
     variables: 'CARGO_INSTALL_ROOT',
-    finds: quoted('root'),
+    finds: quotedValueOf('root'),
     otherwise: '${CARGO_HOME:-~/.cargo}/bin',
   },
 ];
 const CARGO_PROGRAMS: readonly ToolOption[] = [
   ...['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map((key) => {
     const name = key.toUpperCase().replaceAll('-', '_');
-    return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: quoted(key) };
+    return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: quotedValueOf(key) };
   }),
-  ...each('CC CXX', {
+  ...eachVariable('CC CXX', {
     when: CARGO_BUILDS,
     needs: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY },
   }),
@@ -245,13 +245,13 @@ function presetFolder(text: string, words: string): string[] {
   }
   const byName = new Map<string, string>();
   for (const preset of presets) {
-    const [name = ''] = valuesIn([quoted('name')], preset);
+    const [name = ''] = valuesIn([quotedValueOf('name')], preset);
     byName.set(name, (byName.get(name) ?? '') + preset);
   }
   const names = new Set(/--preset[ =](\S+)/.exec(words)?.slice(1));
   for (const name of names) {
     const preset = byName.get(name) ?? '';
-    const found = valuesIn([quoted('binaryDir')], preset);
+    const found = valuesIn([quotedValueOf('binaryDir')], preset);
     if (found.length > 0) return found;
     for (const next of valuesIn([/"(?:inherits|configurePreset)":("[^"]+"|\[[^[\]]*\])/g], preset))
       names.add(next);
@@ -317,14 +317,14 @@ export const TOOL_READS: readonly ToolReads[] = [
     settings: [GO_SETTINGS],
     store: 'go by ssh',
   },
-  { readBy: 'go:build go:test go:run go:install go:vet', programs: each('CC') },
+  { readBy: 'go:build go:test go:run go:install go:vet', programs: eachVariable('CC') },
   {
     readBy: 'go:install',
     outputs: [
       {
         variables: 'GOBIN',
         user: GO_SETTINGS,
-        finds: plain('GOBIN'),
+        finds: plainValueOf('GOBIN'),
         otherwise: '${GOPATH:-~/go}/bin',
       },
     ],
@@ -368,7 +368,7 @@ export const TOOL_READS: readonly ToolReads[] = [
         variables: 'npm_config_prefix NPM_CONFIG_PREFIX',
         files: '.npmrc',
         user: NPM_SETTINGS,
-        finds: plain('prefix'),
+        finds: plainValueOf('prefix'),
       },
     ],
   },
@@ -377,7 +377,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: ['outDir', 'outFile', 'declarationDir', 'tsBuildInfoFile'].map((key) => ({
       ...TSC_FILES,
       option: new RegExp(`--${key}\\b`),
-      finds: quoted(key),
+      finds: quotedValueOf(key),
     })),
   },
   {
@@ -390,10 +390,10 @@ export const TOOL_READS: readonly ToolReads[] = [
         // A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the
         // file.
         finds: (text) => {
-          const [root = '.'] = valuesIn([quoted('root')], text);
+          const [root = '.'] = valuesIn([quotedValueOf('root')], text);
           return valuesIn([/\boutDir\s*:\s*["'`]([^"'`\n]+)/g], text)
             .map((path) => (path.startsWith('/') ? path : `${root}/${path}`))
-            .concat(valuesIn([quoted(String.raw`outDir(?=\s*:\s*\w)`)], text));
+            .concat(valuesIn([quotedValueOf(String.raw`outDir(?=\s*:\s*\w)`)], text));
         },
       },
     ],
@@ -403,24 +403,28 @@ export const TOOL_READS: readonly ToolReads[] = [
     outputs: [
       {
         files: endings('webpack.config', SCRIPTS),
-        finds: quoted(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`),
+        finds: quotedValueOf(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`),
       },
     ],
   },
-  { readBy: 'react-scripts:build', outputs: each('BUILD_PATH') },
+  { readBy: 'react-scripts:build', outputs: eachVariable('BUILD_PATH') },
   {
     readBy: 'mkdocs:build',
-    outputs: [{ option: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plain('site_dir') }],
+    outputs: [{ option: /-d\b|--site-dir/, files: 'mkdocs.yml', finds: plainValueOf('site_dir') }],
   },
   {
     readBy: 'hugo',
     outputs: [
-      { variables: 'HUGO_PUBLISHDIR', files: 'hugo.toml config.toml', finds: quoted('publishDir') },
+      {
+        variables: 'HUGO_PUBLISHDIR',
+        files: 'hugo.toml config.toml',
+        finds: quotedValueOf('publishDir'),
+      },
     ],
   },
-  { readBy: 'pip:install', outputs: each('PIP_TARGET PIP_PREFIX PIP_ROOT') },
-  { readBy: 'coverage', outputs: each('COVERAGE_FILE') },
-  { readBy: 'pytest', outputs: each('COVERAGE_FILE', { when: /--cov\b/ }) },
+  { readBy: 'pip:install', outputs: eachVariable('PIP_TARGET PIP_PREFIX PIP_ROOT') },
+  { readBy: 'coverage', outputs: eachVariable('COVERAGE_FILE') },
+  { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { when: /--cov\b/ }) },
   {
     readBy: 'tsc vue-tsc tsx ts-node vite vitest jest esbuild bun',
     above: [nearest('tsconfig.json')],
@@ -495,18 +499,18 @@ export const TOOL_READS: readonly ToolReads[] = [
       },
     },
   },
-  { readBy: 'make ninja cmake meson', outputs: each('DESTDIR', { when: INSTALLS }) },
+  { readBy: 'make ninja cmake meson', outputs: eachVariable('DESTDIR', { when: INSTALLS }) },
   {
     readBy: 'make',
     outputs: [
-      ...each('PREFIX', { when: INSTALLS }),
-      ...each('KBUILD_OUTPUT', { needs: named('Kbuild') }),
+      ...eachVariable('PREFIX', { when: INSTALLS }),
+      ...eachVariable('KBUILD_OUTPUT', { needs: named('Kbuild') }),
     ],
   },
   { readBy: 'configure autogen.sh meson:setup node-gyp', programs: COMPILERS },
   {
     readBy: 'cmake',
-    programs: each(
+    programs: eachVariable(
       'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
       {
         when: /^(?!-[EP] |--(?:install|version|help))/,
@@ -564,7 +568,7 @@ export const TOOL_READS: readonly ToolReads[] = [
         finds:
           /\b(?:buildDir|buildDirectory|destinationDirectory)(?:\.set)?[ \t]*[=(][^"'\n]{0,80}("[^"\n]+"|'[^'\n]+')/g,
       },
-      { files: 'gradle.properties', user: GRADLE_SETTINGS, finds: plain('buildDir') },
+      { files: 'gradle.properties', user: GRADLE_SETTINGS, finds: plainValueOf('buildDir') },
     ],
   },
   {

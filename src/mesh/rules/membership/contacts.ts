@@ -90,7 +90,9 @@ export class Contacts {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || msg.seq <= contact.seq) return;
     contact.seq = msg.seq;
-    if (msg.load !== null) [contact.load, contact.loadAtMs] = [msg.load, nowMs];
+    if (msg.load === null) return;
+    contact.load = msg.load;
+    contact.loadAtMs = nowMs;
   }
 
   /**

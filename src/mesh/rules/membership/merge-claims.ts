@@ -59,12 +59,8 @@ export function mergeClaim(
     claim.version > view.version && (view.state !== 'left' || claim.record === 'left');
   // A member that leaves announces it in a new version of its record, so an equal or older version
   // is no news.
-  const claimed =
-    claim.record === 'left'
-      ? takesRecord
-        ? 'left'
-        : view.state
-      : hearsayState(claim.state, firstHand);
+  const afterLeaving = takesRecord ? 'left' : view.state;
+  const claimed = claim.record === 'left' ? afterLeaving : hearsayState(claim.state, firstHand);
   const state = higher(view.state, claimed);
   return takesRecord || state !== view.state ? { state, takesRecord } : null;
 }

@@ -1,7 +1,7 @@
 // Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations
 // count. A statement is a grant (of roles to a node) or a revocation. The "genesis" is the first
 // grant, which the founder gave itself.
-import { append, type MeshId, type NodeId } from '../../../util/index.ts';
+import { append, type MeshId, type NodeId, compareTexts } from '../../../util/index.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
 /** A statement whose signature and hash were checked. The rules of trust reason about no others. */
@@ -98,7 +98,7 @@ export function evaluateStatements(
 }
 
 const compareRank = (a: Authority, b: Authority): number =>
-  a.depth - b.depth || (a.node < b.node ? -1 : a.node > b.node ? 1 : 0);
+  a.depth - b.depth || compareTexts(a.node, b.node);
 
 const outranksOrIs = (one: Authority | undefined, other: Authority): boolean =>
   one !== undefined && compareRank(one, other) <= 0;

@@ -1,7 +1,7 @@
 // A signed statement is a grant of roles to a node, or a revocation. `Rulings` says which of them
 // count: `genesis` is the founder's grant to itself, and `inForce` holds revocations, so
 // `inForce.has(node)` means that `node` is revoked.
-import { append, DAY_MS, type MeshId, type NodeId } from '../../../util/index.ts';
+import { append, DAY_MS, type MeshId, type NodeId, compareTexts } from '../../../util/index.ts';
 import {
   type Grant,
   type Role,
@@ -99,7 +99,7 @@ function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedS
 
 function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]): TrustedNode {
   const newest = grants.toSorted(
-    (a, b) => b.statement.at - a.statement.at || (a.hash < b.hash ? -1 : a.hash > b.hash ? 1 : 0),
+    (a, b) => b.statement.at - a.statement.at || compareTexts(a.hash, b.hash),
   );
   const roles = ROLES.filter((role) =>
     grants.some(({ statement }) => statement.roles.includes(role)),
